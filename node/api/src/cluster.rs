@@ -10,7 +10,7 @@ use super::words::{Priority, Role, Scope, TokenRole};
 /// Maximum number of voters.
 pub const MAX_VOTERS: usize = 5;
 
-/// State of the cluster, as seen by the node that answers.
+/// State of the cluster, as seen by the responding node.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
 pub struct Cluster {
     pub cluster_id: String,
@@ -19,9 +19,9 @@ pub struct Cluster {
     #[serde(default)]
     #[schema(required = true)]
     pub identity: Option<String>,
-    /// Id of the node that answers.
+    /// ID of the responding node.
     pub node: u64,
-    /// Id of the leader; null if there is none or this node has lost contact with it.
+    /// ID of the leader; null if there is none or this node has lost contact with it.
     #[schema(required = true)]
     pub leader: Option<u64>,
     /// Raft term.
@@ -62,7 +62,7 @@ pub struct FilesHeld {
     pub bytes: u64,
 }
 
-/// Abilities of a node, and the reasons for those that it lacks.
+/// Health of a node: what it can do, and any faults.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
 pub struct NodeHealth {
     /// False if the node hands the leadership over.
@@ -75,7 +75,7 @@ pub struct NodeHealth {
     pub ailments: Vec<Ailment>,
 }
 
-/// One thing that is wrong with a node.
+/// A fault of a node.
 #[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
 pub struct Ailment {
     /// `disk_stalled`, `disk_slow`, `disk_full`, `file_store`, `engine`, `unreachable`, `isolated`,
@@ -102,7 +102,7 @@ pub struct ClusterNode {
     /// Reason why the node does not execute jobs.
     #[schema(required = true)]
     pub reason: Option<String>,
-    /// Health that the node has reported. Absent if it is silent.
+    /// Health that the node has reported. Absent if the node does not respond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub health: Option<NodeHealth>,
@@ -177,7 +177,7 @@ pub struct Sandboxes {
     pub zygotes: Option<u64>,
 }
 
-/// Throughput and latency of the last hour, as observed by the node that answers since its start.
+/// Throughput and latency of the last hour, as observed by the responding node since its start.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
 pub struct History {
     /// Minutes in which jobs finished, the oldest first. The last one may not be over.
@@ -200,10 +200,10 @@ pub struct HistoryMinute {
     pub p95_ms: Option<u64>,
 }
 
-/// Rights of a client.
+/// Permissions of the caller.
 #[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
 pub struct Rights {
-    /// Owner of the client's jobs; null if the cluster has no tokens.
+    /// Owner (tenant) of the caller's jobs; null if authentication is disabled.
     #[schema(required = true)]
     pub name: Option<String>,
     pub role: TokenRole,
@@ -213,7 +213,7 @@ pub struct Rights {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub scopes: Option<Vec<Scope>>,
-    /// Id of the token, or of the parent of a temporary one.
+    /// ID of the token, or of the parent of a temporary one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub id: Option<String>,
@@ -254,7 +254,7 @@ pub struct Drain {
 #[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MoveLeader {
-    /// Id of a voter; the best candidate by default.
+    /// ID of a voter; the best candidate by default.
     #[serde(default)]
     pub node: Option<u64>,
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// What the removal of an end user has removed.
+/// Numbers of items that were deleted with an end user.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, ToSchema)]
 pub struct RemovedEndUser {
     /// Number of grades of jobs that had expired.

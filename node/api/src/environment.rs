@@ -12,41 +12,44 @@ use super::submission::{FilesRequest, HostsRequest, LimitsRequest, MAX_ENV};
 /// Maximum number of steps of a build.
 pub const MAX_STEPS: usize = 128;
 
-/// A version of an environment to build. It begins with at most one of `image`, `environment`,
+/// A version of an environment to build. Its base is at most one of `image`, `environment`,
 /// `dockerfile` and `session`.
 #[derive(Debug, Default, Deserialize, Serialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 #[schema(as = NewEnvironment)]
 pub struct EnvironmentRequest {
-    /// Image to begin with, as for a session.
+    /// Base image, as for a session.
     pub image: Option<String>,
-    /// Environment to begin with.
+    /// Base environment.
     pub environment: Option<String>,
-    /// Text of a Dockerfile. `steps` follow its instructions.
+    /// Content of a Dockerfile. Any `steps` run after its instructions.
     pub dockerfile: Option<String>,
-    /// Values for its `ARG`.
+    /// Build arguments (`ARG`) of the Dockerfile.
     #[schema(value_type = Option<BTreeMap<String, String>>)]
     pub args: Option<BoundedMap<String, MAX_ENV>>,
-    /// Its stage to build; by default the last one.
+    /// Dockerfile stage to build; the last one by default.
     pub target: Option<String>,
-    /// Session whose files, variables and settings to take. Only `run` can be combined with it.
+    /// Session whose files, variables and settings are saved as the environment. Only `run` can be
+    /// combined with it.
     pub session: Option<Uuid>,
-    /// Run after which to take them, if not as they are now.
+    /// With `session`: use its state after this run instead of its current state.
     pub run: Option<u32>,
     #[schema(value_type = Option<Vec<StepRequest>>, max_items = 128)]
     pub steps: Option<BoundedVec<StepRequest, MAX_STEPS>>,
     /// Files that steps can copy.
     #[schema(value_type = Option<Vec<super::submission::FileRequest>>, max_items = 100)]
     pub files: Option<FilesRequest>,
-    /// SHA-256 of a stored tar archive with more such files. It may be compressed with gzip.
+    /// SHA-256 of a stored tar archive with more files that steps can copy (the build context). It
+    /// may be compressed with gzip.
     #[schema(pattern = "^[0-9A-Fa-f]{64}$")]
     pub context: Option<String>,
     /// Commands that start in the background with each session.
     #[schema(value_type = Option<Vec<String>>, max_items = 16)]
     pub start: Option<BoundedVec<String, 16>>,
-    /// Command that succeeds once the servers of `start` answer. Sessions wait for it whenever they start.
+    /// Readiness check: a command that succeeds once the servers of `start` are up. Sessions wait
+    /// for it whenever they start.
     pub ready: Option<String>,
-    /// Time for which `ready` is repeated, in seconds; 120 by default.
+    /// Timeout of the `ready` check, in seconds; 120 by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 240)]
     pub ready_timeout_s: Option<u32>,
@@ -56,7 +59,7 @@ pub struct EnvironmentRequest {
     /// Limits of each step. Sessions inherit `cpus`, `memory_kb` and `disk_mb`.
     #[serde(deserialize_with = "super::object::read")]
     pub limits: LimitsRequest,
-    /// With `false`, cached steps run again.
+    /// Set to `false` to ignore the build cache.
     pub cache: Option<bool>,
 }
 
@@ -67,29 +70,30 @@ pub struct EnvironmentRequest {
 pub struct StepRequest {
     /// Command to run.
     pub run: Option<String>,
-    /// Path among the files of the build, with wildcards. A folder stands for what is in it.
+    /// Path to copy from the build's files; wildcards are allowed. For a directory, its contents
+    /// are copied.
     pub copy: Option<String>,
-    /// Destination of `copy`; by default the current folder.
+    /// Destination of `copy`; by default the current directory.
     pub to: Option<String>,
     /// Mode of the copies, such as `755`.
     pub mode: Option<String>,
-    /// Variables for later steps and for sessions.
+    /// Environment variables for later steps and for sessions.
     #[schema(value_type = Option<BTreeMap<String, String>>)]
     pub env: Option<BoundedMap<String, MAX_ENV>>,
-    /// Folder for later steps and for sessions. It is created.
+    /// Working directory for later steps and for sessions. It is created if necessary.
     pub workdir: Option<String>,
     /// User of this `run` or `copy`. Alone, it is the user of later steps and of sessions.
     pub user: Option<String>,
 }
 
-/// A named starting point for sessions.
+/// An environment: a named set of preinstalled packages and files for jobs and sessions.
 #[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
 pub struct Environment {
     /// Its builds, newest first, without their logs.
     pub builds: Vec<Build>,
     /// Its name; `OWNER/NAME` if it is another owner's.
     pub name: String,
-    /// Builds with which sessions can begin, by tag.
+    /// Builds that are ready to use, by tag.
     pub tags: BTreeMap<String, Uuid>,
 }
 
@@ -102,7 +106,7 @@ pub struct EnvironmentList {
     pub next_cursor: Option<String>,
 }
 
-/// An attempt to make a version of an environment.
+/// A build of an environment.
 #[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
 pub struct Build {
     #[schema(format = DateTime)]
@@ -117,7 +121,8 @@ pub struct Build {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log: Option<Vec<LogEntry>>,
     pub state: BuildState,
-    /// What has no effect or another one than it seems. It is there with `log`.
+    /// Warnings about instructions that are ignored or may behave unexpectedly. Returned together
+    /// with `log`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warnings: Option<Vec<String>>,
 }
@@ -142,7 +147,7 @@ pub struct LogEntry {
     pub text: String,
 }
 
-/// Subject of an entry: a step that begins or is cached, what it has printed, or a warning.
+/// Type of a log entry: the start of a step, a cached step, a step's output, or a warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[schema(as = BuildLogKind)]

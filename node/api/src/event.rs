@@ -13,7 +13,7 @@ pub struct StateEvent {
     #[schema(required = true)]
     pub node: Option<u64>,
     pub state: JobState,
-    /// The image for which the job waits, while that is on its way.
+    /// Image that the job is waiting for, while it is being downloaded or built.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub waiting_for: Option<String>,
@@ -61,7 +61,7 @@ pub struct TestEvent {
     pub wall_ms: u64,
 }
 
-/// Data of a `replaced` event: the events of `attempt` are void, because attempt `by` has replaced
+/// Data of a `replaced` event: discard the events of `attempt`, because attempt `by` has replaced
 /// it.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize, ToSchema)]
 pub struct ReplacedEvent {

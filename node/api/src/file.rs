@@ -12,11 +12,11 @@ pub struct StoredFile {
     /// Time of the owner's first upload.
     #[schema(format = DateTime)]
     pub created_at: String,
-    /// Time until which the file is kept at least. Every use extends it, and the file does not expire
-    /// while it is needed.
+    /// Earliest expiry time. Every use extends it, and a file does not expire while it is in use.
     #[schema(format = DateTime)]
     pub expires_at: String,
-    /// What needs the file, up to 10 entries. Unless it is empty, the file cannot be removed.
+    /// Jobs, sessions, problems and rejudgings that use the file, up to 10. A file in use cannot be
+    /// removed.
     #[serde(default)]
     #[schema(required = true)]
     pub needed_by: Vec<FileUser>,
@@ -36,7 +36,7 @@ pub struct StoredFile {
 /// Something that needs a stored file.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize, ToSchema)]
 pub struct FileUser {
-    /// Name of the problem, or id of the job, session or rejudging.
+    /// Name of the problem, or ID of the job, session or rejudging.
     pub id: String,
     /// For a session, the job of the run that needs the file. Purging an earlier run releases its
     /// files.
@@ -46,7 +46,7 @@ pub struct FileUser {
     pub kind: FileUserKind,
 }
 
-/// Kind of what needs a stored file.
+/// Type of the resource that uses a stored file.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FileUserKind {

@@ -14,7 +14,7 @@ use super::rejudging::Judgement;
 use super::words::{ConnectionOutcome, DeliveryState, JobState, Party, Priority, Reason, Verdict};
 use super::{Nullable, present};
 
-/// A job.
+/// A job: one submitted program, with its state and result.
 // The fields of the program's output and below are absent in lists: see `JobSummary`.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize, ToSchema)]
 pub struct Job {
@@ -38,8 +38,8 @@ pub struct Job {
     /// Compiler arguments of the submission, if there are any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub compile_args: Vec<String>,
-    /// Connections of a job with a network, by host and outcome. Those to further hosts are summed up
-    /// under the host `*`.
+    /// Outgoing network connections, grouped by host and outcome. If there are too many hosts, the
+    /// rest are combined under `*`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 100)]
     pub connections: Vec<Connections>,
@@ -57,7 +57,7 @@ pub struct Job {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub environment: Option<String>,
-    /// ID of the build that this name stood for when the job was accepted.
+    /// ID of the build that `environment` resolved to when the job was accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub environment_build: Option<String>,
@@ -70,14 +70,14 @@ pub struct Job {
     pub files: Option<Vec<OutputFile>>,
     #[schema(required = true, format = DateTime)]
     pub finished_at: Option<String>,
-    /// Framework that has run the unit tests, or `command`. Not in lists.
+    /// Framework that ran the unit tests, or `command`. Omitted in lists.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub framework: Option<String>,
     /// Test groups, if the job has any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<GroupResult>,
-    /// Job id.
+    /// Job ID.
     pub id: Uuid,
     pub labels: Vec<String>,
     /// Name of the language.
@@ -85,7 +85,7 @@ pub struct Job {
     /// With `include`: true if the whole job is not in this response.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub left_out: bool,
-    /// Most points that a job with `points` gives.
+    /// Maximum possible `points`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub max_points: Option<f64>,
@@ -97,7 +97,7 @@ pub struct Job {
     /// Node that runs the job or ran it last.
     #[schema(required = true)]
     pub node: Option<u64>,
-    /// Owner of the job, if the cluster has tokens.
+    /// Owner (tenant) of the job, if authentication is enabled.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub owner: Option<String>,
@@ -106,7 +106,7 @@ pub struct Job {
     #[schema(nullable = false)]
     pub points: Option<f64>,
     pub priority: Priority,
-    /// Name of the problem that the submission names.
+    /// Name of the problem that the job was submitted to.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub problem: Option<String>,
@@ -122,7 +122,7 @@ pub struct Job {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub replaced_by: Option<Box<Judgement>>,
-    /// True if the job only tries the samples of its problem.
+    /// True if the job runs only the sample tests of its problem.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub samples_only: bool,
     /// Weighted score of a job with tests, from 0 to 1.
@@ -139,7 +139,7 @@ pub struct Job {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, content_encoding = "base64")]
     pub source_base64: Option<String>,
-    /// With `include=source`: the files of any other program.
+    /// With `include=source`: the program's files, if it is not returned as `source`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub source_files: Option<Vec<SubmittedFile>>,
@@ -196,9 +196,9 @@ pub struct Job {
     )]
     #[schema(value_type = Option<u64>)]
     pub wait_estimate_ms: Option<Nullable<u64>>,
-    /// What a job waits for, if not only for its turn: a node with certain labels, one that is not
-    /// drained or lost, an image, or the file storage. A running job can wait for the last two. Not in
-    /// lists.
+    /// Reason why the job is waiting, other than its queue position: it needs a node with certain
+    /// labels, an available node, an image, or the file storage. A running job can also wait for
+    /// the last two. Omitted in lists.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub waiting_for: Option<String>,
@@ -211,7 +211,7 @@ fn submission() -> RefOr<Schema> {
     Ref::from_schema_name("Submission").into()
 }
 
-/// Connections of a job to a port of a host that ended in the same way.
+/// A job's connections with the same host, port and outcome.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize, ToSchema)]
 pub struct Connections {
     /// Number of connections.
@@ -236,7 +236,7 @@ pub struct Attempts {
 pub struct Attempt {
     /// Number of the attempt, from 1.
     pub attempt: u32,
-    /// Node that runs or ran it; null if the node that answers did not observe it.
+    /// Node that runs or ran it; null if the responding node did not observe it.
     #[schema(required = true)]
     pub node: Nullable<u64>,
     /// True if the attempt ended without a result, and the job went back to the queue.
@@ -339,14 +339,15 @@ pub struct JobList {
     pub next_cursor: Option<String>,
 }
 
-/// Streams whose output was cut off at the limit.
+/// Streams whose output was truncated at the limit.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize, ToSchema)]
 pub struct Truncated {
     pub stderr: bool,
     pub stdout: bool,
 }
 
-/// Cause of a verdict: who has failed, and how. Programs decide by this, not by `message`.
+/// Machine-readable cause of a verdict: which component failed, and how. Use this instead of
+/// parsing `message`.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize, ToSchema)]
 pub struct Cause {
     pub party: Party,
@@ -432,8 +433,9 @@ pub struct TestResult {
     )]
     #[schema(value_type = Option<i32>)]
     pub exit_code: Option<Nullable<i32>>,
-    /// Expected output or value; null if any is accepted. Without `include=tests`, it is present only for
-    /// a function or from a problem's solution, and a long one is cut and ends with `…`.
+    /// Expected output or value; null if any is accepted. Without `include=tests`, it is present
+    /// only for a function or from a problem's solution, and a long value is truncated and ends
+    /// with `…`.
     #[serde(
         default,
         deserialize_with = "present",
@@ -473,7 +475,8 @@ pub struct TestResult {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub points: Option<f64>,
-    /// Value that the function has returned, as JSON text. Beyond 1 KiB it is cut, and ends with `…`.
+    /// Value that the function has returned, as JSON text. Beyond 1 KiB it is truncated, and ends
+    /// with `…`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub returned: Option<String>,
@@ -541,7 +544,7 @@ pub struct TestResultLimits {
 pub struct Argument {
     /// Name of the parameter. Without a signature, it is `argument 1` and so on.
     pub name: String,
-    /// Value as JSON text. A long one is cut, and ends with `…`.
+    /// Value as JSON text. A long one is truncated, and ends with `…`.
     pub value: String,
 }
 
@@ -560,11 +563,11 @@ pub struct OutputFile {
     #[schema(required = true)]
     pub missing: Option<String>,
     pub name: String,
-    /// Reason why a file that was cut off is not stored.
+    /// Reason why a file that was truncated is not stored.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub not_stored: Option<String>,
-    /// SHA-256 of a file that was cut off. `GET /v1/files/{sha256}` has the whole file.
+    /// SHA-256 of a file that was truncated. `GET /v1/files/{sha256}` has the whole file.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub sha256: Option<String>,
@@ -572,7 +575,7 @@ pub struct OutputFile {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub size: Option<u64>,
-    /// True if the content was cut off at the limit.
+    /// True if the content was truncated at the limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub truncated: Option<bool>,
@@ -594,7 +597,7 @@ pub struct SubmittedFile {
     pub sha256: Option<String>,
 }
 
-/// Delivery of a job's callback.
+/// Delivery status of a job's webhook (`callback`).
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize, ToSchema)]
 pub struct Delivery {
     /// Attempts that have ended.
@@ -607,7 +610,7 @@ pub struct Delivery {
     pub url: String,
 }
 
-/// An attempt to deliver a callback.
+/// An attempt to deliver a webhook.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize, ToSchema)]
 pub struct DeliveryAttempt {
     /// End of the attempt.

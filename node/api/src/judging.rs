@@ -31,8 +31,7 @@ pub struct GroupRequest {
     /// Name of the group, such as `secret` or `secret/2`.
     #[schema(min_length = 1, max_length = 128)]
     pub name: String,
-    /// Most points that the group gives. Without it, the group gives what its test cases and groups
-    /// give.
+    /// Maximum points for the group. By default, the points come from its test cases and subgroups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 0, maximum = 1000000000)]
     pub points: Option<f64>,
@@ -47,14 +46,14 @@ pub struct GroupRequest {
     /// Skip the rest of the group after its first test case that is not accepted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stop_on_failure: bool,
-    /// Arguments of the checker or interactor in this group, in place of its own.
+    /// Arguments of the checker or interactor in this group, instead of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<String>>, max_items = 256)]
     pub checker_args: Option<ArgsRequest>,
 }
 
-/// A program that talks to the tested program and judges it. It is called like a checker with the
-/// protocol `kattis`.
+/// A program that interacts with the tested program and judges it. It is called like a checker with
+/// the protocol `kattis`.
 #[derive(Debug, Default, Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = Interactor)]
@@ -84,7 +83,7 @@ pub struct InteractorRequest {
 /// Result of a test group.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize, ToSchema)]
 pub struct GroupResult {
-    /// Most points that the group gives.
+    /// Maximum points for the group.
     pub max_points: f64,
     pub name: String,
     /// Points that the program has earned in the group.

@@ -36,7 +36,7 @@ pub struct Language {
     /// Default limits of a job.
     pub limits: LanguageLimits,
     pub name: String,
-    /// Hosts that all programs in this language can reach.
+    /// Hosts that all programs in this language can access.
     #[serde(default)]
     #[schema(required = true)]
     pub network: Vec<String>,
@@ -53,7 +53,7 @@ pub struct Language {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub ready: Option<bool>,
-    /// Requirements of all jobs in this language on the labels of the node.
+    /// Node labels that all jobs in this language require.
     #[serde(default)]
     #[schema(required = true)]
     pub requires: Vec<String>,
@@ -61,8 +61,8 @@ pub struct Language {
     /// File name of a program that is submitted as `source`.
     pub source: String,
     pub title: String,
-    /// Number of changes, for `If-Match`; 0 if the language is defined only in the files of the
-    /// nodes.
+    /// Number of changes, for `If-Match`; 0 if the language is defined only in the nodes'
+    /// configuration files.
     pub version: u64,
     #[schema(required = true)]
     pub version_command: Option<Vec<String>>,

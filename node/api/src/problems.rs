@@ -29,27 +29,29 @@ pub const MAX_PICTURES: usize = 2 << 20;
 /// Key in `included` of the files for languages that have none of their own.
 pub const DEFAULT_INCLUDED: &str = "default";
 
-/// A problem to store. `tests` and what belongs to them are as in a submission.
+/// A problem to store. `tests` and the related fields have the same format as in a job.
 #[derive(Debug, Default, Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = ProblemContent)]
 pub struct ProblemRequest {
-    /// Title for people.
+    /// Display title.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 256)]
     pub title: Option<String>,
-    /// The task. Those with whom the problem is shared get it without the comments of its format.
+    /// Problem statement. Comments in its markup are hidden from the owners with whom the problem
+    /// is shared.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub statement: Option<String>,
     /// Format of the statement; `text` by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(pattern = "^(text|markdown|latex|html)$")]
     pub statement_format: Option<String>,
-    /// Pictures that the statement names: PNG, JPEG, GIF, WebP or SVG. They cannot be stored files.
+    /// Images that the statement refers to: PNG, JPEG, GIF, WebP or SVG. They cannot be stored
+    /// files.
     #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
     #[schema(value_type = Vec<FileRequest>)]
     pub pictures: FilesRequest,
-    /// Files that a submission begins with. They cannot be stored files.
+    /// Starter code for submissions. They cannot be stored files.
     #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
     #[schema(value_type = Vec<FileRequest>)]
     pub starter: FilesRequest,
@@ -67,7 +69,7 @@ pub struct ProblemRequest {
     /// Method that compares the output with the expected output.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checker: Option<CheckerRequest>,
-    /// Program that talks to the submission in each test case, in place of a checker.
+    /// Program that interacts with the submission in each test case, instead of a checker.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interactor: Option<Box<InteractorRequest>>,
     /// Program that computes the points from the results of all test cases. It has the fields of an
@@ -78,7 +80,7 @@ pub struct ProblemRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<GroupRequest>>, max_items = 1000)]
     pub groups: Option<GroupsRequest>,
-    /// Most passes of a test case.
+    /// Maximum number of passes per test case, for multi-pass problems.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 100)]
     pub passes: Option<u32>,
@@ -91,10 +93,12 @@ pub struct ProblemRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 128)]
     pub function: Option<String>,
-    /// Names and types of what each test case calls, in place of `function`.
+    /// Typed signature of the function or class that the test cases call, or the tables of an SQL
+    /// problem. Use it instead of `function`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signature: Option<Box<Signature>>,
-    /// Index of the argument whose value after the call is the result, from 0.
+    /// For functions that modify an argument in place: zero-based index of the argument that holds
+    /// the result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result_argument: Option<usize>,
     /// Permitted difference between a returned number and the expected one; 1e-9 by default.
@@ -114,17 +118,18 @@ pub struct ProblemRequest {
     /// Let calls of the function, or assertions, run in the same process.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub share_process: bool,
-    /// Test files of a framework such as pytest or JUnit, in place of `tests`.
+    /// Test files of a framework such as pytest or JUnit, instead of `tests`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unit_tests: Option<Box<UnitTestsRequest>>,
-    /// Limits of submissions; those of the language apply to the others. A submission can change them.
+    /// Resource limits of submissions. Omitted limits default to the language's. A submission can
+    /// override them.
     #[serde(default)]
     pub limits: LimitsRequest,
-    /// Factors by which languages have more or less CPU time and wall-clock time.
+    /// Multipliers for the CPU and wall-clock time limits, by language.
     #[serde(default, skip_serializing_if = "is_empty")]
     #[schema(value_type = BTreeMap<String, f64>)]
     pub time_factors: BoundedMap<f64, MAX_LANGUAGES>,
-    /// Maximum size of a submission.
+    /// Maximum size of a submission, in KiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1)]
     pub source_kb: Option<u64>,
@@ -144,28 +149,28 @@ pub struct ProblemRequest {
     #[serde(default, skip_serializing_if = "is_empty")]
     #[schema(value_type = BTreeMap<String, Vec<FileRequest>>)]
     pub included: BoundedMap<FilesRequest, MAX_LANGUAGES>,
-    /// Accept answers in place of a program, with the language `text`: one file for each test case,
+    /// Accept answers instead of a program, with the language `text`: one file for each test case,
     /// whose name begins with the last argument of the case.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub answers: bool,
-    /// Further arguments of the compiler, for each of the `languages`.
+    /// Extra compiler arguments, for each of the `languages`.
     #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
     #[schema(value_type = Vec<String>, max_items = 256)]
     pub compile_args: BoundedVec<String, MAX_ARGS>,
-    /// A model solution. The problem is stored only if it passes and an empty submission fails. It is
-    /// stored itself only with `keep_solution`.
+    /// Reference solution. The problem is stored only if this solution passes and an empty
+    /// submission fails. The solution itself is stored only with `keep_solution`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub solution: Option<Box<SolutionRequest>>,
     /// Keep the `solution`, so that it supplies the expected values of `custom_tests`. Other owners never
     /// see it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_solution: bool,
-    /// Let the `solution` supply the expected values that `tests` lack.
+    /// Compute missing expected values of `tests` by running the `solution`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fill_expected: bool,
 }
 
-/// A model solution, with these fields of a submission.
+/// A reference solution, with these fields of a submission.
 #[derive(Debug, Default, Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = Solution)]
@@ -180,13 +185,13 @@ pub struct SolutionRequest {
     pub entrypoint: Option<String>,
 }
 
-/// The jobs with which a problem was tried before it was stored.
+/// The jobs that validated a problem before it was stored.
 #[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
 pub struct Trial {
     /// Job of an empty submission.
     #[schema(format = Uuid)]
     pub empty: String,
-    /// Job of the model solution, if there is one.
+    /// Job of the reference solution, if there is one.
     #[schema(required = true, format = Uuid)]
     pub solution: Option<String>,
 }
@@ -225,7 +230,7 @@ pub struct Problem {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, value_type = Option<Signature>)]
     pub signature: Option<Value>,
-    /// With `signature`: generated code with which a learner begins, by language.
+    /// With `signature`: generated starter code, by language.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub starters: Option<BTreeMap<String, String>>,
@@ -233,11 +238,11 @@ pub struct Problem {
     pub tests: u32,
     #[schema(required = true)]
     pub title: Option<String>,
-    /// Only in the answer to `PUT`, with a solution or unit tests.
+    /// Only in the response to `PUT`, with a solution or unit tests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub trial: Option<Trial>,
-    /// Number of changes, from 1.
+    /// Version number, which starts at 1 and increases with each change.
     pub version: u64,
 }
 
@@ -269,7 +274,7 @@ pub struct OwnerResults {
     pub problems: BTreeMap<String, BestSubmission>,
 }
 
-/// The last submission with the highest score, and the number of all.
+/// The latest submission with the highest score, and the total number of submissions.
 #[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
 pub struct BestSubmission {
     pub best: Judgement,

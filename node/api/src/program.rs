@@ -16,8 +16,8 @@ pub const MAX_ARGS: usize = 256;
 #[serde(deny_unknown_fields)]
 #[schema(as = SourceFile)]
 pub struct FileRequest {
-    /// Relative path in the job's folder, without empty, `.` or `..` parts. It must not begin with
-    /// `-`.
+    /// Relative path in the job's directory, without empty, `.` or `..` parts. It must not begin
+    /// with `-`.
     #[schema(min_length = 1, max_length = 255, pattern = "^[^-/]")]
     pub name: String,
     /// Content as text.
@@ -36,42 +36,43 @@ pub struct FileRequest {
 /// The files of a program.
 pub type FilesRequest = BoundedVec<FileRequest, MAX_FILES>;
 
-/// Limits of a run. Omitted limits are those of the language. The settings of the nodes cap each
-/// value.
+/// Resource limits of a run. Omitted limits default to the language's. The nodes' settings define
+/// the maximum of each.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 #[schema(as = Limits)]
 pub struct LimitsRequest {
-    /// CPU time (user and system) of all processes.
+    /// CPU time (user and system) of all processes, in milliseconds.
     #[schema(minimum = 1)]
     pub cpu_ms: Option<u64>,
-    /// Wall-clock time.
+    /// Wall-clock time (timeout), in milliseconds.
     #[schema(minimum = 1)]
     pub wall_ms: Option<u64>,
-    /// Memory, including the files that the program writes.
+    /// Memory in KiB, including the files that the program writes.
     #[schema(minimum = 16384)]
     pub memory_kb: Option<u64>,
-    /// Number of processes and threads at one time.
+    /// Maximum number of concurrent processes and threads.
     #[schema(minimum = 1)]
     pub processes: Option<u64>,
-    /// Size of the output that is kept, for stdout and stderr each.
+    /// Maximum output to keep, in KiB, for each of stdout and stderr.
     #[schema(minimum = 1)]
     pub output_kb: Option<u64>,
     /// Number of open files per process.
     #[schema(minimum = 32)]
     pub open_files: Option<u64>,
-    /// Size of a single file.
+    /// Maximum size of a single file, in KiB.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1)]
     pub file_kb: Option<u64>,
-    /// Size of the stack.
+    /// Stack size, in KiB.
     #[schema(minimum = 128)]
     pub stack_kb: Option<u64>,
-    /// Space for the changes that a session makes to its image. Only for the creation of a session.
+    /// Disk space that a session can write, in MiB. Only valid when creating a session.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1)]
     pub disk_mb: Option<u64>,
-    /// Processors of a session, also a fraction; 1 by default. Only for the creation of a session.
+    /// Number of CPUs of a session, which may be fractional; 1 by default. Only valid when creating
+    /// a session.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 0.1)]
     pub cpus: Option<f64>,

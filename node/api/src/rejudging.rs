@@ -17,7 +17,7 @@ pub const MAX_NAMES: usize = 100;
 #[serde(deny_unknown_fields)]
 #[schema(as = RejudgingRequest)]
 pub struct RejudgingRequest {
-    /// Ids of the jobs.
+    /// IDs of the jobs.
     #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
     #[schema(value_type = Vec<Uuid>, max_items = 1000)]
     pub ids: BoundedVec<String, MAX_JOBS>,
@@ -37,11 +37,11 @@ pub struct RejudgingRequest {
     #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
     #[schema(value_type = Vec<Verdict>, max_items = 100)]
     pub verdicts: BoundedVec<String, MAX_NAMES>,
-    /// Jobs that were submitted then or later.
+    /// Jobs submitted at or after this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime)]
     pub submitted_after: Option<String>,
-    /// Jobs that were submitted earlier.
+    /// Jobs submitted before this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(format = DateTime)]
     pub submitted_before: Option<String>,
@@ -88,9 +88,9 @@ pub struct RejudgingList {
 /// Result of a job, as far as it is compared.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize, ToSchema)]
 pub struct Judgement {
-    /// Id of the job.
+    /// ID of the job.
     pub id: Uuid,
-    /// Most points that a job with `points` gives.
+    /// Maximum possible `points`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub max_points: Option<f64>,

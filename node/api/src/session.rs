@@ -15,69 +15,76 @@ use super::submission::{FilesRequest, HostsRequest, LimitsRequest, MAX_ENV, MAX_
 #[serde(default, deny_unknown_fields)]
 #[schema(as = NewSession)]
 pub struct SessionRequest {
-    /// Language of its runs: `python` (the default), `javascript`, `typescript` or `bash`.
+    /// Default language of the session's code: `python` (the default), `javascript`, `typescript`
+    /// or `bash`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub language: Option<String>,
-    /// Image of its machine: that of a language, or one that the operator allows. By default that of
-    /// `python`. Code needs Python 3.11 or newer in it, and commands only a shell.
+    /// Container image: a language's image, or another that the operator allows. The default is the
+    /// image of `python`. Running `code` requires Python 3.11 or newer in the image; a `command`
+    /// requires only a shell.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
-    /// Environment to begin with, in place of an image: `NAME`, `NAME:TAG` or `NAME:BUILD`.
+    /// Environment to start from, instead of an image: `NAME`, `NAME:TAG` or `NAME:BUILD`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub environment: Option<String>,
     /// Adds the environment's `ENTRYPOINT` and `CMD` to the `start` commands.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub entrypoint: Option<bool>,
-    /// User of its runs; `user` by default. Others, such as `root`, need the permission to be root.
+    /// User to run code and commands as; `user` by default. Any other user, such as `root`,
+    /// requires the root permission.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// With `false`, its programs cannot become root with `sudo`. Calls with `user` still can.
+    /// Set to `false` to prevent programs from becoming root with `sudo`. API requests can still
+    /// select root with `user`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sudo: Option<bool>,
-    /// With `image`, users have only the rights that the image gives them. It excludes `sudo`.
+    /// With `image`, users have only the rights that the image gives them. Cannot be combined with
+    /// `sudo`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub permissions: Option<Permissions>,
-    /// Folder in which its runs begin; `/home/user` by default.
+    /// Working directory; `/home/user` by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cwd: Option<String>,
     /// Commands that start in the background with the session, and again after each restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<String>>, max_items = 16)]
     pub start: Option<BoundedVec<String, 16>>,
-    /// Readiness check: a command that succeeds once the servers of `start` answer. The creation waits for
-    /// it, and so do commands, code and ports after each fork, rewind and restore.
+    /// Readiness check: a command that succeeds once the servers of `start` are up. Creating the
+    /// session waits for it, and so do commands, code and ports after each fork, rewind and
+    /// restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready: Option<String>,
-    /// Time for which `ready` is repeated, in seconds; 120 by default.
+    /// Timeout of the `ready` check, in seconds; 120 by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 240)]
     pub ready_timeout_s: Option<u32>,
-    /// Files that the session begins with.
+    /// Files to add to the new session.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<super::submission::FileRequest>>, max_items = 100)]
     pub files: Option<FilesRequest>,
-    /// Limits of each run.
+    /// Resource limits of each run.
     #[serde(deserialize_with = "super::object::read")]
     pub limits: LimitsRequest,
     /// Environment variables of each run.
     #[schema(schema_with = env)]
     pub env: BoundedMap<String, MAX_ENV>,
-    /// Time for which the session is kept after its last run, in seconds. Less than 30 counts as 30.
+    /// Time to keep the session after its last run, in seconds. Values below 30 are raised to 30.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_s: Option<u64>,
-    /// Time for which its machine stays without runs and processes, in seconds: up to 3600, by default 600.
+    /// Idle timeout in seconds: a session without runs or processes is parked after this time. The
+    /// default is 600, and the maximum 3600.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(maximum = 3600)]
     pub idle_s: Option<u32>,
     /// Labels of its jobs.
     #[schema(value_type = Vec<String>, max_items = 14)]
     pub labels: BoundedVec<String, MAX_LABELS>,
-    /// Your own name for the user of your application that this is for, such as an account ID. Limits,
-    /// turns in the queue, results and usage go by it. A temporary token sets it.
+    /// Your application's identifier for the user, such as an account ID. Limits, fair queueing,
+    /// results and usage are tracked per end user. A temporary token sets this field automatically.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 128)]
     pub end_user: Option<String>,
-    /// Hosts that its runs can reach.
+    /// Hosts that the session can access over the network.
     #[schema(schema_with = super::submission::hosts)]
     pub network: HostsRequest,
 }
@@ -89,21 +96,23 @@ pub struct SessionRequest {
 pub struct RunRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
-    /// Language of the code, if it is not that of the session. Each language has its own variables.
+    /// Language of the code; the session's by default. Each language has its own variables.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub language: Option<String>,
-    /// Name for other variables than those that the code of this language has otherwise.
+    /// Name of a separate execution context, which has its own variables.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 128)]
     pub context: Option<String>,
-    /// Command for bash, instead of `code`. It sees the files, but not the variables.
+    /// Bash command to run instead of `code`. It shares the session's files, but not the code's
+    /// variables.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<String>,
-    /// Answers as soon as the command has started, unless `wait` is given. It has no time limits but its own,
-    /// and is not repeated unless `repeat` says so.
+    /// Run the command in the background. The request returns as soon as the command starts, unless
+    /// `wait` is given. Only time limits set on this run apply, and it is retried only if `repeat`
+    /// is true.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub background: bool,
-    /// User of the command and of the files, if it is not that of the session.
+    /// User of the command and of the files; the session's by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
     /// Keeps the command's input open for clients that attach to its job.
@@ -115,7 +124,7 @@ pub struct RunRequest {
     /// Standard input of the code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stdin: Option<String>,
-    /// Folder in which the run begins, if it is not that of the session.
+    /// Working directory; the session's by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cwd: Option<String>,
     /// Environment variables in addition to those of the session.
@@ -126,21 +135,21 @@ pub struct RunRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<super::submission::FileRequest>>, max_items = 100)]
     pub files: Option<FilesRequest>,
-    /// Limits that replace those of the session in this run.
+    /// Resource limits that override the session's for this run.
     #[serde(default, deserialize_with = "super::object::read")]
     pub limits: LimitsRequest,
-    /// Whether another node repeats the run if its node dies. By default it does, unless the last checkpoint
-    /// has a part of the run's writes; `true` repeats it even then. A run that is not repeated ends with
-    /// `internal_error`.
+    /// Whether to retry the run on another node if its node fails. By default it is retried unless
+    /// the last checkpoint contains some of its writes; `true` retries it even then. A run that is
+    /// not retried ends with `internal_error`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeat: Option<bool>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_output_limit: Option<OnOutputLimit>,
 }
 
-/// Treatment of output above `output_kb`. `kill`, the default except in the background, keeps the beginning
-/// and ends the run at ten times the limit. With `truncate` the run goes on, and each stream keeps its
-/// beginning and its end around a line that names the gap.
+/// What happens when output exceeds `output_kb`. `kill` keeps the beginning, and stops the run at
+/// ten times the limit; it is the default except in the background. `truncate` lets the run
+/// continue, and keeps the beginning and end of each stream, with a line that marks the gap.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum OnOutputLimit {
@@ -153,7 +162,7 @@ pub enum OnOutputLimit {
 #[serde(deny_unknown_fields)]
 #[schema(as = Rewind)]
 pub struct RewindRequest {
-    /// Number of the run whose files and variables are wanted.
+    /// Number of the run whose checkpoint (snapshot of files and variables) to use.
     pub to: u32,
 }
 
@@ -162,11 +171,11 @@ pub struct RewindRequest {
 #[serde(deny_unknown_fields)]
 #[schema(as = SessionPoint)]
 pub struct PointRequest {
-    /// Number of the run whose files and variables are wanted.
+    /// Number of the run whose checkpoint (snapshot of files and variables) to use.
     pub run: Option<u32>,
 }
 
-/// New settings of a session. Those that are left out stay as they are.
+/// New settings of a session. Omitted fields are unchanged.
 #[derive(Debug, Default, Deserialize, Serialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 #[schema(as = SessionChange)]
@@ -176,27 +185,29 @@ pub struct ChangeRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<String>>, max_items = 16)]
     pub start: Option<BoundedVec<String, 16>>,
-    /// Command that succeeds once the servers of `start` answer. Null or an empty text removes it.
+    /// Readiness check: a command that succeeds once the servers of `start` are up. Null or an
+    /// empty string removes it.
     #[serde(
         deserialize_with = "null_as_empty",
         skip_serializing_if = "Option::is_none"
     )]
     pub ready: Option<String>,
-    /// Time for which `ready` is repeated, in seconds.
+    /// Timeout of the `ready` check, in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 240)]
     pub ready_timeout_s: Option<u32>,
-    /// Hosts that it can reach from now on.
+    /// New list of hosts that the session can access.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<String>>)]
     pub network: Option<HostsRequest>,
     /// Whether its programs can become root with `sudo` from now on, if it has `root`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sudo: Option<bool>,
-    /// Time for which it is kept from now on and after each run, in seconds. Less than 30 counts as 30.
+    /// Time to keep the session, in seconds, counted from now and from each later run. Values below
+    /// 30 are raised to 30.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_s: Option<u64>,
-    /// Time for which its machine stays without runs and processes, in seconds.
+    /// Idle timeout in seconds: a session without runs or processes is parked after this time.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(maximum = 3600)]
     pub idle_s: Option<u32>,
@@ -214,7 +225,8 @@ fn null_as_empty<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<St
     Ok(Some(Option::deserialize(field)?.unwrap_or_default()))
 }
 
-/// A `live` session has a machine on a node. A `parked` one is only data until its next run.
+/// State of a session. A `live` session has a running container. A `parked` session is saved, and
+/// resumes on its next run.
 #[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[schema(as = MachineState)]
@@ -224,10 +236,10 @@ pub enum SessionState {
     Parked,
 }
 
-/// A session.
+/// A session: a sandbox that keeps its files and variables between runs.
 #[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
 pub struct Session {
-    /// Processors of its machine.
+    /// Number of CPUs.
     #[serde(default)]
     #[schema(required = true)]
     pub cpus: f64,
@@ -236,30 +248,30 @@ pub struct Session {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub end_user: Option<String>,
-    /// Environment that it began with.
+    /// Environment that the session was created from.
     #[serde(default)]
     #[schema(required = true)]
     pub environment: Option<String>,
-    /// Time until which it is kept; null while a run is under way.
+    /// Expiry time; null while a run is in progress.
     #[schema(required = true)]
     pub expires_at: Option<String>,
     pub id: Uuid,
-    /// Time for which its machine stays without runs and processes, in seconds.
+    /// Idle timeout in seconds: a session without runs or processes is parked after this time.
     #[serde(default)]
     #[schema(required = true)]
     pub idle_s: u32,
-    /// Image of its machine; null for the standard one.
+    /// Container image; null for the standard image.
     #[serde(default)]
     #[schema(required = true)]
     pub image: Option<String>,
     /// Job of the last run.
     pub job: Uuid,
     pub language: String,
-    /// Hosts that it can reach.
+    /// Hosts that the session can access over the network.
     #[serde(default)]
     #[schema(required = true)]
     pub network: Vec<String>,
-    /// Node that has its machine; null if it is parked.
+    /// Node that hosts the session; null if it is parked.
     #[serde(default)]
     #[schema(required = true)]
     pub node: Option<u64>,
@@ -270,15 +282,15 @@ pub struct Session {
     /// Present if its users have only the rights that the image gives them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub permissions: Option<Permissions>,
-    /// Command that succeeds once the servers of `start` answer.
+    /// Readiness check: a command that succeeds once the servers of `start` are up.
     #[serde(default)]
     #[schema(required = true)]
     pub ready: Option<String>,
-    /// Time for which `ready` is repeated, in seconds.
+    /// Timeout of the `ready` check, in seconds.
     #[serde(default)]
     #[schema(required = true)]
     pub ready_timeout_s: u64,
-    /// True if its runs may be root, or any other user.
+    /// True if the session can run programs as root or any other user.
     #[serde(default)]
     #[schema(required = true)]
     pub root: bool,
@@ -295,11 +307,11 @@ pub struct Session {
     #[serde(default)]
     #[schema(required = true)]
     pub sudo: bool,
-    /// Time for which it is kept after its last run, in seconds.
+    /// Time to keep the session after its last run, in seconds.
     #[serde(default)]
     #[schema(required = true)]
     pub ttl_s: u64,
-    /// User of its runs.
+    /// Default user of code and commands.
     #[serde(default)]
     #[schema(required = true)]
     pub user: String,
@@ -315,22 +327,22 @@ pub struct SessionList {
     pub next_cursor: Option<Uuid>,
 }
 
-/// Saved state that a run began with.
+/// Checkpoint from which the session was restored before a run.
 #[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
 pub struct Restored {
     /// Run after which the files and variables were saved.
     pub from_run: u32,
-    /// True: a run does not begin without all files.
+    /// Always true, because a run starts only after all files are restored.
     pub files: bool,
     pub state: RestoredState,
-    /// Variables that could not be saved or made again, such as connections.
+    /// Variables that could not be saved or recreated, such as connections.
     pub lost: Vec<String>,
-    /// Variables that are back but can behave differently, and modules whose own state may be gone,
-    /// such as `module logging`.
+    /// Variables that were restored but may behave differently, and modules whose own state may be
+    /// gone, such as `module logging`.
     #[serde(default)]
     #[schema(required = true)]
     pub changed: Vec<String>,
-    /// Command lines of the processes in the background that have ended.
+    /// Command lines of the background processes that did not survive the restore.
     #[serde(default)]
     #[schema(required = true)]
     pub processes: Vec<String>,
@@ -392,15 +404,15 @@ pub struct SessionRun {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub notice: Option<String>,
-    /// Process of its command.
+    /// Process ID of the command.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub pid: Option<i32>,
-    /// Null unless the variables come from a saved state instead of a waiting interpreter.
+    /// Details of the restore, if the variables were loaded from a checkpoint; otherwise null.
     #[schema(required = true)]
     pub restored: Option<Restored>,
-    /// What the code has shown besides its output: the value of its last expression, plots, tables.
-    /// Each has a text or base64 for one or more media types.
+    /// Rich results of the code, such as plots, tables and the value of its last expression. Each
+    /// maps one or more media types to text or base64 data.
     pub results: Vec<BTreeMap<String, String>>,
     pub run: u32,
     pub session: Uuid,
@@ -467,7 +479,7 @@ pub struct PathEntry {
     pub kind: PathType,
 }
 
-/// Paths in a folder. Each folder stands before its content.
+/// Paths in a directory. Each directory is listed before its contents.
 #[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
 pub struct PathEntries {
     pub entries: Vec<PathEntry>,
@@ -504,7 +516,7 @@ pub struct SessionProcess {
     pub command: String,
     /// CPU time, with that of the children that it has waited for.
     pub cpu_ms: u64,
-    /// Resident memory.
+    /// Resident memory, in KiB.
     pub memory_kb: u64,
     pub pid: i32,
     /// Run whose command has started it; null if that has ended, or the process has detached itself.
@@ -518,10 +530,10 @@ pub struct SessionProcess {
 pub struct SessionProcesses {
     /// CPU time since the machine's start.
     pub cpu_ms: u64,
-    /// Space that the changes to the image take.
+    /// Disk space used by the session's changes to its image, in KiB.
     pub disk_kb: u64,
     /// Memory that cannot be reclaimed.
     pub memory_kb: u64,
-    /// Without the interpreters of code.
+    /// Running processes, excluding the interpreters that run `code`.
     pub processes: Vec<SessionProcess>,
 }

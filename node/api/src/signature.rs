@@ -25,14 +25,15 @@ pub struct Signature {
     /// Type of the returned value; `void` by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub returns: Option<String>,
-    /// Parameter of whose nodes the function returns one. The result is that node's `val`, or its
-    /// position in a linked list.
+    /// For a function that returns a node: the parameter that contains this node. The result is the
+    /// node's `val`, or its position in a linked list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub returns_node_of: Option<String>,
     /// Parameter of which the function returns a deep copy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub returns_copy_of: Option<String>,
-    /// The function returns how many items of the `result_argument` count.
+    /// True if the function returns a length, and only that many items of the `result_argument` are
+    /// compared.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub returns_length: bool,
     /// Name of the class; `Solution` by default for a function.
@@ -69,10 +70,12 @@ pub struct Parameter {
     /// `NaryNode`, `GraphNode`, `NextTreeNode`, `T[]`, `list<T>`, `map<K,V>` or `T?`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// Earlier parameter of whose nodes the argument names one, by its `val`.
+    /// For an argument that refers to a node by its `val`: the earlier parameter that contains this
+    /// node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_of: Option<String>,
-    /// Earlier linked list whose tail is linked to the argument's position; -1 for none.
+    /// For a linked list with a cycle: the earlier parameter with that list. The argument is the
+    /// position to which its tail links, or -1 for no cycle.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tail_of: Option<String>,
     /// Whether the function gets the argument; true by default, except with `tail_of`.
@@ -116,12 +119,13 @@ pub struct Column {
     pub kind: String,
 }
 
-/// A signature whose starters are requested.
+/// A signature to generate starter code for.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StartersRequest {
     pub signature: Signature,
-    /// Index of the argument whose value after the call is the result, from 0.
+    /// For functions that modify an argument in place: zero-based index of the argument that holds
+    /// the result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result_argument: Option<usize>,
 }
@@ -129,7 +133,7 @@ pub struct StartersRequest {
 /// Starters for the languages of the cluster.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
 pub struct Starters {
-    /// Code with which a learner begins, by language.
+    /// Starter code, by language.
     pub starters: BTreeMap<String, String>,
     /// Reason why the signature cannot be called, for each of the other languages.
     pub unavailable: BTreeMap<String, String>,

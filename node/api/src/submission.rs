@@ -45,10 +45,10 @@ pub const MAX_HEADERS: usize = 16;
 pub struct JobRequest {
     /// Name or alias of a language.
     pub language: String,
-    /// Program, if it is a single file.
+    /// Source code, for a program with a single file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
-    /// Program, if it has several files.
+    /// Source files, for a program with several files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<FileRequest>>, min_items = 1, max_items = 100)]
     pub files: Option<FilesRequest>,
@@ -67,8 +67,8 @@ pub struct JobRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(pattern = "^[0-9A-Fa-f]{64}$")]
     pub stdin_sha256: Option<String>,
-    /// Name of a stored problem, which has the test cases and all that belongs to them, and limits.
-    /// One that is shared with you is `OWNER/NAME`.
+    /// Name of a stored problem to judge the program against. It supplies the tests, their settings
+    /// and the limits. Use `OWNER/NAME` for a problem that is shared with you.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 193)]
     pub problem: Option<String>,
@@ -76,10 +76,10 @@ pub struct JobRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 128)]
     pub test_set: Option<String>,
-    /// Try only the tests of the `problem` that are not hidden. The job does not count as a submission to it.
+    /// Run only the sample (visible) tests of the `problem`, without recording a score.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub samples_only: bool,
-    /// Own inputs, in place of the tests of the `problem`. The job does not count as a submission to it.
+    /// Run your own test cases instead of the tests of the `problem`, without recording a score.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<CustomTest>>, min_items = 1, max_items = 100)]
     pub custom_tests: Option<BoundedVec<CustomTest, MAX_CUSTOM_TESTS>>,
@@ -93,14 +93,15 @@ pub struct JobRequest {
     /// Method that compares the output with the expected output.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checker: Option<CheckerRequest>,
-    /// Program that talks to the tested program in each test case, in place of a checker.
+    /// Program that interacts with the tested program in each test case, instead of a checker.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interactor: Option<Box<InteractorRequest>>,
-    /// Test groups. Groups that only test cases name need no entry.
+    /// Settings of test groups (subtasks). A group with default settings needs no entry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<GroupRequest>>, max_items = 1000)]
     pub groups: Option<GroupsRequest>,
-    /// Most passes of a test case, if the checker or interactor can ask for further ones.
+    /// Maximum number of passes per test case, if the checker or interactor can request another
+    /// pass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 100)]
     pub passes: Option<u32>,
@@ -113,10 +114,12 @@ pub struct JobRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 128)]
     pub function: Option<String>,
-    /// Names and types of what each test case calls, in place of `function`.
+    /// Typed signature of the function or class that the test cases call, or the tables of an SQL
+    /// problem. Use it instead of `function`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signature: Option<Box<Signature>>,
-    /// Index of the argument whose value after the call is the result, from 0.
+    /// For functions that modify an argument in place: zero-based index of the argument that holds
+    /// the result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result_argument: Option<usize>,
     /// Permitted difference between a returned number and the expected one; 1e-9 by default.
@@ -136,14 +139,14 @@ pub struct JobRequest {
     /// Let calls of the function, or assertions, run in the same process.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub share_process: bool,
-    /// Test files of a framework such as pytest or JUnit, in place of `tests`.
+    /// Test files of a framework such as pytest or JUnit, instead of `tests`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unit_tests: Option<Box<UnitTestsRequest>>,
-    /// Names or patterns of files in the job's folder to return with the result.
+    /// Names or patterns of files in the job's directory to return with the result.
     #[serde(default)]
     #[schema(value_type = Vec<String>, max_items = 16)]
     pub outputs: OutputsRequest,
-    /// Arguments of the program.
+    /// Command-line arguments of the program.
     #[serde(default)]
     #[schema(schema_with = args)]
     pub args: BoundedVec<String, MAX_ARGS>,
@@ -155,15 +158,15 @@ pub struct JobRequest {
     #[serde(default)]
     #[schema(schema_with = env)]
     pub env: BoundedMap<String, MAX_ENV>,
-    /// Limits that replace the defaults of the language.
+    /// Resource limits that override the language's defaults.
     #[serde(default, deserialize_with = "super::object::read")]
     pub limits: LimitsRequest,
     /// Labels to filter jobs by.
     #[serde(default)]
     #[schema(schema_with = labels)]
     pub labels: BoundedVec<String, MAX_LABELS>,
-    /// Your own name for the user of your application that this is for, such as an account ID. Limits,
-    /// turns in the queue, results and usage go by it. A temporary token sets it.
+    /// Your application's identifier for the user, such as an account ID. Limits, fair queueing,
+    /// results and usage are tracked per end user. A temporary token sets this field automatically.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 128)]
     pub end_user: Option<String>,
@@ -179,7 +182,7 @@ pub struct JobRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<words::Priority>)]
     pub priority: Option<String>,
-    /// HTTP callback to send when the job has finished.
+    /// Webhook to call when the job has finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub callback: Option<CallbackRequest>,
     /// Accept input for the program while it runs.
@@ -203,7 +206,8 @@ pub struct JobRequest {
     /// Commands that replace those of the language. They cannot be combined with `problem`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commands: Option<CommandsRequest>,
-    /// Hosts that the program and its compiler can reach. Without any, they have no network.
+    /// Hosts that the program and its compiler can access. Without any, they have no network
+    /// access.
     #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
     #[schema(schema_with = hosts)]
     pub network: HostsRequest,
@@ -267,7 +271,8 @@ pub struct TestRequest {
     )]
     #[schema(value_type = Value)]
     pub returns: Option<Box<RawValue>>,
-    /// Code that must run to its end after the program, such as `assert twice(2) == 4`.
+    /// Code that runs after the program and must complete without an error, such as `assert
+    /// twice(2) == 4`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1)]
     pub assertion: Option<String>,
@@ -289,18 +294,18 @@ pub struct TestRequest {
     #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
     #[schema(value_type = Vec<String>, max_items = 256)]
     pub args: ArgsRequest,
-    /// Files that the program finds in its folder in this test case.
+    /// Files that the program finds in its directory in this test case.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<FileRequest>>, min_items = 1, max_items = 100)]
     pub files: Option<FilesRequest>,
-    /// Arguments of the checker or interactor, in place of its own and those of the group.
+    /// Arguments of the checker or interactor, instead of its own and those of the group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<String>>, max_items = 256)]
     pub checker_args: Option<ArgsRequest>,
 }
 
-/// An own input for a problem. Without an expected value, the problem's solution supplies one if it
-/// was kept. Otherwise the result is only shown.
+/// A custom test case for a problem. Without an expected value, the problem's solution supplies one
+/// if it was kept. Otherwise the result is only shown.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CustomTest {
@@ -329,10 +334,10 @@ pub struct CustomTest {
 #[serde(default, deny_unknown_fields)]
 #[schema(as = TestLimits)]
 pub struct TestLimitsRequest {
-    /// CPU time.
+    /// CPU time, in milliseconds.
     #[schema(minimum = 1)]
     pub cpu_ms: Option<u64>,
-    /// Wall-clock time.
+    /// Wall-clock time (timeout), in milliseconds.
     #[schema(minimum = 1)]
     pub wall_ms: Option<u64>,
 }
@@ -440,14 +445,15 @@ pub struct UnitTestsRequest {
     #[serde(default)]
     #[schema(value_type = Vec<FileRequest>)]
     pub files: FilesRequest,
-    /// Further files for a second run, whose tests are hidden.
+    /// Additional files for a second run, whose tests are hidden.
     #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
     #[schema(value_type = Vec<FileRequest>)]
     pub hidden_files: FilesRequest,
     /// pytest, unittest, junit, go, cargo, node, mocha, jest, minitest, catch2, doctest, googletest or unity; by default the one that the files use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub framework: Option<String>,
-    /// Command that builds and runs the tests, in place of a framework. It is judged by its `report`, or by `success`.
+    /// Command that builds and runs the tests, instead of a framework. It is judged by its
+    /// `report`, or by `success`.
     #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
     #[schema(value_type = Vec<String>, max_items = 64)]
     pub command: BoundedVec<String, 64>,
@@ -465,7 +471,8 @@ pub struct UnitTestsRequest {
     #[serde(default)]
     #[schema(value_type = BTreeMap<String, u32>)]
     pub weights: BoundedMap<u32, 256>,
-    /// Time limit of each test. The tests after it still run.
+    /// Time limit of each test, in milliseconds. If a test exceeds it, the remaining tests still
+    /// run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1)]
     pub test_ms: Option<u64>,
@@ -484,7 +491,7 @@ impl PartialSchema for CheckerRequest {
             .item(name)
             .item(Ref::from_schema_name(CheckerObject::name()))
             .description(Some(
-                "Who compares what was printed with what was expected: a name, or an object with more about it",
+                "How to compare the output with the expected output: the name of a checker, or an object with options",
             ))
             .into()
     }
@@ -525,7 +532,7 @@ impl<'de> Deserialize<'de> for CheckerRequest {
     }
 }
 
-/// HTTP callback to send when the job has finished.
+/// Webhook to call when the job has finished.
 #[derive(Debug, Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = Callback)]
@@ -537,7 +544,7 @@ pub struct CallbackRequest {
     #[serde(default)]
     #[schema(schema_with = callback_headers)]
     pub headers: BoundedMap<String, MAX_HEADERS>,
-    /// Key that signs the deliveries; no control characters.
+    /// Secret for signing the webhook requests. It must not contain control characters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 8, max_length = 256)]
     pub secret: Option<String>,
@@ -565,7 +572,7 @@ fn compile_args() -> RefOr<Schema> {
         .items(strings(0, 4096))
         .max_items(Some(MAX_ARGS))
         .description(Some(
-            "Arguments for the compiler, behind the language's own; only for languages that have a compile step",
+            "Extra compiler arguments, added after the language's own; only for compiled languages",
         ))
         .into()
 }
@@ -575,7 +582,7 @@ fn labels() -> RefOr<Schema> {
     ArrayBuilder::new()
         .items(strings(1, 128))
         .max_items(Some(MAX_LABELS))
-        .description(Some("Marks to find the job by; no control characters"))
+        .description(Some("Labels to filter jobs by; no control characters"))
         .into()
 }
 
@@ -599,7 +606,7 @@ pub fn hosts() -> RefOr<Schema> {
         .items(strings(1, 300))
         .max_items(Some(MAX_HOSTS))
         .description(Some(
-            "Hosts that programs can reach at the ports 80 and 443, or at the named one: `pypi.org`, `*.example.com`, `host:8080`. The operator of the cluster decides what can be asked for (`--network-allow`)",
+            "Hosts that programs can access, on ports 80 and 443 unless a port is given: `pypi.org`, `*.example.com`, `host:8080`. The operator must allow each host with `--network-allow`",
         ))
         .into()
 }
@@ -612,7 +619,7 @@ pub fn env() -> RefOr<Schema> {
         .additional_properties(Some(AdditionalProperties::RefOr(strings(0, 4096).into())))
         .property_names(Some(strings(1, 4096).pattern(Some("^[^=\\u0000]+$"))))
         .max_properties(Some(MAX_ENV))
-        .description(Some("Variables of the environment"))
+        .description(Some("Environment variables"))
         .into()
 }
 
@@ -628,7 +635,7 @@ fn callback_headers() -> RefOr<Schema> {
         ))
         .max_properties(Some(MAX_HEADERS))
         .description(Some(
-            "Headers to send along; none that belongs to the connection, and none that begins with Quorun-",
+            "Extra headers of the webhook request. Connection headers and names that begin with Quorun- are not allowed",
         ))
         .into()
 }

@@ -15,23 +15,24 @@ pub const MAX_ITEMS: usize = 64;
 #[serde(deny_unknown_fields)]
 #[schema(as = NewToken)]
 pub struct TokenRequest {
-    /// Owner of what the token creates. An owner may have several tokens.
+    /// Owner (tenant) of the jobs and data that the token creates. An owner may have several
+    /// tokens.
     #[schema(pattern = "^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$")]
     pub name: String,
     pub role: TokenRole,
-    /// Parts of the API that it can use; all by default.
+    /// Parts of the API that the token can use; all by default.
     #[schema(value_type = Option<Vec<Scope>>, min_items = 1, max_items = 64)]
     pub scopes: Option<BoundedVec<Scope, MAX_ITEMS>>,
     /// Lifetime in seconds. By default it does not expire.
     #[schema(minimum = 1, maximum = 315_360_000)]
     pub expires_in_s: Option<u64>,
-    /// What it is for.
+    /// Description of the token's purpose.
     #[schema(max_length = 256)]
     pub description: Option<String>,
-    /// Rate limit at each node.
+    /// Rate limit, in requests per second per node.
     #[schema(minimum = 1)]
     pub requests_per_s: Option<u32>,
-    /// Requests that may come at once after a pause; `requests_per_s` by default.
+    /// Burst size of the rate limit, in requests; `requests_per_s` by default.
     #[schema(minimum = 1)]
     pub burst: Option<u32>,
     /// Maximum number of the owner's unfinished jobs.
@@ -41,7 +42,7 @@ pub struct TokenRequest {
     #[schema(minimum = 1, maximum = 100)]
     pub queue_percent: Option<u8>,
     pub max_priority: Option<Priority>,
-    /// Whether it can use what was stored before the cluster had tokens.
+    /// Whether the token can access data that was stored before authentication was enabled.
     pub inherits: Option<bool>,
     /// Whether programs in its sessions may be root.
     pub root: Option<bool>,
@@ -55,7 +56,7 @@ pub struct TokenRequest {
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EndUserLimits {
-    /// Requests that may come at once after a pause; `requests_per_s` by default.
+    /// Burst size of the rate limit, in requests; `requests_per_s` by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1)]
     pub burst: Option<u32>,
@@ -63,18 +64,18 @@ pub struct EndUserLimits {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1)]
     pub max_jobs: Option<u32>,
-    /// Rate limit at each node.
+    /// Rate limit, in requests per second per node.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1)]
     pub requests_per_s: Option<u32>,
 }
 
-/// An API token. Limits that it does not have are null.
+/// An API token (API key). Limits that are not set are null.
 #[derive(Debug, Deserialize, Serialize, ToSchema)]
 pub struct Token {
     #[schema(required = true)]
     pub burst: Option<u32>,
-    /// Null for a token of the file.
+    /// Creation time; null for a token from the token file.
     #[schema(required = true, format = DateTime)]
     pub created_at: Option<String>,
     #[schema(required = true)]
@@ -82,7 +83,7 @@ pub struct Token {
     pub end_user_limits: EndUserLimits,
     /// Whether `expires_at` has passed.
     pub expired: bool,
-    /// Null if it does not expire.
+    /// Expiry time; null if the token does not expire.
     #[schema(required = true, format = DateTime)]
     pub expires_at: Option<String>,
     /// The first 12 hexadecimal digits of the secret's SHA-256.
@@ -91,11 +92,11 @@ pub struct Token {
     #[schema(required = true)]
     pub max_jobs: Option<u64>,
     pub max_priority: Priority,
-    /// Its owner.
+    /// Owner (tenant) of the token.
     pub name: String,
     #[schema(required = true)]
     pub queue_percent: Option<u8>,
-    /// Id of its successor, if it was rotated.
+    /// ID of its successor, if it was rotated.
     #[schema(required = true)]
     pub replaced_by: Option<String>,
     #[schema(required = true)]
@@ -128,7 +129,7 @@ pub struct RotationRequest {
     /// Seconds for which the old token stays valid; 0 by default.
     #[schema(maximum = 315_360_000)]
     pub grace_s: Option<u64>,
-    /// Lifetime of the new token in seconds; by default as long as that of the old one.
+    /// Lifetime of the new token in seconds; by default the same as the old token's.
     #[schema(minimum = 1, maximum = 315_360_000)]
     pub expires_in_s: Option<u64>,
 }
@@ -138,16 +139,16 @@ pub struct RotationRequest {
 #[serde(deny_unknown_fields)]
 #[schema(as = NewTemporaryToken)]
 pub struct TemporaryTokenRequest {
-    /// Your name for the user who gets the token.
+    /// Your application's identifier for the user, such as an account ID.
     #[schema(min_length = 1)]
     pub end_user: String,
-    /// Lifetime in seconds; 3600 by default. It ends with its parent at the latest.
+    /// Lifetime in seconds; 3600 by default. It never outlives the token that created it.
     #[schema(minimum = 1, maximum = 86_400)]
     pub expires_in_s: Option<u64>,
     /// Any of `jobs` (the default), `sessions` and `problems`.
     #[schema(value_type = Option<Vec<Scope>>, min_items = 1, max_items = 64)]
     pub scopes: Option<BoundedVec<Scope, MAX_ITEMS>>,
-    /// Problems that it can read and submit to, as `NAME` or `OWNER/NAME`; all by default.
+    /// Problems that the token can read and submit to, as `NAME` or `OWNER/NAME`; all by default.
     #[schema(value_type = Option<Vec<String>>, max_items = 64)]
     pub problems: Option<BoundedVec<String, MAX_ITEMS>>,
     /// Languages of its jobs; by default all that have no network.
@@ -159,13 +160,14 @@ pub struct TemporaryTokenRequest {
     /// Maximum number of the end user's unfinished jobs.
     #[schema(minimum = 1)]
     pub max_jobs: Option<u32>,
-    /// Rate limit of the end user at each node.
+    /// Rate limit of the end user, in requests per second per node.
     #[schema(minimum = 1)]
     pub requests_per_s: Option<u32>,
-    /// Requests that may come at once after a pause; `requests_per_s` by default.
+    /// Burst size of the rate limit, in requests; `requests_per_s` by default.
     #[schema(minimum = 1)]
     pub burst: Option<u32>,
-    /// Highest limits of its jobs and sessions. Those that are left out cannot be raised.
+    /// Maximum resource limits that the token's jobs and sessions can request. Omitted limits
+    /// cannot be raised.
     pub limits: Option<LimitsRequest>,
 }
 

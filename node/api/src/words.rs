@@ -83,8 +83,8 @@ words! {
 }
 
 words! {
-    /// How a connection to a host ended. It was `refused` if the job or the node does not allow the host
-    /// or its address, and `over_limit` when the job had transferred as much as it may.
+    /// How a connection to a host ended. It was `refused` if the job or the node does not allow the
+    /// host or its address, and `over_limit` when the job reached its traffic limit.
     #[derive(Default)]
     ConnectionOutcome { #[default] Connected, Refused, Failed, OverLimit }
 }
@@ -103,7 +103,8 @@ words! {
 }
 
 words! {
-    /// Origin of a language or a token: the files of the nodes, or the cluster's own settings.
+    /// Origin of a language or a token: the nodes' configuration files, or the cluster's own
+    /// settings.
     #[derive(Default)]
     Origin { #[default] File, Cluster }
 }
@@ -128,7 +129,8 @@ impl fmt::Display for ImageState {
 }
 
 words! {
-    /// Role of a node. An executor is no member of the Raft group, and has no copy of the ledger.
+    /// Role of a node. An executor is not a member of the Raft group, and has no copy of the
+    /// ledger.
     #[derive(Default)]
     Role { Voter, #[default] Learner, Executor }
 }
@@ -144,7 +146,7 @@ words! {
 }
 
 words! {
-    /// State of a callback.
+    /// Delivery state of a webhook.
     DeliveryState { Waiting, Pending, Delivered, Failed }
 }
 
