@@ -460,7 +460,7 @@ async fn damaged_backup_is_refused_and_leaves_nothing() {
         (with("damaged-file", &changed_file), &*stored),
         (with("cut", &bytes[..bytes.len() - 9]), "cut short"),
         (with("cut-file", &bytes[..bytes.len() - 1_000]), &*stored),
-        (with("newer", &newer), "newer program"),
+        (with("newer", &newer), "newer version of Quorun"),
         (with("longer", &longer), "follows"),
         (with("foreign", b"PK\x03\x04 a foreign file"), "no backup"),
         (with("empty", b""), "cut short"),

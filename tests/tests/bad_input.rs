@@ -427,7 +427,7 @@ async fn invalid_configuration_exits_with_2() {
         (with(&|s| s.id = 7), "--id 7 is not in --peers"),
         (
             with(&|s| s.peers = "1=a:1,1=b:2".into()),
-            "node 1 is there twice",
+            "node 1 is given twice",
         ),
         (with(&|s| s.peers = "127.0.0.1:1".into()), "ID=HOST:PORT"),
         (with(&|s| s.slots = 5000), "'5000' for '--slots"),

@@ -860,5 +860,5 @@ async fn status_and_health_report_cluster_state() {
     cluster.node(1).kill();
     let health = quorun(&["health", "--url", &url]).await;
     assert_eq!(health.status.code(), Some(1), "{health:?}");
-    assert!(text(&health.stderr).contains("no answer"), "{health:?}");
+    assert!(text(&health.stderr).contains("no response"), "{health:?}");
 }

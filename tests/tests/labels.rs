@@ -162,10 +162,10 @@ async fn invalid_requirements_are_explained() {
     for (requirement, words) in [
         (
             "memory>32g",
-            "\"memory>32g\" is no requirement: it should be like gpu",
+            "\"memory>32g\" is not a valid requirement: it should be like gpu",
         ),
         ("memory>=much", "only numbers can be compared"),
-        ("", "\"\" is no requirement"),
+        ("", "\"\" is not a valid requirement"),
     ] {
         let answer = client
             .post_json("/v1/jobs", &job(&["gpu", requirement]))

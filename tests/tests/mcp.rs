@@ -102,7 +102,7 @@ async fn every_line_has_its_answer_without_a_cluster() {
     let url = format!("http://{}", socket.local_addr().expect("its address"));
     let mut tools = Tools::start(&[&url], None);
     let invalid = |code: i64, text: &'static str| (Value::Null, code, text);
-    let unreachable = || (json!(7), -32603, "no answer from http://127.0.0.1:");
+    let unreachable = || (json!(7), -32603, "no response from http://127.0.0.1:");
     let line = ping(7).to_string();
     for (sent, (id, code, text)) in [
         ("{\"jsonrpc\":".to_owned(), invalid(-32700, "not JSON")),

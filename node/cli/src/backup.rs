@@ -29,7 +29,7 @@ pub struct BackupArgs {
     /// Replace FILE if it exists
     #[arg(long)]
     force: bool,
-    /// Stored files to include [default: all, unless an object storage has them]
+    /// Stored files to include [default: all, unless they are in object storage]
     #[arg(long, value_name = "WHICH")]
     files: Option<FileChoice>,
     /// Leave out stored files whose content cannot be read, instead of failing
@@ -83,7 +83,7 @@ pub fn backup(args: BackupArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCo
             received = receive(answer, args.skip_missing, &mut unfinished.file) => received,
             signal = signals.next() => match signal {
                 Signal::Interrupt => bail!("interrupted; there is no backup"),
-                Signal::Terminate => bail!("told to end; there is no backup"),
+                Signal::Terminate => bail!("terminated; there is no backup"),
             },
         };
         let received = received?;

@@ -42,15 +42,15 @@ pub enum ClusterCommand {
         #[command(flatten)]
         target: Target,
     },
-    /// Wait until every node that can vote does, and all voters answer. Use it after replacing a
-    /// node, before you stop the next one
+    /// Wait until all eligible nodes are voters and respond. Use this after replacing a node,
+    /// before you stop the next one
     Wait(WaitArgs),
     /// Pre-register a node. The next node that joins from this address (quorun serve --join) gets
-    /// the reserved id
+    /// the reserved ID
     Add {
-        /// HOST:PORT of its peer port, as the other nodes reach it
+        /// HOST:PORT at which the other nodes reach the new node
         peer: String,
-        /// HOST:PORT of its HTTP port, as clients reach it
+        /// HOST:PORT at which clients reach the new node's HTTP API
         #[arg(long, value_name = "HOST:PORT")]
         http: Option<String>,
         /// Cluster to talk to.
@@ -61,15 +61,15 @@ pub enum ClusterCommand {
     Backup(BackupArgs),
     /// Remove a node permanently. Its jobs move to other nodes
     Remove {
-        /// Id of the node
+        /// ID of the node
         node: u64,
         /// Cluster to talk to.
         #[command(flatten)]
         target: Target,
     },
-    /// Remove the node that answers, once its running jobs have ended. Its process ends
+    /// Remove the node at --url from the cluster and stop it, after its running jobs have finished
     Leave {
-        /// Time to wait for the jobs, seconds. Those that take longer start again on other nodes
+        /// Time to wait for running jobs, in seconds. Jobs that take longer restart on other nodes
         #[arg(long, value_name = "S", default_value_t = 60)]
         wait_s: u64,
         /// Node to remove.
@@ -78,9 +78,9 @@ pub enum ClusterCommand {
     },
     /// Stop assigning jobs to a node. If it is the leader, another node takes over
     Drain {
-        /// Id of the node
+        /// ID of the node
         node: u64,
-        /// Assign jobs to it again
+        /// Resume assigning jobs to the node
         #[arg(long)]
         undo: bool,
         /// Cluster to talk to.
@@ -89,21 +89,21 @@ pub enum ClusterCommand {
     },
     /// Transfer leadership
     MoveLeader {
-        /// Id of the new leader, a voter [default: the most up-to-date one]
+        /// ID of the new leader, a voter [default: the most up-to-date one]
         node: Option<u64>,
         /// Cluster to talk to.
         #[command(flatten)]
         target: Target,
     },
-    /// Show the cluster-wide settings, and change those that are given
+    /// Show or change the cluster-wide settings
     Settings {
-        /// Time for which finished jobs are kept, seconds
+        /// Retention time of finished jobs, in seconds
         #[arg(long, value_name = "S")]
         retention_s: Option<u64>,
-        /// Maximum size of all finished jobs, MiB; the oldest are removed first
+        /// Maximum size of all finished jobs, in MiB; the oldest are removed first
         #[arg(long, value_name = "MB")]
         retention_mb: Option<u64>,
-        /// Time without a report after which a learner replaces a voter, seconds
+        /// Time after which a learner replaces an unresponsive voter, in seconds
         #[arg(long, value_name = "S")]
         replace_voter_s: Option<u64>,
         /// Remove the cluster-wide settings, so that each node's own configuration applies
@@ -145,7 +145,7 @@ pub fn cluster(command: ClusterCommand) -> LocalBoxFuture<'static, anyhow::Resul
                 let client = target.client()?;
                 say(&target, &body, |admitted: Admitted| {
                     println!(
-                        "node {} has a place; start it with: quorun serve --join {} --peer {peer}",
+                        "node {} is registered; start it with: quorun serve --join {} --peer {peer}",
                         admitted.id,
                         client.base()
                     );

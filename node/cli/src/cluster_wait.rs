@@ -23,7 +23,7 @@ pub struct WaitArgs {
     /// Minimum number of voters, so that the command also waits for a node that has not joined yet
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=MAX_VOTERS as i64))]
     voters: u8,
-    /// Time after which the command fails, seconds
+    /// Timeout, in seconds
     #[arg(long, value_name = "S", default_value_t = 600, value_parser = clap::value_parser!(u32).range(1..))]
     timeout_s: u32,
     #[command(flatten)]

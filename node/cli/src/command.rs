@@ -14,7 +14,7 @@ use crate::{
 /// A command that only talks to a cluster.
 #[derive(Debug, Subcommand)]
 pub enum ClientCommand {
-    /// Run a program on a cluster; prints its output and exits with its exit code
+    /// Run a program in a sandbox, print its output, and exit with its exit code
     Run(Box<run::RunArgs>),
     /// List jobs, newest first
     Jobs(jobs::JobsArgs),
@@ -24,21 +24,21 @@ pub enum ClientCommand {
     Cancel(jobs::CancelArgs),
     /// List or change the languages of a cluster
     Languages(jobs::LanguagesArgs),
-    /// Store files on a cluster, and get them back
+    /// Upload, download and manage stored files
     #[command(subcommand)]
     Files(files::FilesCommand),
-    /// Offer the tools of a cluster to a language model, over stdin and stdout
+    /// Run a Model Context Protocol (MCP) server on stdin and stdout, for AI agents
     Mcp(mcp::McpArgs),
-    /// Run code in several steps that share files and variables
+    /// Create and use sessions: sandboxes that keep their files and variables between runs
     #[command(subcommand)]
     Session(SessionCommand),
-    /// Build environments from Dockerfiles, with which sessions can begin
+    /// Build and manage environments: preinstalled packages and files for jobs and sessions
     #[command(subcommand)]
     Env(environment::EnvCommand),
-    /// Import problem packages, and judge submissions by them
+    /// Manage problems: stored tests against which submissions are judged
     #[command(subcommand)]
     Problem(problem::ProblemCommand),
-    /// Judge finished jobs again, and compare the verdicts before they count
+    /// Judge finished jobs again, and review the new verdicts before applying them
     #[command(subcommand)]
     Rejudge(rejudge::RejudgeCommand),
     /// Show jobs, CPU time and session time by owner, end user and day
@@ -51,7 +51,8 @@ pub enum ClientCommand {
     /// Show and change the nodes and settings of a cluster
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
-    /// Check a node: exits with 0 if it serves requests and executes jobs, otherwise with 1
+    /// Check a node's health. Exits with 0 if it serves requests and runs jobs, and with 1
+    /// otherwise
     Health(health::HealthArgs),
 }
 

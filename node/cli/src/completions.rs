@@ -10,7 +10,7 @@ use super::out;
 /// Generate shell completions.
 #[derive(Args, Debug)]
 pub struct CompletionsArgs {
-    /// Shell
+    /// Shell to generate completions for
     shell: Shell,
 }
 

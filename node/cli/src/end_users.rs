@@ -87,7 +87,7 @@ pub enum EndUserCommand {
         /// Name of the end user
         #[arg(value_parser = NonEmptyStringValueParser::new())]
         name: String,
-        /// Its owner, for admins [default: the token's owner]
+        /// Owner (tenant) of the end user; admins only [default: the token's owner]
         #[arg(long, value_name = "NAME")]
         owner: Option<String>,
         /// Cluster to talk to.

@@ -22,10 +22,10 @@ use super::partial_file::{PartialFile, free};
 use super::table::table;
 use super::uploads::{Uploads, path};
 
-/// Store files on a cluster, and get them back.
+/// Upload, download and manage stored files.
 #[derive(Debug, Subcommand)]
 pub enum FilesCommand {
-    /// Store files, and print their SHA-256. Files that the cluster has are not sent again
+    /// Upload files and print their SHA-256. Files that are already stored are skipped
     Put {
         /// Files to store, or - for stdin
         #[arg(required = true, value_name = "FILE")]
@@ -34,11 +34,11 @@ pub enum FilesCommand {
         #[command(flatten)]
         target: Target,
     },
-    /// Print a file, or save it
+    /// Download a file to stdout, or to disk with --output
     Get {
         /// SHA-256 of the file
         sha256: String,
-        /// Save it as FILE
+        /// Write to FILE instead of stdout
         #[arg(long, short, value_name = "FILE")]
         output: Option<PathBuf>,
         /// Replace FILE if it exists

@@ -27,7 +27,7 @@ pub fn health(args: HealthArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCo
         let answer = client.json(Method::GET, "/readyz", None);
         let (status, body) = tokio::time::timeout(TIMEOUT, answer)
             .await
-            .with_context(|| NoAnswer(format!("no answer within {TIMEOUT:?}")))??;
+            .with_context(|| NoAnswer(format!("no response within {TIMEOUT:?}")))??;
         println!("{body}");
         Ok(if status == StatusCode::OK {
             ExitCode::SUCCESS

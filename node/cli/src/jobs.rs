@@ -187,7 +187,7 @@ fn path(id: &str) -> anyhow::Result<String> {
 /// Show the output of a job.
 #[derive(Args, Debug)]
 pub struct LogsArgs {
-    /// Id of the job
+    /// ID of the job
     id: String,
     /// Follow the output until the job has finished
     #[arg(long, short)]
@@ -251,7 +251,7 @@ fn line(event: &Event) -> Value {
 /// Cancel jobs.
 #[derive(Args, Debug)]
 pub struct CancelArgs {
-    /// Ids of the jobs
+    /// IDs of the jobs
     #[arg(required = true, value_name = "ID")]
     ids: Vec<String>,
     #[command(flatten)]

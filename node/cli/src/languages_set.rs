@@ -27,12 +27,13 @@ const MAX_FILE: u64 = 64 << 10;
 /// Change the languages of a running cluster.
 #[derive(Debug, Subcommand)]
 pub enum LanguagesCommand {
-    /// Define a language, or replace its definition; this takes precedence over the nodes' files
+    /// Define a language, or replace its definition; this takes precedence over the nodes'
+    /// configuration files
     Set {
         /// Name of the language, in lower case
         name: String,
-        /// File with the definition: the members of one [[language]] of a languages file, in TOML
-        /// or in JSON (.json)
+        /// Definition in TOML or JSON (.json), with the fields of one [[language]] entry of a
+        /// languages file
         file: PathBuf,
         /// Return without waiting until the nodes have the language's image
         #[arg(long)]
@@ -54,7 +55,8 @@ pub enum LanguagesCommand {
         #[command(flatten)]
         target: Target,
     },
-    /// Remove a definition. If the nodes' files define the language, their definition applies again
+    /// Remove a language definition. If the nodes' configuration files also define the language,
+    /// that definition applies again
     Remove {
         /// Name of the language
         name: String,
@@ -96,7 +98,9 @@ pub fn languages(command: LanguagesCommand) -> LocalBoxFuture<'static, anyhow::R
                 } else if answer.is_null() {
                     println!("{name} is removed");
                 } else {
-                    println!("{name} is as the nodes' files say again");
+                    println!(
+                        "{name} uses the definition from the nodes' configuration files again"
+                    );
                 }
                 Ok(ExitCode::SUCCESS)
             }
@@ -110,7 +114,7 @@ fn of_file(error: anyhow::Error, name: &str) -> anyhow::Error {
     match error.downcast::<ErrorResponse>() {
         Ok(refused) if refused.is("language-of-file") => refused
             .with_message(format!(
-                "{name} is not set in the cluster but in the files of the nodes, which have it anyway; this has it take no more submissions: quorun languages disable {name}"
+                "{name} is defined in the nodes' configuration files and cannot be removed; to reject new submissions, run: quorun languages disable {name}"
             ))
             .into(),
         Ok(refused) => refused.into(),
@@ -171,13 +175,13 @@ async fn ask(
     let response = client.send(method, path, body).await?;
     let status = response.status();
     let bytes = response.into_body().collect().await;
-    let bytes = bytes.context("read the answer")?.to_bytes();
+    let bytes = bytes.context("read the response")?.to_bytes();
     if bytes.is_empty() && status.is_success() {
         return Ok(Value::Null);
     }
     let value: Value = serde_json::from_slice(&bytes).with_context(|| {
         format!(
-            "{} answered {status} and no JSON; is it a node of Quorun?",
+            "the response from {} ({status}) is not JSON; check that the URL points to a Quorun node",
             client.base()
         )
     })?;

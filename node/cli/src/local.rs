@@ -17,7 +17,7 @@ use tokio::process::{Child, ChildStdin, Command};
 /// Executor of a node's jobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ExecutorKind {
-    /// Containers of the Docker engine whose socket the node can reach.
+    /// Isolated containers. The node needs access to the Docker socket.
     Docker,
     /// Plain processes on this machine. They are NOT isolated: only for trusted programs and tests.
     Process,

@@ -33,7 +33,7 @@ const AT_ONCE: usize = 64;
 /// Number of nodes that may be lost while they answer a request.
 const LOSSES: usize = 4;
 
-/// Offer the tools of a cluster to a language model, over stdin and stdout.
+/// Run a Model Context Protocol (MCP) server on stdin and stdout, for AI agents.
 #[derive(Args, Debug)]
 pub struct McpArgs {
     #[command(flatten)]

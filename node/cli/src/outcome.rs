@@ -31,7 +31,7 @@ pub fn compiler(job: &Job) -> String {
         words += compile.stderr.as_deref().unwrap_or_default();
         end_line(&mut words);
         if compile.truncated {
-            words += "quorun: the compiler said more; the rest was dropped\n";
+            words += "quorun: the compiler's output was truncated\n";
         }
     }
     words
@@ -60,7 +60,7 @@ pub fn words(job: &Job) -> String {
     let truncated = job.truncated.unwrap_or_default();
     for (stream, cut) in [("stdout", truncated.stdout), ("stderr", truncated.stderr)] {
         if cut {
-            words += &format!("quorun: {stream} was longer than output_kb; the rest was dropped\n");
+            words += &format!("quorun: {stream} exceeded the output_kb limit and was truncated\n");
         }
     }
     words

@@ -23,12 +23,13 @@ use super::table::{cell, score, table};
 /// Judge finished jobs again, for example after the test data was corrected.
 #[derive(Debug, Subcommand)]
 pub enum RejudgeCommand {
-    /// Judge the selected jobs again, and show what changes. Nothing counts until it is applied
+    /// Judge the selected jobs again, and show what changes. The old results stay in effect until
+    /// you apply the new ones
     Start {
         /// The jobs.
         #[command(flatten)]
         selection: SelectionArgs,
-        /// Print the id, and do not wait for the results
+        /// Print the ID, and do not wait for the results
         #[arg(long)]
         detach: bool,
         /// Cluster to talk to.
@@ -37,7 +38,7 @@ pub enum RejudgeCommand {
     },
     /// Show the old and the new verdicts
     Show {
-        /// Id of the rejudging
+        /// ID of the rejudging
         id: Uuid,
         /// Show all jobs, not only those that change
         #[arg(long)]
@@ -46,17 +47,17 @@ pub enum RejudgeCommand {
         #[command(flatten)]
         target: Target,
     },
-    /// Make the new results count
+    /// Replace the old results with the new ones
     Apply {
-        /// Id of the rejudging
+        /// ID of the rejudging
         id: Uuid,
         /// Cluster to talk to.
         #[command(flatten)]
         target: Target,
     },
-    /// Cancel the unfinished jobs, and forget the comparison
+    /// Discard a rejudging and cancel its unfinished jobs
     Discard {
-        /// Id of the rejudging
+        /// ID of the rejudging
         id: Uuid,
         /// Cluster to talk to.
         #[command(flatten)]
@@ -73,7 +74,7 @@ pub enum RejudgeCommand {
 /// Jobs to judge again.
 #[derive(Args, Debug)]
 pub struct SelectionArgs {
-    /// Ids of the jobs, in place of filters
+    /// IDs of the jobs, instead of filters
     #[arg(value_name = "JOB")]
     ids: Vec<String>,
     /// Only jobs of this problem
@@ -88,10 +89,10 @@ pub struct SelectionArgs {
     /// Only jobs with one of these verdicts (comma-separated)
     #[arg(long, value_delimiter = ',')]
     verdict: Vec<String>,
-    /// Only jobs submitted then or later, for example 2026-01-01T09:00:00Z
+    /// Only jobs submitted at or after this time, for example 2026-01-01T09:00:00Z
     #[arg(long, value_name = "TIME")]
     after: Option<String>,
-    /// Only jobs submitted earlier
+    /// Only jobs submitted before this time
     #[arg(long, value_name = "TIME")]
     before: Option<String>,
 }

@@ -59,7 +59,10 @@ pub async fn ask(
                 if client.base() == asked {
                     client.next_node();
                 }
-                Err(NoAnswer(format!("no answer from {asked} within {ANSWER_TIMEOUT:?}")).into())
+                Err(NoAnswer(format!(
+                    "no response from {asked} within {ANSWER_TIMEOUT:?}"
+                ))
+                .into())
             });
         let (pause, error) = match answer {
             Ok((after, (status, body))) => {

@@ -151,7 +151,7 @@ impl Events {
         self.ready.clear();
         if self.silent.elapsed() > SILENCE_TIMEOUT {
             let words = format!(
-                "no node has answered for {} s; job {} may go on: {reason}",
+                "no node has responded for {} s; job {} may still be running: {reason}",
                 SILENCE_TIMEOUT.as_secs(),
                 self.job
             );

@@ -29,7 +29,7 @@ pub enum TokenCommand {
     List(Target),
     /// Revoke tokens, and close their connections
     Revoke {
-        /// Id of a token, or an owner for all of its tokens
+        /// Token ID, or an owner's name to revoke all of that owner's tokens
         #[arg(value_name = "ID|NAME")]
         which: String,
         /// Cluster to talk to.
@@ -41,9 +41,9 @@ pub enum TokenCommand {
 /// A command that prints a new token.
 #[derive(Debug, Subcommand)]
 pub enum IssueCommand {
-    /// Create a token in the cluster. It is printed once, and is valid at every node
+    /// Create an API token (API key). It is printed only once, and works on every node
     Create(CreateArgs),
-    /// Replace a token of the cluster by a new one with the same rights
+    /// Replace a token with a new one that has the same permissions
     Rotate(RotateArgs),
     /// Create a short-lived token for one of your users, which is safe to give to a browser
     Temporary(TemporaryArgs),
@@ -52,11 +52,12 @@ pub enum IssueCommand {
 /// Owner, role and limits of a new token.
 #[derive(Args, Debug)]
 pub struct NewToken {
-    /// Owner of the token: letters, digits, dots, underscores and hyphens. An owner may have
-    /// several tokens
+    /// Owner (tenant) of the token: letters, digits, dots, underscores and hyphens. An owner may
+    /// have several tokens
     #[arg(long, value_name = "NAME")]
     pub name: String,
-    /// Role: read the owner's data; also create, change and remove it; or do everything
+    /// Role: `read` can view the owner's data, `submit` can also create, change and remove it, and
+    /// `admin` can do everything
     #[arg(long, value_name = "ROLE", value_parser = ["read", "submit", "admin"])]
     pub role: String,
     /// Its limits and permissions.
@@ -67,41 +68,43 @@ pub struct NewToken {
 /// Limits and permissions of new tokens.
 #[derive(Args, Debug)]
 pub struct TokenOptions {
-    /// Parts of the API that it can use (comma-separated) [default: all]
+    /// Parts of the API that the token can use (comma-separated) [default: all]
     #[arg(long, value_name = "SCOPE", value_delimiter = ',', value_parser = PossibleValuesParser::new(SCOPES))]
     scopes: Option<Vec<String>>,
-    /// Requests per second at each node [default: unlimited]
+    /// Rate limit, in requests per second per node [default: unlimited]
     #[arg(long, value_name = "N")]
     requests_per_s: Option<u32>,
-    /// Requests that may come at once after a pause [default: as --requests-per-s]
+    /// Burst size of the rate limit, in requests [default: same as --requests-per-s]
     #[arg(long, value_name = "N", requires = "requests_per_s")]
     burst: Option<u32>,
-    /// Unfinished jobs that the owner may have in the cluster [default: unlimited]
+    /// Maximum number of unfinished jobs of the owner, cluster-wide [default: unlimited]
     #[arg(long, value_name = "N")]
     max_jobs: Option<u64>,
-    /// Share of the queue that the owner's jobs may fill, percent [default: 100]
+    /// Share of the queue that the owner's jobs may fill, in percent [default: 100]
     #[arg(long, value_name = "PERCENT")]
     queue_percent: Option<u8>,
     /// Highest priority of the owner's jobs [default: high]
     #[arg(long, value_name = "PRIORITY", value_parser = ["high", "normal", "low"])]
     max_priority: Option<String>,
-    /// Let the owner use the sessions, problems and files from before the cluster had tokens, as
-    /// admins can
+    /// Let the owner use the sessions, problems and files created before authentication was
+    /// enabled, as admins can
     #[arg(long)]
     inherits: bool,
-    /// Let the programs in the owner's sessions be root, as those of admins can
+    /// Allow programs in the owner's sessions to run as root. Admins have this permission by
+    /// default
     #[arg(long)]
     root: bool,
-    /// Run its programs only on nodes that meet this requirement, such as gvisor (repeatable)
+    /// Run the token's jobs only on nodes that meet this requirement, such as gvisor; repeatable
     #[arg(long, value_name = "LABEL")]
     require: Option<Vec<String>>,
-    /// Unfinished jobs that each end user may have [default: unlimited]
+    /// Maximum number of unfinished jobs per end user [default: unlimited]
     #[arg(long, value_name = "N")]
     end_user_max_jobs: Option<u32>,
-    /// Requests per second of each end user at each node [default: unlimited]
+    /// Rate limit of each end user, in requests per second per node [default: unlimited]
     #[arg(long, value_name = "N")]
     end_user_requests_per_s: Option<u32>,
-    /// Requests of an end user that may come at once [default: as --end-user-requests-per-s]
+    /// Burst size of each end user's rate limit, in requests [default: same as
+    /// --end-user-requests-per-s]
     #[arg(long, value_name = "N", requires = "end_user_requests_per_s")]
     end_user_burst: Option<u32>,
 }
@@ -169,12 +172,12 @@ pub struct CreateArgs {
 /// Arguments of `quorun token rotate`.
 #[derive(Args, Debug)]
 pub struct RotateArgs {
-    /// Id of the old token
+    /// ID of the old token
     id: String,
-    /// Time for which the old token stays valid, such as 1h [default: 0]
+    /// Grace period during which the old token stays valid, such as 1h [default: 0]
     #[arg(long, value_name = "TIME", value_parser = seconds)]
     grace: Option<u64>,
-    /// Lifetime of the new token [default: as long as that of the old one]
+    /// Lifetime of the new token [default: same as the old token's]
     #[arg(long, value_name = "TIME", value_parser = seconds)]
     expires_in: Option<u64>,
     #[command(flatten)]
@@ -184,27 +187,27 @@ pub struct RotateArgs {
 /// Arguments of `quorun token temporary`.
 #[derive(Args, Debug)]
 pub struct TemporaryArgs {
-    /// Your name for the user who gets the token
+    /// Your application's identifier for the user, such as an account ID
     end_user: String,
     /// Lifetime, at most 24h [default: 1h]
     #[arg(long, value_name = "TIME", value_parser = seconds)]
     expires_in: Option<u64>,
-    /// Parts of the API that it can use (comma-separated) [default: jobs]
+    /// Parts of the API that the token can use (comma-separated) [default: jobs]
     #[arg(long, value_name = "SCOPE", value_delimiter = ',', value_parser = ["jobs", "sessions", "problems"])]
     scopes: Option<Vec<String>>,
-    /// Problems that it can use (comma-separated) [default: all]
+    /// Problems that the token can use (comma-separated) [default: all]
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     problems: Option<Vec<String>>,
-    /// Languages that it can use (comma-separated) [default: all without a network]
+    /// Languages that the token can use (comma-separated) [default: all without network access]
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     languages: Option<Vec<String>>,
-    /// Environments that it can use (comma-separated) [default: none]
+    /// Environments that the token can use (comma-separated) [default: none]
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     environments: Option<Vec<String>>,
-    /// Unfinished jobs that the user may have
+    /// Maximum number of unfinished jobs of the user
     #[arg(long, value_name = "N")]
     max_jobs: Option<u32>,
-    /// Requests per second at each node
+    /// Rate limit, in requests per second per node
     #[arg(long, value_name = "N")]
     requests_per_s: Option<u32>,
     #[command(flatten)]

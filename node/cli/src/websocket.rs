@@ -33,7 +33,7 @@ pub async fn connect(
     path: &str,
     protocol: Option<&'static str>,
 ) -> Result<Socket, ConnectError> {
-    let silent = format!("no answer from {} within {TIMEOUT:?}", client.base());
+    let silent = format!("no response from {} within {TIMEOUT:?}", client.base());
     let opened = tokio::time::timeout(TIMEOUT, Box::pin(open(client, path, protocol)));
     opened.await.unwrap_or(Err(ConnectError::Retry(silent)))
 }

@@ -77,7 +77,7 @@ impl std::fmt::Display for ErrorResponse {
             Some(words) => write!(f, "{}: {words}", self.status),
             None if self.is("no-token") => write!(
                 f,
-                "{}: this cluster wants a token; name the file that has yours with --token-file FILE (or QUORUN_TOKEN_FILE)",
+                "{}: missing API token; set QUORUN_TOKEN, or pass --token-file FILE (or QUORUN_TOKEN_FILE)",
                 self.status
             ),
             None => write!(f, "{}: {}", self.status, problem(&self.body)),
@@ -115,9 +115,9 @@ pub fn to_json(error: &anyhow::Error) -> Value {
         return refused.body.clone();
     }
     let (slug, title) = if error.is::<UsageError>() {
-        ("usage", "The command line is not right")
+        ("usage", "Invalid command line")
     } else if error.is::<NoAnswer>() {
-        ("no-answer", "No node has answered")
+        ("no-answer", "No node responded")
     } else {
         ("failed", "The command failed")
     };

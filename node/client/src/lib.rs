@@ -35,7 +35,7 @@ pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key
 const CONNECT: Duration = Duration::from_secs(10);
 
 /// Error for a response of another type.
-const UNEXPECTED: &str = "the answer is not what was expected; does the node run another version?";
+const UNEXPECTED: &str = "unexpected response; check that the node runs the same version of Quorun";
 
 /// Credentials of a client: the token that it sends, and the CA by which it verifies nodes. The
 /// token comes from the environment or a file. It never comes from the command line, which all
@@ -58,7 +58,9 @@ impl Credentials {
                 let mut value = HeaderValue::from_str(&format!("Bearer {token}"))
                     .ok()
                     .filter(|_| token.bytes().all(|byte| byte.is_ascii_graphic()))
-                    .context("the token has characters that no token has; is it one line?")?;
+                    .context(
+                        "the API token contains invalid characters; check that it is a single line",
+                    )?;
                 value.set_sensitive(true);
                 anyhow::Ok(value)
             })
@@ -110,7 +112,10 @@ impl Client {
 
     /// Creates a client of the nodes at these URLs, with the same credentials for all of them.
     pub fn of(urls: &[String], credentials: &Credentials) -> anyhow::Result<Self> {
-        ensure!(!urls.is_empty(), "no URL of a node was given");
+        ensure!(
+            !urls.is_empty(),
+            "no node URL was given; pass --url or set QUORUN_URL"
+        );
         let bases: Vec<String> = urls.iter().map(|url| base(url)).collect::<Result<_, _>>()?;
         let secure = bases.iter().any(|base| is_secure(base));
         let tls = credentials.tls(secure)?;
@@ -254,7 +259,9 @@ impl Client {
                     Ok(answer) => return Ok(answer),
                     Err(error) => {
                         let may_have_arrived = !error.is_connect();
-                        let words = format!("no answer from {base}; is a node running there?");
+                        let words = format!(
+                            "no response from {base}; check --url (or QUORUN_URL), or start a local cluster with `quorun up`"
+                        );
                         let error = anyhow::Error::new(error).context(NoAnswer(words));
                         if may_have_arrived && !repeatable {
                             return Err(error);
@@ -328,10 +335,11 @@ pub async fn read(answer: Answer) -> anyhow::Result<(StatusCode, Value)> {
         .into_body()
         .collect()
         .await
-        .context("read the answer")?
+        .context("read the response")?
         .to_bytes();
-    let value: Value = serde_json::from_slice(&bytes)
-        .with_context(|| format!("{status} and no JSON; was that a node of Quorun?"))?;
+    let value: Value = serde_json::from_slice(&bytes).with_context(|| {
+        format!("the response ({status}) is not JSON; check that the URL points to a Quorun node")
+    })?;
     Ok((status, value))
 }
 

@@ -19,7 +19,7 @@ const CA_FILE: &str = "QUORUN_CA_FILE";
 /// Cluster to talk to.
 #[derive(Args, Clone, Debug, Default)]
 pub struct Target {
-    /// URL of a node; of several, the next one is asked if one does not answer [default:
+    /// URL of a node. If you give several, they are tried in turn until one responds [default:
     /// http://127.0.0.1:8080]
     #[arg(
         long,
@@ -29,13 +29,15 @@ pub struct Target {
         global = false
     )]
     pub url: Vec<String>,
-    /// File with the API token; also QUORUN_TOKEN_FILE, or the token itself in QUORUN_TOKEN
+    /// File that contains the API token. You can also set QUORUN_TOKEN_FILE, or put the token
+    /// itself in QUORUN_TOKEN
     #[arg(long, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
-    /// CA certificate of the nodes, PEM, for https; also QUORUN_CA_FILE [default: the system's CAs, or else those of browsers]
+    /// CA certificate (PEM) for verifying the nodes over HTTPS. You can also set QUORUN_CA_FILE
+    /// [default: the system's CAs, or else the bundled ones]
     #[arg(long, value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
-    /// Settings of this command line: url, token, token_file, ca_file [default:
+    /// Client configuration file, with the keys url, token, token_file and ca_file [default:
     /// ~/.config/quorun/config.toml, if it exists]
     #[arg(long, env = "QUORUN_CLIENT_CONFIG", value_name = "FILE")]
     pub client_config: Option<PathBuf>,
@@ -127,7 +129,7 @@ impl Target {
         } else if let Some(path) = set(TOKEN_FILE) {
             Some(read_token(Path::new(&path))?)
         } else if file.token.is_some() && file.token_file.is_some() {
-            bail!("the settings of the command line have token and token_file; one is enough");
+            bail!("the client configuration sets both token and token_file; remove one of them");
         } else if let Some(path) = &file.token_file {
             Some(read_token(path)?)
         } else {

@@ -234,7 +234,7 @@ pub fn router(routes: Routes, app: App) -> Router {
         .layer(CatchPanicLayer::custom(|_| {
             ApiError::new(
                 ErrorType::Internal,
-                "the request could not be handled; the node's log has the place",
+                "internal error; see the node's log for details",
             )
             .into_response()
         }))
@@ -272,7 +272,7 @@ async fn wrong_method(method: Method, request: Request) -> ApiError {
     ApiError::new(
         ErrorType::WrongMethod,
         format!(
-            "{} does not take {method}; the Allow header says what it takes",
+            "{} does not support {method}; the Allow header lists the supported methods",
             request.uri().path()
         ),
     )

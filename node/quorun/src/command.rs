@@ -17,18 +17,18 @@ use crate::usage::{json_is_asked, of_clap, parse, tell};
 
 /// Exit code for a mistake in the command line or in the configuration.
 const USAGE: u8 = 2;
-/// Run other people's code on a small cluster of identical nodes.
+/// Run untrusted code in sandboxes on a self-hosted cluster.
 ///
 /// Start a cluster on this machine with `quorun up`, then run a program with `quorun run FILE`, or
-/// post it: curl --data-binary @hello.py http://127.0.0.1:8080/lang/python
+/// over HTTP: curl --data-binary @hello.py http://127.0.0.1:8080/lang/python
 #[derive(Debug, Parser)]
 #[command(name = "quorun", version, arg_required_else_help = true)]
 #[cfg_attr(
     windows,
     command(
-        long_about = "Run other people's code on a small cluster of identical nodes.\n\n\
-        Name a cluster with --url or QUORUN_URL, or start one in WSL with `quorun up`. \
-        Then run a program with `quorun run FILE`."
+        long_about = "Run untrusted code in sandboxes on a self-hosted cluster.\n\nConnect to a cluster with \
+        --url or QUORUN_URL, or start one in WSL with `quorun up`. Then run a program with \
+        `quorun run FILE`."
     )
 )]
 pub struct Cli {
@@ -38,14 +38,15 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Start three nodes in containers on this machine, and run a first job
+    /// Start a local cluster of three nodes in containers, and run a first job
     ///
-    /// Checks the machine, and builds or pulls the missing images. A cluster that runs is brought to
-    /// this version and these settings, one node after the other.
+    /// Checks the machine, and builds or pulls missing images. If the cluster is already running,
+    /// its nodes are updated to this version and these settings, one at a time.
     ///
-    /// Settings are variables in the environment or in ~/.local/share/quorun-local/.env: those of
-    /// quorun serve, QUORUN_HTTP_PORT_1 to _3, and QUORUN_RELEASES or QUORUN_REGISTRY. The file
-    /// docker-compose.yaml in that folder lists them.
+    /// To configure the cluster, set variables in the environment or in
+    /// ~/.local/share/quorun-local/.env. You can use the variables of `quorun serve`,
+    /// QUORUN_HTTP_PORT_1 to _3, and QUORUN_RELEASES or QUORUN_REGISTRY. The file
+    /// docker-compose.yaml in that directory lists them.
     #[cfg(unix)]
     Up(up::UpArgs),
     /// Stop the nodes of `quorun up`, and keep their data

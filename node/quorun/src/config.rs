@@ -249,7 +249,7 @@ mod tests {
     #[test]
     fn invalid_peer_list_error_is_one_line() {
         assert!(error(settings(3, "1=a:1,2=b:2")).contains("--id 3 is not in --peers"));
-        assert!(error(settings(1, "1=a:1,1=b:2")).contains("node 1 is there twice"));
+        assert!(error(settings(1, "1=a:1,1=b:2")).contains("node 1 is given twice"));
         assert!(error(settings(1, "1=a:1,2=a:1")).contains("same address a:1"));
         assert!(error(settings(1, "a:1")).contains("should be ID=HOST:PORT"));
         assert!(error(settings(1, "1=a")).contains("should be HOST:PORT"));

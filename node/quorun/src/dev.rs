@@ -27,14 +27,14 @@ pub struct DevArgs {
     /// Number of nodes, 1 to 5
     #[arg(long, default_value_t = 3, value_name = "N")]
     nodes: u16,
-    /// HTTP port of the first node; the others have the next ones
+    /// HTTP port of the first node; the other nodes use the following ports
     #[arg(long, default_value_t = 8080, value_name = "PORT")]
     http: u16,
     /// How jobs are executed; `process` needs no Docker, and does NOT isolate programs from this
     /// machine
     #[arg(long, value_enum, default_value = "docker")]
     executor: ExecutorKind,
-    /// Folder that keeps the cluster's data for the next start [default: a temporary folder]
+    /// Directory that keeps the cluster's data for the next start [default: a temporary directory]
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
     /// Number of jobs that each node executes at once [default: its share of the cores, at least 1]
@@ -43,14 +43,14 @@ pub struct DevArgs {
     /// Log level of the nodes: error, warn, info, debug, or a filter
     #[arg(long, default_value = "warn", value_name = "FILTER")]
     log: String,
-    /// File of API tokens, as for quorun serve --tokens [default: none: everybody on this machine
-    /// may do everything]
+    /// File of API tokens, as for quorun serve --tokens [default: no authentication; all local
+    /// users have full access]
     #[arg(long, env = "QUORUN_TOKENS", value_name = "FILE")]
     tokens: Option<PathBuf>,
-    /// Allow callbacks to private addresses, such as this machine's
+    /// Allow webhooks (callbacks) to private addresses, such as this machine's
     #[arg(long, env = "QUORUN_CALLBACK_ALLOW_PRIVATE", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     callback_allow_private: Option<bool>,
-    /// Additional CA certificates for receivers of callbacks, PEM
+    /// Additional CA certificates (PEM) for verifying webhook receivers
     #[arg(long, env = "QUORUN_CALLBACK_CA_FILE", value_name = "FILE")]
     callback_ca_file: Option<PathBuf>,
     /// Any other options of `quorun serve`, for every node: quorun dev -- --max-queue 100
@@ -183,7 +183,7 @@ async fn supervise(
         let node = nodes.swap_remove(place);
         if !was_killed(status) {
             bail!(
-                "node {} has ended by itself ({status}); what it logged stands above",
+                "node {} exited unexpectedly ({status}); see its log above",
                 node.id
             );
         }

@@ -23,7 +23,7 @@ use crate::usage::{of_clap, parse};
 /// Options of `quorun doctor`.
 #[derive(Debug, clap::Args)]
 pub struct DoctorArgs {
-    /// Also list what makes the times of programs vary
+    /// Also list machine settings that make time measurements vary
     #[arg(long)]
     timing: bool,
     /// The --cores of the node on this machine; implies --timing
@@ -32,7 +32,8 @@ pub struct DoctorArgs {
     /// Check only the container engine, as `quorun up` does before it builds
     #[arg(long, hide = true)]
     engine_only: bool,
-    /// Options of `quorun serve`, whose variables count too: quorun doctor -- --runtime runsc
+    /// Options of `quorun serve` to check, in addition to its environment variables: quorun doctor
+    /// -- --runtime runsc
     #[arg(last = true, value_name = "OPTION")]
     serve: Vec<OsString>,
 }

@@ -69,7 +69,7 @@ pub async fn require_open(members: &[String], stop: &CancellationToken) -> anyho
     let has_name = |token: &Value| Some(!token.get("name")?.is_null());
     ensure!(
         !ask(members, Method::GET, "/v1/token", None, has_name, stop).await?,
-        "the cluster wants tokens, and this node would let its clients in without: give it the same --tokens FILE"
+        "the cluster requires authentication, but this node has no tokens; start it with the same --tokens FILE"
     );
     Ok(())
 }
@@ -128,7 +128,7 @@ async fn ask<T>(
             let client = Client::new(url)?;
             let asked = tokio::select! {
                 asked = client.json(method.clone(), path, request) => asked,
-                () = tokio::time::sleep(TIMEOUT) => Err(anyhow!("no answer within {TIMEOUT:?}")),
+                () = tokio::time::sleep(TIMEOUT) => Err(anyhow!("no response within {TIMEOUT:?}")),
                 () = stop.cancelled() => bail!("told to end before a place in the cluster was found"),
             };
             match asked {

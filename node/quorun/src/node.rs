@@ -114,7 +114,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
 
 fn listen(address: SocketAddr, whom: &str, option: &str) -> anyhow::Result<TcpListener> {
     TcpListener::bind(address).with_context(|| {
-        format!("cannot listen for {whom} on {address}; is another node running there, or should {option} be another address?")
+        format!("cannot listen for {whom} on {address}; check whether another node is running there, or choose another address with {option}")
     })
 }
 

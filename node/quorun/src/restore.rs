@@ -35,12 +35,13 @@ use crate::settings::Settings;
 /// SOURCE. It is not changed.
 #[derive(Args, Debug)]
 pub struct RestoreArgs {
-    /// Backup of `quorun cluster backup`, - for standard input, or data folder of a stopped node
+    /// Backup file from `quorun cluster backup`, - for standard input, or data folder of a stopped
+    /// node
     source: PathBuf,
     /// Data folder to create; it must be empty or missing [default: ./data]
     #[arg(long, env = "QUORUN_DATA", value_name = "DIR")]
     data: Option<PathBuf>,
-    /// This node's id in --peers
+    /// This node's ID in --peers
     #[arg(long, env = "QUORUN_ID", value_name = "N")]
     id: Option<NodeId>,
     /// All nodes of the new cluster: 1=host:7000,2=host:7000,3=host:7000
@@ -151,7 +152,7 @@ fn refused(source: &str, error: io::Error) -> anyhow::Error {
     let newer = error.kind() == io::ErrorKind::Unsupported;
     let error = anyhow::Error::new(error).context(format!("restore from {source}"));
     if newer {
-        return error.context("a newer program of Quorun is needed");
+        return error.context("a newer version of Quorun is needed");
     }
     error
 }

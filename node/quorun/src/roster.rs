@@ -206,7 +206,7 @@ impl Roster {
         } else {
             vec![String::new(); width]
         };
-        ensure!(!rows.is_empty(), "there is nobody in it");
+        ensure!(!rows.is_empty(), "the list is empty");
         let mut seen = BTreeSet::new();
         rows.retain(|row| {
             let is_new = addresses(row) == 0 || seen.insert(row.clone());

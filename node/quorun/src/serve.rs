@@ -23,8 +23,8 @@ use crate::{node, telemetry};
 pub struct ServeArgs {
     #[command(flatten)]
     settings: LayeredSettings,
-    /// Check the settings, their files, the data folder and the object storage, and exit: with 0, or
-    /// with 2 and the first error
+    /// Validate the settings, the files they refer to, the data folder and the object storage, then
+    /// exit. On the first error, prints it and exits with 2
     #[arg(long)]
     check: bool,
     /// Exit when standard input is closed, so that no node outlives `quorun dev`

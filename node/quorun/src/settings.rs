@@ -32,27 +32,29 @@ pub enum PullPolicy {
 /// key of the file.
 #[derive(Args, Clone, Debug)]
 pub struct Settings {
-    /// This node's number in --peers, from 1. It is never given to another node
+    /// This node's ID in --peers, starting at 1. IDs are never reused
     #[arg(long, value_name = "N")]
     pub id: Option<NodeId>,
     /// All nodes of the cluster, the same list on every node: 1=host:7000,2=host:7000,3=host:7000
     #[arg(long, value_name = "LIST")]
     pub peers: Option<String>,
-    /// Form a new cluster as soon as most nodes of --peers have reported that they are empty
+    /// Form a new cluster as soon as a majority of the nodes in --peers have reported that they are
+    /// empty
     ///
-    /// Without it, all nodes have to answer. Jobs that a silent node still stores are not part of
-    /// the new cluster.
+    /// By default, all nodes must respond. Jobs that an unreachable node still stores are not part
+    /// of the new cluster.
     #[arg(long)]
     pub form_incomplete: bool,
     /// Join a running cluster through any of its nodes: http://host:8080,http://other:8080
     ///
-    /// Needs --peer. The cluster assigns the id. After that, the data folder determines where the
+    /// Needs --peer. The cluster assigns the ID. After that, the data folder determines where the
     /// node belongs.
     #[arg(long, value_name = "URLS")]
     pub join: Option<String>,
-    /// Run jobs without a vote, a log or a ledger; only with --join
+    /// Only run jobs, without voting or storing the cluster's log and ledger; requires --join
     ///
-    /// For nodes that are many, or that come and go. The node reads what it needs from a member.
+    /// Use this for large or autoscaled pools of workers. The node fetches the data that it needs
+    /// from a member.
     #[arg(long)]
     pub executor_only: bool,
     /// Listen address of the HTTP API
@@ -77,10 +79,11 @@ pub struct Settings {
     /// least 2]
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=1024))]
     pub slots: Option<u32>,
-    /// Cores for programs, such as 2-5,8. Each is a slot, whose programs run on no other [default: all share all]
+    /// CPU cores to pin programs to, such as 2-5,8. Each core becomes one slot [default: no
+    /// pinning]
     #[arg(long, value_name = "LIST")]
     pub cores: Option<crate::cores::Cores>,
-    /// Label that jobs can require, such as gpu or memory=64g; repeatable, or several with commas
+    /// Label that jobs can require, such as gpu or memory=64g; repeatable or comma-separated
     #[arg(long, value_name = "NAME[=VALUE]", value_delimiter = ',')]
     pub label: Vec<String>,
     /// Number of nodes on this machine
@@ -92,7 +95,7 @@ pub struct Settings {
     /// languages]
     #[arg(long, value_name = "FILE")]
     pub languages: Option<PathBuf>,
-    /// Whether the engine pulls images that it does not have
+    /// Whether to pull missing container images
     ///
     /// Quorun's own images, whose names begin with quorun/, are never pulled.
     #[arg(long, value_enum, ignore_case = true, default_value_t = PullPolicy::Missing)]
@@ -100,19 +103,20 @@ pub struct Settings {
     /// Name of the cluster. Nodes with another name are rejected [default: quorun]
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
-    /// All clusters behind one address, each by its --cluster with the URLs of its nodes: a=http://a1:8080,a=http://a2:8080,b=http://b1:8080
+    /// Clusters that share one address. List each node as NAME=URL, where NAME is its --cluster:
+    /// a=http://a1:8080,a=http://a2:8080,b=http://b1:8080
     #[arg(long, value_name = "LIST")]
     pub federation: Option<String>,
-    /// Time without a report after which a node counts as lost, milliseconds
+    /// Time after which an unresponsive node is declared lost, in milliseconds
     #[arg(long, value_name = "MS", value_parser = value_parser!(u64).range(200..), default_value_t = 2000)]
     pub node_timeout_ms: u64,
-    /// Time without a report after which a learner replaces a voter, seconds
+    /// Time after which a learner replaces an unresponsive voter, in seconds
     #[arg(long, value_name = "S", value_parser = value_parser!(u64).range(1..=LONGEST_S), default_value_t = 300)]
     pub replace_voter_s: u64,
-    /// Raft heartbeat interval, milliseconds [default: 75, at most half of --election-ms]
+    /// Raft heartbeat interval, in milliseconds [default: 75, at most half of --election-ms]
     #[arg(long, value_name = "MS")]
     pub heartbeat_ms: Option<u64>,
-    /// Raft election timeout, milliseconds
+    /// Raft election timeout, in milliseconds
     ///
     /// An election starts after one to two times this long without a leader.
     #[arg(long, value_name = "MS", default_value_t = 150)]
@@ -120,10 +124,10 @@ pub struct Settings {
     /// Number of log entries between two snapshots of the ledger
     #[arg(long, value_name = "N", default_value_t = 20_000)]
     pub snapshot_after: u64,
-    /// Maximum rate at which the ledger and stored files are checked for damage, MiB per second
+    /// Maximum rate at which the ledger and stored files are checked for damage, in MiB per second
     #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(1..=10_000), default_value_t = 8)]
     pub scrub_mb_per_s: u64,
-    /// Pause between two checks of the ledger or of all stored files, seconds
+    /// Pause between two checks of the ledger or of all stored files, in seconds
     #[arg(long, value_name = "S", value_parser = value_parser!(u64).range(1..=LONGEST_S), default_value_t = 3_600)]
     pub scrub_pause_s: u64,
     /// Maximum number of jobs in one sandbox; 1 gives each job a new one [default: 1000]
@@ -134,151 +138,165 @@ pub struct Settings {
     /// Start interpreters before their job arrives even with --fresh-interpreters
     #[arg(long)]
     pub zygotes: bool,
-    /// Start an interpreter and a compiler for every program, when its job has arrived
+    /// Start a new interpreter and compiler for each program, after its job arrives
     ///
-    /// By default, with --executor docker, interpreters wait in their sandboxes, and a Java compiler keeps running.
+    /// By default, --executor docker starts interpreters in advance and keeps a Java compiler
+    /// running.
     #[arg(long)]
     pub fresh_interpreters: bool,
-    /// Interactive jobs on this node that can wait for input without a slot
+    /// Maximum number of interactive jobs on this node that can release their slot while waiting
+    /// for input
     ///
-    /// Each keeps its sandbox, and counts once for every 512 MiB of its memory limit. With 0, no program runs beside the slots.
+    /// Each keeps its sandbox, and counts once for every 512 MiB of its memory limit. With 0, every
+    /// running program occupies a slot.
     #[arg(long, value_name = "N", default_value_t = 32)]
     pub max_prompts: u16,
-    /// Number of live sessions on this node from which idle ones are parked [default: no limit]
+    /// Number of live sessions on this node at which idle ones are parked [default: no limit]
     ///
-    /// A parked session starts from its saved files and variables. 0 parks every session after its run.
+    /// A parked session starts from its saved files and variables. 0 parks every session after its
+    /// run.
     #[arg(long, value_name = "N")]
     pub live_sessions: Option<usize>,
-    /// Memory that the sessions on this node may use together, MiB [default: 3/4 of the machine's]
+    /// Total memory for the sessions on this node, in MiB [default: 3/4 of the machine's]
     ///
-    /// Beyond it, idle sessions are parked, and then those of the owner that uses most.
+    /// When it is exceeded, idle sessions are parked first, then the sessions of the owner that
+    /// uses the most.
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..1 << 40))]
     pub session_memory_mb: Option<u64>,
-    /// Space for the changes that a session makes to its image, MiB; a session can ask for less [default: 4096]
+    /// Disk space that each session can write, in MiB; a session can request less [default: 4096]
     ///
-    /// Without this option it can also ask for more: a quarter of the disk of --data, at most 100 GiB.
+    /// If this option is not set, a session can also request more: up to a quarter of the disk of
+    /// --data, and at most 100 GiB.
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..=100 << 10))]
     pub session_disk_mb: Option<u64>,
-    /// Maximum number of processors that a session can request [default: the machine's]
+    /// Maximum number of CPUs that a session can request [default: the machine's]
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=4096))]
     pub max_session_cpus: Option<u32>,
-    /// Maximum memory that a session can request, MiB [default: --max-memory-mb if set, else --session-memory-mb, at least 2048]
+    /// Maximum memory that a session can request, in MiB [default: --max-memory-mb if set, else
+    /// --session-memory-mb, at least 2048]
     #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(LEAST.memory_kb >> 10..=HIGHEST.memory_kb >> 10))]
     pub max_session_memory_mb: Option<u64>,
-    /// Maximum number of processes and threads that a session can request [default: --max-processes if set, else 1024 for each processor, at most 16384]
+    /// Maximum number of processes and threads that a session can request [default: --max-processes
+    /// if set, else 1024 for each CPU, at most 16384]
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=1 << 20))]
     pub max_session_processes: Option<u32>,
     /// Images that sessions may use besides those of the languages (comma-separated)
     ///
-    /// A name that ends with * allows all that begin like it.
+    /// A trailing * allows all images with that prefix.
     #[arg(long, value_name = "IMAGE", value_delimiter = ',')]
     pub session_images: Vec<String>,
-    /// Size of the images that this node has pulled for sessions, MiB; beyond it the least recently used are removed [default: 51200]
+    /// Cache size for images pulled for sessions, in MiB; the least recently used are removed first
+    /// [default: 51200]
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(..1 << 40))]
     pub session_image_cache_mb: Option<u64>,
-    /// Size of the layers from which forks and environments start on this node, MiB; 0 keeps only those that jobs are using [default: 20480]
+    /// Cache size for the layers from which forks and environments start on this node, in MiB; 0
+    /// keeps only those that jobs are using [default: 20480]
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(..1 << 40))]
     pub session_layer_cache_mb: Option<u64>,
-    /// Hosts that sandboxes of E2B, sessions of MCP and builds reach unless they name their own (comma-separated)
+    /// Hosts that E2B sandboxes, MCP sessions and builds can access by default (comma-separated)
     ///
     /// --network-allow must allow each of them.
     #[arg(long, value_name = "HOST", value_delimiter = ',')]
     pub session_network: Vec<String>,
-    /// Sessions whose programs may be root
+    /// Which sessions may run programs as root
     #[arg(long, value_name = "WHICH", value_enum, default_value = "tokens")]
     pub session_root: SessionRoot,
-    /// Maximum number of sessions of an owner
+    /// Maximum number of sessions per owner (tenant)
     #[arg(long, value_name = "N", default_value_t = 10_000)]
     pub sessions_per_owner: u64,
-    /// Size of the cache of compiled programs, MiB; 0 disables it
+    /// Size of the cache of compiled programs, in MiB; 0 disables it
     ///
-    /// It is the folder `artefacts` of the data folder, which can be removed at any time.
+    /// It is the directory `artefacts` of the data folder, which can be removed at any time.
     #[arg(long, value_name = "MB", default_value_t = Options::ARTEFACT_BYTES >> 20)]
     pub artefact_cache_mb: u64,
     /// Container runtime for sandboxes, such as runsc [default: the engine's default]
     #[arg(long, value_name = "NAME")]
     pub runtime: Option<String>,
-    /// Maximum size of all source files of a job, KiB; up to 1024 [default: 512]
+    /// Maximum size of all source files of a job, in KiB; up to 1024 [default: 512]
     ///
-    /// A checker can have as much again.
+    /// The same limit applies separately to a checker.
     #[arg(long, value_name = "KB", value_parser = value_parser!(u64).range(1..=1024))]
     pub max_source_kb: Option<u64>,
-    /// Maximum size of stdin, also for each test case, KiB; up to 16384
+    /// Maximum size of stdin, also for each test case, in KiB; up to 16384
     #[arg(long, value_name = "KB", value_parser = value_parser!(u64).range(..=16 << 10), default_value_t = 1024)]
     pub max_stdin_kb: u64,
-    /// Maximum size of stdin and expected output of all test cases of a job, KiB; up to 16384
+    /// Maximum size of stdin and expected output of all test cases of a job, in KiB; up to 16384
     #[arg(long, value_name = "KB", value_parser = value_parser!(u64).range(..=16 << 10), default_value_t = 4096)]
     pub max_tests_kb: u64,
-    /// Maximum CPU time that a job can request, milliseconds; up to 24 hours
+    /// Maximum CPU time that a job can request, in milliseconds; up to 24 hours
     #[arg(long, value_name = "MS", value_parser = value_parser!(u64).range(LEAST.cpu_ms..=HIGHEST.cpu_ms), default_value_t = 20_000)]
     pub max_cpu_ms: u64,
-    /// Maximum wall-clock time that a job can request, milliseconds; up to 24 hours
+    /// Maximum wall-clock time that a job can request, in milliseconds; up to 24 hours
     #[arg(long, value_name = "MS", value_parser = value_parser!(u64).range(LEAST.wall_ms..=HIGHEST.wall_ms), default_value_t = 60_000)]
     pub max_wall_ms: u64,
-    /// Maximum memory that a job can request, MiB [default: 2048]
+    /// Maximum memory that a job can request, in MiB [default: 2048]
     #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(LEAST.memory_kb >> 10..=HIGHEST.memory_kb >> 10))]
     pub max_memory_mb: Option<u64>,
     /// Maximum number of processes and threads that a job can request; up to 1000 [default: 512]
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(i64::from(LEAST.processes)..=i64::from(HIGHEST.processes)))]
     pub max_processes: Option<u32>,
-    /// Maximum output that a job can keep of each stream, KiB; up to 4096
+    /// Maximum output that a job can keep of each stream, in KiB; up to 4096
     #[arg(long, value_name = "KB", value_parser = value_parser!(u64).range(LEAST.output_kb..=HIGHEST.output_kb), default_value_t = 4096)]
     pub max_output_kb: u64,
     /// Maximum number of open files that a process of a job can request
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(i64::from(LEAST.open_files)..=i64::from(HIGHEST.open_files)), default_value_t = 4096)]
     pub max_open_files: u32,
-    /// Maximum size of a file that a job writes, KiB
+    /// Maximum size of a file that a job writes, in KiB
     ///
     /// A file is never larger than half of the job's memory.
     #[arg(long, value_name = "KB", value_parser = value_parser!(u64).range(LEAST.file_kb.unwrap_or(0)..=HIGHEST.file_kb.unwrap_or(u64::MAX)), default_value_t = 1 << 20)]
     pub max_file_kb: u64,
-    /// Maximum stack of the main thread that a job can request, KiB
+    /// Maximum stack of the main thread that a job can request, in KiB
     ///
     /// The stack is never larger than the job's memory.
     #[arg(long, value_name = "KB", value_parser = value_parser!(u64).range(LEAST.stack_kb..=HIGHEST.stack_kb), default_value_t = 1 << 20)]
     pub max_stack_kb: u64,
-    /// Maximum number of queued jobs in the cluster; beyond it, 429. The leader's value applies
+    /// Maximum number of queued jobs in the cluster. Further requests get HTTP 429. The leader's
+    /// value applies
     #[arg(long, value_name = "N", default_value_t = 100_000)]
     pub max_queue: u64,
-    /// Maximum size of all queued jobs in the cluster, MiB; beyond it, 429. The leader's value
-    /// applies
+    /// Maximum size of all queued jobs in the cluster, in MiB. Further requests get HTTP 429. The
+    /// leader's value applies
     #[arg(long, value_name = "MB", default_value_t = 1024)]
     pub max_queue_mb: u64,
     /// Maximum number of submissions in a batch of Judge0's API; up to 1000
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=1000), default_value_t = 20)]
     pub judge0_max_batch: u16,
-    /// Maximum number of open HTTP connections; beyond it, 503
+    /// Maximum number of open HTTP connections. Further requests get HTTP 503
     ///
     /// The process's limit of open files can lower it.
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..), default_value_t = 10_000)]
     pub max_connections: u64,
-    /// Maximum number of open HTTP connections from one address; beyond it, 429
+    /// Maximum number of open HTTP connections from one address. Further requests get HTTP 429
     ///
     /// An IPv6 address counts as its /64 network.
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..), default_value_t = 5000)]
     pub max_client_connections: u64,
-    /// Maximum number of requests that wait for a job or follow one; beyond it, 503
+    /// Maximum number of requests that wait for a job or follow one. Further requests get HTTP 503
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..), default_value_t = 8000)]
     pub max_waiting: u64,
-    /// Maximum number of such requests from one address; beyond it, 429
+    /// Maximum number of requests from one address that wait for a job or follow one. Further
+    /// requests get HTTP 429
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..), default_value_t = 4000)]
     pub max_client_waiting: u64,
-    /// Maximum size of all submissions and large answers in memory, MiB; beyond it, 503 [default:
-    /// 256]
+    /// Total memory for submissions and large responses, in MiB. Further requests get HTTP 503
+    /// [default: 256]
     ///
-    /// One address can use half of it; beyond that, 429. Answers of 256 KiB and more can use an
-    /// eighth.
+    /// One address can use half of it, and then gets HTTP 429. Responses of 256 KiB or more can use
+    /// an eighth.
     #[arg(long, value_name = "MB")]
     pub max_body_mb: Option<u64>,
-    /// Time after which an HTTP connection without a request is closed, seconds
+    /// Idle timeout of HTTP connections, in seconds
     #[arg(long, value_name = "S", value_parser = value_parser!(u64).range(1..=3600), default_value_t = 60)]
     pub idle_s: u64,
-    /// File with API tokens, TOML: hash, name and role of each
+    /// Enable authentication with this TOML file, which lists the hash, name and role of each API
+    /// token
     ///
     /// It is reloaded when it changes, and on SIGHUP.
     #[arg(long, value_name = "FILE")]
     pub tokens: Option<PathBuf>,
-    /// Accept requests from other machines without --tokens. Anybody can then do everything
+    /// Accept requests from other machines without --tokens. Anyone who can reach the node then has
+    /// full access
     #[arg(long)]
     pub open: bool,
     /// Address at which a container engine publishes the HTTP port [default: the address of --http]
@@ -289,8 +307,8 @@ pub struct Settings {
     /// Serve /metrics without a token
     #[arg(long)]
     pub open_metrics: bool,
-    /// Web pages that can use the API: https://judge.example,https://other.example; "*" for all,
-    /// only with --tokens
+    /// Origins that may call the API from a browser (CORS):
+    /// https://judge.example,https://other.example. "*" allows all origins, and requires --tokens
     #[arg(long, value_name = "LIST")]
     pub cors_origin: Option<String>,
     /// TLS for clients: certificate chain, PEM
@@ -322,25 +340,25 @@ pub struct Settings {
     /// node
     #[arg(long, value_name = "FILE")]
     pub peer_tls_ca: Option<PathBuf>,
-    /// Time for which finished jobs are kept, seconds
+    /// Retention time of finished jobs, in seconds
     ///
     /// They are kept for at least 30 s, and with a callback for at least 3 hours. Their data stays
     /// in the log until the next snapshot.
     #[arg(long, value_name = "S", value_parser = value_parser!(u64).range(..=LONGEST_S), default_value_t = 86_400)]
     pub retention_s: u64,
-    /// Maximum size of all finished jobs, MiB
+    /// Maximum size of all finished jobs, in MiB
     ///
     /// The oldest are removed first. Jobs with an undelivered callback are removed last, unless
     /// they take more than half.
     #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(KEPT_MB), default_value_t = 1024)]
     pub retention_mb: u64,
-    /// Maximum size of a stored file, MiB
+    /// Maximum size of a stored file, in MiB
     #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(KEPT_MB), default_value_t = 1024)]
     pub max_stored_file_mb: u64,
-    /// Maximum size of an owner's stored files and of the last runs of its sessions, MiB
+    /// Storage quota per owner, for stored files and the last runs of its sessions, in MiB
     #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(KEPT_MB), default_value_t = 10_240)]
     pub files_per_owner_mb: u64,
-    /// Time for which a stored file is kept after its last use, seconds
+    /// Time for which a stored file is kept after its last use, in seconds
     #[arg(long, value_name = "S", value_parser = value_parser!(u64).range(60..=LONGEST_S), default_value_t = 2_592_000)]
     pub file_retention_s: u64,
     /// Object storage for stored files: s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX,
@@ -354,53 +372,57 @@ pub struct Settings {
     /// After a restore, these include all files that are newer than the backup. Set it on all nodes.
     #[arg(long)]
     pub file_store_prune: bool,
-    /// Size of the cache of stored files on this node, MiB; only with --file-store or --executor-only
+    /// Size of the cache of stored files on this node, in MiB; only with --file-store or
+    /// --executor-only
     #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(KEPT_MB), default_value_t = 10_240)]
     pub file_cache_mb: u64,
-    /// Time for which the nodes, or else --file-store, keep content that nothing needs, seconds (only for tests)
+    /// Time for which the nodes, or else --file-store, keep content that nothing needs, in seconds
+    /// (only for tests)
     #[arg(long, hide = true, value_name = "S", value_parser = value_parser!(u64).range(1..), default_value_t = 600)]
     pub file_sweep_s: u64,
-    /// Free disk space below which the node accepts and executes no jobs, MiB; 0 disables the check
+    /// Free disk space below which the node accepts and executes no jobs, in MiB; 0 disables the
+    /// check
     #[arg(long, value_name = "MB", default_value_t = 256)]
     pub min_free_mb: u64,
-    /// Allow callbacks to addresses that are not on the public internet
+    /// Allow webhooks (callbacks) to addresses that are not on the public internet
     ///
     /// Set it on all nodes, because the leader sends callbacks.
     #[arg(long)]
     pub callback_allow_private: bool,
-    /// Additional CAs for receivers of callbacks, PEM
+    /// Additional CA certificates (PEM) for verifying webhook receivers
     ///
     /// Set it on all nodes, because the leader sends callbacks.
     #[arg(long, value_name = "FILE")]
     pub callback_ca_file: Option<PathBuf>,
-    /// Hosts that jobs may ask for: pypi.org,*.example.com,host:8080 [default: none]
+    /// Allowlist of hosts to which jobs may request network access:
+    /// pypi.org,*.example.com,host:8080 [default: none]
     ///
-    /// A host without a port has the ports 80 and 443. Set it on all nodes.
+    /// A host without a port allows ports 80 and 443. Set it on all nodes.
     #[arg(long, value_name = "HOSTS")]
     pub network_allow: Option<String>,
-    /// Addresses beyond the public internet that these hosts may have: 10.1.0.0/16,::1 [default: none]
+    /// Private IP ranges that allowed hosts may resolve to: 10.1.0.0/16,::1 [default: none]
     ///
-    /// Jobs never reach the metadata services of clouds.
+    /// Cloud metadata services are always blocked.
     #[arg(long, value_name = "ADDRESSES")]
     pub network_allow_private: Option<String>,
-    /// File with headers that the node adds to requests of jobs, by host, TOML
+    /// TOML file with secret headers, by host, that the node adds to the outgoing requests of jobs
     ///
     /// Programs do not see them.
     #[arg(long, value_name = "FILE")]
     pub network_secrets: Option<PathBuf>,
-    /// Sources whose packages the cluster caches: pip=https://index.example/simple,npm=https://registry.example
+    /// Package registries to cache: pip=https://index.example/simple,npm=https://registry.example
     ///
-    /// `cargo=` takes a sparse index. A URL without a name is a further host with files of packages, such as a mirror for apt.
-    /// Jobs still have to ask for the hosts.
+    /// `cargo=` takes a sparse index. A URL without a name adds another host that serves package
+    /// files, such as an apt mirror. Jobs must still request access to these hosts.
     #[arg(long, value_name = "SOURCES")]
     pub package_cache: Option<String>,
-    /// Maximum size of all that a job exchanges with other hosts, MiB
+    /// Maximum network traffic per job, sent and received, in MiB
     #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(KEPT_MB), default_value_t = 1024)]
     pub max_network_mb: u64,
-    /// Pause after the first failed attempt of a callback, milliseconds (only for tests)
+    /// Pause after the first failed attempt of a callback, in milliseconds (only for tests)
     #[arg(long, hide = true, value_name = "MS", default_value_t = 5000)]
     pub callback_backoff_ms: u64,
-    /// File with the free disk space, MiB (only for tests)
+    /// File with the free disk space, in MiB (only for tests)
     #[arg(long, hide = true, value_name = "FILE")]
     pub free_mb_file: Option<PathBuf>,
     /// Other addresses for peers, HOST:PORT=HOST:PORT,... (only for tests)
@@ -421,7 +443,7 @@ pub struct Settings {
     /// File with headers for the collector, one in each line: Authorization: Bearer TOKEN
     #[arg(long, value_name = "FILE")]
     pub otlp_headers_file: Option<PathBuf>,
-    /// Share of the submissions without a traceparent header that are traced, percent
+    /// Share of the submissions without a traceparent header that are traced, in percent
     #[arg(long, value_name = "PERCENT", value_parser = value_parser!(u8).range(..=100), default_value_t = 100)]
     pub trace_percent: u8,
 }
@@ -486,7 +508,7 @@ pub struct LayeredSettings(pub Settings);
 /// The option that names the configuration file.
 #[derive(Args, Debug)]
 struct File {
-    /// Settings as TOML; the keys are the long options with _ in the place of -
+    /// Configuration file in TOML. Its keys are the long option names, with underscores for hyphens
     #[arg(long, env = "QUORUN_CONFIG", value_name = "FILE.toml")]
     config: Option<PathBuf>,
 }
@@ -552,9 +574,10 @@ impl Default for Settings {
 /// Sessions whose programs may be root.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum SessionRoot {
-    /// Those of all tokens
+    /// All sessions
     All,
-    /// Those of admins and of tokens with `root = true`, and all in a cluster without tokens
+    /// Sessions of admins and of tokens with `root = true`, or all sessions if authentication is
+    /// disabled
     Tokens,
     /// No session
     None,

@@ -26,23 +26,23 @@ use crate::roster::Roster;
 pub enum TokenCommand {
     #[command(flatten)]
     Issue(Box<IssueCommand>),
-    /// Create a token for the nodes' token file (quorun serve --tokens), such as the first admin.
-    /// It is printed once, and the file gets its hash
+    /// Create a token for the nodes' token file (quorun serve --tokens), such as the first admin
+    /// token. It is printed only once, and the file stores its hash
     New {
         #[command(flatten)]
         token: NewToken,
-        /// File of tokens to which the entry is added; then only the token is printed
+        /// Add the entry to this token file, and print only the token
         #[arg(long, value_name = "FILE")]
         file: Option<PathBuf>,
     },
-    /// Create a token with the role submit for each person of a list. Prints the list as CSV, with their
-    /// owners and tokens
+    /// Create a token with the `submit` role for each person in a list. Prints the list as CSV,
+    /// with owners and tokens added
     Import(Box<ImportArgs>),
     /// List the tokens of the cluster, or of a file
     List(Place),
     /// Revoke tokens of the cluster, or remove them from a file. Nodes reject them within seconds
     Revoke {
-        /// Id of a token, or an owner for all of its tokens
+        /// Token ID, or an owner's name to revoke all of that owner's tokens
         #[arg(value_name = "ID|NAME")]
         which: String,
         #[command(flatten)]
@@ -53,7 +53,7 @@ pub enum TokenCommand {
 /// The cluster or the file whose tokens a command is about.
 #[derive(Args, Debug)]
 pub struct Place {
-    /// Use this file of tokens, and not the cluster
+    /// Use this token file instead of the cluster
     #[arg(long, value_name = "FILE", env = "QUORUN_TOKENS")]
     file: Option<PathBuf>,
     /// Use the cluster even if QUORUN_TOKENS names a file
@@ -78,7 +78,7 @@ impl Place {
 pub struct ImportArgs {
     /// CSV or text file with a row for each person: a name, an e-mail address, or several columns
     list: PathBuf,
-    /// Head of the column that names the owners; rows that agree in it share a token [default:
+    /// Header of the column with the owner names; rows with the same value share a token [default:
     /// team, user name, e-mail address or name]
     #[arg(long, value_name = "COLUMN")]
     owner: Option<String>,
@@ -373,7 +373,7 @@ fn create(new: &NewToken, file: Option<PathBuf>) -> anyhow::Result<()> {
         None => {
             println!("{token}\n");
             println!(
-                "It is not shown again. For the file that the nodes are given with --tokens:\n"
+                "The token is not shown again. Add this entry to the nodes' token file (--tokens):\n"
             );
             print!("{entry}");
         }

@@ -23,11 +23,11 @@ static CARRIED: &[CarriedFile] = include!(concat!(env!("OUT_DIR"), "/carried.rs"
 /// Options of the commands that build images.
 #[derive(Args, Debug)]
 struct BuildArgs {
-    /// If no container engine answers, install and start Docker (Debian and Ubuntu; needs root or
-    /// sudo)
+    /// If no container engine is running, install and start Docker (Debian and Ubuntu; needs root
+    /// or sudo)
     #[arg(long)]
     install_engine: bool,
-    /// Build the images again even if their recipes are unchanged, for newer packages
+    /// Rebuild the images even if their definitions are unchanged, to get newer packages
     #[arg(long)]
     rebuild: bool,
 }
@@ -64,7 +64,7 @@ pub struct DownArgs {
 pub struct ImagesArgs {
     #[command(flatten)]
     build: BuildArgs,
-    /// Also build the images of more languages: all, or those named, such as light,jvm
+    /// Also build the images of additional languages: all of them, or a list such as light,jvm
     #[arg(long, value_name = "NAMES", num_args = 0..=1, default_missing_value = "")]
     extra: Option<String>,
 }

@@ -231,7 +231,7 @@ async fn url_comes_from_flag_environment_or_file() {
     let done = quorun(home, &[&run[..], &["--client-config", &other]].concat()).await;
     assert_eq!(done.status.code(), Some(125), "{done:?}");
     assert!(
-        err(&done).contains("no answer from http://127.0.0.1:1"),
+        err(&done).contains("no response from http://127.0.0.1:1"),
         "{done:?}"
     );
     for wrong in ["url = 7\n", "urls = []\n", "url ="] {

@@ -350,6 +350,6 @@ async fn output_files_are_saved_to_folder() {
     )
     .await;
     assert_eq!(json_of(&done)["files"][0]["name"], "table.csv");
-    let replaced = format!("{}, in the place of an older one\n", wrote("table.csv"));
+    let replaced = format!("{}, replacing the existing file\n", wrote("table.csv"));
     assert_eq!(err(&done), replaced);
 }

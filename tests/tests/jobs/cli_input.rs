@@ -233,7 +233,10 @@ async fn a_dash_stands_for_stdin_once() {
     assert_eq!(out(&done), "typed\n", "{done:?}");
     let done = run(&["-", "--lang", "bash"], b"ab\0\xff").await;
     assert_eq!(done.status.code(), Some(2), "{done:?}");
-    assert!(err(&done).contains("stdin (-) is not text"), "{done:?}");
+    assert!(
+        err(&done).contains("stdin (-) is not UTF-8 text"),
+        "{done:?}"
+    );
 
     for (wrong, words) in [
         (
@@ -241,7 +244,7 @@ async fn a_dash_stands_for_stdin_once() {
             "cannot both come from stdin",
         ),
         (&["-"], "--lang"),
-        (&["-", &program, "--lang", "bash"], "no other file"),
+        (&["-", &program, "--lang", "bash"], "with other files"),
         (&["-", "--lang", "bash", "-i"], "--interactive"),
         (&["-", "--lang", "bash", "--watch"], "--watch"),
         (&[&program, "-i", "--stdin", "-"], "--stdin -"),

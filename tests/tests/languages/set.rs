@@ -467,7 +467,10 @@ async fn the_command_line_sets_disables_and_removes() {
     let (code, said) = quorun(&["remove", "shell2"]).await;
     assert!(code == Some(0) && said.contains("is removed"), "{said}");
     let (code, said) = quorun(&["remove", "shell2"]).await;
-    assert!(code == Some(1) && said.contains("not a language"), "{said}");
+    assert!(
+        code == Some(1) && said.contains("unknown language"),
+        "{said}"
+    );
     let (code, said) = quorun(&["set", "shell2", "/no/such/file.toml"]).await;
     assert!(
         code == Some(2) && said.contains("/no/such/file.toml"),

@@ -18,36 +18,36 @@ use crate::uploads::Uploads;
 /// An environment to build.
 #[derive(Args, Debug)]
 pub struct BuildArgs {
-    /// NAME or NAME:TAG
+    /// Name of the environment, as NAME or NAME:TAG
     environment: String,
-    /// Folder with the files that the Dockerfile copies
+    /// Build context: the directory with the files that the Dockerfile copies
     #[arg(value_name = "DIR", default_value = ".")]
     folder: PathBuf,
-    /// The Dockerfile [default: DIR/Dockerfile]
+    /// Path of the Dockerfile [default: DIR/Dockerfile]
     #[arg(long, short, value_name = "FILE")]
     file: Option<PathBuf>,
-    /// Value of an ARG; repeatable
+    /// Build argument (ARG) of the Dockerfile; repeatable
     #[arg(long, value_name = "NAME=VALUE")]
     build_arg: Vec<String>,
     /// Stage to build [default: the last one]
     #[arg(long = "target", value_name = "NAME")]
     stage: Option<String>,
-    /// Run cached steps again
+    /// Do not use the build cache
     #[arg(long)]
     no_cache: bool,
-    /// Host that the steps can reach; repeatable [default: those of the nodes' --session-network]
+    /// Allow the build to access this host; repeatable [default: the nodes' --session-network]
     #[arg(long, value_name = "HOST")]
     network: Option<Vec<String>>,
-    /// Limit of each step, such as memory_kb=4194304; repeatable
+    /// Resource limit of each build step, such as memory_kb=4194304; repeatable
     #[arg(long, value_name = "NAME=NUMBER")]
     limit: Vec<String>,
     /// Command that starts in the background with each session; repeatable
     #[arg(long, value_name = "COMMAND")]
     start: Option<Vec<String>>,
-    /// Command that a new session repeats until it succeeds
+    /// Readiness check: a command that each new session retries until it succeeds
     #[arg(long, value_name = "COMMAND")]
     ready: Option<String>,
-    /// Time for which the ready command is repeated [default: 120]
+    /// Timeout of the readiness check, in seconds [default: 120]
     #[arg(long, value_name = "SECONDS")]
     ready_timeout_s: Option<u32>,
     #[command(flatten)]

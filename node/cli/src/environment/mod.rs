@@ -25,7 +25,7 @@ const ENVIRONMENTS: &str = "/v1/environments";
 /// Build and manage environments: packages and files for jobs and sessions.
 #[derive(Debug, Subcommand)]
 pub enum EnvCommand {
-    /// Build an environment from a folder with a Dockerfile
+    /// Build an environment from a directory with a Dockerfile
     Build(Box<build::BuildArgs>),
     /// List the environments
     #[command(visible_alias = "ls")]
@@ -34,18 +34,18 @@ pub enum EnvCommand {
         #[command(flatten)]
         target: Target,
     },
-    /// Show the log of a build, and follow it to its end
+    /// Show the log of a build, and follow it until the build finishes
     Logs {
-        /// NAME for its last build, NAME:TAG or NAME:BUILD
+        /// Build to show: NAME (the latest build), NAME:TAG or NAME:BUILD
         environment: String,
         /// Cluster to talk to.
         #[command(flatten)]
         target: Target,
     },
-    /// Remove environments, or tags of them
+    /// Remove environments or individual tags
     #[command(visible_aliases = ["rm", "delete"])]
     Remove {
-        /// NAME or NAME:TAG
+        /// Environments to remove, as NAME or NAME:TAG
         #[arg(required = true, value_name = "ENVIRONMENT")]
         environments: Vec<String>,
         /// Cluster to talk to.

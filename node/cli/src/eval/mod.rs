@@ -43,31 +43,34 @@ pub struct EvalArgs {
     /// Problems of a benchmark or data set, such as HumanEval or LiveCodeBench [default: the samples' file]
     #[arg(long, value_name = "FILE")]
     problems: Option<PathBuf>,
-    /// Score the benchmark's own solutions: FILE has the problems
+    /// Score the benchmark's reference solutions. FILE then contains problems instead of samples
     #[arg(long, conflicts_with = "problems")]
     reference: bool,
-    /// List the problems of FILE whose own solution fails, or that a program without a solution passes
+    /// List the unreliable problems in FILE: those whose reference solution fails, or whose tests
+    /// pass without a solution
     #[arg(long, conflicts_with_all = ["problems", "reference", "k"])]
     check: bool,
-    /// Take each sample as code, even if one of its lines begins with a Markdown fence
+    /// Treat each sample as plain code, instead of extracting the code from Markdown fences
     #[arg(long)]
     no_markdown: bool,
-    /// Count failed samples even if the problem's own solution fails too, or a library is missing
+    /// Count failed samples even if the problem's reference solution fails too, or a library is
+    /// missing
     #[arg(long, conflicts_with = "check")]
     trust_tests: bool,
-    /// Result of each sample. Samples that have one there are not run again [default: FILE.results.jsonl]
+    /// File for the result of each sample. Samples that already have a result in it are skipped
+    /// [default: FILE.results.jsonl]
     #[arg(long, value_name = "FILE")]
     results: Option<PathBuf>,
     /// Values of k for pass@k (comma-separated) [default: 1, and 10 and 100 with enough samples]
     #[arg(short, long, value_delimiter = ',')]
     k: Vec<NonZeroUsize>,
-    /// Language of the problems that name none, or another Python such as python-data
+    /// Language for problems that do not specify one, or a Python variant such as python-data
     #[arg(long, value_name = "NAME", default_value = "python")]
     lang: String,
-    /// Limit of each test, for example memory_kb=1048576 [default: cpu_ms=10000]
+    /// Resource limit of each test, for example memory_kb=1048576 [default: cpu_ms=10000]
     #[arg(long, value_name = "NAME=NUMBER")]
     limit: Vec<String>,
-    /// Number of samples that are unfinished at a time
+    /// Maximum number of samples in progress at once
     #[arg(long, value_name = "N", default_value = "32")]
     concurrency: NonZeroUsize,
     /// Cluster to talk to.

@@ -26,16 +26,16 @@ pub struct PutArgs {
     name: String,
     #[command(flatten)]
     tests: TestArgs,
-    /// File or folder of a model solution, which must pass; repeatable
+    /// File or directory of a reference solution, which must pass the tests; repeatable
     #[arg(long, value_name = "PATH")]
     solution: Vec<PathBuf>,
     /// Store the solution, to compute the expected values of `run --case`. Other owners cannot read it
     #[arg(long, requires = "solution")]
     keep_solution: bool,
-    /// Take the expected values that the test cases lack from the solution
+    /// Compute missing expected values by running the solution
     #[arg(long, requires = "solution")]
     fill_expected: bool,
-    /// Further argument of the compiler, such as -DALL_TESTS; repeatable
+    /// Extra compiler argument, such as -DALL_TESTS; repeatable
     #[arg(
         long,
         value_name = "WORD",
@@ -43,25 +43,25 @@ pub struct PutArgs {
         requires = "lang"
     )]
     compile_arg: Vec<String>,
-    /// Title for people
+    /// Display title
     #[arg(long, value_name = "TEXT")]
     title: Option<String>,
-    /// File with the task: .md, .tex, .html, or else plain text
+    /// File with the problem statement: .md, .tex or .html. Other files are read as plain text
     #[arg(long, value_name = "FILE")]
     statement: Option<PathBuf>,
-    /// File or folder that a submission begins with; repeatable
+    /// File or directory with starter code; repeatable
     #[arg(long, value_name = "PATH")]
     starter: Vec<PathBuf>,
-    /// Language in which it may be solved; repeatable [default: all]
+    /// Language allowed for submissions; repeatable [default: all]
     #[arg(long, value_name = "NAME")]
     lang: Vec<String>,
-    /// Limit of submissions, such as cpu_ms=1000; repeatable
+    /// Resource limit of submissions, such as cpu_ms=1000; repeatable
     #[arg(long, value_name = "NAME=NUMBER")]
     limit: Vec<String>,
     /// Environment with the packages that submissions and tests can use
     #[arg(long, value_name = "NAME")]
     environment: Option<String>,
-    /// Other owners who can submit to it (comma-separated), or '*' for all
+    /// Share the problem with these owners (comma-separated), or '*' for everyone
     #[arg(long, value_name = "OWNERS", value_delimiter = ',')]
     share: Vec<String>,
     #[command(flatten)]
@@ -124,13 +124,15 @@ pub struct ResultsArgs {
     /// Names of the problems [default: all]
     #[arg(value_name = "NAME")]
     problems: Vec<String>,
-    /// Deadline with its zone, such as 2027-01-31T23:59:00+01:00
+    /// Count only submissions before this deadline, such as 2027-01-31T23:59:00+01:00. The time
+    /// zone is required
     #[arg(long, value_name = "TIME")]
     before: Option<String>,
-    /// Only this end user
+    /// Filter by end user
     #[arg(long, value_name = "NAME")]
     end_user: Option<String>,
-    /// List of the class, as `token import` prints it. Everybody in it gets a row, with their columns
+    /// Class roster, as printed by `quorun token import`. Everyone in it gets a row, which includes
+    /// the roster's columns
     #[arg(long, value_name = "FILE", conflicts_with = "json")]
     list: Option<PathBuf>,
     /// Print CSV for a spreadsheet, with the times of the submissions
@@ -188,7 +190,7 @@ fn with_list(
     with_times: bool,
 ) -> anyhow::Result<Vec<Vec<String>>> {
     let list = quorun_text::sheet::rows(list)?;
-    let (head, people) = list.split_first().context("there is nobody in it")?;
+    let (head, people) = list.split_first().context("the list is empty")?;
     let owners = head
         .iter()
         .rposition(|name| name.trim().eq_ignore_ascii_case("owner"));

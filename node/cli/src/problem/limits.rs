@@ -21,38 +21,38 @@ const CHECKED_MB: u64 = 16;
 /// Limits that replace those of the package.
 #[derive(Debug, Default, clap::Args)]
 pub struct LimitOptions {
-    /// CPU time for each test case. Without it, the package has a limit, or it follows from the
-    /// reference solutions
+    /// CPU time limit per test case [default: the package's, or derived from the reference
+    /// solutions]
     #[arg(long, value_name = "SECONDS")]
     pub time_limit: Option<f64>,
-    /// Wall-clock time for each test case [default: follows from the CPU time]
+    /// Wall-clock time limit per test case [default: derived from the CPU time limit]
     #[arg(long, value_name = "SECONDS")]
     wall: Option<f64>,
-    /// Memory of a submission [default: that of the package, or 2048]
+    /// Memory limit of a submission [default: the package's, or 2048]
     #[arg(long, value_name = "MIB")]
     memory: Option<u64>,
-    /// Stack of a submission [default: its memory, at most 1024]
+    /// Stack limit of a submission [default: its memory limit, at most 1024]
     #[arg(long, value_name = "MIB")]
     stack: Option<u64>,
-    /// Output of a submission [default: that of the package, or 8]
+    /// Output limit of a submission [default: the package's, or 8]
     #[arg(long, value_name = "MIB")]
     output: Option<u64>,
-    /// Processes and threads of a submission [default: as in its language]
+    /// Maximum number of processes and threads of a submission [default: the language's]
     #[arg(long, value_name = "NUMBER")]
     processes: Option<u64>,
-    /// Open files of a submission [default: as in its language]
+    /// Maximum number of open files of a submission [default: the language's]
     #[arg(long, value_name = "NUMBER")]
     open_files: Option<u64>,
-    /// Size of a file that a submission writes [default: half its memory]
+    /// Maximum size of a file that a submission writes [default: half its memory]
     #[arg(long, value_name = "MIB")]
     file_size: Option<u64>,
-    /// Size of a submission [default: that of the package, or the cluster's maximum]
+    /// Maximum size of a submission [default: the package's, or the cluster's maximum]
     #[arg(long, value_name = "KIB", value_parser = clap::value_parser!(u64).range(1..))]
     code: Option<u64>,
-    /// CPU time of the output validator [default: that of the package, or 20]
+    /// CPU time limit of the output validator [default: the package's, or 20]
     #[arg(long, value_name = "SECONDS")]
     validator_time: Option<f64>,
-    /// Memory of the output validator [default: that of the package, or 2048]
+    /// Memory limit of the output validator [default: the package's, or 2048]
     #[arg(long, value_name = "MIB")]
     validator_memory: Option<u64>,
 }

@@ -42,10 +42,10 @@ const DIALECTS: [(&str, &str, bool); 4] = [
     ("python3", "pypy", true),
 ];
 
-/// Keep problems on a cluster, which submissions then name.
+/// Manage problems: stored tests against which submissions are judged.
 #[derive(Debug, Subcommand)]
 pub enum ProblemCommand {
-    /// Import a problem package of Kattis, DOMjudge or Polygon, or a folder of inputs and answers.
+    /// Import a Kattis, DOMjudge or Polygon problem package, or a directory of inputs and answers.
     /// A problem with the same name is replaced
     Push {
         /// Package and problem.
@@ -70,7 +70,7 @@ pub enum ProblemCommand {
         #[command(flatten)]
         target: Target,
     },
-    /// Store test cases or unit tests as a problem. One with the same name is replaced
+    /// Create or replace a problem from test cases or unit tests
     Put(Box<class::PutArgs>),
     /// Print the statement of a problem, and write its starter files
     Start(task::StartArgs),
@@ -87,7 +87,7 @@ pub enum ProblemCommand {
         /// Names of the problems
         #[arg(required = true, value_name = "NAME")]
         problems: Vec<String>,
-        /// Owner of the problems, for admins [default: that of the token]
+        /// Owner of the problems; admins only [default: the token's owner]
         #[arg(long, value_name = "NAME")]
         owner: Option<String>,
         /// Cluster to talk to.
@@ -99,19 +99,19 @@ pub enum ProblemCommand {
 /// A package, and the problem that it is on the cluster.
 #[derive(Debug, clap::Args)]
 pub struct PackageArgs {
-    /// Folder or ZIP archive of the package
+    /// Directory or ZIP archive of the package
     #[arg(value_name = "DIR|ZIP")]
     package: PathBuf,
-    /// Name of the problem on the cluster [default: that of the folder or archive]
+    /// Name of the problem on the cluster [default: the name of the directory or archive]
     #[arg(long)]
     name: Option<String>,
-    /// Read the package as a folder of inputs and answers, whatever its format
+    /// Read the package as a directory of inputs and answers, whatever its format
     #[arg(long)]
     plain: bool,
-    /// Follow links from the package's folder to files in this one, such as its repository
+    /// Follow symbolic links that lead from the package into this directory, such as its repository
     #[arg(long, value_name = "DIR")]
     links_within: Option<PathBuf>,
-    /// Judge whose reading of testdata.yaml applies [default: domjudge if a solution has
+    /// Interpret testdata.yaml as this judge system does [default: domjudge if a solution has
     /// @EXPECTED_SCORE@]
     #[arg(long, value_name = "JUDGE", value_parser = ["kattis", "domjudge"])]
     scoring: Option<String>,
@@ -215,8 +215,8 @@ fn path(name: &str) -> anyhow::Result<String> {
         && name.bytes().all(valid);
     let wrong = || {
         usage(&anyhow!(
-            "\"{name}\" cannot be the name of a problem: it has up to 100 letters, digits, dots, hyphens and \
-             underscores; set another one with --name"
+            "invalid problem name \"{name}\": use up to 100 letters, digits, dots, hyphens and \
+             underscores; set another name with --name"
         ))
     };
     ensure!(right, wrong());

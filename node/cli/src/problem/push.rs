@@ -30,29 +30,28 @@ const TIMING_MS: u64 = 10_000;
 pub struct PushOptions {
     #[command(flatten)]
     limits: LimitOptions,
-    /// File with the task [default: the package's problem.md, .txt, .tex or .html]
+    /// File with the problem statement [default: the package's problem.md, .txt, .tex or .html]
     #[arg(long, value_name = "FILE")]
     statement: Option<PathBuf>,
-    /// File or folder that a submission begins with; repeatable [default: templates in attachments]
+    /// File or directory with starter code; repeatable [default: templates in attachments]
     #[arg(long, value_name = "PATH")]
     starter: Vec<PathBuf>,
-    /// Points that a checker of Polygon gives with quitp for a wholly right case [default: 1]
+    /// Points that a Polygon checker awards with quitp for a fully correct test case [default: 1]
     #[arg(long, value_name = "POINTS")]
     full_points: Option<f64>,
-    /// Give a language more time, for example python=3
+    /// Multiply the time limit for a language, for example python=3
     #[arg(long, value_name = "LANGUAGE=FACTOR")]
     time_factor: Vec<String>,
     /// Run up to this many test cases of a submission at the same time
     #[arg(long, value_name = "CASES")]
     parallel: Option<u32>,
-    /// Label that the nodes must have which judge submissions, such as gpu or 'memory>=32g';
-    /// repeatable
+    /// Judge submissions only on nodes with this label, such as gpu or 'memory>=32g'; repeatable
     #[arg(long, value_name = "LABEL")]
     require: Vec<String>,
     /// Environment with the packages that submissions can use
     #[arg(long, value_name = "NAME")]
     environment: Option<String>,
-    /// Other owners who can submit to it (comma-separated), or '*' for all
+    /// Share the problem with these owners (comma-separated), or '*' for everyone
     #[arg(long, value_name = "OWNERS", value_delimiter = ',')]
     share: Vec<String>,
 }

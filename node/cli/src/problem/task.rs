@@ -55,7 +55,7 @@ fn add_picture(
     let mut places = picture.places.iter();
     let found = places.find_map(|(path, name)| Some((name, beside(statement, path).transpose()?)));
     let (name, content) =
-        found.context("it is no PNG, JPEG, GIF, WebP or SVG file beside the statement")?;
+        found.context("it is not a PNG, JPEG, GIF, WebP or SVG file beside the statement")?;
     let content = content?;
     if let Some(known) = files.get(name) {
         ensure!(*known == content, "another one has the name {name}");
@@ -116,7 +116,7 @@ pub fn read_starter(paths: &[PathBuf]) -> anyhow::Result<Vec<Value>> {
 pub struct StartArgs {
     /// Name of the problem; OWNER/NAME for one that is shared with you
     name: String,
-    /// Folder for the starter files. Files that are there stay as they are
+    /// Directory for the starter files. Existing files are not overwritten
     #[arg(default_value = ".")]
     folder: PathBuf,
     /// Language of the starter code, for a problem with a signature
@@ -209,7 +209,7 @@ fn save(folder: &Path, name: &str, file: &Value) -> anyhow::Result<&'static str>
     std::fs::create_dir_all(path.parent().unwrap_or(folder))?;
     match std::fs::File::create_new(&path) {
         Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {
-            Ok("exists, and stays as it is")
+            Ok("already exists and was not overwritten")
         }
         created => {
             created?.write_all(&bytes)?;

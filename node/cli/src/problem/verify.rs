@@ -25,7 +25,7 @@ pub struct VerifyOptions {
     /// Run only the solutions and input validators that have this text in their path; repeatable
     #[arg(long, value_name = "TEXT")]
     only: Vec<String>,
-    /// Also fail if a program cannot be run, or a margin of the time limit is not kept
+    /// Also fail if a program cannot be run, or a solution's time is too close to the time limit
     #[arg(long)]
     strict: bool,
 }

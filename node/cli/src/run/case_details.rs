@@ -86,7 +86,7 @@ fn field(mut label: &str, text: &str, is_cut: bool) -> String {
         lines.splice(middle, [note]);
     }
     if is_cut {
-        lines.push("… (there was more, which was not kept)".to_owned());
+        lines.push("… (output truncated)".to_owned());
     }
 
     let mut out = String::new();
@@ -108,9 +108,6 @@ mod tests {
         let lines = Vec::from_iter(shown.lines().map(str::trim));
         assert_eq!(lines[0], "stderr:    first");
         assert_eq!(lines[15], "… (70 more lines; --json has them)");
-        assert_eq!(
-            lines[30..],
-            ["last\u{fffd}", "… (there was more, which was not kept)"]
-        );
+        assert_eq!(lines[30..], ["last\u{fffd}", "… (output truncated)"]);
     }
 }

@@ -71,7 +71,7 @@ pub fn failures(job: &Job) -> String {
             out += &format!("  {}\n", printable::beginning(line, MAX_CHARACTERS));
         }
         if test.truncated.is_some_and(|truncated| truncated.stderr) {
-            out += "  … (there was more, which was not kept)\n";
+            out += "  … (output truncated)\n";
         }
     }
     if left_out > 0 {

@@ -114,7 +114,7 @@ impl Difference {
         }
         if let Some(prompt) = &self.prompt {
             out += &format!(
-                "  \"{prompt}\" stands before the expected answer: a question to the user is output, too\n"
+                "  \"{prompt}\" comes before the expected answer: input prompts count as output\n"
             );
         }
         out
@@ -235,11 +235,11 @@ mod tests {
             \x20 printed:   a? b? 3\n\
             \x20 expected:  3\n\
             \x20            ^\n\
-            \x20 \"a? b? \" stands before the expected answer: a question to the user is output, too\n"
+            \x20 \"a? b? \" comes before the expected answer: input prompts count as output\n"
         );
         // The end of another number is not the expected answer.
         for other in ["13", "-3", "x3"] {
-            assert!(!by_lines(other, "3").contains("stands before"), "{other}");
+            assert!(!by_lines(other, "3").contains("comes before"), "{other}");
         }
     }
 

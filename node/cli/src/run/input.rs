@@ -116,20 +116,20 @@ pub fn check(args: &RunArgs) -> anyhow::Result<()> {
     let reads = args.stdin.as_deref().is_some_and(is_stdin);
     let wrong = if args.files.iter().any(|file| is_stdin(file)) {
         if args.files.len() > 1 {
-            "the program from stdin (-) goes with no other file; name files, or ./- for a file of that name"
+            "a program from stdin (-) cannot be combined with other files; save it to a file, or write ./- for a file of that name"
         } else if reads {
-            "the program (-) and what it reads (--stdin -) cannot both come from stdin; put one of them into a file"
+            "the program (-) and its input (--stdin -) cannot both come from stdin; put one of them into a file"
         } else if args.interactive {
-            "the program cannot come from stdin (-) with --interactive, which is what talks to it there; put it into a file"
+            "the program cannot come from stdin (-) with --interactive, which uses stdin for its input; put it into a file"
         } else if args.watch {
             "--watch watches files, and the program comes from stdin (-); put it into a file"
         } else if args.lang.is_none() {
-            "the program comes from stdin (-), which has no extension; say its language with --lang"
+            "the program comes from stdin (-), which has no extension; specify its language with --lang"
         } else {
             return Ok(());
         }
     } else if reads && args.interactive {
-        "--interactive passes stdin on by itself; leave --stdin - out"
+        "--interactive already forwards stdin; remove --stdin -"
     } else {
         return Ok(());
     };

@@ -123,7 +123,7 @@ pub async fn request(
             },
             (None, None) if from_stdin => {
                 return Err(usage(&anyhow!(
-                    "{UNNAMED} is not text in UTF-8; put it into a file"
+                    "{UNNAMED} is not UTF-8 text; put it into a file"
                 )));
             }
             (name, text) => {
@@ -180,7 +180,7 @@ fn check_go_program(files: &ProgramFiles) -> anyhow::Result<()> {
         || source.contains("package ") && !source.contains("main")
     {
         return Err(usage(&anyhow!(
-            "{} is no program of the package main; to run tests, name their file with --unit-tests",
+            "{} is not a program in package main; to run tests, name their file with --unit-tests",
             path.display()
         )));
     }
@@ -361,12 +361,12 @@ pub fn find<'a>(
         .extension()
         .map(|extension| extension.to_string_lossy());
     let extension = extension
-        .with_context(|| format!("{label} has no extension; say its language with --lang"))?;
+        .with_context(|| format!("{label} has no extension; specify its language with --lang"))?;
     let found = languages
         .iter()
         .find(|language| has(&language.extensions, &extension));
     found.map(Some).with_context(|| {
-        format!("{label}: no language has the extension .{extension}; say it with --lang")
+        format!("{label}: no language has the extension .{extension}; specify it with --lang")
     })
 }
 

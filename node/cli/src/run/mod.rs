@@ -63,23 +63,23 @@ pub use unfinished_jobs::UnfinishedJobs;
     .conflicts_with_all(["stdin", "interactive", "output"])))]
 pub struct RunArgs {
     /// Program file, or - for stdin. If there are several files, the first is the program and the
-    /// others are placed beside it (but see --each)
+    /// others are placed beside it (with --each, each file is a separate program)
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
     /// Language of the program [default: from the first file's extension]
     #[arg(long, value_name = "NAME")]
     lang: Option<String>,
-    /// File to use as the program's stdin; - for stdin, read to its end [default: stdin if it is a
-    /// pipe, a file or a socket, else nothing]
+    /// File to use as the program's input, or - to read all of stdin [default: stdin if it is a
+    /// pipe, file or socket; otherwise empty]
     #[arg(long, value_name = "FILE")]
     stdin: Option<PathBuf>,
     /// Environment variable of the program; repeatable
     #[arg(long, value_name = "NAME=VALUE")]
     env: Vec<String>,
-    /// Limit of the program, such as wall_ms=10000; repeatable
+    /// Resource limit of the program, such as wall_ms=10000; repeatable
     #[arg(long, value_name = "NAME=NUMBER")]
     limit: Vec<String>,
-    /// Further argument of the compiler, such as -DALL_TESTS; repeatable
+    /// Extra compiler argument, such as -DALL_TESTS; repeatable
     #[arg(long, value_name = "WORD", allow_hyphen_values = true)]
     compile_arg: Vec<String>,
     /// Label of the job, for `quorun jobs --label`; repeatable
@@ -88,13 +88,13 @@ pub struct RunArgs {
     /// End user on whose behalf the job runs
     #[arg(long, value_name = "NAME")]
     end_user: Option<String>,
-    /// Label that the node must have, such as gpu or 'memory>=32g'; repeatable
+    /// Run only on a node with this label, such as gpu or 'memory>=32g'; repeatable
     #[arg(long, value_name = "LABEL")]
     require: Vec<String>,
     /// Environment with the packages that the program needs; see `quorun env build`
     #[arg(long, value_name = "NAME", conflicts_with = "problem")]
     environment: Option<String>,
-    /// Host that the program can reach, such as pypi.org or '*.example.com'; repeatable
+    /// Allow network access to this host, such as pypi.org or '*.example.com'; repeatable
     #[arg(long, value_name = "HOST")]
     network: Vec<String>,
     /// Connect this terminal to the program, to type its input while it runs
@@ -102,29 +102,31 @@ pub struct RunArgs {
     interactive: bool,
     #[command(flatten)]
     tests: TestArgs,
-    /// Judge the program by a stored problem; OWNER/NAME for one that is shared with you
+    /// Judge the program against a stored problem; OWNER/NAME for one that is shared with you
     #[arg(long, value_name = "NAME", conflicts_with = "test_files")]
     problem: Option<String>,
     /// With --problem: run only the sample tests, without recording a score
     #[arg(long, requires = "problem")]
     samples: bool,
-    /// With --problem: run your own test case, without recording a score. It is the arguments of a
-    /// function, such as '[2,7], 9', or else the program's input; repeatable
+    /// With --problem: run your own test case, without recording a score. Pass the program's input,
+    /// or for a function its arguments, such as '[2,7], 9'; repeatable
     #[arg(long, value_name = "INPUT", requires = "problem", allow_hyphen_values = true,
         conflicts_with_all = ["samples", "each", "test_files"])]
     case: Vec<String>,
-    /// Judge each file, folder or archive as a separate program, or each student of an export; exit
-    /// with 1 if one fails, with 3 if all fail alike, and with 125 if one was not judged
+    /// Judge each file, directory or archive separately, or each student in an export from a
+    /// learning platform. Exits with 1 if a program fails, 3 if all fail in the same way, and 125
+    /// if one could not be judged
     #[arg(long, requires = "judged", conflicts_with = "watch")]
     each: bool,
     /// With --each: print CSV for a spreadsheet
     #[arg(long, requires = "each", conflicts_with = "json")]
     csv: bool,
-    /// With --each: platform that has made the export [default: found by the names]
+    /// With --each: learning platform that the export comes from [default: detected from the file
+    /// names]
     #[arg(long, value_name = "NAME", requires = "each", value_parser = each::EXPORTS.map(|(name, _)| name))]
     export: Option<String>,
-    /// With --each: file or folder of a model solution, which must pass before anybody is judged;
-    /// repeatable
+    /// With --each: file or directory of a reference solution, which must pass before any
+    /// submission is judged; repeatable
     #[arg(
         long,
         value_name = "PATH",
@@ -132,10 +134,12 @@ pub struct RunArgs {
         conflicts_with = "problem"
     )]
     solution: Vec<PathBuf>,
-    /// File, or folder whose content, goes beside the program and replaces its files; repeatable
+    /// Add this file, or the contents of this directory, to the program. Files with the same names
+    /// are replaced; repeatable
     #[arg(long, value_name = "PATH")]
     with: Vec<PathBuf>,
-    /// With --each: name of the file that is run, where there is one [default: found by its content]
+    /// With --each: name of the file to run, if a submission contains it [default: detected from
+    /// the file contents]
     #[arg(long, value_name = "NAME", requires = "each")]
     entrypoint: Option<PathBuf>,
     /// True if unit tests load the program.
@@ -144,7 +148,7 @@ pub struct RunArgs {
     /// True if `case` has the arguments of a function.
     #[arg(skip)]
     is_function: bool,
-    /// Write the files that the program creates into this folder
+    /// Write the files that the program creates into this directory
     #[arg(long, value_name = "DIR")]
     output: Option<PathBuf>,
     /// Only write files with this name or matching this pattern, such as '*.png'; repeatable
@@ -204,7 +208,7 @@ impl RunArgs {
         let arguments = format!("[{input}]");
         if serde_json::from_str::<serde::de::IgnoredAny>(&arguments).is_err() {
             return Err(errors::usage(&anyhow!(
-                "--case {input}: it should be JSON values with commas between them, such as '[2,7], \"text\"'"
+                "--case {input}: it should be comma-separated JSON values, such as '[2,7], \"text\"'"
             )));
         }
         Ok(json!({ "stdin": arguments }))
@@ -446,7 +450,7 @@ fn finish(args: &RunArgs, request: &Value, judging: &Value, job: &Job) -> anyhow
     {
         let program = printable::line(&program.display().to_string());
         eprintln!(
-            "quorun: the program wanted to read; with -i you can type its input: quorun run -i {program}"
+            "quorun: the program tried to read input; to type it, use -i: quorun run -i {program}"
         );
     }
     Ok(())
@@ -560,7 +564,7 @@ pub async fn watch(client: &Client, id: &str, json: bool) -> anyhow::Result<(Val
             }
         };
         let Some(event) = event else {
-            bail!("the end of job {id} was not seen; see: quorun logs {id}");
+            bail!("the result of job {id} was not received; see: quorun logs {id}");
         };
         if event.name == "finished" {
             return Ok((event.data, received));
@@ -602,7 +606,7 @@ async fn cancel(
     client
         .json(Method::DELETE, &format!("/v1/jobs/{id}"), None)
         .await
-        .with_context(|| format!("job {id} may go on, it could not be cancelled"))?;
+        .with_context(|| format!("job {id} could not be cancelled and may still be running"))?;
     Ok(())
 }
 
@@ -641,7 +645,7 @@ pub fn show(event: &Event) -> anyhow::Result<()> {
             let ReplacedEvent { attempt, by } = client::parse(&event.data)?;
             let attempt = attempt.unwrap_or_default();
             eprintln!(
-                "quorun: attempt {attempt} was lost with its node; what it printed is void, attempt {by} prints from its beginning"
+                "quorun: attempt {attempt} was lost with its node; ignore its output, attempt {by} starts from the beginning"
             );
             Ok(())
         }

@@ -35,7 +35,7 @@ pub async fn save(client: &Client, files: &[OutputFile], folder: &Path) -> anyho
         let label = printable::line(&folder.join(name).display().to_string());
         let words = match write(client, folder, file).await {
             Ok(Written::New) => format!("wrote {label}"),
-            Ok(Written::Replaced) => format!("wrote {label}, in the place of an older one"),
+            Ok(Written::Replaced) => format!("wrote {label}, replacing the existing file"),
             Ok(Written::Missing(_)) if name == ALL => "the program made no files".to_owned(),
             Ok(Written::Missing(reason)) => format!("{}: {reason}", printable::line(name)),
             Err(error) => {

@@ -44,14 +44,15 @@ const TEXTS: [&str; 12] = [
 #[derive(clap::Args, Clone, Debug, Default)]
 #[group(id = "test_files", multiple = true)]
 pub struct TestArgs {
-    /// Test cases: a file in JSON, TOML, YAML or CSV, or a folder of .in and .out files. With a
+    /// Test cases: a file in JSON, TOML, YAML or CSV, or a directory of .in and .out files. With a
     /// signature, they call a function
     #[arg(long, value_name = "FILE")]
     tests: Option<PathBuf>,
-    /// Checker of the test cases: lines, exact, tokens, floats, contains or regex [default: lines]
+    /// How to compare the output with the expected output: lines, exact, tokens, floats, contains
+    /// or regex [default: lines]
     #[arg(long, value_name = "NAME", requires = "tests")]
     checker: Option<String>,
-    /// File or folder of unit tests; repeatable
+    /// File or directory of unit tests; repeatable
     #[arg(long, value_name = "PATH")]
     unit_tests: Vec<PathBuf>,
     /// Like --unit-tests, for tests whose names and messages are hidden
@@ -60,20 +61,21 @@ pub struct TestArgs {
     /// Weight of the unit tests with this name, class or file; repeatable [default: 1]
     #[arg(long, value_name = "NAME=NUMBER")]
     weight: Vec<String>,
-    /// Time limit of each unit test
+    /// Time limit of each unit test, in milliseconds
     #[arg(long, value_name = "MS")]
     test_ms: Option<u64>,
     /// List each subtest of the unit tests, with a share of its test's weight
     #[arg(long)]
     subtests: bool,
-    /// Framework of the unit tests, such as pytest for a program in C [default: that of the language]
+    /// Framework of the unit tests, such as pytest for a program in C [default: the language's]
     #[arg(long, value_name = "NAME")]
     framework: Option<String>,
-    /// Line for Bash that runs the unit tests instead of a framework. It prints TAP or JUnit XML,
-    /// unless --report or --success is given
+    /// Bash command that runs the unit tests instead of a framework. It must print TAP or JUnit
+    /// XML, unless --report or --success is given
     #[arg(long, value_name = "LINE", conflicts_with = "framework", value_parser = NonEmptyStringValueParser::new())]
     command: Option<String>,
-    /// Files that the command writes, in JUnit XML, TAP or Gradescope's JSON; - for its output
+    /// Test report files that --command writes, in JUnit XML, TAP or Gradescope JSON; - for its
+    /// stdout
     #[arg(long, value_name = "PATTERN")]
     report: Option<String>,
     /// Judge the command as one test, which passes if it prints this text and exits with 0
@@ -84,10 +86,11 @@ pub struct TestArgs {
         allow_hyphen_values = true
     )]
     success: Option<String>,
-    /// Path of a file that students hand in, to tell it from a missing library; repeatable
+    /// Path of a file that students must submit, so that its absence is not mistaken for a missing
+    /// library; repeatable
     #[arg(long, value_name = "PATH")]
     submitted_file: Vec<String>,
-    /// Remove the marks by which the files of unit tests skip some, as those of Exercism do
+    /// Also run unit tests that are marked as skipped, as in Exercism's exercises
     #[arg(long)]
     run_skipped: bool,
 }

@@ -249,7 +249,9 @@ pub async fn show(client: &Client, trial: Option<Trial>) -> anyhow::Result<Optio
             for name in skipped.flat_map(|test| &test.name) {
                 eprintln!("quorun: the test files skip {}", printable::line(name));
             }
-            eprintln!("quorun: without --solution, nothing shows that a right submission passes");
+            eprintln!(
+                "quorun: without --solution, the tests are not checked against a correct submission"
+            );
         }
     }
     eprintln!(

@@ -14,31 +14,31 @@ use crate::run::job;
 /// Settings of a new session.
 #[derive(Args, Debug)]
 pub struct CreateArgs {
-    /// Files that it begins with
+    /// Files to upload to the new session
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
     /// Language of the code: python, javascript or bash
     #[arg(long, value_name = "NAME", default_value = "python")]
     lang: String,
-    /// Image of its machine: that of a language, or one that the operator allows
+    /// Container image: a language's image, or another that the operator allows
     #[arg(long, value_name = "NAME")]
     image: Option<String>,
-    /// Environment to begin with, instead of an image
+    /// Environment to start from, instead of an image
     #[arg(long, value_name = "NAME", conflicts_with = "image")]
     environment: Option<String>,
     /// Start the environment's ENTRYPOINT and CMD in the background
     #[arg(long, requires = "environment")]
     entrypoint: bool,
-    /// User of its runs, such as root [default: user]
+    /// User to run code and commands as, such as root [default: user]
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
-    /// Keep its programs from becoming root with sudo
+    /// Prevent programs from becoming root with sudo
     #[arg(long)]
     no_sudo: bool,
     /// Give users only the rights that the image gives them, as in docker run
     #[arg(long, value_name = "SOURCE", value_parser = ["image"], conflicts_with = "no_sudo")]
     permissions: Option<String>,
-    /// Folder in which its runs begin [default: /home/user]
+    /// Working directory [default: /home/user]
     #[arg(long, value_name = "DIR")]
     cwd: Option<String>,
     /// Environment variable of each run; repeatable
@@ -47,22 +47,23 @@ pub struct CreateArgs {
     /// Command to start in the background, also after each restore; repeatable
     #[arg(long, value_name = "COMMAND")]
     start: Option<Vec<String>>,
-    /// Command that succeeds once the servers are ready; runs wait for it after each restore
+    /// Readiness check: a command that succeeds once the servers are up. Runs wait for it after
+    /// each restore
     #[arg(long, value_name = "COMMAND")]
     ready: Option<String>,
-    /// Time for which the ready command is repeated [default: 120]
+    /// Timeout of the readiness check, in seconds [default: 120]
     #[arg(long, value_name = "SECONDS")]
     ready_timeout_s: Option<u32>,
-    /// Host that the code can reach; repeatable
+    /// Allow network access to this host; repeatable
     #[arg(long, value_name = "HOST")]
     network: Option<Vec<String>>,
-    /// Limit, such as wall_ms=10000 for each run, cpus=2 or disk_mb=2048; repeatable
+    /// Resource limit, such as wall_ms=10000 for each run, cpus=2 or disk_mb=2048; repeatable
     #[arg(long, value_name = "NAME=NUMBER")]
     limit: Vec<String>,
-    /// Time for which the session is kept after its last run
+    /// Time to keep the session after its last run, in seconds
     #[arg(long, value_name = "SECONDS")]
     ttl_s: Option<u64>,
-    /// Idle time after which the session is parked
+    /// Idle timeout, in seconds. The session is then parked: its container stops until the next run
     #[arg(long, value_name = "SECONDS")]
     idle_s: Option<u32>,
     /// End user to whom the session belongs

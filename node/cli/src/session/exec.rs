@@ -22,18 +22,18 @@ const SHELL: &str = r#"exec "${BASH:-sh}""#;
 /// Session and settings of a new process.
 #[derive(Args, Debug)]
 pub struct ProcessArgs {
-    /// Id of the session
+    /// ID of the session
     session: String,
-    /// User, such as root [default: that of the session]
+    /// User to run as, such as root [default: the session's]
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
-    /// Folder to begin in [default: that of the session]
+    /// Working directory [default: the session's]
     #[arg(long, value_name = "DIR")]
     cwd: Option<String>,
     /// Environment variable; repeatable
     #[arg(long, value_name = "NAME=VALUE")]
     env: Vec<String>,
-    /// Limit, such as wall_ms=10000; repeatable [default: no time limit]
+    /// Resource limit, such as wall_ms=10000; repeatable [default: no time limit]
     #[arg(long, value_name = "NAME=NUMBER")]
     limit: Vec<String>,
     #[command(flatten)]
@@ -45,13 +45,14 @@ pub struct ProcessArgs {
 pub struct ExecArgs {
     #[command(flatten)]
     process: ProcessArgs,
-    /// Pass stdin on to the command. On a terminal, the command gets one too
+    /// Forward stdin to the command. If stdin is a terminal, also allocate a terminal for the
+    /// command
     #[arg(long, short)]
     interactive: bool,
-    /// Leave the command running, and print the id of its job
+    /// Run the command in the background and print its job ID
     #[arg(long, short = 'd', conflicts_with = "interactive")]
     background: bool,
-    /// Program with its arguments, or a single line for the shell
+    /// Program and its arguments, or a shell command as a single string
     #[arg(required = true, trailing_var_arg = true, value_name = "COMMAND")]
     command: Vec<String>,
 }

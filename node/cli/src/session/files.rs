@@ -25,23 +25,23 @@ pub enum SessionFilesCommand {
     /// List the files
     #[command(visible_alias = "ls")]
     List {
-        /// Id of the session
+        /// ID of the session
         session: String,
         /// Cluster to talk to.
         #[command(flatten)]
         target: Target,
     },
-    /// Print a file, or save it
+    /// Download a file to stdout, or to disk with --output
     Get {
-        /// Id of the session
+        /// ID of the session
         session: String,
         /// Path of the file
         #[arg(required_unless_present = "all")]
         path: Option<String>,
-        /// Get all files as a tar archive
+        /// Download all files as a tar archive
         #[arg(long, conflicts_with = "path")]
         all: bool,
-        /// Save it as FILE
+        /// Write to FILE instead of stdout
         #[arg(long, short, value_name = "FILE")]
         output: Option<PathBuf>,
         /// Replace FILE if it exists
@@ -51,9 +51,9 @@ pub enum SessionFilesCommand {
         #[command(flatten)]
         target: Target,
     },
-    /// Add files, or replace those with the same paths
+    /// Upload files, replacing any with the same paths
     Put {
-        /// Id of the session
+        /// ID of the session
         session: String,
         /// Files to add
         #[arg(required = true, value_name = "FILE")]
@@ -62,10 +62,10 @@ pub enum SessionFilesCommand {
         #[command(flatten)]
         target: Target,
     },
-    /// Remove files, or folders with all that is in them
+    /// Remove files, or directories recursively
     #[command(visible_alias = "rm")]
     Delete {
-        /// Id of the session
+        /// ID of the session
         session: String,
         /// Path of each file
         #[arg(required = true, value_name = "PATH")]

@@ -32,12 +32,12 @@ const PIECE: usize = 32 << 10;
 /// Ports to forward.
 #[derive(Args, Debug)]
 pub struct ForwardArgs {
-    /// Id of the session
+    /// ID of the session
     session: String,
-    /// Port in the session, after the local one if that differs. Local port 0 takes a free one
+    /// Port in the session, or LOCAL:REMOTE such as 8080:80. Local port 0 selects a free port
     #[arg(required = true, value_name = "[LOCAL:]PORT", value_parser = ports)]
     ports: Vec<(u16, NonZeroU16)>,
-    /// Local listen address. Whoever reaches it needs no token
+    /// Local listen address. Anyone who can reach it can connect without a token
     #[arg(long, value_name = "IP", default_value = "127.0.0.1")]
     address: IpAddr,
     #[command(flatten)]

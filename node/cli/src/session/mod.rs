@@ -38,40 +38,40 @@ const IMAGES: [(&str, &str); 3] = [
     ("image/svg+xml", "svg"),
 ];
 
-/// Run code and commands in a machine that keeps its files and variables.
+/// Create and use sessions: sandboxes that keep their files and variables between runs.
 #[derive(Debug, Subcommand)]
 pub enum SessionCommand {
-    /// Create a session, and print its id
+    /// Create a session, and print its ID
     Create(Box<create::CreateArgs>),
-    /// Set the servers that come back after a fork, a rewind or a restore
+    /// Change the commands that restart a session's servers after a fork, rewind or restore
     Update(update::UpdateArgs),
     /// Run code, and print its output and results
     Run(RunArgs),
-    /// Run a command, and exit with its code
+    /// Run a command, and exit with its exit code
     Exec(exec::ExecArgs),
     /// Open a shell
     Shell(exec::ProcessArgs),
-    /// Copy a file or a folder into a session, or out of it
+    /// Copy a file or a directory into a session, or out of it
     Cp(copy::CopyArgs),
     /// Forward local TCP ports to servers in a session
     PortForward(forward::ForwardArgs),
     /// List, read and change the files of a session
     #[command(subcommand)]
     Files(SessionFilesCommand),
-    /// Copy a session, and print the id of the copy
+    /// Copy a session, and print the ID of the copy
     Fork {
-        /// Id of the session
+        /// ID of the session
         session: String,
-        /// Run whose files and variables the copy begins with [default: the last one]
+        /// Fork from the checkpoint (snapshot) after this run [default: the latest run]
         #[arg(long, value_name = "N")]
         run: Option<u32>,
         /// Cluster to talk to.
         #[command(flatten)]
         target: Target,
     },
-    /// Return to the files and variables after an earlier run
+    /// Restore the files and variables to their state after an earlier run
     Rewind {
-        /// Id of the session
+        /// ID of the session
         session: String,
         /// Number of the run
         run: u32,
@@ -81,12 +81,12 @@ pub enum SessionCommand {
     },
     /// List the paths that differ between two runs
     Diff {
-        /// Id of the session
+        /// ID of the session
         session: String,
-        /// Number of the first run [default: the one that has ended before the second]
+        /// Run to compare from [default: the run that finished before --to]
         #[arg(long, value_name = "N")]
         from: Option<u32>,
-        /// Number of the second run [default: the one that has ended last]
+        /// Run to compare to [default: the run that finished last]
         #[arg(long, value_name = "N")]
         to: Option<u32>,
         /// Cluster to talk to.
@@ -106,7 +106,7 @@ pub enum SessionCommand {
     /// Remove sessions with their files
     #[command(visible_alias = "rm")]
     Delete {
-        /// Id of each session
+        /// ID of each session
         #[arg(required = true, value_name = "SESSION")]
         sessions: Vec<String>,
         /// Cluster to talk to.
@@ -118,18 +118,18 @@ pub enum SessionCommand {
 /// Code to run in a session.
 #[derive(Args, Debug)]
 pub struct RunArgs {
-    /// Id of the session
+    /// ID of the session
     session: String,
     /// File with the code [default: stdin]
     #[arg(value_name = "FILE", conflicts_with = "code")]
     file: Option<PathBuf>,
-    /// Code, instead of a file
+    /// Code to run, instead of a file
     #[arg(long, short, value_name = "TEXT")]
     code: Option<String>,
-    /// Limit of this run, such as wall_ms=10000; repeatable
+    /// Resource limit of this run, such as wall_ms=10000; repeatable
     #[arg(long, value_name = "NAME=NUMBER")]
     limit: Vec<String>,
-    /// Write the images that the code shows into this folder
+    /// Save the images that the code displays, such as plots, in this directory
     #[arg(long, value_name = "DIR")]
     images: Option<PathBuf>,
     #[command(flatten)]
@@ -168,7 +168,7 @@ pub fn session(command: SessionCommand) -> LocalBoxFuture<'static, anyhow::Resul
                 if target.json {
                     println!("{body:#}");
                 } else {
-                    println!("{session} is as after run {run}");
+                    println!("{session} was rewound to run {run}");
                 }
                 Ok(ExitCode::SUCCESS)
             }
@@ -298,7 +298,7 @@ async fn code(args: &RunArgs) -> anyhow::Result<String> {
     let mut notes = Vec::new();
     let text = job::program(file, &content, &mut notes)?;
     notes.iter().for_each(|note| eprintln!("quorun: {note}"));
-    let text = text.with_context(|| format!("{} is not text in UTF-8", file.display()));
+    let text = text.with_context(|| format!("{} is not UTF-8 text", file.display()));
     Ok(text.map_err(|error| usage(&error))?.into_owned())
 }
 

@@ -13,7 +13,7 @@ use super::path;
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("change").required(true).multiple(true)))]
 pub struct UpdateArgs {
-    /// Id of the session
+    /// ID of the session
     session: String,
     /// Command to start after each fork, rewind and restore; repeatable. It does not start now
     #[arg(long, value_name = "COMMAND", group = "change")]
@@ -21,10 +21,10 @@ pub struct UpdateArgs {
     /// Remove the start commands and the ready command
     #[arg(long, conflicts_with_all = ["start", "ready"], group = "change")]
     no_start: bool,
-    /// Command that succeeds once the servers are ready; '' removes it
+    /// Readiness check: a command that succeeds once the servers are up; '' removes it
     #[arg(long, value_name = "COMMAND", group = "change")]
     ready: Option<String>,
-    /// Time for which runs wait for the ready command
+    /// Timeout of the readiness check, in seconds
     #[arg(long, value_name = "SECONDS", group = "change")]
     ready_timeout_s: Option<u32>,
     #[command(flatten)]

@@ -69,7 +69,7 @@ pub enum Error {
     #[error("{0}")]
     LeaderNotMoved(String),
     /// The change may or may not be committed.
-    #[error("whether the request was taken is not known; sending it again is harmless")]
+    #[error("the request may or may not have been applied; it is safe to retry")]
     Unconfirmed,
     /// The reply of the ledger does not fit the command, which is a bug.
     #[error("the ledger answered with {0:?}")]

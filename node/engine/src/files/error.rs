@@ -30,7 +30,7 @@ pub enum Error {
     WrongHash(FileHash),
     /// The owner's files would exceed their maximum total size.
     #[error(
-        "the files and sessions of this owner hold {bytes} bytes; with {size} more it would be more than {limit}"
+        "storage quota exceeded: this owner's files and sessions use {bytes} bytes, and {size} more would exceed the limit of {limit}"
     )]
     Quota {
         /// Size of the new file, in bytes.
@@ -44,7 +44,7 @@ pub enum Error {
     #[error("there is no problem {0}")]
     NoProblem(String),
     /// The owner has the maximum number of problems.
-    #[error("this owner has {0} problems, which is the most")]
+    #[error("this owner has reached the limit of {0} problems; remove unused ones")]
     TooManyProblems(u64),
     /// Fewer voters than a majority have stored the file.
     #[error("{copies} of the {needed} nodes that are needed have stored the file: {reason}")]
@@ -85,7 +85,7 @@ pub enum Error {
     #[error("the disk of this node has failed: {0}")]
     Disk(#[from] io::Error),
     /// The cluster did not confirm the change in time.
-    #[error("the cluster did not confirm in time; whether the request was taken is not known")]
+    #[error("the cluster did not confirm in time; the request may or may not have been applied")]
     Unconfirmed,
     /// The cluster cannot be reached, or the ledger cannot be read.
     #[error(transparent)]

@@ -18,7 +18,7 @@ pub enum Error {
         job: JobId,
     },
     /// The queue has reached its maximum number of jobs.
-    #[error("{jobs} jobs are waiting, which is the most that this cluster accepts")]
+    #[error("the queue is full with {jobs} jobs; retry later")]
     QueueFull {
         /// Number of waiting jobs.
         jobs: u64,
@@ -29,7 +29,7 @@ pub enum Error {
     },
     /// The waiting jobs would exceed their maximum total size.
     #[error(
-        "the waiting jobs hold {bytes} bytes; with this one it would be more than the {limit} that this cluster keeps"
+        "the queue holds {bytes} bytes, and this job would exceed its limit of {limit}; retry later"
     )]
     QueueHeavy {
         /// Size of the waiting jobs, in bytes.
@@ -41,7 +41,7 @@ pub enum Error {
     },
     /// The waiting jobs have the maximum number of different requirements.
     #[error(
-        "the waiting jobs have {limit} different combinations of a language and requirements, which is the most that this cluster accepts"
+        "the queue has reached its limit of {limit} different combinations of language and requirements; retry later"
     )]
     QueueVaried {
         /// Maximum number of different combinations.
@@ -53,14 +53,16 @@ pub enum Error {
     #[error(transparent)]
     OwnerBusy(#[from] OwnerBusy),
     /// The owner has the maximum number of sessions.
-    #[error("this owner has {limit} sessions, which is the most (--sessions-per-owner)")]
+    #[error(
+        "this owner has reached the limit of {limit} sessions (--sessions-per-owner); remove unused ones"
+    )]
     TooManySessions {
         /// Maximum number of sessions.
         limit: u64,
     },
     /// The owner's files and sessions exceed their quota, so no run can begin.
     #[error(
-        "the files and sessions of this owner hold {bytes} bytes, which is more than {limit} (--files-per-owner-mb); remove some of them"
+        "storage quota exceeded: this owner's files and sessions use {bytes} bytes, and the limit is {limit} (--files-per-owner-mb); remove some of them"
     )]
     SessionQuota {
         /// Their size, in bytes.
@@ -75,7 +77,7 @@ pub enum Error {
     #[error("the language {0} is disabled")]
     LanguageDisabled(String),
     /// No live node can run the current definition of the language.
-    #[error("no node that lives can run the language {0} as it is defined now")]
+    #[error("no live node can run the current definition of the language {0}")]
     LanguageNotReady(String),
     /// The job does not exist.
     #[error("there is no job {0}; it may have expired")]
@@ -91,7 +93,7 @@ pub enum Error {
     Undelivered(JobId),
     /// The cluster has not yet switched to the rules that the request needs. It does so once all
     /// nodes know them.
-    #[error("this is not possible yet: some nodes run an older program that does not know how")]
+    #[error("some nodes run an older version that does not support this request")]
     OlderNodes,
     /// The job's callback cannot be sent again: the job has none, has not finished, or has reached
     /// the maximum number of attempts.
@@ -102,7 +104,7 @@ pub enum Error {
     NoLeader,
     /// The outcome is unknown: the proposal may or may not be committed.
     #[error(
-        "the cluster did not confirm within {DEADLINE:?}; whether the request was taken is not known"
+        "the cluster did not confirm within {DEADLINE:?}; the request may or may not have been applied"
     )]
     Unknown {
         /// The job that the request was about, so that the client can look it up later.

@@ -14,7 +14,7 @@ use crate::ledger::{ReadFailed, Unavailable};
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// No language has this name or alias.
-    #[error("{name} is not a language of this cluster")]
+    #[error("unknown language {name}")]
     Unknown {
         /// The requested name.
         name: String,
@@ -44,7 +44,7 @@ pub enum Error {
         version: u64,
     },
     /// The precondition requires another version.
-    #[error("the language {name} has version {version}; look at it and decide again")]
+    #[error("the language {name} has version {version}; fetch it again before changing it")]
     OtherVersion {
         /// Name of the language.
         name: String,
@@ -53,7 +53,7 @@ pub enum Error {
     },
     /// The name or an alias belongs to another language.
     #[error(
-        "\"{word}\" is a name or an alias of the language {language}; take another one, or define {language} without it first"
+        "\"{word}\" is a name or an alias of the language {language}; choose another one, or define {language} without it first"
     )]
     NameTaken {
         /// The name or alias.
@@ -62,19 +62,19 @@ pub enum Error {
         language: String,
     },
     /// The ledger holds this number of languages, which is the maximum.
-    #[error("{0} languages are set, which is the most; remove one first")]
+    #[error("the limit of {0} custom languages is reached; remove one first")]
     TooMany(u64),
     /// Only the files of the nodes define this language, so it cannot be removed.
-    #[error("{0} is not set in the cluster but in the files of the nodes, which have it anyway")]
+    #[error("{0} is defined in the nodes' configuration files and cannot be removed")]
     OfFile(String),
     /// A node may run a version of Quorun that would lose a field of the definition.
-    #[error("some nodes run an older program; upgrade all nodes first")]
+    #[error("some nodes run an older version; upgrade all nodes first")]
     OlderNodes,
     /// The change may or may not be committed.
-    #[error("whether the request was taken is not known; look at the language, or send it again")]
+    #[error("the request may or may not have been applied; check the language, or retry")]
     Unconfirmed,
     /// This node began to shut down while it waited for the others to get this language.
-    #[error("the language {0} is set; ask another node how far it is")]
+    #[error("the language {0} was saved; ask another node for its status")]
     NodeEnding(String),
     /// The reply of the ledger does not fit the command, which is a bug.
     #[error("the ledger answered with {0:?}")]
@@ -86,7 +86,7 @@ pub enum Error {
 
 fn listed(reasons: &BTreeMap<NodeId, Option<String>>) -> String {
     let reasons = reasons.iter().map(|(node, reason)| {
-        let reason = reason.as_deref().unwrap_or("it does not say why");
+        let reason = reason.as_deref().unwrap_or("no reason given");
         format!("node {node}: {reason}")
     });
     reasons.collect::<Vec<_>>().join("; ")

@@ -54,7 +54,7 @@ pub fn check(request: Callback, allow_private: bool) -> Result<Callback, Invalid
             .with_limit(MAX_VALUE));
         }
         if headers.insert(name, value).is_some() {
-            let detail = format!("{field} is there twice, with other letters large");
+            let detail = format!("{field} is given twice; header names are case-insensitive");
             return Err(Invalid::new(&field, detail));
         }
     }
@@ -116,7 +116,7 @@ fn url(text: &str, allow_private: bool) -> Result<String, Invalid> {
     };
     if is_local && !allow_private {
         return Err(wrong(
-            "is not on the public internet; --callback-allow-private of the nodes allows others",
+            "is not on the public internet; to allow private addresses, start the nodes with --callback-allow-private",
         ));
     }
     if url.port() == Some(0) {

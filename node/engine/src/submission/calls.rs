@@ -41,7 +41,7 @@ impl DraftCalls {
         if self.function.is_some() && self.signature.is_some() {
             return Err(invalid(
                 "signature",
-                "takes the place of function: send one of them",
+                "cannot be combined with function; send one of them",
             ));
         }
         match (self.callee_field(), self.result_field()) {

@@ -133,7 +133,7 @@ impl Rules<'_> {
         if cases == 0 {
             return Err(Invalid::new(
                 "grader",
-                "grader is about test cases, and there are no tests",
+                "grader applies only to a job with tests",
             ));
         }
         let once = Runs {

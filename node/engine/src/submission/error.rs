@@ -150,9 +150,7 @@ impl Invalid {
     /// Error for content that exceeds its size limit in bytes.
     #[must_use]
     pub fn too_large(field: &str, limit: u64) -> Self {
-        let detail = format!(
-            "{field} is larger than {limit} bytes, which is the most that this cluster accepts"
-        );
+        let detail = format!("{field} is larger than {limit} bytes, the limit of this cluster");
         Self::of_kind(InvalidKind::TooLarge, field, detail).with_limit(limit)
     }
 
@@ -164,14 +162,11 @@ impl Invalid {
         let all = known.join(", ");
         let meant = nearest(name, known.iter().map(String::as_str));
         let advice = match (languages.missing_image(name), meant) {
-            (Some(missing), _) => format!("{missing}; it has {all}"),
-            (None, Some(meant)) => format!("did you mean {meant}? It has {all}"),
-            (None, None) => format!("it has {all}"),
+            (Some(missing), _) => format!("{missing}; available languages: {all}"),
+            (None, Some(meant)) => format!("did you mean {meant}? Available languages: {all}"),
+            (None, None) => format!("available languages: {all}"),
         };
-        let detail = format!(
-            "{} is not a language of this cluster; {advice}",
-            quoted(name)
-        );
+        let detail = format!("unknown language {}; {advice}", quoted(name));
         Self::of_kind(InvalidKind::UnknownLanguage { known }, "language", detail).with_value(name)
     }
 

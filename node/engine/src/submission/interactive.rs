@@ -42,7 +42,7 @@ pub fn check(interactive: bool, tests: &[TestCase]) -> Result<(), Invalid> {
     if interactive && !tests.is_empty() {
         return Err(Invalid::new(
             "interactive",
-            "nobody talks to test cases: send interactive or tests, not both",
+            "interactive and tests cannot be combined; send one of them",
         )
         .with_value(true));
     }
@@ -59,7 +59,7 @@ pub fn terminal(
         None => Ok(None),
         Some(_) if !interactive => Err(Invalid::new(
             "terminal",
-            "a terminal is for somebody who talks to the program: send \"interactive\": true with it",
+            "terminal requires an interactive job; add \"interactive\": true",
         )),
         Some(asked) => terminal_size("terminal", asked).map(Some),
     }

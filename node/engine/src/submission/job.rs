@@ -210,14 +210,14 @@ impl Rules<'_> {
         if has_tests && stdin.is_some() {
             return Err(Invalid::new(
                 "stdin",
-                "stdin: a job with tests has none of its own; each of the tests has one",
+                "stdin cannot be combined with tests; set stdin in each test case instead",
             ));
         }
         let stdin = stdin.map(Data::into_content).unwrap_or_default();
         if interactive && stdin.stored().is_some() {
             return Err(Invalid::new(
                 "stdin_sha256",
-                "stdin_sha256: an interactive job begins with stdin; a stored file is only for others",
+                "stdin_sha256 cannot be combined with interactive; send the initial input as stdin",
             ));
         }
         self.check_stdin_size("stdin", &stdin)?;
@@ -230,7 +230,7 @@ impl Rules<'_> {
 fn commands(asked: Option<Commands>, has_problem: bool) -> Result<Option<Box<Commands>>, Invalid> {
     let Some(asked) = asked else { return Ok(None) };
     if has_problem {
-        let detail = "commands: programs for a problem run with the commands of their language";
+        let detail = "commands cannot be combined with problem; submissions use the commands of their language";
         return Err(Invalid::new("commands", detail));
     }
     let command = |field: &str, command: &[String]| {
@@ -280,7 +280,9 @@ pub(super) fn compile_args(
     let compile = commands.map_or(&language.compile, |own| &own.compile);
     if !args.is_empty() && compile.is_none() {
         let name = &language.name;
-        let detail = format!("compile_args: {name} is not compiled; its programs take args");
+        let detail = format!(
+            "compile_args: {name} is not compiled; use args to pass arguments to the program"
+        );
         let error = Invalid::new("compile_args", detail);
         return Err(error.with_value(args.len()).with_limit(0));
     }
@@ -291,7 +293,8 @@ pub(super) fn labels(labels: &[String]) -> Result<(), Invalid> {
     for (n, label) in labels.iter().enumerate() {
         if label.is_empty() || label.len() > MAX_LABEL || label.contains(char::is_control) {
             let field = format!("labels[{n}]");
-            let detail = format!("a label has 1 to {MAX_LABEL} bytes and no control characters");
+            let detail =
+                format!("a label should have 1 to {MAX_LABEL} bytes and no control characters");
             return Err(not_printable(&field, detail, label, MAX_LABEL));
         }
     }
@@ -332,7 +335,7 @@ pub fn variables(env: &BTreeMap<String, String>) -> Result<(), Invalid> {
     for (name, value) in env {
         let field = format!("env.{name}");
         if name.is_empty() || name.contains('=') {
-            let text = "the name of an environment variable is not empty and has no =";
+            let text = "the name of an environment variable cannot be empty or contain =";
             return Err(Invalid::new(&field, text).with_value(name.as_str()));
         }
         word(&field, name)?;

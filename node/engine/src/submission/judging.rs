@@ -56,7 +56,7 @@ impl Rules<'_> {
             if let Some(field) = field.or(asked.calls.any_field()) {
                 return Err(Invalid::new(
                     field,
-                    format!("{field} is about test cases, and there are no tests"),
+                    format!("{field} applies only to a job with tests"),
                 ));
             }
             check_outputs(outputs)?;
@@ -75,7 +75,7 @@ impl Rules<'_> {
         if !outputs.is_empty() {
             return Err(Invalid::new(
                 "outputs",
-                "outputs are of a job without tests: each test case has a folder of its own, and none is kept",
+                "outputs cannot be combined with tests, because the files of test cases are not kept",
             )
             .with_value(outputs.len())
             .with_limit(0));
@@ -141,7 +141,7 @@ impl Rules<'_> {
     ) -> Result<Vec<TestCase>, Invalid> {
         let runs = tests.len();
         if tests.is_empty() {
-            let detail = "tests is empty; leave it out for a job that is only run";
+            let detail = "tests is empty; leave it out to run the program without tests";
             return Err(Invalid::new("tests", detail).with_value(0).with_limit(1));
         }
         let mut held = 0;
@@ -171,7 +171,7 @@ impl Rules<'_> {
             if held > self.ceilings.tests_bytes {
                 let limit = self.ceilings.tests_bytes;
                 let detail = format!(
-                    "stdin and expected of all tests together are larger than {limit} bytes, which is the most that this cluster accepts"
+                    "stdin and expected of all tests together are larger than {limit} bytes, the limit of this cluster"
                 );
                 let error = Invalid::of_kind(InvalidKind::TooLarge, "tests", detail);
                 return Err(error.with_limit(limit).set_by("--max-tests-kb"));

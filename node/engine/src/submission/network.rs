@@ -18,7 +18,7 @@ impl Rules<'_> {
         has_problem: bool,
     ) -> Result<Vec<String>, Invalid> {
         if has_problem && !own.is_empty() {
-            let detail = "network: programs for a problem have the network of their language alone";
+            let detail = "network cannot be combined with problem; submissions can access only the hosts of their language";
             return Err(Invalid::new("network", detail));
         }
         let mut hosts = BTreeSet::new();

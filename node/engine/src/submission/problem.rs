@@ -259,7 +259,7 @@ impl Rules<'_> {
         {
             return Err(Invalid::new(
                 "custom_tests",
-                "custom_tests: the problem's checker judges own inputs only if its owner has set keep_solution",
+                "custom_tests: the problem's checker judges custom inputs only if its owner has set keep_solution",
             ));
         }
         let own_limits = draft.limits != LimitsRequest::default();
@@ -280,7 +280,7 @@ impl Rules<'_> {
                 return Err(Invalid::new(
                     other,
                     format!(
-                        "{other}: all submissions to a shared problem run as its owner has set it"
+                        "{other} cannot be set in a submission to a shared problem; its owner's settings apply"
                     ),
                 ));
             }

@@ -13,7 +13,7 @@ pub fn parse(requirements: &[String]) -> Result<BTreeSet<String>, Invalid> {
     let own = requirements.iter().enumerate().map(|(n, text)| {
         let requirement: Result<Requirement, _> = text.parse();
         requirement.map(|r| r.to_string()).map_err(|error| {
-            let detail = format!("{} is no requirement: {error}", quoted(text));
+            let detail = format!("{} is not a valid requirement: {error}", quoted(text));
             Invalid::new(&format!("requires[{n}]"), detail).with_value(text.as_str())
         })
     });

@@ -121,7 +121,7 @@ fn check_distinct(field: &str, others: &[SourceFile], name: &str) -> Result<(), 
         return Ok(());
     };
     let (other, own) = (quoted(&other.name), quoted(name));
-    let detail = format!("{other} and {own} cannot both be there");
+    let detail = format!("{other} and {own} conflict; rename one of them");
     Err(Invalid::new(field, detail).with_value(name))
 }
 

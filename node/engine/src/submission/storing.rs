@@ -53,7 +53,7 @@ impl Submissions {
         Box::pin(async move {
             let shared_with = draft.shared_with.clone();
             if !shared_with.is_empty() && caller.owner().is_none() {
-                return Err(Invalid::new("shared_with", "shared_with needs a cluster with tokens; without them, all clients have all problems").into());
+                return Err(Invalid::new("shared_with", "shared_with needs a cluster with tokens; without authentication, every client can already use all problems").into());
             }
             // Clients send an empty title for none.
             draft.title.take_if(|title| title.is_empty());
@@ -108,7 +108,7 @@ impl Submissions {
             if let (Some(manifest), Some(solution)) = (checked.unfilled, checked.trials.last()) {
                 let Some(permit) = permits.pop() else {
                     return Err(Error::NotTried(
-                        "its jobs have no place in the queue".to_owned(),
+                        "the queue has no room for its jobs".to_owned(),
                     ));
                 };
                 let mut manifest = Arc::unwrap_or_clone(manifest);

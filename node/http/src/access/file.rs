@@ -73,7 +73,7 @@ impl Table {
         let file: File = toml::from_str(text).map_err(|error| without_source(&error, text))?;
         ensure!(
             !file.token.is_empty(),
-            "there is no [[token]] in it; `quorun token new` makes one"
+            "the file has no [[token]] entry; create one with `quorun token new`"
         );
         ensure!(
             file.token.len() <= MAX_TOKENS,
@@ -145,7 +145,7 @@ fn without_source(error: &toml::de::Error, text: &str) -> anyhow::Error {
     let message = error.message().split('`').next().unwrap_or_default();
     let named = match error.message().strip_prefix("unknown field `") {
         Some(rest) => format!(
-            "unknown key {}; there are name, role, sha256, scopes, requests_per_s, burst, max_jobs, queue_percent, max_priority, inherits, root, requires and end_user_limits",
+            "unknown key {}; valid keys: name, role, sha256, scopes, requests_per_s, burst, max_jobs, queue_percent, max_priority, inherits, root, requires and end_user_limits",
             rest.split('`').next().unwrap_or_default()
         ),
         None if error.message().starts_with("missing field `") => error.message().to_owned(),

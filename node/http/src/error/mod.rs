@@ -68,7 +68,7 @@ impl ApiError {
         Self::new(
             ErrorType::UnknownPath,
             format!(
-                "{} is not a path of this API; programs are posted to /lang/{{language}} or /v1/jobs",
+                "unknown path {}; to run a program, POST it to /lang/{{language}} or /v1/jobs",
                 uri.path()
             ),
         )
@@ -265,7 +265,7 @@ impl From<LimitExceeded> for ApiError {
         let (field, what) = match full.resource {
             Resource::Connections => ("connections", "open connections"),
             Resource::Waiting => ("waiting", "requests that wait for a job"),
-            Resource::BodyBytes => ("body_bytes", "bytes of requests and answers under way"),
+            Resource::BodyBytes => ("body_bytes", "bytes of requests and responses in progress"),
         };
         let LimitExceeded {
             value,
@@ -277,13 +277,13 @@ impl From<LimitExceeded> for ApiError {
             Scope::Client => Self::new(
                 ErrorType::ClientBusy,
                 format!(
-                    "this address would have {value} {what} at this node, and may have {limit}; let some of them end first"
+                    "this address would have {value} {what} at this node, but the limit is {limit}; wait for some to finish"
                 ),
             ),
             Scope::Node => Self::new(
                 ErrorType::NodeBusy,
                 format!(
-                    "this node would have {value} {what}, and may have {limit}; try again, or another node"
+                    "this node would have {value} {what}, but the limit is {limit}; retry later or use another node"
                 ),
             ),
         };
@@ -354,7 +354,7 @@ impl From<jobs::Error> for ApiError {
                 retry_s,
             } => Self::new(ErrorType::QueueFull,
                 if jobs < limit {
-                    format!("{jobs} jobs are waiting and {limit} may, so that these do not fit in as a whole")
+                    format!("the batch does not fit in the queue, which has {jobs} of at most {limit} jobs; retry later or send a smaller batch")
                 } else {
                     detail
                 },
@@ -396,12 +396,12 @@ impl From<jobs::Error> for ApiError {
             .with("left_mib", low.left_mib)
             .retry(),
             jobs::Error::LanguageDisabled(language) => Self::new(ErrorType::LanguageDisabled,
-                format!("{detail}: it takes no jobs until an admin enables it"),
+                format!("{detail}; ask an admin to enable it"),
             )
             .with("field", "language")
             .with("language", language),
             jobs::Error::LanguageNotReady(language) => Self::new(ErrorType::LanguageNotReady,
-                format!("{detail}; /v1/languages/{language} says how it stands on each node"),
+                format!("{detail}; /v1/languages/{language} shows its status on each node"),
             )
             .with("field", "language")
             .with("language", language)
@@ -415,11 +415,11 @@ impl From<jobs::Error> for ApiError {
             )
             .with("job", job.to_string()),
             jobs::Error::Unfinished(job) => Self::new(ErrorType::Unfinished,
-                format!("{detail}; cancel it first, or wait for its end"),
+                format!("{detail}; cancel it first, or wait for it to finish"),
             )
             .with("job", job.to_string()),
             jobs::Error::Undelivered(job) => Self::new(ErrorType::Undelivered,
-                format!("{detail}; it can be removed once it is delivered, or has failed for good"),
+                format!("{detail}; it can be removed once it is delivered, or has failed permanently"),
             )
             .with("job", job.to_string()),
             jobs::Error::OlderNodes => Self::new(ErrorType::OlderNodes,
@@ -537,7 +537,7 @@ impl From<files::Error> for ApiError {
             Error::Disk(_) => Self::new(ErrorType::NodeFailing, detail).retry(),
             Error::Unconfirmed => Self::new(
                 ErrorType::Unconfirmed,
-                format!("{detail}; sending it again is harmless"),
+                format!("{detail}; it is safe to retry"),
             )
             .retry(),
             Error::Cluster(error) => error.into(),

@@ -32,7 +32,7 @@ impl From<Exceeded> for ApiError {
             ("token", "requests")
         };
         let detail = format!(
-            "this {who} may make {} requests a second at each node, and {} at once after a pause; the next one in {wait_s} s",
+            "rate limit exceeded: this {who} is limited to {} requests per second per node, with bursts of {}; retry in {wait_s} s",
             policy.per_second, policy.burst
         );
         Self::new(ErrorType::RateLimited, detail)

@@ -276,7 +276,7 @@ fn check_rights(token: &Token, least: Role, request: &Request) -> Result<(), Api
     let role = token.grant.role;
     if role < least {
         let detail = format!(
-            "this takes a token with the role {}; this one has {}",
+            "this request needs a token with the role {}; this one has {}",
             least.name(),
             role.name()
         );
@@ -305,7 +305,7 @@ pub fn presented(headers: &HeaderMap) -> Result<&[u8], ApiError> {
     let (scheme, token) = value.as_bytes().split_at(value.len().min(7));
     if !scheme.eq_ignore_ascii_case(b"Bearer ") {
         return Err(missing(
-            "the Authorization header should be Bearer TOKEN; there are no other schemes",
+            "the Authorization header should be Bearer TOKEN; other schemes are not supported",
         ));
     }
     Ok(token.trim_ascii())
@@ -330,7 +330,7 @@ fn check_host(hosts: HostNames, origins: &Origins, request: &Request) -> Result<
         return Ok(());
     }
     Err(Refusal::new(ApiError::new(ErrorType::ForeignOrigin,
-        "this node has no tokens and listens for this machine alone, so it should be asked for by an address or as localhost; --cors-origin lists other names that it has",
+        "this host name is not allowed while authentication is disabled; use localhost or an IP address, or allow the name with --cors-origin",
     )
     .with("field", header::HOST.as_str())
     .with("value", String::from_utf8_lossy(asked))))
@@ -354,7 +354,7 @@ fn check_origin(origins: &Origins, request: &Request) -> Result<(), Refusal> {
         return Ok(());
     }
     Err(Refusal::new(ApiError::new(ErrorType::ForeignOrigin,
-        "the request comes from a web page of another origin, and this node has no tokens by which it could know who sent it; --cors-origin lists the origins that may",
+        "cross-origin requests are not allowed while authentication is disabled; allow the origin with --cors-origin",
     )
     .with("field", header::ORIGIN.as_str())
     .with("value", String::from_utf8_lossy(origin.as_bytes()))))

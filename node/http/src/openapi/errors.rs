@@ -31,20 +31,20 @@ fn headers() -> [(&'static str, Header); 4] {
             "Retry-After",
             HeaderBuilder::new()
                 .schema(Some(seconds))
-                .description(Some("When to come again, seconds"))
+                .description(Some("Time to wait before retrying, in seconds"))
                 .build(),
         ),
         (
             "WWW-Authenticate",
-            text("What would do instead; not where only the page that asks is at fault"),
+            text("Authentication challenge; absent if only the request's origin is rejected"),
         ),
         (
             "RateLimit-Policy",
-            text("How many requests the token may make, where it has a rate"),
+            text("Rate limit of the token, if it has one"),
         ),
         (
             "RateLimit",
-            text("How many of them are left, where the token has a rate"),
+            text("Remaining quota of the token, if it has a rate limit"),
         ),
     ]
 }

@@ -86,9 +86,7 @@ pub fn document() -> OpenApi {
         ))
         .build();
     // Relative to the address of the document, so that the document is the same on every node.
-    let here = ServerBuilder::new()
-        .url("/")
-        .description(Some("The node that was asked"));
+    let here = ServerBuilder::new().url("/").description(Some("This node"));
     document.servers = Some(vec![here.build()]);
     document.tags = Some(
         TAGS.iter()
@@ -309,11 +307,11 @@ static JSON: LazyLock<CachedResponse> =
 #[utoipa::path(
     get, path = "/openapi.json", operation_id = "get_openapi", tag = "description",
     description = "This API as OpenAPI 3.1. `quorun openapi` prints the same.",
-    params(("If-None-Match" = Option<String>, Header, description = "The `ETag` of an earlier answer")),
+    params(("If-None-Match" = Option<String>, Header, description = "The `ETag` of an earlier response")),
     responses(
         (status = 200, description = "The document", body = Object, content_type = "application/json",
             headers(("ETag" = String, description = "Changes with the document"))),
-        (status = 304, description = "It has not changed"),
+        (status = 304, description = "Not modified"),
     ),
 )]
 pub async fn json(headers: HeaderMap) -> Response {

@@ -55,11 +55,11 @@ const GZIP: [u8; 2] = [0x1f, 0x8b];
 #[utoipa::path(
     get, path = "/docs", operation_id = "get_docs", tag = "description",
     description = "Interactive API documentation, on which you can try requests. It loads nothing from other hosts.",
-    params(("If-None-Match" = Option<String>, Header, description = "The `ETag` of an earlier answer")),
+    params(("If-None-Match" = Option<String>, Header, description = "The `ETag` of an earlier response")),
     responses(
         (status = 200, description = "The page", body = String, content_type = "text/html",
             headers(("ETag" = String, description = "Changes with the page"))),
-        (status = 304, description = "It has not changed"),
+        (status = 304, description = "Not modified"),
     ),
 )]
 pub async fn docs(headers: HeaderMap) -> Response {

@@ -28,8 +28,8 @@ pub async fn all() -> Response {
 /// Get an error type
 #[utoipa::path(
     get, path = "/errors/{type}", operation_id = "get_error", tag = "description",
-    params(("type" = String, Path, description = "The last part of its name")),
-    responses((status = 200, description = "What it means, and what to do about it, in Markdown", body = String, content_type = "text/markdown",
+    params(("type" = String, Path, description = "Last part of the error's `type`, such as `queue-full`")),
+    responses((status = 200, description = "Cause and remedy of the error, in Markdown", body = String, content_type = "text/markdown",
         example = json!("## queue-full\n"))),
     extensions(("x-problems" = json!(["unknown-path"]))),
 )]
@@ -38,7 +38,10 @@ pub async fn one(slug: Result<Path<String>, PathRejection>) -> Result<Response, 
     let Some(kind) = ErrorType::of_slug(&slug) else {
         return Err(ApiError::new(
             ErrorType::UnknownPath,
-            format!("{} is no type of problem; /errors shows all", quoted(&slug)),
+            format!(
+                "unknown error type {}; /errors lists all types",
+                quoted(&slug)
+            ),
         ));
     };
     Ok(markdown(&section(kind)))

@@ -48,12 +48,12 @@ const INDEX: Index = Index {
 #[utoipa::path(
     get, path = "/", operation_id = "get_index", tag = "description",
     description = "Returns an overview with links: as JSON with `Accept: application/json`, as the web console for browsers, and otherwise as text.",
-    responses((status = 200, description = "What this is", content(
+    responses((status = 200, description = "Overview of the service", content(
         (Index = "application/json", example = json!({
             "name": "Quorun", "version": "0.3.0", "docs": "/docs", "openapi": "/openapi.json", "errors": "/errors",
             "health": "/healthz", "readiness": "/readyz",
         })),
-        (String = "text/plain", example = json!("Quorun 0.3.0 runs other people's code.\n")),
+        (String = "text/plain", example = json!("Quorun 0.3.0 runs untrusted code in sandboxes.\n")),
         (String = "text/html", example = json!("<!doctype html>")),
     ))),
 )]
@@ -99,10 +99,10 @@ fn text(address: &str) -> String {
         readiness,
     } = INDEX;
     format!(
-        "{name} {version} runs other people's code.\n\n  \
+        "{name} {version} runs untrusted code in sandboxes.\n\n  \
          curl --data-binary 'print(6 * 7)' {address}/lang/python\n\n\
-         {docs:14} this API, for people\n\
-         {openapi:14} this API, for programs\n\
+         {docs:14} API documentation\n\
+         {openapi:14} OpenAPI description\n\
          {errors:14} what each type of error means\n\
          {health:14} whether this process runs\n\
          {readiness:14} whether this node can take requests and work\n"

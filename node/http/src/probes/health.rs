@@ -23,9 +23,9 @@ pub struct Readiness {
     ready: bool,
     /// Reasons why the node is not ready.
     reasons: Vec<String>,
-    /// Id of this node.
+    /// ID of this node.
     node: u64,
-    /// Id of the leader; null if there is none or this node has lost contact with it.
+    /// ID of the leader; null if there is none or this node has lost contact with it.
     #[schema(required = true)]
     leader: Option<u64>,
     /// Index of the last log entry that this node has applied.

@@ -98,7 +98,7 @@ fn is_encoded_form(headers: &HeaderMap, body: &[u8]) -> bool {
 
 fn a_form(sent_by: &str) -> ApiError {
     let detail = format!(
-        "the body is a form, as {sent_by} sends it; send the file alone: curl --data-binary @FILE"
+        "the body is a form, as sent by {sent_by}; send the source code as the raw body: curl --data-binary @FILE"
     );
     ApiError::new(ErrorType::FormBody, detail).with("field", header::CONTENT_TYPE.as_str())
 }
@@ -164,7 +164,7 @@ pub fn check_encoding(headers: &HeaderMap) -> Result<(), ApiError> {
     };
     Err(ApiError::new(
         ErrorType::EncodedBody,
-        "the body has a Content-Encoding; send it as it is",
+        "the body has a Content-Encoding; send it uncompressed",
     )
     .with("field", header::CONTENT_ENCODING.as_str())
     .with("value", String::from_utf8_lossy(encoding.as_bytes())))
@@ -177,7 +177,7 @@ fn too_slow(detail: &str) -> ApiError {
 }
 
 fn broken_off(error: &impl fmt::Display) -> ApiError {
-    let detail = format!("the body broke off: {error}");
+    let detail = format!("the body is incomplete: {error}");
     ApiError::new(ErrorType::IncompleteBody, detail).with("field", "body")
 }
 
@@ -185,9 +185,7 @@ fn broken_off(error: &impl fmt::Display) -> ApiError {
 pub async fn next_piece(body: &mut Body) -> Result<Option<Bytes>, ApiError> {
     loop {
         let Ok(frame) = tokio::time::timeout(BODY_TIME, body.frame()).await else {
-            return Err(too_slow(&format!(
-                "nothing of the body came for {BODY_TIME:?}"
-            )));
+            return Err(too_slow(&format!("the upload stalled for {BODY_TIME:?}")));
         };
         match frame.transpose().map_err(|error| broken_off(&error))? {
             None => return Ok(None),
@@ -323,7 +321,7 @@ fn translate(field: &str, message: &str, secret: bool) -> String {
         return format!("{field} is missing");
     }
     if message.starts_with("duplicate field ") {
-        return format!("{field} is there twice; send it once");
+        return format!("{field} is given twice; send it once");
     }
     if message.starts_with("unknown field ") {
         let last = field.rsplit('.').next().unwrap_or(field);
@@ -332,7 +330,7 @@ fn translate(field: &str, message: &str, secret: bool) -> String {
         return match suggestions::field(last, &known) {
             Some(meant) => format!("{field}: unknown field; did you mean {meant}?"),
             None if known.is_empty() => format!("{field}: unknown field"),
-            None => format!("{field}: unknown field; there are {}", known.join(", ")),
+            None => format!("{field}: unknown field; valid fields: {}", known.join(", ")),
         };
     }
     let Some((there, expected)) = message.rsplit_once(", expected ") else {

@@ -43,7 +43,7 @@ pub fn read(text: &str, filter: &JobFilter) -> Result<JobId, ApiError> {
 pub(crate) fn malformed(text: &str) -> ApiError {
     ApiError::invalid(
         "cursor",
-        "cursor is not one of this version; it should be the next_cursor of an earlier answer, as it was",
+        "cursor is invalid or from another version; pass the next_cursor of the previous response unchanged",
     )
     .with("value", text)
 }

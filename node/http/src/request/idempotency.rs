@@ -42,7 +42,7 @@ pub fn idempotency(
             ApiError::invalid(
                 "Idempotency-Key",
                 format!(
-                    "the Idempotency-Key header should be there once, with 1 to {MAX_KEY} printable ASCII characters"
+                    "the Idempotency-Key header should be sent once, with 1 to {MAX_KEY} printable ASCII characters"
                 ),
             )
             .with("value", String::from_utf8_lossy(value.as_bytes()))

@@ -155,7 +155,7 @@ impl Parameters {
         let mut values = self.all(name);
         let value = values.next();
         if values.next().is_some() {
-            let detail = format!("{name} is there more than once; send it once");
+            let detail = format!("{name} is given more than once; send it once");
             let count = self.all(name).count();
             return Err(ApiError::invalid(name, detail)
                 .with("value", count)

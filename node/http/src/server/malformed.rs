@@ -96,10 +96,8 @@ fn error_body_for(bytes: &[u8]) -> Option<Vec<u8>> {
     }
     let detail = match kind {
         ErrorType::AddressTooLong => "the path and the query together are longer than 65534 bytes",
-        ErrorType::HeadTooLarge => {
-            "the head of the request is larger than 64 KiB, or has more than 100 headers"
-        }
-        _ => "what was sent is not a request of HTTP/1.1; the connection is closed",
+        ErrorType::HeadTooLarge => "the request headers exceed 64 KiB or 100 fields",
+        _ => "the request is not valid HTTP/1.1; the connection is closed",
     };
     Some(ApiError::new(kind, detail).close().into_http(&kept))
 }

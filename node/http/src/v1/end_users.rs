@@ -21,7 +21,7 @@ use crate::request::query::{Parameters, RawQuery};
     description = "Removes the end user's jobs, sessions and grades. Unfinished jobs are cancelled, and pending webhooks are not sent. Usage is kept. The request is safe to repeat; for an unknown name, all counts are 0.",
     params(
         ("name" = String, Path, min_length = 1, max_length = 128, description = "The end user"),
-        ("owner" = Option<String>, Query, description = "Its owner, for admins; the caller by default"),
+        ("owner" = Option<String>, Query, description = "Owner of the end user (admins only); the caller by default"),
     ),
     responses((status = 200, description = "What was removed", body = RemovedEndUser, example = json!({ "grades": 12, "jobs": 3, "sessions": 0 }))),
     extensions(("x-problems" = json!(["older-nodes", "no-quorum", "unconfirmed", "node-failing"]))),

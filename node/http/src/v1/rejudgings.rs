@@ -39,7 +39,7 @@ const MAX_BODY: usize = 256 * 1024;
     post, path = "/v1/rejudgings", operation_id = "create_rejudging", tag = "rejudgings",
     description = "Makes a new job for each of the selected ones that have finished, with the same program and the current version of its problem. The new jobs have low priority, and neither labels nor callbacks. Their results do not count until they are applied.",
     request_body(content = RejudgingRequest, example = json!({ "problems": ["sum"], "verdicts": ["wrong_answer"] })),
-    responses((status = 201, description = "Created; the jobs follow", body = api::Rejudging, example = json!(example()))),
+    responses((status = 201, description = "The rejudging was created, and its jobs are being queued", body = api::Rejudging, example = json!(example()))),
     extensions(("x-problems" = json!([
         "unknown-language", "too-many-rejudgings", "older-nodes", "no-quorum", "unconfirmed", "node-failing",
     ]))),
@@ -62,7 +62,7 @@ pub async fn create(
 #[utoipa::path(
     get, path = "/v1/rejudgings", operation_id = "list_rejudgings", tag = "rejudgings",
     description = "Returns rejudgings, newest first. They are deleted after 30 days, but applied results are kept.",
-    responses((status = 200, description = "All of them", body = RejudgingList,
+    responses((status = 200, description = "All rejudgings", body = RejudgingList,
         example = json!({ "rejudgings": [example()] }))),
     extensions(("x-problems" = json!(["no-quorum", "node-failing"]))),
 )]
@@ -83,7 +83,7 @@ pub async fn list(
     description = "With `wait`, the request blocks until all results are complete or applied, or the time is up. It also returns if the node shuts down; repeat it on another node then.",
     params(
         ("id" = String, Path, format = Uuid, description = "The rejudging"),
-        ("wait" = Option<f64>, Query, minimum = 0, description = "Wait so many seconds; 300 if more is asked for"),
+        ("wait" = Option<f64>, Query, minimum = 0, description = "Time to wait, in seconds; capped at 300"),
     ),
     responses((status = 200, description = "Its progress, and the verdicts so far", body = api::Rejudging, example = json!(example()))),
     extensions(("x-problems" = json!(["unknown-rejudging", "no-quorum", "node-failing"]))),
@@ -115,8 +115,8 @@ pub async fn get(
     params(
         ("id" = String, Path, format = Uuid, description = "The rejudging"),
         ("changed" = Option<bool>, Query, description = "Only jobs whose verdict or score differs"),
-        ("limit" = Option<usize>, Query, minimum = 1, maximum = 500, description = "Jobs on a page; 50 by default"),
-        ("cursor" = Option<String>, Query, description = "`next_cursor` of the page before"),
+        ("limit" = Option<usize>, Query, minimum = 1, maximum = 500, description = "Page size; 50 by default"),
+        ("cursor" = Option<String>, Query, description = "`next_cursor` of the previous page"),
     ),
     responses((status = 200, description = "A page", body = RejudgedJobs, example = json!({
         "jobs": [{

@@ -42,7 +42,7 @@ const MAX_PAGE: usize = 10_000;
         ("end_user" = Option<String>, Query, min_length = 1, max_length = 128, description = "Only this end user"),
         ("group_by" = Option<Vec<String>>, Query, style = Form, explode = false, description = "Any of `owner`, `end_user` and `day`; all three by default"),
         ("format" = Option<String>, Query, pattern = "^(json|csv)$", description = "`csv` returns all rows, without pagination"),
-        ("limit" = Option<u64>, Query, minimum = 1, maximum = 10000, description = "Rows on the page; 1000 by default"),
+        ("limit" = Option<u64>, Query, minimum = 1, maximum = 10000, description = "Page size; 1000 by default"),
         ("cursor" = Option<String>, Query, description = "The `next_cursor` of the previous page"),
     ),
     responses((status = 200, description = "The usage", content(

@@ -26,7 +26,8 @@ pub enum NodeCommand {
     #[command(subcommand)]
     Token(token::TokenCommand),
     Bench(Box<quorun_bench::BenchArgs>),
-    /// Check this machine: names each problem with its remedy, and then exits with 1
+    /// Check whether this machine can run a node, and suggest fixes. Exits with 1 if there is a
+    /// problem
     Doctor(doctor::DoctorArgs),
     /// Print the OpenAPI 3.1 description of the HTTP API
     Openapi,

@@ -42,12 +42,12 @@ pub fn clients(settings: &Settings) -> anyhow::Result<Access> {
         .transpose()?;
     ensure!(
         tokens.is_some() || settings.open || hosts != HostNames::Any,
-        "--http {http} can be reached from other machines, and there are no --tokens: anybody there could run programs and change the cluster; give --tokens FILE, or --open if that is meant"
+        "--http {http} can be reached from other machines, and there are no --tokens: anybody there could run programs and change the cluster; enable authentication with --tokens FILE, or pass --open to accept the risk"
     );
     let origins = origins(settings.cors_origin.as_deref().unwrap_or_default())?;
     ensure!(
         origins != Origins::Any || tokens.is_some(),
-        "--cors-origin \"*\" needs --tokens: without them any web page that somebody opens could use the cluster; list the origins that may, such as https://judge.example"
+        "--cors-origin \"*\" needs --tokens: without them any web page that somebody opens could use the cluster; list the allowed origins, such as https://judge.example"
     );
     let certificate = pair(&settings.tls_cert, &settings.tls_key, "tls")?
         .map(|(cert, key)| Certificate::open(&cert, &key))
@@ -73,7 +73,7 @@ fn published_here_only(settings: &Settings) -> anyhow::Result<bool> {
         .with_context(|| format!("--publish \"{address}\" should be an IP address: 0.0.0.0 for all networks of this machine, 127.0.0.1 for none"))?;
     ensure!(
         is_loopback(ip) || settings.open || settings.tokens.is_some(),
-        "--publish {address} lets other machines use this node, and there are no --tokens: anybody there could run programs and change the cluster; give --tokens FILE"
+        "--publish {address} lets other machines use this node, and there are no --tokens: anybody there could run programs and change the cluster; enable authentication with --tokens FILE"
     );
     Ok(is_loopback(ip))
 }
@@ -87,7 +87,7 @@ pub fn peers(settings: &Settings) -> anyhow::Result<PeerAccess> {
     let tls = match (own, &settings.peer_tls_ca) {
         (None, None) => None,
         (Some((cert, key)), Some(ca)) => Some(PeerTls::new(peer_certificates(&cert, &key, ca)?)?),
-        _ => bail!("--peer-tls-cert, --peer-tls-key and --peer-tls-ca go together"),
+        _ => bail!("--peer-tls-cert, --peer-tls-key and --peer-tls-ca must be used together"),
     };
     Ok(PeerAccess {
         secrets: secrets(settings)?,
@@ -104,7 +104,7 @@ fn pair(
     match (cert, key) {
         (Some(cert), Some(key)) => Ok(Some((cert.clone(), key.clone()))),
         (None, None) => Ok(None),
-        _ => bail!("--{what}-cert and --{what}-key go together"),
+        _ => bail!("--{what}-cert and --{what}-key must be used together"),
     }
 }
 
@@ -299,7 +299,7 @@ mod tests {
     fn paired_options_are_required() {
         let some = || Some(PathBuf::from("/nowhere/x"));
         assert!(error(|s| s.tls_cert = some()).contains("--tls-cert and --tls-key"));
-        assert!(error(|s| s.peer_tls_ca = some()).contains("--peer-tls-ca go together"));
+        assert!(error(|s| s.peer_tls_ca = some()).contains("--peer-tls-ca must be used together"));
         assert!(error(|s| s.tokens = some()).contains("--tokens: /nowhere/x"));
         assert!(error(|s| s.cluster_secret_optional = true).contains("--cluster-secret-file"));
         assert!(

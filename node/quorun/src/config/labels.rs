@@ -15,7 +15,7 @@ pub(super) fn labels(given: &[String], runtime: Option<&str>) -> anyhow::Result<
         })?;
         ensure!(
             labels.insert(name.clone(), value).is_none(),
-            "--label {name} is there twice; a label has one value"
+            "--label {name} is given twice; a label has one value"
         );
     }
     if runtime.is_some_and(quorun_executor::Options::is_gvisor) {
@@ -42,7 +42,7 @@ mod tests {
                 &["gpu", "memory>=64g"][..],
                 "\"memory>=64g\" should be like",
             ),
-            (&["gpu", "gpu=a100"], "--label gpu is there twice"),
+            (&["gpu", "gpu=a100"], "--label gpu is given twice"),
             (&[""], "\"\" should be like"),
         ] {
             let error = parse(texts).unwrap_err().to_string();

@@ -46,13 +46,13 @@ impl PeerSettings {
             .id
             .context("--id is missing: this node's number in --peers, for example --id 1")?;
         let list = settings.peers.as_deref().context(
-            "--peers is missing: all nodes of the cluster, for example 1=host1:7000,2=host2:7000,3=host3:7000; or --join, to join a cluster that runs",
+            "--peers is missing: all nodes of the cluster, for example 1=host1:7000,2=host2:7000,3=host3:7000; or --join, to join a running cluster",
         )?;
         let members = parse_peers(list)?;
         let own = members.get(&id).with_context(|| {
             let ids: Vec<_> = members.keys().map(ToString::to_string).collect();
             format!(
-                "--id {id} is not in --peers, which has {}; every node must be in the list, unless it joins a cluster that runs (--join)",
+                "--id {id} is not in --peers, which has {}; every node must be in the list, unless it joins a running cluster (--join)",
                 ids.join(", ")
             )
         })?;
@@ -90,12 +90,12 @@ impl PeerSettings {
         for (option, is_given) in given {
             ensure!(
                 !is_given,
-                "{option} and --join do not go together: a node that joins gets its id and its cluster from the members"
+                "{option} and --join cannot be combined: a node that joins gets its id and its cluster from the members"
             );
         }
         let join = parse_urls(urls)?;
         let peer = settings.peer.context(
-            "--peer is missing: where this node listens to its peers, for example 0.0.0.0:7000",
+            "--peer is missing: the listen address for other nodes, for example 0.0.0.0:7000",
         )?;
         let advertise_peer = match &settings.advertise_peer {
             Some(address) => address.clone(),
@@ -160,7 +160,7 @@ fn parse_peers(list: &str) -> anyhow::Result<BTreeMap<NodeId, Member>> {
             http: String::new(),
         };
         if members.insert(number, member).is_some() {
-            bail!("--peers: node {number} is there twice");
+            bail!("--peers: node {number} is given twice");
         }
         let twice = members
             .iter()

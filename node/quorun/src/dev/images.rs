@@ -52,7 +52,7 @@ pub(super) async fn provide(image: &str) -> anyhow::Result<Option<Build>> {
         }
         ensure!(build.is_some(), absence.reason);
         if let Some(status) = ended.flatten() {
-            bail!("`quorun images` has not provided {image} ({status}); its output stands above");
+            bail!("`quorun images` has not provided {image} ({status}); see its output above");
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }

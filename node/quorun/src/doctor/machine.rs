@@ -63,7 +63,7 @@ pub(super) fn data_folder(report: &mut Report, settings: &Settings) -> bool {
 }
 
 pub(super) fn ports(report: &mut Report, settings: &Settings, peer: Option<SocketAddr>) {
-    let remedy = "ss -ltnp shows who has it. Choose another with --http or --peers, or for quorun up with QUORUN_HTTP_PORT_1.";
+    let remedy = "ss -ltnp shows which process uses the port. Choose another with --http or --peers, or for quorun up with QUORUN_HTTP_PORT_1.";
     for address in [settings.http].into_iter().chain(peer) {
         let Err(error) = TcpListener::bind(address) else {
             report.ok("port", &format!("{address} is free"));

@@ -105,7 +105,7 @@ pub(super) async fn programs(report: &mut Report, config: &Config) -> anyhow::Re
     health.changed().await?;
     let health = health.borrow().clone();
     if let Health::NotReady { reason } = health {
-        let remedy = "Docker learns gVisor with: runsc install && systemctl restart docker. Podman uses only the runtime in containers.conf.";
+        let remedy = "To add gVisor to Docker, run: runsc install && systemctl restart docker. Podman uses only the runtime in containers.conf.";
         report.problem(
             "runtime",
             &reason,

@@ -32,11 +32,11 @@ const CONCURRENCY: usize = 8;
 /// Paths to copy between.
 #[derive(Args, Debug)]
 pub struct CopyArgs {
-    /// Local path, or SESSION:PATH. FOLDER/. stands for the content of a folder
+    /// Local path or SESSION:PATH. Use DIR/. to copy only the contents of a directory
     source: String,
-    /// SESSION:PATH, or local path. If it is a folder or ends with /, the copy goes into it
+    /// SESSION:PATH, or local path. If it is a directory or ends with /, the copy goes into it
     destination: String,
-    /// User who reads or writes in the session [default: that of the session]
+    /// Session user whose file permissions apply [default: the session's]
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
     #[command(flatten)]

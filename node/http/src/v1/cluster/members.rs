@@ -72,7 +72,7 @@ fn node_id(part: Result<Path<String>, PathRejection>) -> Result<NodeId, ApiError
     post, path = "/v1/cluster/nodes", operation_id = "admit_node", tag = "cluster",
     description = "Reserves an id for a new node; `quorun serve --join` makes this request. Unless it is an executor node, it joins as a learner, and becomes a voter when one is needed. Until it has joined, the same address gets the same id.",
     request_body(content = Admission, example = json!({ "peer": "10.0.0.4:7000", "http": "10.0.0.4:8080" })),
-    responses((status = 201, description = "It has an id", body = Admitted, example = json!({
+    responses((status = 201, description = "The node was assigned an ID", body = Admitted, example = json!({
         "id": 4, "cluster_id": "01900000-0000-7000-8000-000000000000", "peer": "10.0.0.4:7000", "http": "10.0.0.4:8080",
     }))),
     extensions(("x-problems" = json!(["node-alive", "older-nodes", "no-majority-left", "no-quorum", "unconfirmed", "node-failing"]))),
@@ -100,9 +100,9 @@ pub async fn admit(
     description = "Its running jobs move to other nodes. This also works for a node that was admitted but has never joined.",
     params(("id" = u64, Path, minimum = 1, description = "The node")),
     responses(
-        (status = 200, description = "It no longer belongs to the cluster", body = Removed,
+        (status = 200, description = "The node was removed", body = Removed,
             example = json!({ "id": 3, "removed": true, "requeued": 2 })),
-        (status = 202, description = "It is being removed", body = Removed,
+        (status = 202, description = "The node is being removed", body = Removed,
             example = json!({ "id": 3, "removed": false, "requeued": 2 })),
     ),
     extensions(("x-problems" = json!(["unknown-node", "no-majority-left", "no-quorum", "unconfirmed", "node-failing"]))),
@@ -195,7 +195,7 @@ pub async fn settings(State(cluster): State<Cluster>) -> Json<ClusterSettings> {
 #[utoipa::path(
     put, path = "/v1/cluster/settings", operation_id = "put_settings", tag = "cluster",
     request_body(content = Settings, example = json!({ "retention_s": 3600 })),
-    responses((status = 200, description = "The settings as they are now", body = ClusterSettings, example = json!({
+    responses((status = 200, description = "The updated settings", body = ClusterSettings, example = json!({
         "set": { "retention_s": 3600, "retention_mb": null, "replace_voter_s": null },
         "effective": { "retention_s": 3600, "retention_mb": 1024, "replace_voter_s": 30 },
     }))),

@@ -103,8 +103,8 @@ fn example() -> Value {
     ),
     request_body(content = Option<EnvironmentRequest>, example = json!({ "steps": [{ "run": "echo hello > greeting" }] })),
     responses(
-        (status = 200, description = "The build is ready", body = Build, headers(("Location" = String, description = "Where the build is")), example = json!(example_of_build("ready"))),
-        (status = 202, description = "The time is up, and the build goes on", body = Build, headers(("Location" = String, description = "Where the build is")), example = json!(example_of_build("building"))),
+        (status = 200, description = "The build is ready", body = Build, headers(("Location" = String, description = "URL of the build")), example = json!(example_of_build("ready"))),
+        (status = 202, description = "The wait timed out, and the build is still running", body = Build, headers(("Location" = String, description = "URL of the build")), example = json!(example_of_build("building"))),
     ),
     extensions(("x-problems" = json!([
         "build-failed", "unknown-environment", "unknown-session", "session-busy", "too-many-environments", "file-quota", "older-nodes", "disk-full", "no-quorum", "unconfirmed", "node-failing",
@@ -169,7 +169,7 @@ pub async fn put(
     params(
         ("name" = String, Path, description = "The environment"),
         ("build" = String, Path, format = Uuid, description = "The build"),
-        ("wait" = Option<f64>, Query, minimum = 0, description = "Time to wait for its end, in seconds"),
+        ("wait" = Option<f64>, Query, minimum = 0, description = "Time to wait for the build to finish, in seconds"),
     ),
     responses((status = 200, description = "The build", body = Build, example = json!(example_of_build("ready")))),
     extensions(("x-problems" = json!(["unknown-environment", "no-quorum", "node-failing"]))),
@@ -221,7 +221,7 @@ pub async fn get(
 /// List environments
 #[utoipa::path(
     get, path = "/v1/environments", operation_id = "list_environments", tag = "sessions",
-    params(("cursor" = Option<String>, Query, description = "`next_cursor` of the page before")),
+    params(("cursor" = Option<String>, Query, description = "`next_cursor` of the previous page")),
     responses((status = 200, description = "The environments of the caller, by name; for an admin, those of all owners", body = EnvironmentList, example = json!({ "environments": [example()], "next_cursor": null }))),
     extensions(("x-problems" = json!(["no-quorum", "node-failing"]))),
 )]

@@ -75,7 +75,7 @@ impl FromRef<App> for Uploads {
     request_body(content = Option<FileContent>, content_type = "application/octet-stream", description = "The content", example = json!("hello\n")),
     responses(
         (status = 201, description = "Stored", body = StoredFile, example = json!(example())),
-        (status = 200, description = "The owner had it already", body = StoredFile, example = json!(example())),
+        (status = 200, description = "The file was already stored", body = StoredFile, example = json!(example())),
     ),
     extensions(("x-problems" = json!([
         "wrong-hash", "file-quota", "file-not-stored", "form-body", "older-nodes", "disk-full", "no-quorum", "unconfirmed", "node-failing",
@@ -107,9 +107,9 @@ pub async fn put(
     request_body(content = Option<FileContent>, content_type = "application/octet-stream", description = "The content", example = json!("hello\n")),
     responses(
         (status = 201, description = "Stored", body = StoredFile,
-            headers(("Location" = String, description = "Where the file is")), example = json!(example())),
-        (status = 200, description = "The owner had it already", body = StoredFile,
-            headers(("Location" = String, description = "Where the file is")), example = json!(example())),
+            headers(("Location" = String, description = "URL of the file")), example = json!(example())),
+        (status = 200, description = "The file was already stored", body = StoredFile,
+            headers(("Location" = String, description = "URL of the file")), example = json!(example())),
     ),
     extensions(("x-problems" = json!([
         "file-quota", "file-not-stored", "form-body", "older-nodes", "disk-full", "no-quorum", "unconfirmed", "node-failing",
@@ -199,10 +199,10 @@ pub async fn receive(
     ),
     responses(
         (status = 200, description = "The content", body = FileContent, content_type = "application/octet-stream",
-            headers(("ETag" = String, description = "The SHA-256, in quotes"), ("Quorun-Created-At" = String, description = "Time of the first upload"), ("Quorun-Expires-At" = String, description = "Time until which the file is kept at least"), ("Quorun-Needed-By" = String, description = "What needs the file, if anything does"))),
+            headers(("ETag" = String, description = "The SHA-256, in quotes"), ("Quorun-Created-At" = String, description = "Time of the first upload"), ("Quorun-Expires-At" = String, description = "Earliest expiry time of the file"), ("Quorun-Needed-By" = String, description = "Resources that use the file, if any"))),
         (status = 206, description = "The part", body = FileContent, content_type = "application/octet-stream",
-            headers(("Content-Range" = String, description = "The part, and the size of the file"))),
-        (status = 304, description = "The client has it"),
+            headers(("Content-Range" = String, description = "Returned byte range and total size of the file"))),
+        (status = 304, description = "Not modified"),
     ),
     extensions(("x-problems" = json!(["unknown-file", "no-such-range", "file-unavailable", "disk-full", "no-quorum", "node-failing"]))),
 )]
@@ -238,7 +238,7 @@ pub async fn get(
         ByteRange::Part(from, to) => (StatusCode::PARTIAL_CONTENT, from, to),
         ByteRange::Outside => {
             let size = file.size;
-            let detail = format!("the file has {size} bytes, and the range begins behind them");
+            let detail = format!("the file has {size} bytes, and the range starts beyond its end");
             let problem = ApiError::new(ErrorType::NoSuchRange, detail)
                 .with("field", "Range")
                 .with("limit", size);
@@ -320,8 +320,8 @@ pub async fn remove(
         ("created_after" = Option<String>, Query, format = DateTime, description = "Files created at this time or later"),
         ("created_before" = Option<String>, Query, format = DateTime, description = "Files created before this time"),
         ("min_size" = Option<u64>, Query, description = "Files of at least this size, in bytes"),
-        ("limit" = Option<usize>, Query, minimum = 1, maximum = 500, description = "Files on a page; 50 by default"),
-        ("cursor" = Option<String>, Query, description = "`next_cursor` of the page before"),
+        ("limit" = Option<usize>, Query, minimum = 1, maximum = 500, description = "Page size; 50 by default"),
+        ("cursor" = Option<String>, Query, description = "`next_cursor` of the previous page"),
         ("consistency" = Option<schemas::Consistency>, Query, description = "Consistency of the read"),
     ),
     responses((status = 200, description = "A page", body = FileList,

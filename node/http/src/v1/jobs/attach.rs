@@ -86,8 +86,8 @@ const TRY_AGAIN: u16 = 1013;
     description = "A WebSocket with the subprotocol `quorun.attach.v1`, for a job that was submitted with `interactive`. Every message is binary, and its first byte says what the rest is. From the client: 0 stdin, 4 the size of the terminal (`{\"rows\", \"columns\"}`), 5 a signal (`{\"signal\": \"INT\"}`), 255 and then 0 the end of stdin. To the client: 1 stdout, 2 stderr, 3 the state of the job (`{\"state\", …}`, at its end with the whole `job`).",
     params(
         ("id" = String, Path, format = Uuid, description = "The job"),
-        ("last_event_id" = Option<String>, Query, description = "Where to go on: the id of the last event that came"),
-        ("Last-Event-ID" = Option<String>, Header, description = "Where to go on: the id of the last event that came"),
+        ("last_event_id" = Option<String>, Query, description = "ID of the last event received, to resume after it"),
+        ("Last-Event-ID" = Option<String>, Header, description = "ID of the last event received, to resume after it"),
     ),
     responses((status = 101, description = "The WebSocket is open")),
     extensions(("x-problems" = json!(["unknown-job", "not-a-websocket", "not-interactive", "no-quorum", "node-failing"]))),
@@ -203,7 +203,7 @@ async fn serve(
                 Some(End::new(code, denial.to_string()))
             }
             () = shutdown.begun() => {
-                Some(End::new(NODE_ENDS, "this node is about to end; attach through another one"))
+                Some(End::new(NODE_ENDS, "this node is shutting down; attach through another one"))
             }
         };
         if end.is_none() {
@@ -257,7 +257,7 @@ async fn send_output(
         let followed = match next {
             Some(Ok((followed, _))) => followed,
             Some(Err(error)) => return Some(End::new(TRY_AGAIN, error.to_string())),
-            None => return Some(End::new(FAILED, "the job was lost sight of")),
+            None => return Some(End::new(FAILED, "the connection to the job was lost")),
         };
         match followed {
             JobEvent::State {
@@ -355,10 +355,7 @@ async fn receive(
 ) -> Option<End> {
     loop {
         let Ok(message) = tokio::time::timeout(SILENCE, source.next()).await else {
-            return Some(End::new(
-                POLICY,
-                "nothing was heard, not even the answer to a ping",
-            ));
+            return Some(End::new(POLICY, "the client did not respond to a ping"));
         };
         let message = match message? {
             Ok(message) => message,

@@ -85,15 +85,15 @@ type Item = Result<(JobSpec, Option<IdempotencyKey>), ApiError>;
     description = "Submits a batch. Each item has the format of `POST /v1/jobs`. With `atomic`, either all jobs are accepted, or the request fails and none is.",
     params(
         ("wait" = Option<f64>, Query, minimum = 0,
-            description = "Wait so many seconds for the end of the jobs; 300 if more is asked for"),
-        ("include" = Option<Vec<schemas::Include>>, Query, style = Form, explode = false, description = "Show the jobs whole: with what they printed, their programs, and test cases as they were submitted"),
+            description = "Time to wait for the jobs to finish, in seconds; capped at 300"),
+        ("include" = Option<Vec<schemas::Include>>, Query, style = Form, explode = false, description = "Additional parts of each job to return, such as its output, source code or test cases"),
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
-            description = "Makes a retry of the whole batch safe; printable ASCII"),
+            description = "Unique key, such as a UUID, that makes it safe to retry the whole batch; printable ASCII"),
     ),
     request_body(content = BatchRequest, example = json!({
         "jobs": [{ "language": "python", "source": "print(1)" }, { "language": "bash", "source": "echo 2" }], "atomic": false,
     })),
-    responses((status = 200, description = "What became of each", body = BatchAnswer, example = json!({
+    responses((status = 200, description = "The result for each job", body = BatchAnswer, example = json!({
         "accepted": 1, "refused": 0, "jobs": [{ "status": 202, "job": render::job::example_in_list() }],
     }))),
     extensions(("x-problems" = json!([

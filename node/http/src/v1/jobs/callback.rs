@@ -18,7 +18,7 @@ use crate::request::path_parameters::{job_id, path};
     post, path = "/v1/jobs/{id}/callback", operation_id = "send_callback", tag = "jobs",
     description = "Redelivers the job's webhook immediately, whether it was delivered, has failed or is pending. Automatic retries stop after 8 attempts, and redeliveries after 64.",
     params(("id" = String, Path, format = Uuid, description = "The job")),
-    responses((status = 202, description = "It is about to be sent", body = Job, example = json!(render::job::example()))),
+    responses((status = 202, description = "The webhook is scheduled for delivery", body = Job, example = json!(render::job::example()))),
     extensions(("x-problems" = json!(["unknown-job", "not-deliverable", "no-quorum", "unconfirmed", "node-failing"]))),
 )]
 pub async fn send_again(

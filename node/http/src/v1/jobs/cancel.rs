@@ -36,7 +36,7 @@ pub const MAX_CANCELLED: usize = 1000;
 #[serde(deny_unknown_fields)]
 #[schema(as = CancelJobs)]
 struct CancelRequest {
-    /// Job ids.
+    /// Job IDs.
     #[schema(value_type = Vec<uuid::Uuid>, min_items = 1, max_items = 1000)]
     ids: BoundedVec<String, MAX_IDS>,
 }
@@ -61,7 +61,7 @@ impl CancelledJobs {
 /// Result of cancelling one job.
 #[derive(Debug, Deserialize, Serialize, ToSchema)]
 pub struct CancelledJob {
-    /// Job id.
+    /// Job ID.
     #[schema(format = Uuid)]
     id: String,
     /// Status that a request to cancel only this job would have received.
@@ -93,9 +93,9 @@ pub struct CancelledByFilter {
         ("purge" = Option<bool>, Query, description = "Remove a finished job"),
     ),
     responses(
-        (status = 200, description = "It is cancelled, or will be as soon as its node has ended it", body = Job,
+        (status = 200, description = "The job is cancelled, or will be as soon as its node has stopped it", body = Job,
             example = json!(render::job::example_of_queued())),
-        (status = 204, description = "With `purge`: it is no longer there"),
+        (status = 204, description = "With `purge`: the job was deleted"),
     ),
     extensions(("x-problems" = json!([
         "unknown-job", "already-finished", "unfinished", "undelivered", "older-nodes", "session-busy", "file-quota", "no-quorum", "unconfirmed", "node-failing",
@@ -136,7 +136,7 @@ pub async fn one(
 #[utoipa::path(
     post, path = "/v1/jobs/cancel", operation_id = "cancel_jobs", tag = "many",
     request_body(content = CancelRequest, example = json!({ "ids": ["01900000-0000-7000-8000-000000000000"] })),
-    responses((status = 200, description = "What became of each", body = CancelledJobs,
+    responses((status = 200, description = "The result for each job", body = CancelledJobs,
         example = json!({ "cancelled": 1, "jobs": [{ "id": "01900000-0000-7000-8000-000000000000", "status": 200 }] }))),
     extensions(("x-problems" = json!(["no-quorum", "unconfirmed", "node-failing"]))),
 )]
@@ -172,12 +172,12 @@ pub async fn by_ids(
         ("label" = Option<Vec<String>>, Query, max_items = 16, description = "Jobs that have all of these labels"),
         ("node" = Option<Vec<u64>>, Query, style = Form, explode = false, description = "Jobs of one of these nodes"),
         ("priority" = Option<Vec<words::Priority>>, Query, style = Form, explode = false, description = "Jobs of one of these priorities"),
-        ("submitted_after" = Option<String>, Query, format = DateTime, description = "Jobs that were submitted then or later"),
-        ("submitted_before" = Option<String>, Query, format = DateTime, description = "Jobs that were submitted earlier"),
-        ("limit" = Option<u64>, Query, minimum = 1, maximum = 1000, description = "Jobs that are cancelled at most; 1000 if not said"),
-        ("cursor" = Option<String>, Query, description = "The `next_cursor` of the answer before"),
+        ("submitted_after" = Option<String>, Query, format = DateTime, description = "Jobs submitted at or after this time"),
+        ("submitted_before" = Option<String>, Query, format = DateTime, description = "Jobs submitted before this time"),
+        ("limit" = Option<u64>, Query, minimum = 1, maximum = 1000, description = "Maximum number of jobs to cancel; 1000 by default"),
+        ("cursor" = Option<String>, Query, description = "`next_cursor` of the previous page"),
     ),
-    responses((status = 200, description = "What became of them", body = CancelledByFilter,
+    responses((status = 200, description = "The number of cancelled jobs", body = CancelledByFilter,
         example = json!({ "cancelled": 17, "finished_before": 0, "next_cursor": null }))),
     extensions(("x-problems" = json!(["unknown-language", "no-quorum", "unconfirmed", "node-failing"]))),
 )]
@@ -198,7 +198,7 @@ pub async fn by_filter(
     if filter.states.contains(&JobState::Finished) {
         return Err(ApiError::invalid(
             "state",
-            "state is \"finished\"; what has finished cannot be cancelled, so state should be queued or running",
+            "state is \"finished\"; finished jobs cannot be cancelled, so state should be queued or running",
         )
         .with("value", JobState::Finished.as_str()));
     }

@@ -59,15 +59,15 @@ pub struct Params {
     description = "Streams the job's state and live output as server-sent events. Each event has JSON data: `state` (`StateEvent`), `output` (`OutputEvent`), `test` (`TestEvent`) and `replaced` (`ReplacedEvent`). The stream ends with `finished` (`Job`), `error` (an object with a `detail`), or, with `follow=false`, `shown` (`ShownEvent`).\n\nEvery event except `error` has an id. To resume a broken stream, send the last id as `Last-Event-ID` to any node.",
     params(
         ("id" = String, Path, format = Uuid, description = "The job"),
-        ("last_event_id" = Option<String>, Query, description = "The id of the last event that came; the header goes before it"),
-        ("follow" = Option<bool>, Query, description = "With `false` the stream ends when all has been sent that there is, with `shown` where the job goes on"),
+        ("last_event_id" = Option<String>, Query, description = "ID of the last event received. The `Last-Event-ID` header takes precedence"),
+        ("follow" = Option<bool>, Query, description = "With `false`, the stream ends after the events so far. Its last event is `shown` if the job is unfinished"),
         ("access_token" = Option<String>, Query, description = "A temporary token, for an `EventSource`, which cannot set `Authorization`"),
-        ("Last-Event-ID" = Option<String>, Header, description = "The id of the last event that came"),
+        ("Last-Event-ID" = Option<String>, Header, description = "ID of the last event received, to resume after it"),
     ),
     responses(
         (status = 200, description = "The events", body = String, content_type = "text/event-stream",
             example = json!("event: state\nid: 1-0-0\ndata: {\"attempt\":1,\"node\":2,\"state\":\"running\"}\n\n")),
-        (status = 204, description = "The job has ended, and all of its events have come"),
+        (status = 204, description = "The job has finished, and there are no more events"),
     ),
     extensions(("x-problems" = json!(["unknown-job", "no-quorum", "node-failing"]))),
 )]

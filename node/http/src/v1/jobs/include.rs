@@ -37,7 +37,7 @@ pub struct Include {
 impl Include {
     /// Parses the `include` parameter.
     pub fn read(parameters: &Parameters) -> Result<Self, ApiError> {
-        let should = "source, tests, output or submission, or several of them with commas between";
+        let should = "source, tests, output or submission, or a comma-separated list of them";
         let parts = parameters.set("include", should, |word| {
             ["source", "tests", "output", "submission"]
                 .into_iter()

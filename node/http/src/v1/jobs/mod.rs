@@ -45,18 +45,18 @@ pub use waiter::Waiter;
     description = "Queues a program for execution. After a successful response, the job finishes even if any single node dies. Send an `Idempotency-Key` to make retries safe: the same request with the same key returns the first job, on any node.",
     params(
         ("wait" = Option<f64>, Query, minimum = 0,
-            description = "Wait so many seconds for the end of the job; 300 if more is asked for"),
-        ("encoding" = Option<schemas::EncodingWord>, Query, description = "How bytes stand in the answer"),
-        ("include" = Option<Vec<schemas::Include>>, Query, style = Form, explode = false, description = "Show the program, and test cases whole"),
+            description = "Time to wait for the job to finish, in seconds; capped at 300"),
+        ("encoding" = Option<schemas::EncodingWord>, Query, description = "Encoding of output and file contents in the response"),
+        ("include" = Option<Vec<schemas::Include>>, Query, style = Form, explode = false, description = "Additional parts of the job to return, such as its source code or test cases"),
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
-            description = "Makes a retry safe; printable ASCII"),
+            description = "Unique key, such as a UUID, that makes it safe to retry the request; printable ASCII"),
     ),
     request_body(content = JobRequest, examples(
         ("run" = (summary = "A program with its input", value = json!({
             "language": "python", "source": "print(input()[::-1])", "stdin": "olleh", "limits": { "cpu_ms": 1000 },
             "labels": ["first"],
         }))),
-        ("judge" = (summary = "A program that is judged", value = json!({
+        ("judge" = (summary = "A program with test cases", value = json!({
             "language": "python", "source": "a, b = map(int, input().split())\nprint(a + b)",
             "tests": [
                 { "name": "small", "stdin": "1 2\n", "expected": "3\n" },
@@ -64,17 +64,17 @@ pub use waiter::Waiter;
             ],
             "checker": "tokens",
         }))),
-        ("files" = (summary = "Several files, and one that comes back", value = json!({
+        ("files" = (summary = "Several source files and an output file", value = json!({
             "language": "bash",
             "files": [{ "name": "main.sh", "content": ". ./lib.sh\ngreet > out.txt" }, { "name": "lib.sh", "content": "greet() { echo hello; }" }],
             "entrypoint": "main.sh", "outputs": ["out.txt"],
         }))),
     )),
     responses(
-        (status = 202, description = "Accepted; with `wait`, the time is up", body = Job,
-            headers(("Location" = String, description = "Where the job is")), example = json!(render::job::example_of_queued())),
+        (status = 202, description = "The job was accepted. With `wait`: it did not finish in time", body = Job,
+            headers(("Location" = String, description = "URL of the job")), example = json!(render::job::example_of_queued())),
         (status = 200, description = "With `wait`: the job has finished", body = Job,
-            headers(("Location" = String, description = "Where the job is")), example = json!(render::job::example())),
+            headers(("Location" = String, description = "URL of the job")), example = json!(render::job::example())),
     ),
     extensions(("x-problems" = json!([
         "unknown-language", "unknown-file", "unknown-environment", "language-disabled", "language-not-ready", "language-unavailable", "empty-source", "idempotency-conflict", "older-nodes", "owner-busy", "queue-full",
@@ -131,9 +131,9 @@ pub async fn submit(
         ("id" = String, Path, format = Uuid, description = "The job"),
         ("consistency" = Option<schemas::Consistency>, Query, description = "Consistency of the read"),
         ("wait" = Option<f64>, Query, minimum = 0,
-            description = "Wait so many seconds for the end of the job; 300 if more is asked for"),
-        ("encoding" = Option<schemas::EncodingWord>, Query, description = "How bytes stand in the answer"),
-        ("include" = Option<Vec<schemas::Include>>, Query, style = Form, explode = false, description = "Show the program, and test cases whole"),
+            description = "Time to wait for the job to finish, in seconds; capped at 300"),
+        ("encoding" = Option<schemas::EncodingWord>, Query, description = "Encoding of output and file contents in the response"),
+        ("include" = Option<Vec<schemas::Include>>, Query, style = Form, explode = false, description = "Additional parts of the job to return, such as its source code or test cases"),
     ),
     responses((status = 200, description = "The job", body = Job, example = json!(render::job::example()))),
     extensions(("x-problems" = json!(["unknown-job", "no-quorum", "node-failing"]))),

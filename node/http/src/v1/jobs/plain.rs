@@ -83,20 +83,20 @@ pub fn read(query: RawQuery) -> Result<Params, ApiError> {
     description = "Runs the request body as a program (UTF-8 or UTF-16 text) and returns its stdout, or its stderr if stdout is empty. If the program fails, the response has stdout, then stderr, then one line with the reason. The status is 200 in either case, and the response headers have the verdict.\n\nWith `stream=true`, output is streamed as it is printed, and all headers except `Quorun-Job-Id` arrive as trailers (send `TE: trailers`). A `Quorun-Error` trailer instead of `Quorun-Verdict` means that the output is incomplete, because the job was retried on another node.",
     params(
         ("language" = String, Path, description = "Name or alias of the language"),
-        ("stdin" = Option<String>, Query, description = "What the program reads"),
-        ("stream" = Option<bool>, Query, description = "Have the answer as it is printed"),
-        ("output" = Option<schemas::Shown>, Query, description = "With `stdout` the answer is that and nothing else"),
+        ("stdin" = Option<String>, Query, description = "Standard input of the program"),
+        ("stream" = Option<bool>, Query, description = "Stream the output while the program runs"),
+        ("output" = Option<schemas::Shown>, Query, description = "With `stdout`, the response contains only the program's standard output"),
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
-            description = "Makes a retry safe; printable ASCII"),
+            description = "Unique key, such as a UUID, that makes it safe to retry the request; printable ASCII"),
     ),
     request_body(description = "The program", content(
         (String = "text/plain", example = json!("print(6 * 7)")),
         (schemas::Program = "application/octet-stream", example = json!("print(6 * 7)")),
     )),
-    responses((status = 200, description = "What it printed", body = String, content_type = "text/plain",
+    responses((status = 200, description = "Output of the program", body = String, content_type = "text/plain",
         headers(
                 ("Quorun-Job-Id" = uuid::Uuid, description = "The job"),
-                ("Quorun-Verdict" = Option<words::Verdict>, description = "How it ended"),
+                ("Quorun-Verdict" = Option<words::Verdict>, description = "Verdict of the job"),
                 ("Quorun-Exit-Code" = Option<i32>, description = "The program's exit code; absent when a signal ended it"),
                 ("Quorun-Cpu-Ms" = Option<u64>, description = "CPU time of the run"),
                 ("Quorun-Wall-Ms" = Option<u64>, description = "Wall-clock time of the run"),
@@ -132,9 +132,8 @@ pub async fn run(
         return Err(empty_source().into());
     }
     let source = text::decode(&bytes, body::charset(&headers)).map_err(|error| {
-        let detail = format!(
-            "the source {error}; bytes that are no text go as files[].content_base64 to /v1/jobs"
-        );
+        let detail =
+            format!("the source {error}; send binary data as files[].content_base64 to /v1/jobs");
         let problem = ApiError::new(ErrorType::NotUtf8, detail);
         let problem = problem.with("field", "source");
         match error.place() {
@@ -167,7 +166,7 @@ pub async fn run(
         waited = waiter.jobs.finish(&mut accepted, Instant::now() + TIMEOUT) => waited?,
         () = waiter.shutdown.grace_over() => {
             return Err(ApiError::new(ErrorType::NodeEnding,
-                format!("job {job} was accepted and goes on; ask another node for it at /v1/jobs/{job}"),
+                format!("job {job} was accepted and continues; fetch its result from another node at /v1/jobs/{job}"),
             )
             .with("job", job.to_string())
             .retry());
@@ -181,7 +180,7 @@ pub async fn run(
                 .map(|image| format!(", because it waits for {image}"))
                 .unwrap_or_default();
             let detail = format!(
-                "job {job} was accepted but has not finished in {TIMEOUT:?}{why}; ask for it at /v1/jobs/{job}"
+                "job {job} was accepted but has not finished in {TIMEOUT:?}{why}; fetch its result later at /v1/jobs/{job}"
             );
             Err(ApiError::new(ErrorType::NotFinished, detail).with("job", job.to_string()))
         }

@@ -32,7 +32,7 @@ use crate::request::{Requester, body};
 #[serde(deny_unknown_fields)]
 #[schema(as = WaitForJobs)]
 struct WaitRequest {
-    /// Job ids.
+    /// Job IDs.
     #[schema(value_type = Vec<uuid::Uuid>, min_items = 1, max_items = 1000)]
     ids: BoundedVec<String, MAX_IDS>,
     #[serde(default)]
@@ -101,7 +101,7 @@ impl PartialSchema for WaitedItem {
             .item(Ref::from_schema_name(Job::name()))
             .item(Ref::from_schema_name(JobSummary::name()))
             .item(Ref::from_schema_name(MissingJob::name()))
-            .description(Some("A job, or why there is none"))
+            .description(Some("A job, or an error if it does not exist"))
             .into()
     }
 }
@@ -120,7 +120,7 @@ impl ToSchema for WaitedItem {
 /// A job that does not exist.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct MissingJob {
-    /// Job id.
+    /// Job ID.
     #[schema(format = Uuid)]
     id: String,
     /// Error with the type `unknown-job`.
@@ -133,12 +133,12 @@ pub struct MissingJob {
     post, path = "/v1/jobs/wait", operation_id = "wait_for_jobs", tag = "many",
     description = "Blocks until all or any of the jobs have finished, or the time is up. It does not wait for unknown ids.",
     params(
-        ("include" = Option<Vec<schemas::Include>>, Query, style = Form, explode = false, description = "Show the jobs whole: with what they printed, their programs, and test cases as they were submitted"),
+        ("include" = Option<Vec<schemas::Include>>, Query, style = Form, explode = false, description = "Additional parts of each job to return, such as its output, source code or test cases"),
     ),
     request_body(content = WaitRequest, example = json!({
         "ids": ["01900000-0000-7000-8000-000000000000"], "until": "all", "timeout_s": 0.5,
     })),
-    responses((status = 200, description = "How they stand", body = Waited,
+    responses((status = 200, description = "The current state of the jobs", body = Waited,
         example = json!({ "done": true, "jobs": [render::job::example_in_list()] }))),
     extensions(("x-problems" = json!(["no-quorum", "node-failing"]))),
 )]

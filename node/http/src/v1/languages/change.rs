@@ -59,9 +59,9 @@ impl<T: DeserializeOwned> ChangeRequest<T> {
     params(
         ("name" = String, Path, min_length = 1, max_length = 40, pattern = "^[a-z0-9+#._-]+$", description = "Its name"),
         ("wait" = Option<f64>, Query, minimum = 0,
-            description = "Wait so many seconds until every living node has the language, or has failed to get it; 300 if more is asked for"),
-        ("If-Match" = Option<String>, Header, pattern = "^([*]|(W/)?\"[0-9]+(-[0-9a-f]+)?\")$", description = "Only if it has this version in quotes, as its `ETag`; or, with `*`, if it is there"),
-        ("If-None-Match" = Option<String>, Header, pattern = "^\\*$", description = "With `*`, only if it is not there"),
+            description = "Time to wait until every live node has loaded the language or failed to, in seconds; capped at 300"),
+        ("If-Match" = Option<String>, Header, pattern = "^([*]|(W/)?\"[0-9]+(-[0-9a-f]+)?\")$", description = "Update only if the language has this version (its `ETag`, in quotes), or with `*` only if it exists"),
+        ("If-None-Match" = Option<String>, Header, pattern = "^\\*$", description = "With `*`, create the language only if it does not exist"),
     ),
     request_body(content = DefinitionRequest, example = json!({
         "image": "nickblah/lua:5.4", "source": "main.lua", "run": ["lua", "{source}"], "aliases": ["lua5"],
@@ -69,9 +69,9 @@ impl<T: DeserializeOwned> ChangeRequest<T> {
         "example": "print(\"hello\")",
     })),
     responses(
-        (status = 201, description = "It is there now", body = Language, headers(("ETag" = String, description = "Its version")), example = json!(super::example_of_change())),
-        (status = 200, description = "It is defined anew", body = Language, headers(("ETag" = String, description = "Its version")), example = json!(super::example_of_change())),
-        (status = 204, description = "An admin at another node has removed it meanwhile"),
+        (status = 201, description = "The language was created", body = Language, headers(("ETag" = String, description = "Its version")), example = json!(super::example_of_change())),
+        (status = 200, description = "The language was replaced", body = Language, headers(("ETag" = String, description = "Its version")), example = json!(super::example_of_change())),
+        (status = 204, description = "The language was removed by a concurrent request"),
     ),
     extensions(("x-problems" = json!([
         "language-changed", "name-taken", "too-many-languages", "older-nodes", "no-quorum", "unconfirmed", "node-failing", "node-ending",
@@ -95,15 +95,15 @@ pub async fn put(
     patch, path = "/v1/languages/{name}", operation_id = "patch_language", tag = "languages",
     description = "Also works for languages from the nodes' configuration files. Jobs that are already accepted still run.",
     params(
-        ("name" = String, Path, description = "Its name, or an alias"),
+        ("name" = String, Path, description = "Name or alias of the language"),
         ("wait" = Option<f64>, Query, minimum = 0,
-            description = "Wait so many seconds until every living node has the language, or has failed to get it; 300 if more is asked for"),
-        ("If-Match" = Option<String>, Header, pattern = "^([*]|(W/)?\"[0-9]+(-[0-9a-f]+)?\")$", description = "Only if it has this version in quotes, as its `ETag`"),
+            description = "Time to wait until every live node has loaded the language or failed to, in seconds; capped at 300"),
+        ("If-Match" = Option<String>, Header, pattern = "^([*]|(W/)?\"[0-9]+(-[0-9a-f]+)?\")$", description = "Proceed only if the language has this version (its `ETag`, in quotes)"),
     ),
     request_body(content = LanguageChange, example = json!({ "disabled": true })),
     responses(
         (status = 200, description = "So it is", body = Language, headers(("ETag" = String, description = "Its version")), example = json!(super::example_of_change())),
-        (status = 204, description = "An admin at another node has removed it meanwhile"),
+        (status = 204, description = "The language was removed by a concurrent request"),
     ),
     extensions(("x-problems" = json!([
         "unknown-language", "language-changed", "too-many-languages", "older-nodes", "no-quorum", "unconfirmed", "node-failing",
@@ -133,10 +133,10 @@ pub async fn patch(
     description = "If the nodes' configuration files define the language too, that definition applies again.",
     params(
         ("name" = String, Path, description = "Its name"),
-        ("If-Match" = Option<String>, Header, pattern = "^([*]|(W/)?\"[0-9]+(-[0-9a-f]+)?\")$", description = "Only if it has this version in quotes, as its `ETag`"),
+        ("If-Match" = Option<String>, Header, pattern = "^([*]|(W/)?\"[0-9]+(-[0-9a-f]+)?\")$", description = "Proceed only if the language has this version (its `ETag`, in quotes)"),
     ),
     responses(
-        (status = 200, description = "The language of the files is there again", body = Language,
+        (status = 200, description = "The definition from the configuration files applies again", body = Language,
             headers(("ETag" = String, description = "Its version")), example = json!(super::example_of_change())),
         (status = 204, description = "It is gone"),
     ),

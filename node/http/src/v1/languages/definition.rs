@@ -53,7 +53,7 @@ pub struct DefinitionRequest {
     #[serde(default)]
     #[schema(max_items = 64)]
     preload: Vec<String>,
-    /// Requirements of all jobs in this language on the labels of the node.
+    /// Node labels that all jobs in this language require.
     #[serde(default)]
     #[schema(schema_with = submission::requirements)]
     requires: Vec<String>,

@@ -72,7 +72,7 @@ pub fn example_of_change() -> Language {
 #[utoipa::path(
     get, path = "/v1/languages", operation_id = "list_languages", tag = "languages",
     description = "Returns the supported languages, each with its default limits, an example, and the nodes that can run it.",
-    responses((status = 200, description = "All of them", body = LanguageList, example = json!({ "languages": [example()] }))),
+    responses((status = 200, description = "All languages", body = LanguageList, example = json!({ "languages": [example()] }))),
 )]
 pub async fn list(State(catalogue): State<Catalogue>) -> Json<LanguageList> {
     let listing = catalogue.list().await;
@@ -88,13 +88,13 @@ pub async fn list(State(catalogue): State<Catalogue>) -> Json<LanguageList> {
     get, path = "/v1/languages/{name}", operation_id = "get_language", tag = "languages",
     description = "Includes the version of the compiler or interpreter. The first request can take up to 10 s, because the node asks the image for it.",
     params(
-        ("name" = String, Path, description = "Its name, or an alias"),
-        ("If-None-Match" = Option<String>, Header, description = "The `ETag` of an earlier answer"),
+        ("name" = String, Path, description = "Name or alias of the language"),
+        ("If-None-Match" = Option<String>, Header, description = "The `ETag` of an earlier response"),
     ),
     responses(
         (status = 200, description = "The language", body = Language,
-            headers(("ETag" = String, description = "Changes with the answer; for `If-Match`, its version counts")), example = json!(example())),
-        (status = 304, description = "It has not changed, and stands on all nodes as it did"),
+            headers(("ETag" = String, description = "Changes with the response. `If-Match` compares only its version")), example = json!(example())),
+        (status = 304, description = "Neither the language nor its state on any node has changed"),
     ),
     extensions(("x-problems" = json!(["unknown-language"]))),
 )]

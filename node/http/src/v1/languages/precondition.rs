@@ -17,7 +17,7 @@ pub fn parse(headers: &HeaderMap) -> Result<Precondition, ApiError> {
             (Ok(text), None) => Ok(Some(text.trim())),
             _ => Err(ApiError::invalid(
                 name.as_str(),
-                format!("the {name} header should be there once, in ASCII"),
+                format!("the {name} header should be sent once, in ASCII"),
             )
             .with("value", String::from_utf8_lossy(value.as_bytes()))),
         }

@@ -165,7 +165,7 @@ async fn find(
         )),
         None => match problems.visible_to(&caller.principal(), name).await {
             Err(error @ Error::NoProblem(_)) if caller.inherits() && caller.only().is_none() => {
-                let detail = format!("{error}; for that of another owner, add ?owner=NAME");
+                let detail = format!("{error}; for another owner's problem, add ?owner=NAME");
                 Err(ApiError::new(ErrorType::UnknownProblem, detail).with("problem", name))
             }
             found => Ok(found?),
@@ -212,8 +212,8 @@ pub async fn remove(
     get, path = "/v1/problems", operation_id = "list_problems", tag = "problems",
     description = "Your own and those that are shared with you, sorted by owner and name.",
     params(
-        ("limit" = Option<usize>, Query, minimum = 1, maximum = 500, description = "Problems on a page; 50 by default"),
-        ("cursor" = Option<String>, Query, description = "`next_cursor` of the page before"),
+        ("limit" = Option<usize>, Query, minimum = 1, maximum = 500, description = "Page size; 50 by default"),
+        ("cursor" = Option<String>, Query, description = "`next_cursor` of the previous page"),
         ("consistency" = Option<schemas::Consistency>, Query, description = "Consistency of the read"),
     ),
     responses((status = 200, description = "A page", body = ProblemList,

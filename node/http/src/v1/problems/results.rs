@@ -25,8 +25,8 @@ use crate::v1::jobs::list::{confine, filter};
     params(
         ("problem" = Option<Vec<String>>, Query, style = Form, explode = false, description = "Only these problems"),
         ("end_user" = Option<String>, Query, min_length = 1, max_length = 128, description = "Only this one of your end users"),
-        ("submitted_after" = Option<String>, Query, format = DateTime, description = "Jobs that were submitted then or later"),
-        ("submitted_before" = Option<String>, Query, format = DateTime, description = "Jobs that were submitted earlier"),
+        ("submitted_after" = Option<String>, Query, format = DateTime, description = "Jobs submitted at or after this time"),
+        ("submitted_before" = Option<String>, Query, format = DateTime, description = "Jobs submitted before this time"),
         ("format" = Option<String>, Query, pattern = "^(json|csv)$", description = "`csv` gives scores, totals and times for a spreadsheet"),
     ),
     responses((status = 200, description = "The table", content(

@@ -53,11 +53,11 @@ pub async fn list_files(
     description = "Downloads a file from the home directory. The content is current, also while commands run.",
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
-        ("path" = String, Path, description = "Path below the home folder"),
+        ("path" = String, Path, description = "Path relative to the home directory"),
         ("user" = Option<String>, Query, description = "User whose permissions apply; by default that of the session"),
-        ("depth" = Option<u32>, Query, description = "Asks for descriptions instead of the content: 0 for the path itself, or so many levels of a folder"),
+        ("depth" = Option<u32>, Query, description = "Return metadata instead of content: 0 for the path itself, or the number of directory levels to list"),
     ),
-    responses((status = 200, description = "Its content, or with `depth` the descriptions", content(
+    responses((status = 200, description = "The file's content, or metadata with `depth`", content(
         (String = "application/octet-stream"),
         (PathEntries = "application/json", example = json!(paths::example())),
     ))),
@@ -78,10 +78,10 @@ pub async fn get_file(
     description = "Uploads a file to the home directory, and creates its parent directories. It can be as large as a stored file. The upload counts as a run, but does not wait for other runs.",
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
-        ("path" = String, Path, description = "Path below the home folder"),
+        ("path" = String, Path, description = "Path relative to the home directory"),
         ("user" = Option<String>, Query, description = "User whose permissions apply; by default that of the session"),
-        ("mode" = Option<String>, Query, description = "Permissions of a file in octal digits; by default a file that exists keeps its own"),
-        ("type" = Option<String>, Query, description = "`folder` makes a folder, unless there is one"),
+        ("mode" = Option<String>, Query, description = "File permissions in octal; by default an existing file keeps its permissions"),
+        ("type" = Option<String>, Query, description = "`folder` creates a directory if it does not exist"),
         ("target" = Option<String>, Query, description = "Makes a symbolic link with this target"),
     ),
     request_body(content = Option<String>, content_type = "application/octet-stream", description = "The content", example = json!("hello\n")),
@@ -106,10 +106,10 @@ pub async fn put_file(
     description = "Deletes a file, or a directory recursively, in the home directory. This counts as a run, but does not wait for other runs.",
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
-        ("path" = String, Path, description = "Path below the home folder"),
+        ("path" = String, Path, description = "Path relative to the home directory"),
         ("user" = Option<String>, Query, description = "User whose permissions apply; by default that of the session"),
     ),
-    responses((status = 204, description = "It is not there any more")),
+    responses((status = 204, description = "The path was deleted")),
     extensions(("x-problems" = json!(["unknown-session", "unknown-session-file", "permission-denied", "wrong-path-type", "machine-failed", "older-nodes", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
 pub async fn remove_file(

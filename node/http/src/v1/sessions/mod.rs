@@ -125,10 +125,10 @@ fn example() -> Session {
     description = "Creates a persistent sandbox. After the response to each run, its whole file system and its saved variables survive the loss of any single node.",
     params(
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
-            description = "Makes a retry safe; printable ASCII"),
+            description = "Unique key, such as a UUID, that makes it safe to retry the request; printable ASCII"),
     ),
     request_body(content = Option<SessionRequest>, example = json!({ "language": "python", "files": [{ "name": "data.csv", "content": "a,b\n1,2\n" }] })),
-    responses((status = 201, description = "Created", body = Session, headers(("Location" = String, description = "Where the session is")), example = json!(example()))),
+    responses((status = 201, description = "Created", body = Session, headers(("Location" = String, description = "URL of the session")), example = json!(example()))),
     extensions(("x-problems" = json!(["idempotency-conflict", "unknown-environment", "unknown-file", "too-many-sessions", "older-nodes", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
 pub async fn create(
@@ -222,7 +222,7 @@ async fn created(sessions: &Sessions, session: record::Session) -> Result<Respon
     get, path = "/v1/sessions", operation_id = "list_sessions", tag = "sessions",
     params(
         ("end_user" = Option<String>, Query, min_length = 1, max_length = 128, description = "Sessions of this end user"),
-        ("cursor" = Option<String>, Query, format = Uuid, description = "`next_cursor` of the page before"),
+        ("cursor" = Option<String>, Query, format = Uuid, description = "`next_cursor` of the previous page"),
     ),
     responses((status = 200, description = "The sessions of the caller; for an admin, those of all owners", body = SessionList, example = json!({ "sessions": [example()], "next_cursor": null }))),
     extensions(("x-problems" = json!(["no-quorum", "node-failing"]))),
@@ -345,10 +345,10 @@ pub async fn remove(
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
-            description = "Makes a retry safe; printable ASCII"),
+            description = "Unique key, such as a UUID, that makes it safe to retry the request; printable ASCII"),
     ),
     request_body(content = Option<PointRequest>, example = json!({ "run": 1 })),
-    responses((status = 201, description = "Created", body = Session, headers(("Location" = String, description = "Where the session is")), example = json!(example()))),
+    responses((status = 201, description = "Created", body = Session, headers(("Location" = String, description = "URL of the session")), example = json!(example()))),
     extensions(("x-problems" = json!(["unknown-session", "idempotency-conflict", "too-many-sessions", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
 pub async fn fork(
@@ -374,7 +374,7 @@ pub async fn fork(
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
-            description = "Makes a retry safe; printable ASCII"),
+            description = "Unique key, such as a UUID, that makes it safe to retry the request; printable ASCII"),
     ),
     request_body(content = RewindRequest, example = json!({ "to": 0 })),
     responses((status = 200, description = "The session", body = Session, example = json!(example()))),

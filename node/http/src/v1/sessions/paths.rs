@@ -162,7 +162,7 @@ impl PathCall {
 
     fn check_changeable(&self) -> Result<(), ApiError> {
         let should = if self.leaves_base() {
-            "a path below the home folder; /v1/sessions/{id}/root/{path} reaches the others"
+            "a path inside the home directory; use /v1/sessions/{id}/root/{path} for other paths"
         } else if Path::new(&self.path).file_name().is_none() || self.path.contains('\0') {
             "a path that ends with a name and has no null byte"
         } else {

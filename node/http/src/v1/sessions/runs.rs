@@ -157,14 +157,14 @@ pub async fn interrupt(
     description = "Code waits for the code before it, and commands run side by side. Each run is a job, so clients can follow its output, attach to it and cancel it. If a node dies, the run is repeated from the last checkpoint, unless it is in the background or that checkpoint has a part of its writes.",
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
-        ("wait" = Option<f64>, Query, minimum = 0, description = "Wait so many seconds for the end of the run; 300 if not said"),
+        ("wait" = Option<f64>, Query, minimum = 0, description = "Time to wait for the run to finish, in seconds; 300 by default"),
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
-            description = "Makes a retry safe; printable ASCII"),
+            description = "Unique key, such as a UUID, that makes it safe to retry the request; printable ASCII"),
     ),
     request_body(content = RunRequest, example = json!({ "code": "x = 6 * 7\nx" })),
     responses(
         (status = 200, description = "The run has ended", body = SessionRun, example = json!(example_of_run())),
-        (status = 202, description = "The run goes on: it is in the background, or the time is up", body = SessionRun, example = json!(example_of_run())),
+        (status = 202, description = "The run is still in progress: it is in the background, or the wait timed out", body = SessionRun, example = json!(example_of_run())),
     ),
     extensions(("x-problems" = json!([
         "unknown-session", "session-busy", "machine-failed", "older-nodes", "idempotency-conflict", "unknown-file", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing",

@@ -146,7 +146,7 @@ pub async fn get(
     description = "The tokens of the cluster and of this node's file, by owner and date. Temporary tokens are not stored, and so not listed.",
     params(
         ("name" = Option<String>, Query, description = "Only the tokens of this owner"),
-        ("limit" = Option<usize>, Query, minimum = 1, maximum = 500, description = "Tokens on a page; 100 by default"),
+        ("limit" = Option<usize>, Query, minimum = 1, maximum = 500, description = "Page size; 100 by default"),
         ("cursor" = Option<String>, Query, description = "`next_cursor` of the previous page"),
     ),
     responses((status = 200, description = "A page", body = TokenList, example = json!({ "next_cursor": null, "tokens": [example(None)] }))),

@@ -30,7 +30,8 @@ pub(super) async fn read<T: DeserializeOwned>(
 
 /// Returns the token of a caller who changes tokens. A node that checks none must not issue any.
 pub(super) fn issuer(caller: &Caller) -> Result<&Token, ApiError> {
-    let detail = "this node asks for no tokens; start all nodes with --tokens FILE first";
+    let detail =
+        "authentication is disabled on this node; start all nodes with --tokens FILE first";
     caller
         .token()
         .ok_or_else(|| ApiError::new(ErrorType::TokensDisabled, detail))

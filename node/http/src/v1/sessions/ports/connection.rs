@@ -33,7 +33,7 @@ impl Lease {
         tokio::select! {
             () = self.activity.idle_for(idle) => format!("nothing was sent or received for {} s", idle.as_secs()),
             denial = self.requester.token_ended() => denial.to_string(),
-            () = self.shutdown.grace_over() => "this node is about to end; connect through another one".to_owned(),
+            () = self.shutdown.grace_over() => "this node is shutting down; connect through another one".to_owned(),
         }
     }
 }

@@ -35,7 +35,7 @@ pub fn forward<'a>(
         let failed = |reason: &dyn std::fmt::Display| {
             ApiError::new(
                 ErrorType::PortFailed,
-                format!("the server on port {port} has given no HTTP answer: {reason}"),
+                format!("the server on port {port} sent no HTTP response: {reason}"),
             )
         };
         let (request, upgrade) = for_server(&destination, request)?;
