@@ -8,50 +8,50 @@ usage() {
 Usage: ./deploy.sh [COMMAND] [OPTION]...
 
 Commands:
-  up          (the default) start three nodes, run a first job, print the URLs, and go on until all standard languages work.
-              What is missing comes from the release of this version, if there is one, and is built otherwise
-  rebuild     the same, with the program and all images built anew; data is kept
-  upgrade     bring a running cluster to this version and these settings: drain and replace one node after the other,
+  up          (the default) start three nodes, run a first job, print the URLs, and wait until all standard languages work.
+              Downloads missing parts from this version's release, or builds them if there is none
+  rebuild     like up, but rebuild the program and all images; data is kept
+  upgrade     update a running cluster to this version and these settings: drain and replace one node at a time,
               the leader last, and stop at the first problem
   down        stop and remove the nodes and their sandboxes; data is kept
-  images      provide the images alone; --extra adds those of more languages (docs/reference/languages.md)
-  replace N   start node N (1, 2 or 3) anew with an empty data folder, while the two others work: after it was removed
-              from the cluster, or has lost its disk. It ends when the node votes
-  test        formatting, lints, build, all tests, and a cluster of its own from start to end; what CI runs
-  test WORD...  only the tests of a crate, or those with this word in their name
+  images      only download or build the images; --extra adds more languages (docs/reference/languages.md)
+  replace N   restart node N (1, 2 or 3) with an empty data folder, after it was removed from the cluster or lost its disk.
+              The other two nodes must be running. Waits until the node is a voter
+  test        run what CI runs: formatting, lints, the build, all tests, and an end-to-end test on a separate cluster
+  test WORD...  run only the tests of a crate, or those with this word in their name
 
 Options:
-  --install-engine   with up, rebuild, images, test: if no Docker engine answers, install and start one, and add this user
+  --install-engine   with up, rebuild, images, test: if no Docker engine is running, install and start one, and add this user
                      to the group docker (Debian and Ubuntu; as root, or with sudo)
-  --rebuild          with up, images: build the images even if their recipes are unchanged
+  --rebuild          with up, images: build the images even if their definitions are unchanged
   --extra[=NAMES]    with images: build the extra images too, all or those named: --extra=light,jvm
   --long             with test: all suites at their full size, and the rolling upgrade, the extra images, packaging, publishing
                      and a machine with cgroup v2 too
-  --strict           with test: warnings fail the run also with a newer Rust than that of Cargo.toml
+  --strict           with test: fail on warnings even if Rust is newer than the version in Cargo.toml
   --upgrade          with test: only the rolling upgrade from the last release, which it builds
   --volumes          with down: remove the nodes' data as well
-  --help             this text
+  --help             show this help
 
-Needed: Linux or macOS, and a Docker engine with compose (or --install-engine). The program is compiled by cargo with a C compiler,
+Requires Linux or macOS, and a Docker engine with compose (or --install-engine). The program is compiled by cargo with a C compiler,
 or else in a container. test needs Linux, and names the missing tools at its start; CHROMIUM can name its browser. Debian's image is
-taken from the registry; where none is reached, it is made from Debian's packages.
+pulled from the registry; if none is reachable, it is built from Debian's packages.
 
-From the environment, or from a file .env in this folder, all optional:
+Optional settings, from the environment or a .env file in this directory (defaults in parentheses):
   QUORUN_HTTP_PORT_1, _2, _3   ports of the nodes (8080, 8081, 8082)
-  QUORUN_PUBLISH               address of the ports: 127.0.0.1, or 0.0.0.0 for other machines as well, which needs tokens
-  QUORUN_CLUSTER               name of the cluster (quorun); two clusters on one engine need two names
-  COMPOSE_PROJECT_NAME         prefix of the containers (the name of this folder); two clusters need two
-  QUORUN_RELEASES              address of the releases (those of the repository that this checkout is from)
-  QUORUN_REGISTRY              a registry with released images, as HOST/PATH, to use instead; what is not there is built
+  QUORUN_PUBLISH               listen address: 127.0.0.1, or 0.0.0.0 to allow other machines, which requires tokens
+  QUORUN_CLUSTER               name of the cluster (quorun); must be unique on the container engine
+  COMPOSE_PROJECT_NAME         prefix of the container names (this directory's name); must be unique too
+  QUORUN_RELEASES              URL to download releases from (the releases of this checkout's repository)
+  QUORUN_REGISTRY              a registry with released images, as HOST/PATH, to use instead; missing images are built
   QUORUN_PROGRAM               a released program, to use instead of compiling one
-  QUORUN_FILES                 a folder of this machine that the nodes see as /etc/quorun, such as ./conf
-  QUORUN_TOKENS                API tokens, by their path there: /etc/quorun/tokens.toml
+  QUORUN_FILES                 a local directory that is mounted in the nodes at /etc/quorun, such as ./conf
+  QUORUN_TOKENS                path of the API token file inside the nodes, such as /etc/quorun/tokens.toml
   QUORUN_SLOTS, QUORUN_LOG, QUORUN_CALLBACK_ALLOW_PRIVATE, QUORUN_MAX_QUEUE, ...
                                any setting of the nodes (quorun serve --help); docker-compose.yaml lists them
   QUORUN_TOKEN, QUORUN_TOKEN_FILE
-                               where the nodes want tokens: the one that the first job is posted with, or a file with it
-The environment goes before the file, which compose reads (docs.docker.com/compose/env-file). A change takes effect with the
-next ./deploy.sh. It is checked first: a setting that is wrong or unknown leaves a running cluster as it is.
+                               if authentication is enabled: the API token for the first job, or a file that contains it
+The environment overrides the file, which compose reads (docs.docker.com/compose/env-file). A change takes effect with the
+next ./deploy.sh. Settings are validated first, so an invalid or unknown one leaves a running cluster unchanged.
 END
 }
 
@@ -207,13 +207,13 @@ images() {
 
 replace() { # SERVICE
     local other urls=()
-    ! is_ready "$1" || die "$1 is ready, and is left as it is; to replace it all the same, remove it first: quorun cluster remove"
+    ! is_ready "$1" || die "$1 is ready, and was not changed; to replace it anyway, remove it first: quorun cluster remove"
     for other in node1 node2 node3; do
         [[ $other != "$1" ]] || continue
-        is_ready "$other" || die "$other is not ready, and $1 can join only a cluster that works"
+        is_ready "$other" || die "$other is not ready, and $1 can join only a working cluster"
         urls+=("http://$other:8080")
         [[ $TOKEN || "$(http 10 GET "$(address_of "$other")" /v1/languages)" != 401* ]] \
-            || die "the nodes want a token; let QUORUN_TOKEN or QUORUN_TOKEN_FILE name an admin's"
+            || die "the nodes require an admin token; set QUORUN_TOKEN or QUORUN_TOKEN_FILE"
     done
     say "starting $1 with an empty data folder"
     compose stop "$1" || die "compose could not stop $1"

@@ -103,7 +103,7 @@ first_job() { # SERVICE
             return
         fi
         if [[ $answer == 401* && -z $TOKEN ]]; then
-            say "no first job: the nodes want a token, and neither QUORUN_TOKEN nor QUORUN_TOKEN_FILE names one"
+            say "no first job: the nodes require an API token; set QUORUN_TOKEN or QUORUN_TOKEN_FILE"
             return
         fi
         # a node may be busy just after its start; anything else will not get better

@@ -87,7 +87,7 @@ class Transport:
         urls = os.environ.get("QUORUN_URL", "") if urls is None else urls
         self.urls = [url.strip().rstrip("/") for url in (urls.split(",") if isinstance(urls, str) else urls) if url.strip()]
         if not self.urls:
-            raise ValueError("no node is named: pass the addresses of the nodes, or set QUORUN_URL")
+            raise ValueError("no node URL was given: pass the URLs of the nodes, or set QUORUN_URL")
         for url in self.urls:
             if urlsplit(url).scheme not in ("http", "https") or not urlsplit(url).hostname:
                 raise ValueError(f"{url!r} is not an address such as http://HOST:PORT")
@@ -167,7 +167,7 @@ class Transport:
         try:
             return node, json.loads(answer or "null")
         except ValueError:
-            raise ClusterError(f"{method} {path}: the answer is not JSON: {answer[:200]!r}") from None
+            raise ClusterError(f"{method} {path}: the response is not JSON: {answer[:200]!r}") from None
 
 
 class Retries:

@@ -135,7 +135,7 @@ export class Attachment implements AsyncIterable<AttachmentEvent> {
       const url = `${this.node.url.replace(/^http/, "ws")}${this.path}/attach?${query}`;
       this.socket = new Socket(url, token ? [PROTOCOL, `quorun.bearer.${token}`] : [PROTOCOL]);
 
-      const timer = setTimeout(() => this.socket.close("the node is silent"), SILENCE_MS);
+      const timer = setTimeout(() => this.socket.close("the node timed out"), SILENCE_MS);
       if (await this.socket.opened.finally(() => clearTimeout(timer))) {
         this.unsent.splice(0).forEach((message) => this.socket.send(message));
         return;

@@ -14,6 +14,6 @@ export function parse<T>(text: string): T {
   try {
     return JSON.parse(text || "null");
   } catch {
-    throw new ClusterError(`the answer is not JSON: ${text.slice(0, 200)}`);
+    throw new ClusterError(`the response is not JSON: ${text.slice(0, 200)}`);
   }
 }

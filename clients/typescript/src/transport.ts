@@ -91,7 +91,7 @@ export class Transport {
       .map((url) => ({ url: url.trim().replace(/\/$/, ""), avoidUntil: 0 }))
       .filter(({ url }) => url);
     if (this.nodes.length === 0) {
-      throw new RangeError("no node is named: pass the addresses of the nodes, or set QUORUN_URL");
+      throw new RangeError("no node URL was given: pass the URLs of the nodes, or set QUORUN_URL");
     }
     for (const { url } of this.nodes) {
       if (!/^https?:\/\//.test(url) || !URL.canParse(url)) {
@@ -116,7 +116,7 @@ export class Transport {
   async *send(method: string, url: string, call: Call): AsyncGenerator<Uint8Array> {
     const connection = new AbortController();
     const inTime = <T>(step: Promise<T>, ms = SILENCE_MS): Promise<T> => {
-      const timer = setTimeout(() => connection.abort(new Error("the node is silent")), ms);
+      const timer = setTimeout(() => connection.abort(new Error("the node timed out")), ms);
       return step.finally(() => clearTimeout(timer));
     };
     const size = call.body instanceof Blob ? call.body.size : (call.body?.length ?? 0);
