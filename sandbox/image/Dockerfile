@@ -181,18 +181,28 @@ RUN set -eu; cd /tmp/node; \
     ln -s /node_modules/@typescript/typescript-linux-*/lib /usr/local/lib/quorun/typescript; \
     rm -rf /tmp/node
 
-# Java: the JVM's shared class archive, made again so that it also holds what javac and an ordinary program load.
+# Java: two shared class archives. The JVM's own is made again, so that it also holds what javac and an ordinary program load.
+# The one that `java -client` selects has only the latter, already linked. A JVM looks for its archive beside its real file, hence
+# the copy. An upgrade of the JDK restores the link jvm.cfg, and so turns the outdated copy off.
+#
 # "id" numbers differ between the lists; the user's own class and generated forms cannot be archived.
 COPY warm/Main.java /tmp/warm/
 RUN set -eu; cd /tmp/warm; \
     lib=$(dirname "$(dirname "$(readlink -f "$(command -v java)")")")/lib; \
+    archive() { \
+        grep -v -e '^#' -e ' source: ' -e '^Main' -e ' Main ' -e 'Main[$]' -e 'LambdaForm[$]MH/' \
+            | sed 's/ id: [0-9]*.*$//' | awk '!seen[$0]++' > all.list; \
+        java "$@" -Xshare:dump -XX:+UseG1GC -XX:SharedClassListFile=all.list > dump.log 2>&1 || { cat dump.log; exit 1; }; \
+    }; \
     javac -J-XX:DumpLoadedClassList=compile.list Main.java; \
-    echo 'a b 1' | java -XX:DumpLoadedClassList=run.list -XX:+UseSerialGC Main > /dev/null; \
-    cat "$lib/classlist" compile.list run.list \
-        | grep -v -e '^#' -e ' source: ' -e '^Main' -e 'Main[$]' -e 'LambdaForm[$]MH/' \
-        | sed 's/ id: [0-9]*.*$//' | awk '!seen[$0]++' > all.list; \
-    java -Xshare:dump -XX:+UseG1GC -XX:SharedClassListFile=all.list > dump.log 2>&1 || { cat dump.log; exit 1; }; \
-    chmod 644 "$lib"/server/classes*.jsa; \
+    java -XX:DumpLoadedClassList=run.list -XX:+UseSerialGC Main > /dev/null; \
+    cat "$lib/classlist" compile.list run.list | archive -server; \
+    install -D -m 644 -t "$lib/client" "$lib/server/libjvm.so"; \
+    sed -i 's/^-client .*/-client KNOWN/' "$lib/jvm.cfg"; \
+    # listed again: with an archive, the JVM skips the classes that read the modules
+    java -XX:DumpLoadedClassList=run.list -XX:+UseSerialGC Main > /dev/null; \
+    archive -client -XX:+AOTClassLinking < run.list; \
+    chmod 644 "$lib/server/classes.jsa" "$lib/client/classes.jsa"; \
     rm -rf /tmp/warm /tmp/hsperfdata_*
 
 # Small parts of our own; each says what it is for. gcc reads `specs` in place of its built-in ones, and by it links live.o.

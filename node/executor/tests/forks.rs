@@ -59,7 +59,14 @@ fn java() -> Language {
         "-J-XX:TieredStopAtLevel=1",
         "{source}",
     ];
-    let run = ["java", "-XX:+UseSerialGC", "-XX:-UsePerfData", "{stem}"];
+    let run = [
+        "java",
+        "-client",
+        "-Xlog:cds=off",
+        "-XX:+UseSerialGC",
+        "-XX:-UsePerfData",
+        "{stem}",
+    ];
     hooked("java", "Main.java", Some(&compile), &run)
 }
 

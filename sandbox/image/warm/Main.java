@@ -1,47 +1,105 @@
-import java.io.BufferedReader;
-import java.io.InputStreamReader;
+import java.io.*;
+import java.math.BigDecimal;
+import java.math.BigInteger;
+import java.math.RoundingMode;
+import java.text.DecimalFormat;
 import java.util.*;
-import java.util.stream.Collectors;
+import java.util.stream.*;
 
-/** Loads the classes that small programs commonly use, so that the image's archive holds them. */
+/** Loads the classes that small programs commonly use, so that the image's archives hold them. */
 public class Main {
     record Pair(int number, String text) {}
 
     interface Shape { double area(); }
 
     public static void main(String[] args) throws Exception {
-        BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
-        String line = in.readLine();
-        StringTokenizer tokens = new StringTokenizer(line);
-        Scanner scanner = new Scanner(line);
-        while (scanner.hasNext()) {
-            if (scanner.hasNextInt()) scanner.nextInt(); else scanner.next();
+        read();
+        print(1, 2, 0.5, 'c', "text");
+        collections();
+        streams();
+        language();
+    }
+
+    static InputStream input() {
+        return new ByteArrayInputStream("1 2 3.5 a b\nc\n".getBytes());
+    }
+
+    static void read() throws IOException {
+        String line = new BufferedReader(new InputStreamReader(input())).readLine();
+        Double.parseDouble(new StringTokenizer(line).nextToken());
+        line.replaceAll("[^a-z0-9 ]", "").split("\\s+");
+        new StreamTokenizer(new InputStreamReader(new DataInputStream(input()))).nextToken();
+        try (Scanner scanner = new Scanner(input())) {
+            if (scanner.hasNextInt()) scanner.nextInt();
+            if (scanner.hasNextLong()) scanner.nextLong();
+            if (scanner.hasNextDouble()) scanner.nextDouble();
+            if (scanner.hasNext()) scanner.next();
+            while (scanner.hasNextLine()) scanner.nextLine();
         }
-        Map<String, List<Integer>> sorted = new TreeMap<>();
-        Map<String, Integer> counts = new HashMap<>();
-        for (int i = 0; i < 20; i++) {
-            sorted.computeIfAbsent("k" + i % 3, key -> new ArrayList<>()).add(i);
-            counts.merge("k" + i % 4, 1, Integer::sum);
+    }
+
+    /** Each combination of types in a concatenation needs method handles of its own. */
+    static void print(int small, long large, double real, char letter, String text) {
+        PrintWriter out = new PrintWriter(new BufferedWriter(new OutputStreamWriter(System.out)));
+        out.println(small + " ");
+        out.println(large + " ");
+        out.println(real + " ");
+        out.println(text + " ");
+        out.println(text + letter);
+        out.println(small + " " + small);
+        out.println(small + " " + large);
+        out.println(small + " " + text);
+        out.println(large + " " + large);
+        out.println(text + " " + small);
+        out.println(text + " " + text);
+        out.println(small + " " + small + " " + small);
+        out.println(new DecimalFormat("0.00").format(real));
+        out.println(new BigDecimal(BigInteger.TEN.pow(30)).divide(BigDecimal.TWO, 2, RoundingMode.HALF_UP));
+        out.flush();
+        System.out.printf("%d %.2f %s %5d|%-5s|%x%n", small, real, text, large, text, small);
+    }
+
+    static void collections() {
+        Map<Integer, List<Integer>> groups = new TreeMap<>();
+        Map<Integer, Integer> counts = new HashMap<>();
+        List<Integer> numbers = new ArrayList<>(Arrays.asList(3, 1, new Random().nextInt(9)));
+        for (int number : numbers) {
+            groups.computeIfAbsent(number, key -> new LinkedList<>()).add(number);
+            counts.merge(number, 1, Integer::sum);
         }
-        Set<Integer> seen = new HashSet<>(List.of(1, 2));
-        Deque<Integer> deque = new ArrayDeque<>();
-        deque.push(seen.size());
-        PriorityQueue<int[]> queue = new PriorityQueue<>((a, b) -> Integer.compare(a[0], b[0]));
+        System.out.println(List.of(groups, groups.values(), counts, counts.values(), new LinkedHashMap<>(counts)));
+        System.out.println(List.of(new HashSet<>(numbers), new TreeSet<>(numbers), new ArrayDeque<>(numbers)));
+        System.out.println(List.of(new LinkedHashSet<>(numbers), new Stack<>(), new BitSet()));
+
+        PriorityQueue<int[]> queue = new PriorityQueue<>(Comparator.comparingInt(edge -> edge[0]));
         queue.add(new int[] {1});
-        queue.add(new int[] {0});
-        Integer[] boxed = {3, 1, 2};
-        Arrays.sort(boxed, Comparator.reverseOrder());
-        int[] plain = {3, 1, 2};
-        Arrays.sort(plain);
-        String joined = sorted.values().stream().flatMap(List::stream).filter(x -> x > 1).map(String::valueOf)
-            .collect(Collectors.joining(","));
+        queue.add(new int[] {0, 2});
+        Arrays.sort(queue.poll());
+        Collections.sort(numbers);
+        numbers.sort(Comparator.reverseOrder());
+        numbers.sort(Comparator.comparingLong(Integer::longValue).reversed().thenComparing(counts::get));
+    }
+
+    static void streams() {
+        int[] numbers = Arrays.stream("3 1 2".split(" ")).mapToInt(Integer::parseInt).toArray();
+        List<Integer> boxed = Arrays.stream(numbers).boxed().collect(Collectors.toList());
+        System.out.println(Arrays.stream(numbers).max().getAsInt());
+        System.out.println(IntStream.range(0, 3).map(i -> numbers[i]).filter(x -> x > 1).sum());
+        System.out.println(boxed.stream().mapToLong(x -> x).sum());
+        System.out.println(Stream.of(boxed).flatMap(List::stream).distinct().sorted().toList());
+        System.out.println(boxed.stream().filter(x -> x > 1).map(String::valueOf).collect(Collectors.joining(",")));
+        boxed.stream()
+            .collect(Collectors.groupingBy(x -> x % 2, TreeMap::new, Collectors.counting()))
+            .entrySet().stream()
+            .sorted(Map.Entry.comparingByValue())
+            .limit(2)
+            .forEach(System.out::println);
+    }
+
+    static void language() throws InterruptedException {
         Shape shape = () -> 1.5;
-        StringBuilder text = new StringBuilder();
-        text.append(joined).append(tokens.countTokens()).append(new Pair(deque.pop(), line)).append(counts);
-        System.out.println(text);
-        System.out.printf("%d %.2f %s%n", queue.poll()[0], shape.area(), Arrays.toString(boxed));
-        System.out.println(String.format("%5d|%-5s|%x", plain[0], "a", 255));
-        Thread thread = new Thread(() -> System.out.println(Math.sqrt(2)));
+        System.out.println(new HashSet<>(List.of(new Pair(1, "a"), new Pair(1, "a"))));
+        Thread thread = new Thread(() -> System.out.println(Math.sqrt(shape.area())));
         thread.start();
         thread.join();
         try {

@@ -10,7 +10,7 @@ static atomic_bool must_wait;
 
 /* Returns whether an option names no file. A JVM reads archives, agents and files of options early in its start. */
 static bool is_setting(const char *option) {
-    static const char *const beginnings[] = {"-XX:+", "-XX:-", "-Xshare:", "-Xss", "-Xm", "-ea"};
+    static const char *const beginnings[] = {"-XX:+", "-XX:-", "-Xshare:", "-Xss", "-Xm", "-ea", "-client", "-Xlog:cds=off"};
     for (size_t i = 0; i < sizeof beginnings / sizeof *beginnings; i++)
         if (strncmp(option, beginnings[i], strlen(beginnings[i])) == 0) return true;
     const char *value = strchr(option, '=');
