@@ -1,7 +1,10 @@
 // The program `node`, with the start-up snapshot that Node's own builds have and conda-forge's lacks. Without it, each start
 // compiles and runs the source of Node's library.
+#include <dlfcn.h>
+#include <fcntl.h>
 #include <node.h>
 #include <string_view>
+#include <sys/stat.h>
 
 // libnode.so exports these without declaring them in its headers.
 namespace node {
@@ -30,9 +33,25 @@ const node::SnapshotData *node::SnapshotBuilder::GetEmbeddedSnapshotData() {
     return SnapshotData::FromEmbedderWrapper(data.get());
 }
 
+// The commands of jobs set the size of the stack.
+static bool is_job;
+
+// Node makes a pipe non-blocking and queues what it has no room for, which process.exit() then drops. A job's output must be
+// complete, as it would be in a file. So this wraps libuv's function, and lets stdout and stderr block as they do on Windows.
+extern "C" int uv_pipe_open(void *pipe, int fd) {
+    static const auto open = reinterpret_cast<decltype(&uv_pipe_open)>(dlsym(RTLD_NEXT, "uv_pipe_open"));
+    int error = open(pipe, fd);
+    struct stat file;
+    if (is_job && (fd == 1 || fd == 2) && fstat(fd, &file) == 0 && S_ISFIFO(file.st_mode)) {
+        fcntl(fd, F_SETFL, fcntl(fd, F_GETFL) & ~O_NONBLOCK);
+    }
+    return error;
+}
+
 int main(int argc, char **argv) {
     for (int i = 1; i < argc; i++) {
         if (std::string_view(argv[i]) == JOB_STACK) snapshot = {job_begin, job_end};
+        if (std::string_view(argv[i]).starts_with("--stack-size=")) is_job = true;
     }
     return node::Start(argc, argv);
 }
