@@ -17,10 +17,15 @@ INDEX = ROOT / "docs/README.md"
 LINK = re.compile(r"\[([^\]]*)\]\(([^():#\s]+)[^()\s]*\)")
 
 # The default preprocessors rename README.md, but not the links to it.
+# The changelog mentions every feature, so in a search it would displace the pages that explain them.
 SETTINGS = """
 book.title = "Quorun"
 build = { use-default-preprocessors = false, create-missing = false }
-output.html = { no-section-label = true, fold.enable = true }
+
+[output.html]
+no-section-label = true
+fold.enable = true
+search.chapter."CHANGELOG.md".enable = false
 """
 
 
