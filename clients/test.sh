@@ -7,7 +7,8 @@ if [[ ${1:--} == -* ]]; then
 Usage: clients/test.sh PROGRAM [OPTION OF PYTEST]...
 
 Builds both packages, installs them outside the checkout from these files and from a git URL, and tests them against
-three nodes of PROGRAM. It needs Python 3.11 or newer with venv, npm and git. PORTS can name six free ports for the nodes.
+three nodes of PROGRAM. It needs Python 3.11 or newer with venv, npm, git and curl. Some examples of the guides also need
+Docker and the standard image. PORTS can name nine free ports.
 END
     exit
 fi
@@ -56,5 +57,5 @@ wait "$!"
 say "testing"
 tests=$PWD/clients/python/tests
 cd "$WORK"
-export PROGRAM PORTS=${PORTS:-$(free_ports 6)} TMPDIR=$WORK PYTHONPATH=$WORK/release/python MSWEA_GLOBAL_CONFIG_DIR=$WORK
+export PROGRAM PORTS=${PORTS:-$(free_ports 9)} TMPDIR=$WORK PYTHONPATH=$WORK/release/python MSWEA_GLOBAL_CONFIG_DIR=$WORK
 timeout --foreground 600 pytest -q -W error -p no:cacheprovider --ignore "$tests/adapters" "$tests" "$@"

@@ -18,13 +18,18 @@ def eventually(holds: Callable[[], object]) -> None:
         time.sleep(0.05)
 
 
+def serve(options: str, stdin: int) -> subprocess.Popen[bytes]:
+    environment = {name: os.environ[name] for name in ("PATH", "TMPDIR", "DOCKER_HOST") if name in os.environ}
+    return subprocess.Popen([os.environ["PROGRAM"], "serve", *options.split()], stdin=stdin, env=environment)
+
+
 class Cluster:
     """Three nodes whose timeouts suit a busy machine."""
 
     def __init__(self, executor: str) -> None:
         self.executor = executor
         self.program = os.environ["PROGRAM"]
-        self.addresses = [f"127.0.0.1:{port}" for port in os.environ["PORTS"].split()]
+        self.addresses = [f"127.0.0.1:{port}" for port in os.environ["PORTS"].split()[:6]]
         self.urls = [f"http://{address}" for address in self.addresses[:3]]
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
         self.token = self.new_token("--name=test", "--role=submit", *(["--root"] if executor == "docker" else []))
@@ -41,8 +46,7 @@ class Cluster:
             options = f"""--id={node} --peers={peers} --http={self.addresses[node - 1]} --data=node{node} --tokens=tokens.toml
                 --executor={self.executor} --callback-allow-private --session-images=quorun/*
                 --slots=2 --election-ms=1000 --node-timeout-ms=4000 --log=error --until-stdin-closes"""
-            environment = {name: os.environ[name] for name in ("PATH", "TMPDIR", "DOCKER_HOST") if name in os.environ}
-            self.processes[node] = subprocess.Popen([self.program, "serve", *options.split()], stdin=self.stdin, env=environment)
+            self.processes[node] = serve(options, self.stdin)
         for node in missing:
             Client(self.urls[node - 1]).request("GET", "/readyz")
 
@@ -62,6 +66,34 @@ class Cluster:
         finally:
             for node in self.processes:
                 self.kill(node)
+
+
+def release_images(cluster_name: str) -> None:
+    """Removes the tags with which a cluster keeps the images of its environments."""
+    listing = ["docker", "images", "--format={{.Repository}}:{{.Tag}}", f"quorun.invalid/kept:{cluster_name}-*"]
+    for tag in subprocess.check_output(listing, text=True, timeout=60).split():
+        subprocess.run(["docker", "rmi", tag], check=True, timeout=60)
+
+
+@contextmanager
+def docker_node(port: str, peer_port: str) -> Iterator[str]:
+    """Runs a single node without authentication, whose jobs run in containers. Yields its address."""
+    name = f"clients-{port}"
+    url = f"http://127.0.0.1:{port}"
+    options = f"""--id=1 --cluster={name} --peers=1=127.0.0.1:{peer_port} --http=127.0.0.1:{port} --data=docker-node
+        --executor=docker --callback-allow-private --slots=1 --log=error --until-stdin-closes"""
+    with serve(options, subprocess.PIPE) as node:
+        try:
+            Client(url).request("GET", "/readyz")
+            yield url
+        finally:
+            # A node removes its containers when it stops.
+            node.terminate()
+            try:
+                node.wait(120)
+            finally:
+                node.kill()
+                release_images(name)
 
 
 @contextmanager

@@ -29,9 +29,9 @@ def run(folder: str, *command: str, **variables: str) -> subprocess.CompletedPro
 
 
 def test_packages_from_git_run_the_first_examples(cluster: Cluster) -> None:
-    code = examples("clients/python/README.md", "python", cluster) + examples("docs/guides/run-code.md", "python", cluster)
+    code = examples("clients/python/README.md", "python", cluster)
     python = run("git", sys.executable, "-Werror", "-c", code)
-    assert (python.stdout, python.stderr) == ("42\n\n" * 2, "")
+    assert (python.stdout, python.stderr) == ("42\n\n", "")
     node = run("git", "node", "--input-type=module", "-e", examples("clients/typescript/README.md", "ts", cluster))
     assert (node.stdout, node.stderr) == ("42\n\n", "")
 

@@ -1,0 +1,122 @@
+"""Runs the Python and TypeScript examples of the guides, and compares their output with the page."""
+
+import os
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import closing
+from http.client import HTTPConnection
+from pathlib import Path
+
+import pytest
+from guides import OUTPUT, ROOT, SEPARATOR, Block, matches, read, save
+from servers import docker_node, eventually
+
+from quorun import Client
+
+PORTS = os.environ["PORTS"].split()
+NODE_PORT, PEER_PORT, RECEIVER_PORT = PORTS[6:]
+REPLACED_PORTS = {"8080": PORTS[0], "8081": PORTS[1], "8082": PORTS[2], "8090": NODE_PORT, "9000": RECEIVER_PORT}
+PAGES = {page.stem: read(page, REPLACED_PORTS) for page in sorted(ROOT.glob("docs/guides/*.md"))}
+
+# The output of this section comes from a second process, so it has its own test.
+WEBHOOK = [block for block in PAGES["run-code"] if block.section == "Receive a webhook"]
+GUIDES = {
+    name: [block for block in blocks if block not in WEBHOOK]
+    for name, blocks in PAGES.items()
+    if any(block.fence in ("python", "ts", OUTPUT) for block in blocks)
+}
+
+
+def command(language: str, name: str) -> list[str]:
+    if language == "python":
+        return [sys.executable, "-u", f"{name}.py"]
+    return ["node", "--experimental-websocket", f"{name}.mjs"]
+
+
+def run(arguments: list[str], folder: Path) -> str:
+    done = subprocess.run(arguments, cwd=folder, capture_output=True, text=True, timeout=180, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def texts(blocks: list[Block], fence: str) -> list[str]:
+    return [block.text for block in blocks if block.fence == fence]
+
+
+@pytest.fixture(scope="module")
+def examples() -> Path:
+    """A folder for each guide, beside the installed packages, with its TypeScript checked and compiled."""
+    top = Path("release/guides").resolve()
+    for name, blocks in (GUIDES | {"webhook": WEBHOOK}).items():
+        save(blocks, top / name)
+    options = "--strict --skipLibCheck --target es2022 --lib es2022 --module nodenext --types node"
+    run(["node_modules/.bin/tsc", *options.split(), *map(str, top.glob("*/*.mts"))], top.parent)
+    return top
+
+
+@pytest.fixture(scope="module")
+def single_node() -> Iterator[str]:
+    with docker_node(NODE_PORT, PEER_PORT) as url:
+        yield url
+
+
+@pytest.mark.parametrize("language", ["python", "ts"])
+@pytest.mark.parametrize("guide", GUIDES)
+def test_examples_print_the_shown_output(
+    guide: str, language: str, examples: Path, admin: Client, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest
+) -> None:
+    if guide == "install-packages":
+        # Jobs in an environment need containers.
+        monkeypatch.setenv("QUORUN_URL", request.getfixturevalue("single_node"))
+        monkeypatch.delenv("QUORUN_TOKEN")
+    else:
+        # A new owner has no jobs, problems or usage yet.
+        monkeypatch.setenv("QUORUN_TOKEN", admin.create_token(name=f"{guide}-{language}", role="submit").token)
+
+    *outputs, rest = run(command(language, "main"), examples / guide).split(SEPARATOR + "\n")
+    for shown, printed in zip(texts(GUIDES[guide], OUTPUT), outputs, strict=True):
+        assert matches(shown, printed), f"the page shows:\n{shown}the example prints:\n{printed}"
+    assert rest == ""
+
+
+@pytest.mark.usefixtures("single_node")
+@pytest.mark.parametrize("language", ["python", "ts"])
+def test_receiver_accepts_only_signed_webhooks(language: str, examples: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("QUORUN_TOKEN")
+    folder = examples / "webhook"
+    log = folder / f"{language}.log"
+    [curl] = texts(WEBHOOK, "sh")
+    [shown] = texts(WEBHOOK, OUTPUT)
+    client = Client(f"http://127.0.0.1:{NODE_PORT}")
+
+    with log.open("w") as stdout, subprocess.Popen(command(language, "receiver"), cwd=folder, stdout=stdout) as receiver:
+        try:
+            eventually(log.read_text)
+            with closing(HTTPConnection("127.0.0.1", int(RECEIVER_PORT), timeout=60)) as unsigned:
+                unsigned.request("POST", "/", '{"verdict": "accepted", "stdout": "forged"}')
+                assert unsigned.getresponse().status == 400
+
+            run(["bash", "-c", curl], folder)
+            run(command(language, "main"), folder)
+            ids = [job.id for job in client.jobs(limit=2)]
+            eventually(lambda: all(job.callback and job.callback["state"] == "delivered" for job in map(client.job, ids)))
+        finally:
+            receiver.kill()
+    assert log.read_text() == "listening\n" + shown * 2
+
+
+def test_excerpts_agree_with_their_files() -> None:
+    excerpts = [block for blocks in PAGES.values() for block in blocks if " from=" in block.fence]
+    assert excerpts
+    for block in excerpts:
+        file = ROOT / block.fence.partition(" from=")[2]
+        remaining = map(str.strip, file.read_text().splitlines())
+        for line in block.text.splitlines():
+            assert line.strip() in remaining, f"{file} lacks this line, or has it earlier: {line}"
+
+
+def test_only_dots_match_other_output() -> None:
+    assert matches("a\n…\nd\n", "a\nb\nc\nd\n")
+    for shown, printed in ("a\n", "ab\n"), ("a\n", "a\nb\n"), (".\n", "a\n"), ("…\nd\n", "cd\n"):
+        assert not matches(shown, printed)
