@@ -204,6 +204,7 @@ async fn invalid_options_print_one_line() {
         (&["--clients", "0"], "--clients 0 is out of range"),
         (&["--rate", "inf"], "--rate inf is out of range"),
         (&["--url", "ftp://x"], "should begin with http://"),
+        (&["busy", "--only", "c/huge"], "c/contest"),
         (&["failover", "--nodes", "1"], "at least 3"),
         (
             &["baseline", "--program", "endless"],

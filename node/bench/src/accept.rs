@@ -70,7 +70,7 @@ pub struct AcceptArgs {
     /// counted
     #[arg(long, default_value_t = 10_000, value_name = "N")]
     max_open: usize,
-    /// Size of each source, bytes
+    /// Size of each source in bytes
     #[arg(long, default_value_t = 1024, value_name = "BYTES")]
     pub source: usize,
     #[command(flatten)]
@@ -78,7 +78,7 @@ pub struct AcceptArgs {
     /// Run even if the cluster has queued or running jobs
     #[arg(long)]
     force: bool,
-    /// Compare with this etcd program, version 3.4 or newer; needs --local
+    /// Compare with this etcd executable, version 3.4 or newer; needs --local
     #[arg(long, value_name = "PROGRAM")]
     pub etcd: Option<PathBuf>,
     /// Number of connections to each etcd node, shared by all clients

@@ -57,13 +57,13 @@ pub struct BaselineArgs {
     /// Number of sequential runs per round and system; `docker run` gets a tenth
     #[arg(long, default_value_t = 30, value_name = "N")]
     each: u32,
-    /// Time for which the throughput of each system is measured per round; 0s skips it
+    /// Duration of the throughput measurement per round and system; 0s skips it
     #[arg(long, default_value = "5s", value_parser = humantime::parse_duration, value_name = "TIME")]
     slice: Duration,
     /// Number of concurrent clients for the throughput
     #[arg(long, default_value_t = 4, value_name = "N")]
     clients: usize,
-    /// Bare interpreter
+    /// Python interpreter for the runs without a sandbox
     #[arg(long, value_enum, default_value = "auto", value_name = "WHICH")]
     bare: InterpreterSource,
     /// Python interpreter of this machine, for --bare and for go-judge

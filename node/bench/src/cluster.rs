@@ -18,17 +18,17 @@ pub struct LocalArgs {
     /// Number of nodes of the temporary cluster, 1 to 5
     #[arg(long, default_value_t = 3, value_name = "N")]
     pub nodes: u16,
-    /// HTTP port of its first node; the others use the next ones [default: free ports]
+    /// HTTP port of the first temporary node; the others count up from it [default: free ports]
     #[arg(long, value_name = "PORT")]
     pub http: Option<u16>,
-    /// Number of jobs that each of its nodes executes at once [default: depends on the benchmark]
+    /// Number of concurrent jobs per temporary node [default: depends on the benchmark]
     #[arg(long, value_name = "N")]
     pub slots: Option<u32>,
-    /// Log level of its nodes, which write to files in the temporary folder
+    /// Log level of the temporary nodes. Their logs are in the temporary directory
     #[arg(long, default_value = "warn", value_name = "FILTER")]
     pub log: String,
-    /// Additional option of `quorun serve` for its nodes, such as --node-option=--heartbeat-ms=100;
-    /// repeatable
+    /// Additional option of `quorun serve` for the temporary nodes, such as
+    /// --node-option=--heartbeat-ms=100; repeatable
     #[arg(long, value_name = "OPTION", allow_hyphen_values = true)]
     pub node_option: Vec<String>,
 }

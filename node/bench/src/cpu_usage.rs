@@ -64,9 +64,7 @@ impl CpuSnapshot {
         }
         Self {
             at: Instant::now(),
-            machine: fs::read_to_string("/proc/stat")
-                .ok()
-                .and_then(|stat| MachineTicks::parse(&stat)),
+            machine: MachineTicks::read(),
             nodes: sum,
         }
     }
@@ -91,6 +89,10 @@ impl CpuSnapshot {
 }
 
 impl MachineTicks {
+    fn read() -> Option<Self> {
+        Self::parse(&fs::read_to_string("/proc/stat").ok()?)
+    }
+
     /// Parses `/proc/stat`, see proc_stat(5). The columns are user, nice, system, idle, iowait,
     /// irq, softirq and steal. Time of guests is included in user.
     fn parse(stat: &str) -> Option<Self> {
@@ -106,6 +108,11 @@ impl MachineTicks {
             idle: fields[3] + fields[4],
         })
     }
+}
+
+/// Returns the CPU time that this machine has used since its start, in seconds.
+pub fn machine_cpu_seconds() -> Option<f64> {
+    Some(MachineTicks::read()?.busy as f64 / rustix::param::clock_ticks_per_second() as f64)
 }
 
 /// Returns the total CPU time of these processes of this machine in seconds, or `None` if one of

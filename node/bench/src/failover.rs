@@ -49,7 +49,7 @@ pub struct FailoverArgs {
     /// Number of times that the leader is killed
     #[arg(long, default_value_t = 10, value_name = "K")]
     kills: u32,
-    /// Pause between a node's return and the next kill
+    /// Pause between a node's restart and the next kill
     #[arg(long, default_value = "3s", value_parser = humantime::parse_duration, value_name = "TIME")]
     pause: Duration,
     /// Total time, over which the kills are spread [default: as long as the kills take]

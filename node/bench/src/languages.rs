@@ -14,12 +14,13 @@ use http::Method;
 use quorun_cli::out;
 use serde_json::{Value, json};
 
-use self::shell::Shell;
-use self::solutions::{EXPECTED, SOLUTIONS, Solution, input};
+use self::solutions::{EXPECTED, SOLUTIONS, input};
 use self::table::{Rounds, Table};
 use super::TargetArgs;
 use super::baseline::image_of;
 use super::client::Nodes;
+use super::reference::Container;
+use super::solution::Solution;
 
 /// Numbers of test cases.
 const CASES: [usize; 2] = [1, 20];
@@ -42,24 +43,26 @@ const MIX_JOBS: usize = 24;
 
 /// Compare a cluster with the plain toolchain of each language.
 ///
-/// A small solution that nobody has seen before is judged by 1 and by 20 test cases. In turn, the
-/// usual commands compile it and run it as often, in a container of the same image on this machine.
-/// The cluster's time is that of the whole request; the other is taken inside the container.
-/// Jobs in Python, Ruby, Perl and PHP also take turns, if all four are selected.
+/// The cluster judges a small solution with 1 and with 20 test cases. Each source is unique, so no
+/// compilation is cached. For comparison, the usual commands compile and run it in a container of
+/// the same image on this machine. The cluster's time covers the whole request; the toolchain's is
+/// measured inside the container. If Python, Ruby, Perl and PHP are all selected, a mix of the four
+/// is measured too.
 #[derive(Args, Debug)]
 pub struct LanguagesArgs {
     #[command(flatten)]
     target: TargetArgs,
-    /// Minimum number of rounds, of which the geometric means are shown
+    /// Minimum number of rounds. The table shows their geometric means
     #[arg(long, default_value_t = 9, value_parser = clap::value_parser!(u16).range(1..), value_name = "N")]
     rounds: u16,
-    /// Seconds that the rounds of each figure last at least, so that short programs get more
+    /// Minimum measuring time per figure, in seconds. Fast programs then get more rounds
     #[arg(long, default_value_t = 0, value_name = "N")]
     seconds: u16,
-    /// Solutions to compare, with commas [default: all]
+    /// Solutions to compare (comma-separated) [default: all]
     #[arg(long, value_delimiter = ',', value_name = "NAME", value_parser = PossibleValuesParser::new(SOLUTIONS.iter().map(|solution| solution.name)))]
     only: Vec<String>,
-    /// Program of isolate 1, in which the same commands run as well. It needs cgroup v1, and its container gets CAP_SYS_ADMIN
+    /// Also compare with this isolate 1.x executable. It needs cgroup v1, and its container gets
+    /// CAP_SYS_ADMIN
     #[arg(long, value_name = "FILE")]
     isolate: Option<PathBuf>,
 }
@@ -82,10 +85,7 @@ pub async fn languages(args: &LanguagesArgs) -> anyhow::Result<()> {
     let nodes =
         Nodes::new(&args.target.url).map_err(|error| quorun_client::error::usage(&error))?;
     let image = image_of(&nodes).await?;
-    let mut shells = vec![Shell::start(&image, None)?];
-    if let Some(isolate) = &args.isolate {
-        shells.push(Shell::start(&image, Some(isolate))?);
-    }
+    let mut shells = Container::start_all(&image, args.isolate.as_deref(), &shell::COMMAND)?;
     let is_wanted = |solution: &&Solution| {
         args.only.is_empty() || args.only.iter().any(|name| name == solution.name)
     };
@@ -96,7 +96,7 @@ pub async fn languages(args: &LanguagesArgs) -> anyhow::Result<()> {
     for solution in &wanted {
         table.rows.push((solution.name, Default::default()));
         for shell in &mut shells {
-            shell.time(solution, 1).await?;
+            shell::time(shell, solution, 1).await?;
         }
     }
     let passes = args.rounds.min(PASSES);
@@ -124,7 +124,7 @@ async fn compare(
     solution: &Solution,
     cases: usize,
     nodes: &Nodes,
-    shells: &mut [Shell],
+    shells: &mut [Container],
     rounds: &mut Rounds,
 ) -> anyhow::Result<()> {
     let began = Instant::now();
@@ -136,7 +136,7 @@ async fn compare(
     while !quota.is_done(rounds.len() - earlier, began) {
         let mut round = vec![in_cluster(solution, nodes, rounds.len(), cases).await?];
         for shell in &mut *shells {
-            round.push(shell.time(solution, cases).await?);
+            round.push(shell::time(shell, solution, cases).await?);
         }
         rounds.push(round);
     }

@@ -9,6 +9,7 @@
 
 mod accept;
 mod baseline;
+mod busy;
 mod client;
 mod cluster;
 mod connections;
@@ -24,14 +25,16 @@ mod load_generator;
 mod noop;
 mod progress;
 mod record;
+mod reference;
 mod report;
 mod run;
+mod solution;
 mod submission;
 mod verify;
 mod watch;
 mod workload;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -82,6 +85,7 @@ enum Mode {
     Failover(Box<failover::FailoverArgs>),
     Baseline(Box<baseline::BaselineArgs>),
     Languages(languages::LanguagesArgs),
+    Busy(busy::BusyArgs),
 }
 
 /// Nodes under load.
@@ -101,7 +105,7 @@ pub struct TargetArgs {
 /// Amount of load.
 #[derive(Args, Clone, Debug)]
 pub struct LoadArgs {
-    /// Time for which jobs are sent, after the warm-up [default: 30s, without --jobs]
+    /// Duration of the load after the warm-up [default: 30s, unlimited with --jobs]
     #[arg(long, value_parser = humantime::parse_duration, value_name = "TIME")]
     duration: Option<Duration>,
     /// Maximum number of jobs, including the warm-up
@@ -113,7 +117,7 @@ pub struct LoadArgs {
     /// Random seed. The same seed generates the same jobs
     #[arg(long, default_value_t = 1, value_name = "N")]
     seed: u64,
-    /// Time after which a job without a result is given up, retries included
+    /// Timeout for the result of a job, including retries
     #[arg(long = "patience", default_value = "120s", value_parser = humantime::parse_duration, value_name = "TIME")]
     timeout: Duration,
     /// Share this many HTTP/2 connections to each node [default: an HTTP/1.1 connection for each
@@ -157,7 +161,7 @@ pub struct OutArgs {
     /// Write all figures to this file, as JSON
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
-    /// Write a self-contained page with graphs to this file
+    /// Write a self-contained HTML report with graphs to this file
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
 }
@@ -166,12 +170,7 @@ impl OutArgs {
     /// Opens the report files, so that a wrong path is reported before the benchmark runs.
     fn check(&self) -> anyhow::Result<()> {
         for path in [&self.json, &self.html].into_iter().flatten() {
-            let file = std::fs::OpenOptions::new()
-                .create(true)
-                .append(true)
-                .open(path);
-            file.with_context(|| format!("write {}", path.display()))
-                .map_err(|error| quorun_client::error::usage(&error))?;
+            check_writable(path)?;
         }
         Ok(())
     }
@@ -190,6 +189,17 @@ impl OutArgs {
         }
         Ok(())
     }
+}
+
+/// Returns a usage error if a report cannot be written to this path.
+fn check_writable(path: &Path) -> anyhow::Result<()> {
+    let file = std::fs::OpenOptions::new()
+        .create(true)
+        .append(true)
+        .open(path);
+    file.with_context(|| format!("write {}", path.display()))
+        .map_err(|error| quorun_client::error::usage(&error))?;
+    Ok(())
 }
 
 /// Handler of SIGINT and SIGTERM. The first signal stops the load but lets open jobs finish. The
@@ -216,7 +226,7 @@ impl Interrupt {
                     _ = term.recv() => {}
                 }
                 if !token.is_cancelled() {
-                    eprintln!("ending what was begun; once more to end at once");
+                    eprintln!("finishing the current jobs; interrupt again to exit immediately");
                 }
                 token.cancel();
             }
@@ -273,6 +283,12 @@ pub fn bench(args: BenchArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode
                     .await
                     .context("interrupted")?
                     .map(|()| ExitCode::SUCCESS);
+            }
+            Some(Mode::Busy(args)) => {
+                interrupt
+                    .or(Box::pin(busy::busy(&args, &interrupt.stop)))
+                    .await??;
+                return Ok(ExitCode::SUCCESS);
             }
             Some(Mode::Baseline(args)) => (
                 args.out.clone(),

@@ -38,7 +38,7 @@ pub struct NoopArgs {
     /// Open loop: maximum number of unfinished jobs; jobs beyond it are skipped and counted
     #[arg(long, default_value_t = 10_000, value_name = "N")]
     max_open: usize,
-    /// Minimum size of each source, bytes
+    /// Minimum size of each source in bytes
     #[arg(long, default_value_t = 0, value_name = "BYTES")]
     source: usize,
     #[command(flatten)]

@@ -161,6 +161,32 @@ async fn benchmark_compares_with_the_plain_toolchain() {
     assert!(table.contains("for a job in turns"), "{output:?}");
 }
 
+#[test]
+async fn busy_benchmark_reports_and_cleans_up() {
+    let cluster = Cluster::start(super::with_containers().await.nodes(1)).await;
+    let client = cluster.any();
+    let report = tempfile::NamedTempFile::new().expect("a file");
+    let mut command = tokio::process::Command::from(quorun_tests::program::command());
+    command.args(["bench", "busy", "--rounds=1", "--only=c/tiny"]);
+    command.args(["--url", client.url()]);
+    command.arg("--json").arg(report.path());
+    let output = command.output().await.expect("quorun bench");
+    assert!(output.status.success(), "{output:?}");
+
+    let table = String::from_utf8_lossy(&output.stdout);
+    assert!(table.contains("\n| c/tiny | "), "{table}");
+    let report: Value = serde_json::from_reader(report.as_file()).expect("JSON");
+    assert_eq!(report["rows"].as_object().expect("rows").len(), 1);
+    for figure in ["per_core_minute", "wall_ratio", "cpu_ratio"] {
+        let value = report["rows"]["c/tiny"]["plain"][figure].as_f64();
+        assert!(value > Some(0.0), "{figure}: {report}");
+    }
+    for kind in ["problems", "files"] {
+        let list = client.get(&format!("/v1/{kind}")).await.expect(200);
+        assert_eq!(list[kind], json!([]));
+    }
+}
+
 /// On a busy node, seconds can pass between the arrival of the sources and their compilation.
 #[test]
 async fn go_builds_a_module_with_old_sources() {

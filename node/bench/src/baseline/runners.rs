@@ -16,9 +16,9 @@ pub const PRINT_INTERPRETER: &str =
 pub enum InterpreterSource {
     /// The cluster's interpreter if this machine has it, else the image's, else this machine's
     Auto,
-    /// The image's, started by chroot into a container; needs Docker and root
+    /// The image's interpreter, started with chroot; needs Docker and root
     Image,
-    /// This machine's
+    /// This machine's interpreter (--python)
     Host,
 }
 

@@ -1,5 +1,7 @@
 //! The same small program in every language.
 
+use crate::solution::{Solution, solution};
+
 /// Every solution prints the three most frequent words of its input.
 pub(super) fn input() -> String {
     "b a c a b a d\n".repeat(20)
@@ -7,27 +9,9 @@ pub(super) fn input() -> String {
 
 pub(super) const EXPECTED: &str = "a 60\nb 40\nc 20\n";
 
-/// A program, and the commands that a simple judge would use for it.
-pub(super) struct Solution {
-    /// Its language, and possibly a variant after a hyphen.
-    pub(super) name: &'static str,
-    pub(super) file: &'static str,
-    source: &'static str,
-    comment: &'static str,
-    pub(super) compile: &'static str,
-    pub(super) run: &'static str,
-}
-
 macro_rules! solutions {
     ($($name:literal $file:literal $comment:literal $compile:literal $run:literal;)*) => {
-        &[$(Solution {
-            name: $name,
-            file: $file,
-            source: include_str!(concat!("../../solutions/", $file)),
-            comment: $comment,
-            compile: $compile,
-            run: $run,
-        }),*]
+        &[$(solution!("solutions" $name $file $comment $compile $run)),*]
     };
 }
 
@@ -46,10 +30,3 @@ pub(super) const SOLUTIONS: &[Solution] = solutions! {
     "rust" "main.rs" "//" "rustc --edition 2021 -O -o main main.rs" "./main";
     "bash" "main.sh" "#" "" "bash main.sh";
 };
-
-impl Solution {
-    /// Returns its source with a comment that no cache has seen.
-    pub(super) fn unseen(&self) -> String {
-        format!("{}{} {}\n", self.source, self.comment, uuid::Uuid::now_v7())
-    }
-}

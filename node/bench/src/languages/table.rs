@@ -4,6 +4,7 @@
 //! rounds, on which the machine's changing speed has least effect.
 
 use super::CASES;
+use crate::report::rounds::geometric_mean;
 
 /// Milliseconds by round and column. The first column is compared with the others.
 pub(super) type Rounds = Vec<Vec<f64>>;
@@ -43,7 +44,7 @@ impl Table {
             for column in columns.clone() {
                 let figures = self.rows.iter().map(|(_, figures)| &figures[cases]);
                 let ratios = figures.map(|rounds| ratio(rounds, column));
-                text += &format!(" | {:.2} |", mean(ratios));
+                text += &format!(" | {:.2} |", geometric_mean(ratios));
             }
         }
         text += "\n";
@@ -60,16 +61,11 @@ impl Table {
 }
 
 fn time(rounds: &Rounds, column: usize) -> f64 {
-    mean(rounds.iter().map(|round| round[column]))
+    geometric_mean(rounds.iter().map(|round| round[column]))
 }
 
 fn ratio(rounds: &Rounds, column: usize) -> f64 {
     time(rounds, 0) / time(rounds, column)
-}
-
-fn mean(values: impl ExactSizeIterator<Item = f64>) -> f64 {
-    let count = values.len() as f64;
-    (values.map(f64::ln).sum::<f64>() / count).exp()
 }
 
 #[cfg(test)]

@@ -34,6 +34,12 @@ impl RoundMetric {
     }
 }
 
+/// Returns the geometric mean of positive values.
+pub fn geometric_mean(values: impl ExactSizeIterator<Item = f64>) -> f64 {
+    let count = values.len() as f64;
+    (values.map(f64::ln).sum::<f64>() / count).exp()
+}
+
 /// Builder for the metrics of a table. It omits values that are missing in a round.
 #[derive(Debug)]
 pub struct RoundMetrics<'a, R> {
