@@ -181,10 +181,12 @@ async fn busy_benchmark_reports_and_cleans_up() {
         let value = report["rows"]["c/tiny"]["plain"][figure].as_f64();
         assert!(value > Some(0.0), "{figure}: {report}");
     }
-    for kind in ["problems", "files"] {
-        let list = client.get(&format!("/v1/{kind}")).await.expect(200);
-        assert_eq!(list[kind], json!([]));
-    }
+
+    let list = client.get("/v1/problems").await.expect(200);
+    assert_eq!(list["problems"], json!([]));
+    // The cluster keeps the problem's definition in a file of its own, until that expires.
+    let list = client.get("/v1/files").await.expect(200);
+    assert_eq!(list["files"].as_array().map(Vec::len), Some(1), "{list}");
 }
 
 /// On a busy node, seconds can pass between the arrival of the sources and their compilation.
