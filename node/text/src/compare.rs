@@ -47,10 +47,13 @@ impl Comparison {
     /// Returns the first difference that counts, or `None` if the output is right.
     #[must_use]
     pub fn first_mismatch(&self, printed: &[u8], expected: &[u8]) -> Option<Mismatch> {
+        // Most right outputs are equal byte for byte, which is far quicker to find out.
+        if printed == expected {
+            return None;
+        }
         match self {
-            Self::Exact => {
-                (printed != expected).then(|| Mismatch::Line(common_lines(printed, expected)))
-            }
+            Self::Exact => Some(Mismatch::Line(common_lines(printed, expected))),
+            Self::Lines if printed.trim_ascii_end() == expected.trim_ascii_end() => None,
             Self::Lines => {
                 first_other(lines(printed), lines(expected), |a, b| a == b).map(Mismatch::Line)
             }
