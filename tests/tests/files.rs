@@ -361,6 +361,27 @@ async fn damaged_copies_are_replaced() {
 }
 
 #[test]
+async fn test_data_is_read_from_disk_once() {
+    let mut cluster = Cluster::start(plan().nodes(1)).await;
+    let files = [content(80, 100), content(81, 300_000)];
+    let mut tests = Vec::new();
+    for file in &files {
+        put(cluster.client(1), file).await.expect(201);
+        tests.push(json!({"stdin_sha256": sha256(file), "expected_sha256": sha256(file)}));
+    }
+    let job = |source| json!({"language": "bash", "source": source, "tests": tests});
+    assert_eq!(cluster.any().run(&job("cat")).await["verdict"], "accepted");
+
+    for file in &files {
+        std::fs::remove_file(copy(&mut cluster, 1, file)).expect("remove the only copy");
+    }
+    for (source, verdict) in [("cat", "accepted"), ("head -c 299990", "wrong_answer")] {
+        let done = cluster.any().run(&job(source)).await;
+        assert_eq!(done["verdict"], verdict, "{done}");
+    }
+}
+
+#[test]
 async fn lost_content_is_unavailable_until_it_is_stored_again() {
     let mut cluster = Cluster::start(plan().nodes(1)).await;
     let file = content(70, 100_000);

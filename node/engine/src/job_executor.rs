@@ -95,6 +95,7 @@ impl JobExecutor for ExecutorWithFiles {
                 Arc::new(OpenedFiles {
                     storage: self.storage.clone(),
                     outage: OnceLock::new(),
+                    are_test_data: !task.spec.tests.is_empty(),
                 })
             });
             let stored = opened.clone().map(|opened| opened as Arc<dyn StoredFiles>);
@@ -221,12 +222,21 @@ struct OpenedFiles {
     storage: StorageWatch,
     /// Failure of the storage that the job has met.
     outage: OnceLock<String>,
+    /// Further submissions will probably read the same files.
+    are_test_data: bool,
 }
 
 impl StoredFiles for OpenedFiles {
     fn open(&self, hash: FileHash) -> BoxFuture<'_, Result<Box<dyn StoredFile>, String>> {
         Box::pin(async move {
-            let content = self.storage.open(hash).await.map_err(|error| {
+            let opened = async {
+                let mut content = self.storage.open(hash).await?;
+                if self.are_test_data {
+                    content.keep_in_memory().await?;
+                }
+                Ok(content)
+            };
+            let content = opened.await.map_err(|error: Error| {
                 if error.is_outage() {
                     self.outage.get_or_init(|| error.to_string());
                 }

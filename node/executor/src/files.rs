@@ -138,13 +138,27 @@ impl JobFiles {
         };
         let _step = Step::begin(DOWNLOAD_LIMIT);
         let mut file = self.open(stored.hash).await?;
+        let mut piece = file.read(0).await?;
+        if piece.len() as u64 == stored.size {
+            return Ok(piece);
+        }
+
         let mut whole = BytesMut::with_capacity(usize::try_from(stored.size).unwrap_or(0));
-        loop {
-            let piece = file.read(whole.len() as u64).await?;
-            if piece.is_empty() {
-                return Ok(whole.freeze());
-            }
+        while !piece.is_empty() {
             whole.extend_from_slice(&piece);
+            piece = file.read(whole.len() as u64).await?;
+        }
+        Ok(whole.freeze())
+    }
+
+    /// Replaces a stored file that fits into one message by its bytes, so that the warden need not ask
+    /// for it. A file that cannot be read stays as it is, and fails when it is sent.
+    pub(crate) async fn inline_if_small(&self, content: &mut Content) {
+        if content.size() <= MAX_OUTPUT as u64
+            && let Ok(bytes) = self.read(content).await
+            && bytes.len() as u64 == content.size()
+        {
+            *content = Content::Inline(bytes);
         }
     }
 

@@ -152,12 +152,15 @@ impl<'a> JobProgram<'a> {
     /// Performs one run in the current sandbox.
     pub(crate) async fn run(
         &mut self,
-        params: RunParams,
+        mut params: RunParams,
         link: &mut Link,
         output: &OutputLog,
         input: &mut Input,
         cancel: &CancellationToken,
     ) -> Result<Transcript, Interrupted> {
+        let inlined = self.task.files.inline_if_small(&mut params.stdin);
+        cancel.run_until_cancelled(inlined).await;
+
         let limits = params.limits;
         let content = match input.take_pipes().map(|pipes| link.send_pipes(&pipes)) {
             Some(Err(error)) => Err(error),

@@ -239,79 +239,79 @@ impl Link {
             // Reading, writing and streaming must not wait for each other: the warden may send
             // output before it has read the whole request.
             tokio::select! {
-                           biased;
-                           () = cancel.cancelled(), if !cancelled => {
-                               cancelled = true;
-                               protocol::encode(&Request::Kill, &mut waiting)?;
-                               let earlier = Instant::now() + END_TIMEOUT;
-                               if earlier < deadline {
-                                   deadline = earlier;
-                                   timeout = END_TIMEOUT;
-                               }
-                           }
-                           () = output.release_incomplete(), if interactive => {}
-                           request = input.next(), if waiting.is_empty() => {
-                               if matches!(request, Request::Part { .. } | Request::Excuse { .. }) {
-                                   // The steps begin when the warden has all files, and excused time lengthens them.
-                                   deadline = Instant::now() + timeout;
-                                   step.renew();
-                               }
-                               protocol::encode(&request, &mut waiting)?;
-                           }
-                           traffic = network::next(&mut network), if waiting.is_empty() => {
-                               protocol::encode(&Request::Network(traffic), &mut waiting)?;
-                           }
-                           result = self.writer.write(&waiting[written..]), if written < waiting.len() => {
-                               match result? {
-                                   0 => return Err(SandboxError::Ended),
-                                   length => written += length,
-                               }
-                               if written == waiting.len() {
-                                   self.writer.flush().await?;
-                                   waiting = Vec::new();
-                                   written = 0;
-                               }
-                           }
-                           event = next(&mut self.reader, &mut self.decoder, &mut self.buffer) => {
-                               match event? {
-                                   Event::Fed { bytes } => input.fed(bytes),
-                                   Event::Busy { us } => input.was_busy(us),
-                                   Event::Delayed { .. } if cancelled => {}
-                                   Event::Delayed { us } => {
-            input.was_delayed(us);
-                                       deadline = Instant::now() + timeout;
-                                       step.renew();
-                                   }
-                                   Event::StdoutClosed => {
-                                       output.finish();
-                                       input.stdout_closed.iter().for_each(CancellationToken::cancel);
-                                   }
-                                   event @ Event::Network(_) => match (event, &mut network) {
-                                       (Event::Network(traffic), Some(network)) => network.receive(traffic)?,
-                                       (event, _) => return Err(unexpected(&event)),
-                                   },
-                                   event @ Event::Wanted => {
-                                       if !input.send_files() {
-                                           return Err(unexpected(&event));
-                                       }
-                                   }
-                                   event => {
-                                       if matches!(event, Event::File { .. }) {
-                                           // The steps have ended. A large file takes its time.
-                                           deadline = Instant::now() + timeout;
-                                           step.renew();
-                                       }
-                                       if let Some(end) = progress.handle_event(event, output).await? {
-                                           if written > 0 {
-                                               self.unsent = waiting.split_off(written);
-                                           }
-                                           return Ok(end);
-                                       }
-                                   }
-                               }
-                           }
-                           () = tokio::time::sleep_until(deadline) => return Err(SandboxError::Timeout(timeout)),
-                       }
+                biased;
+                () = cancel.cancelled(), if !cancelled => {
+                    cancelled = true;
+                    protocol::encode(&Request::Kill, &mut waiting)?;
+                    let earlier = Instant::now() + END_TIMEOUT;
+                    if earlier < deadline {
+                        deadline = earlier;
+                        timeout = END_TIMEOUT;
+                    }
+                }
+                () = output.release_incomplete(), if interactive => {}
+                request = input.next(), if waiting.is_empty() => {
+                    if matches!(request, Request::Part { .. } | Request::Excuse { .. }) {
+                        // The steps begin when the warden has all files, and excused time lengthens them.
+                        deadline = Instant::now() + timeout;
+                        step.renew();
+                    }
+                    protocol::encode(&request, &mut waiting)?;
+                }
+                traffic = network::next(&mut network), if waiting.is_empty() => {
+                    protocol::encode(&Request::Network(traffic), &mut waiting)?;
+                }
+                result = self.writer.write(&waiting[written..]), if written < waiting.len() => {
+                    match result? {
+                        0 => return Err(SandboxError::Ended),
+                        length => written += length,
+                    }
+                    if written == waiting.len() {
+                        self.writer.flush().await?;
+                        waiting = Vec::new();
+                        written = 0;
+                    }
+                }
+                event = next(&mut self.reader, &mut self.decoder, &mut self.buffer) => {
+                    match event? {
+                        Event::Fed { bytes } => input.fed(bytes),
+                        Event::Busy { us } => input.was_busy(us),
+                        Event::Delayed { .. } if cancelled => {}
+                        Event::Delayed { us } => {
+                            input.was_delayed(us);
+                            deadline = Instant::now() + timeout;
+                            step.renew();
+                        }
+                        Event::StdoutClosed => {
+                            output.finish();
+                            input.stdout_closed.iter().for_each(CancellationToken::cancel);
+                        }
+                        event @ Event::Network(_) => match (event, &mut network) {
+                            (Event::Network(traffic), Some(network)) => network.receive(traffic)?,
+                            (event, _) => return Err(unexpected(&event)),
+                        },
+                        event @ Event::Wanted => {
+                            if !input.send_files() {
+                                return Err(unexpected(&event));
+                            }
+                        }
+                        event => {
+                            if matches!(event, Event::File { .. }) {
+                                // The steps have ended. A large file takes its time.
+                                deadline = Instant::now() + timeout;
+                                step.renew();
+                            }
+                            if let Some(end) = progress.handle_event(event, output).await? {
+                                if written > 0 {
+                                    self.unsent = waiting.split_off(written);
+                                }
+                                return Ok(end);
+                            }
+                        }
+                    }
+                }
+                () = tokio::time::sleep_until(deadline) => return Err(SandboxError::Timeout(timeout)),
+            }
         }
     }
 

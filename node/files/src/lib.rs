@@ -5,7 +5,7 @@
 //!
 //! - `store` is the handle: it knows which files are there, opens and removes them.
 //! - `upload` writes a new file, and verifies its hash on the way.
-//! - `reader` reads any part of a file, and verifies it.
+//! - `reader` reads any part of a file, and verifies it. `memory` keeps files that are read often.
 //! - `health` says whether the disk takes files, and `rescue` keeps those in memory that it did not.
 //! - `format` defines the layout of a file: the content, followed by the checksums of its blocks.
 //!
@@ -15,11 +15,13 @@
 mod blocking;
 mod format;
 mod health;
+mod memory;
 mod reader;
 mod rescue;
 mod store;
 mod upload;
 
+pub use memory::LARGEST_IN_MEMORY;
 pub use reader::Reader;
 pub use store::{FileStore, Kept, link_files};
 pub use upload::{Upload, UploadError};

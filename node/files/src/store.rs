@@ -15,6 +15,7 @@ use tracing::warn;
 
 use crate::blocking::blocking;
 use crate::format::Checksums;
+use crate::memory::Memory;
 use crate::reader::Reader;
 use crate::rescue::Rescued;
 
@@ -44,6 +45,7 @@ pub(crate) struct Inner {
     /// See [`FileStore::failure`].
     pub(crate) failure: watch::Sender<Option<String>>,
     pub(crate) rescued: Rescued,
+    pub(crate) memory: Memory,
 }
 
 /// Keeps all files in the store until it is dropped.
@@ -116,6 +118,7 @@ impl FileStore {
                 writes: Pace::default(),
                 failure: watch::Sender::new(None),
                 rescued: Rescued::new(),
+                memory: Memory::new(),
             }),
         })
     }
@@ -288,6 +291,7 @@ impl FileStore {
                 }
                 let entry = files.remove_entry(&hash);
                 drop(files);
+                store.inner.memory.remove(hash);
 
                 // Renaming is fast. An upload of the same file can follow at once.
                 fs::rename(store.path(hash), &path).inspect_err(|_| store.files().extend(entry))?;

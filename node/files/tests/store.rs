@@ -239,3 +239,24 @@ async fn output_is_rescued_when_the_disk_fails_halfway() {
     assert!(read(&reader, 0).await.unwrap() == content);
     upload(&store, &content, None).await.unwrap_err();
 }
+
+#[tokio::test]
+async fn memory_is_bounded_and_forgets_removed_files() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = FileStore::open(folder.path(), 0).unwrap();
+    let large = Bytes::from(vec![0; quorun_files::LARGEST_IN_MEMORY as usize]);
+    let mut kept = Vec::new();
+    for seed in 0..12 {
+        let hash = upload(&store, &content(seed, 10), None).await.unwrap();
+        assert!(store.in_memory(hash).is_none());
+        store.keep_in_memory(hash, large.clone());
+        kept.push((seed, hash));
+    }
+    kept.retain(|(_, hash)| store.in_memory(*hash).is_some());
+    assert!((4..=8).contains(&kept.len()), "{}", kept.len());
+
+    let (seed, hash) = kept[0];
+    assert!(store.remove(hash, Duration::ZERO).await.unwrap());
+    upload(&store, &content(seed, 10), None).await.unwrap();
+    assert!(store.in_memory(hash).is_none());
+}

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use quorun_files::Reader;
+use quorun_files::{LARGEST_IN_MEMORY, Reader};
 use quorun_ledger::{FileHash, NodeId};
 use quorun_objects::RemoteReader;
 use quorun_proto::v1::ReadPieceRequest;
@@ -22,6 +22,7 @@ pub struct Content {
 }
 
 enum Source {
+    Memory(Bytes),
     Disk(Reader),
     Storage(RemoteReader),
     /// The other nodes. The one that has answered last is the first.
@@ -57,16 +58,16 @@ impl Files {
                 quorun_ledger::Content::Inline(bytes) => return Ok(bytes.clone()),
                 quorun_ledger::Content::Stored(stored) => stored,
             };
-            let mut opened = self.open(stored.hash).await?;
-            let mut bytes = Vec::new();
-            while (bytes.len() as u64) < stored.size {
-                let piece = opened.read(bytes.len() as u64).await?;
-                if piece.is_empty() {
-                    break;
-                }
-                bytes.extend_from_slice(&piece);
-            }
-            Ok(bytes.into())
+            self.open(stored.hash).await?.read_all(stored.size).await
+        })
+    }
+
+    /// Opens a file if [`Content::keep_in_memory`] has kept it.
+    pub(crate) fn open_in_memory(&self, hash: FileHash) -> Option<Content> {
+        Some(Content {
+            source: Source::Memory(self.inner.store.in_memory(hash)?),
+            files: self.clone(),
+            hash,
         })
     }
 
@@ -145,9 +146,35 @@ impl Content {
         })
     }
 
+    /// Reads the file into memory for later jobs, unless it is large or this node has no copy.
+    pub(crate) async fn keep_in_memory(&mut self) -> Result<(), Error> {
+        let size = match &self.source {
+            Source::Disk(reader) if reader.length() <= LARGEST_IN_MEMORY => reader.length(),
+            _ => return Ok(()),
+        };
+        let content = self.read_all(size).await?;
+        let store = &self.files.inner.store;
+        store.keep_in_memory(self.hash, content.clone());
+        self.source = Source::Memory(content);
+        Ok(())
+    }
+
+    async fn read_all(&mut self, size: u64) -> Result<Bytes, Error> {
+        let mut bytes = Vec::with_capacity(size.min(LARGEST_IN_MEMORY) as usize);
+        while (bytes.len() as u64) < size {
+            let piece = self.read(bytes.len() as u64).await?;
+            if piece.is_empty() {
+                break;
+            }
+            bytes.extend_from_slice(&piece);
+        }
+        Ok(bytes.into())
+    }
+
     async fn read_source(&mut self, offset: u64) -> Result<Bytes, Error> {
         let hash = self.hash;
         match &mut self.source {
+            Source::Memory(content) => Ok(content.slice(content.len().min(offset as usize)..)),
             Source::Disk(reader) => Ok(reader.read(offset).await?),
             Source::Storage(reader) => reader.read(offset).await.map_err(|error| {
                 let reason = format!("the object storage: {error}");

@@ -19,9 +19,10 @@
 //!    a vote only when it has all files (`voting`), so every majority keeps a copy. On an executor
 //!    node, and on all nodes with an object storage, the disk is only a `cache`.
 //! 5. **Use.** A job holds hashes. The executing node opens them (`content`), copying first what it
-//!    lacks, and `job_executor` streams them into the sandbox. Each read verifies the
-//!    checksums, and a damaged copy is replaced. While the storage fails, jobs wait without a slot
-//!    (`outage`). A job uses only files of its owner; `owners` and `inherited` pass files on.
+//!    lacks, and `job_executor` streams them into the sandbox. Each read from the disk verifies the
+//!    checksums, and a damaged copy is replaced. Test data then stays in memory. While the storage
+//!    fails, jobs wait without a slot (`outage`). A job uses only files of its owner; `owners` and
+//!    `inherited` pass files on.
 //! 6. **Outputs.** Large output files of a job take steps 1 and 2 on the executing node. Their
 //!    records are committed with the result, so an attempt that does not count leaves none
 //!    (`outputs`).

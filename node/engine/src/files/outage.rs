@@ -58,6 +58,9 @@ impl StorageWatch {
     /// Opens a file like [`Files::open`], but gives up as soon as the object storage is known not to
     /// answer.
     pub async fn open(&self, hash: FileHash) -> Result<Content, Error> {
+        if let Some(content) = self.files.open_in_memory(hash) {
+            return Ok(content);
+        }
         if self.files.inner.store.renew(hash) {
             return self.files.open(hash).await;
         }

@@ -1,0 +1,67 @@
+//! Verified contents in memory, for the test data that many jobs read.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use quick_cache::Weighter;
+use quick_cache::unsync::Cache;
+use quorun_ledger::FileHash;
+
+use crate::store::FileStore;
+
+/// Maximum size of a file that is kept in memory, in bytes.
+pub const LARGEST_IN_MEMORY: u64 = 8 << 20;
+
+/// Maximum size of all those files together, in bytes.
+const CAPACITY: u64 = 64 << 20;
+
+/// Memory that an entry takes besides its content, in bytes.
+const ENTRY_BYTES: u64 = 256;
+
+/// Expected number of entries. It sizes the cache's record of evicted files.
+const USUAL_ENTRIES: usize = 4096;
+
+#[derive(Clone)]
+struct BySize;
+
+impl Weighter<FileHash, Bytes> for BySize {
+    fn weight(&self, _: &FileHash, content: &Bytes) -> u64 {
+        content.len() as u64 + ENTRY_BYTES
+    }
+}
+
+/// Contents by their hash. Files that are read once do not displace those that are read often.
+#[derive(Debug)]
+pub(crate) struct Memory(Mutex<Cache<FileHash, Bytes, BySize>>);
+
+impl Memory {
+    pub(crate) fn new() -> Self {
+        let cache = Cache::with_weighter(USUAL_ENTRIES, CAPACITY, BySize);
+        Self(Mutex::new(cache))
+    }
+
+    fn cache(&self) -> MutexGuard<'_, Cache<FileHash, Bytes, BySize>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn remove(&self, hash: FileHash) {
+        self.cache().remove(&hash);
+    }
+}
+
+impl FileStore {
+    /// Returns the content of a file if it is in memory and the store still has the file, which is
+    /// [renewed](Self::renew).
+    #[must_use]
+    pub fn in_memory(&self, hash: FileHash) -> Option<Bytes> {
+        if !self.renew(hash) {
+            return None;
+        }
+        self.inner.memory.cache().get(&hash).cloned()
+    }
+
+    /// Keeps the whole content that a reader has returned, for as long as there is room.
+    pub fn keep_in_memory(&self, hash: FileHash, content: Bytes) {
+        self.inner.memory.cache().insert(hash, content);
+    }
+}
