@@ -15,10 +15,12 @@ mod environment;
 mod files;
 mod filter;
 mod gvisor;
+mod kernel_file;
 mod largest_process;
 mod machine;
 mod memory;
 mod options;
+mod output_pace;
 mod output_reader;
 mod pattern;
 mod processes;
@@ -42,7 +44,7 @@ fn main() -> ExitCode {
     if let Some(code) = machine::main() {
         return code;
     }
-    memory::return_large_blocks();
+    memory::bound_free_blocks();
     if let Err(error) = socket::replace_stdio() {
         eprintln!("quorun-warden: connecting through the engine: {error}");
     }

@@ -15,22 +15,37 @@ use rustix::io::Errno;
 use crate::processes;
 
 /// Block size, in bytes, from which the allocator maps each block separately and returns it to the
-/// system when it is freed.
+/// system when it is freed. The frames of a stream are smaller, so they reuse the same pages.
 #[cfg(target_env = "gnu")]
-const LARGE: libc::c_int = 64 << 10;
+const LARGE: libc::c_int = 512 << 10;
+
+/// Free memory of the allocator that is not worth returning, in bytes.
+#[cfg(target_env = "gnu")]
+const LITTLE: usize = 64 << 10;
 
 /// Minimum number of pages for which two system calls pay off.
 const WORTH: usize = 16;
 
-/// Makes the C library's allocator return large blocks to the system when they are freed. By
-/// default it raises its thresholds with every large block that is freed, and then keeps that much
-/// memory for later.
-pub(crate) fn return_large_blocks() {
+/// Bounds the free memory that the C library's allocator keeps. By default it raises its thresholds
+/// with every large block that is freed, and then keeps that much memory for later.
+pub(crate) fn bound_free_blocks() {
     #[cfg(target_env = "gnu")]
-    // SAFETY: sets two numbers of the allocator; there is one thread.
+    // SAFETY: sets numbers of the allocator; there is one thread.
     unsafe {
         libc::mallopt(libc::M_MMAP_THRESHOLD, LARGE);
-        libc::mallopt(libc::M_TRIM_THRESHOLD, LARGE);
+        libc::mallopt(libc::M_TRIM_THRESHOLD, 2 * LARGE);
+        libc::mallopt(libc::M_TOP_PAD, 0);
+    }
+}
+
+/// Returns the allocator's free memory to the system, before a fork or an idle time.
+pub(crate) fn release_free_blocks() {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: neither call touches a block that is in use; there is one thread.
+    unsafe {
+        if libc::mallinfo().fordblks as usize > LITTLE {
+            libc::malloc_trim(0);
+        }
     }
 }
 

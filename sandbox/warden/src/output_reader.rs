@@ -1,9 +1,12 @@
 //! Stdout and stderr of a program.
 
 use std::os::fd::OwnedFd;
+use std::time::Instant;
 
 use quorun_warden::protocol::MAX_OUTPUT;
 use rustix::io::Errno;
+
+use crate::output_pace::OutputPace;
 
 /// Reader of one output stream of a program.
 #[derive(Debug)]
@@ -12,6 +15,8 @@ pub(crate) struct OutputReader {
     cap: u64,
     /// Number of bytes read so far, including those beyond the limit.
     pub(crate) total: u64,
+    /// `None` if output is read as soon as it comes.
+    pace: Option<OutputPace>,
 }
 
 /// A chunk of output, cut to the part within the limit.
@@ -24,7 +29,22 @@ pub(crate) struct OutputChunk {
 impl OutputReader {
     pub(crate) fn new(fd: OwnedFd, cap: u64) -> Self {
         let fd = rustix::io::ioctl_fionbio(&fd, true).is_ok().then_some(fd);
-        Self { fd, cap, total: 0 }
+        Self {
+            fd,
+            cap,
+            total: 0,
+            pace: None,
+        }
+    }
+
+    /// Lets the output collect in its pipe between two reads.
+    pub(crate) fn read_in_batches(&mut self) {
+        self.pace = Some(OutputPace::new(Instant::now()));
+    }
+
+    /// Returns the time until which the warden need not wait for output.
+    pub(crate) fn paused_until(&self, now: Instant) -> Option<Instant> {
+        self.pace.as_ref()?.paused_until(now)
     }
 
     pub(crate) fn fd(&self) -> Option<&OwnedFd> {
@@ -48,6 +68,11 @@ impl OutputReader {
                 Ok(length) => {
                     let offset = self.total;
                     self.total += length as u64;
+                    if let Some(pace) = &mut self.pace
+                        && length < buffer.len()
+                    {
+                        pace.emptied(fd, self.total, Instant::now());
+                    }
                     let room =
                         usize::try_from(self.cap.saturating_sub(offset)).unwrap_or(usize::MAX);
                     return Some(OutputChunk {

@@ -19,6 +19,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use crate::cgroup::Cgroup;
+use crate::kernel_file::KernelFile;
 use crate::{gvisor, processes, socket_count};
 
 /// Maximum time to wait for the kernel. Its figures for a container's memory can be two seconds
@@ -44,6 +45,9 @@ pub(crate) struct InitialResources {
     sockets: usize,
     rooms: Vec<(PathBuf, Room)>,
     kernel_bytes: u64,
+    socket_statistics: KernelFile,
+    /// Lists of System V objects, by their kind.
+    shared_objects: Vec<(&'static str, KernelFile)>,
 }
 
 /// Resources that belong to the warden between two jobs.
@@ -73,7 +77,20 @@ impl InitialResources {
             sockets: sockets(),
             rooms,
             kernel_bytes: cgroup.kernel_bytes().unwrap_or(0),
+            socket_statistics: KernelFile::open(socket_count::STATISTICS),
+            shared_objects: ["shm", "msg", "sem"]
+                .map(|kind| (kind, KernelFile::open(&format!("/proc/sysvipc/{kind}"))))
+                .into(),
         })
+    }
+
+    /// Describes the System V objects. If one exists, the system call filter does not work.
+    pub(crate) fn shared_objects(&self) -> impl Iterator<Item = String> {
+        // Each list has a heading.
+        self.shared_objects
+            .iter()
+            .filter(|(_, list)| list.read().lines().count() > 1)
+            .map(|(kind, _)| format!("System V {kind} objects"))
     }
 
     /// Returns `true` if the kernel's caches take so much of the container's memory that the next
@@ -109,9 +126,14 @@ impl InitialResources {
 
     fn missing(&self, cgroup: &Cgroup, own: Own) -> Vec<String> {
         let mut missing = Vec::new();
-        let sockets = sockets().saturating_sub(own.sockets);
-        if sockets > self.sockets {
-            missing.push(format!("{} sockets in flight", sockets - self.sockets));
+        // One counter usually shows that there is no socket to search for.
+        let all = socket_count::all(&self.socket_statistics);
+        if all.is_none_or(|all| all > own.sockets as u64) {
+            free_sockets_in_flight();
+            let sockets = sockets().saturating_sub(own.sockets);
+            if sockets > self.sockets {
+                missing.push(format!("{} sockets in flight", sockets - self.sockets));
+            }
         }
         for (folder, room) in &self.rooms {
             match Room::of(folder) {
@@ -123,12 +145,17 @@ impl InitialResources {
                 Err(error) => missing.push(format!("{}: {error}", folder.display())),
             }
         }
-        let own = processes::memory_bytes(None) + own.bytes;
-        if let Some(bytes) = cgroup.is_more_than(own).or_else(|| {
-            gvisor::memory_kb()
-                .map(|kb| kb << 10)
-                .filter(|bytes| *bytes > own + GVISOR_TOLERANCE)
-        }) {
+        let excess = |own| {
+            cgroup.is_more_than(own).or_else(|| {
+                gvisor::memory_kb()
+                    .map(|kb| kb << 10)
+                    .filter(|bytes| *bytes > own + GVISOR_TOLERANCE)
+            })
+        };
+        // The warden's own memory is usually within the tolerance, and need not be measured.
+        if excess(own.bytes).is_some()
+            && let Some(bytes) = excess(own.bytes + processes::memory_bytes(None))
+        {
             missing.push(format!("{} KiB of memory in use", bytes / 1024));
         }
         missing
@@ -149,7 +176,7 @@ impl Room {
 
 /// Makes the kernel search for unreachable sockets. Older kernels have freed them when this
 /// function returns.
-pub(crate) fn free_sockets_in_flight() {
+fn free_sockets_in_flight() {
     drop(UnixStream::pair());
 }
 

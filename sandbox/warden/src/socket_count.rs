@@ -3,7 +3,22 @@
 use quorun_warden::protocol::network::SOCKET_KB;
 use rustix::net;
 
+use crate::kernel_file::KernelFile;
 use crate::processes::read_kernel_file;
+
+/// Path of the kernel's counters.
+pub(crate) const STATISTICS: &str = "/proc/net/sockstat";
+
+/// Name of the counter that includes every socket until the kernel has freed it.
+const ALL: &str = "sockets: used ";
+
+/// Returns the number of sockets of all families. gVisor does not count them.
+pub(crate) fn all(statistics: &KernelFile) -> Option<u64> {
+    if crate::gvisor::is_kernel() {
+        return None;
+    }
+    parse(&statistics.read(), ALL)
+}
 
 /// Returns the number of Unix sockets.
 pub(crate) fn unix() -> u64 {
@@ -26,7 +41,7 @@ pub(crate) fn exceeds(most: u64) -> bool {
         0 => most,
         udp => most.saturating_sub(udp * (udp_buffer_kb().unwrap_or(0) / SOCKET_KB)),
     };
-    let all = || counter("sockets: used ");
+    let all = || counter(ALL);
     let before = all();
     if before <= most {
         return tcp() > most;
@@ -44,9 +59,10 @@ fn udp_buffer_kb() -> Option<u64> {
 }
 
 fn counter(name: &str) -> u64 {
-    let text = read_kernel_file("/proc/net/sockstat");
-    let number = text
-        .split_once(name)
-        .and_then(|(_, rest)| rest.split_ascii_whitespace().next());
-    number.and_then(|number| number.parse().ok()).unwrap_or(0)
+    parse(&read_kernel_file(STATISTICS), name).unwrap_or(0)
+}
+
+fn parse(statistics: &str, name: &str) -> Option<u64> {
+    let (_, rest) = statistics.split_once(name)?;
+    rest.split_ascii_whitespace().next()?.parse().ok()
 }

@@ -16,11 +16,11 @@ use rustix::process::Pid;
 
 use crate::confinement::Confinement;
 use crate::environment::Variable;
-use crate::memory::ForkExclusion;
+use crate::memory::{self, ForkExclusion};
 use crate::user::User;
 
 pub(crate) use child::rlimits;
-use child::{ChildSetup, FAILURE_LENGTH, Stage, parse_failure};
+use child::{ChildSetup, FAILURE_LENGTH, IGNORED_SIGNALS, Stage, parse_failure};
 use streams::{Pipe, StandardStreams};
 pub(crate) use streams::{high, high_pipe};
 
@@ -63,6 +63,8 @@ pub(crate) struct Started {
     pub(crate) stdin: Option<OwnedFd>,
     pub(crate) stdout: OwnedFd,
     pub(crate) stderr: OwnedFd,
+    /// Keeps the pipe of stderr open. Its end would wake the warden just before the program's does.
+    pub(crate) stderr_writer: Option<OwnedFd>,
     /// The warden's end of the program's terminal, if it has one.
     pub(crate) terminal: Option<OwnedFd>,
 }
@@ -101,9 +103,11 @@ pub(crate) fn spawn(
         user: context.user,
         contained: context.contained,
         confinement: context.confinement,
+        ignored_signals: &IGNORED_SIGNALS,
         parent: rustix::process::getpid(),
         limits: rlimits(&step.limits, context.user.is_some()),
     };
+    memory::release_free_blocks();
     let exclusion = ForkExclusion::new(context.buffered_input);
     // SAFETY: this process has one thread, so the child may continue from here. It makes only
     // system calls, does not allocate, and ends in exec or _exit.
@@ -160,7 +164,10 @@ impl Launch {
             streams,
         } = self;
         drop(error_pipe.write);
-        drop(streams.program);
+        let [stdin, stdout, stderr] = streams.program;
+        drop([stdin, stdout]);
+        let stderr_writer = streams.terminal.is_none().then_some(stderr);
+
         // A successful start closes the child's end of the pipe. On a failure the child first
         // writes the stage and the errno.
         let mut message = Vec::with_capacity(FAILURE_LENGTH);
@@ -188,6 +195,7 @@ impl Launch {
             stdin: streams.stdin,
             stdout: streams.stdout,
             stderr: streams.stderr,
+            stderr_writer,
             terminal: streams.terminal,
         })
     }

@@ -51,9 +51,9 @@ pub(crate) struct Meters {
 }
 
 impl Meters {
-    /// Returns `true` if there are templates, and no process is left but them and the warden.
+    /// Returns `true` if the cgroup shows that no process is left but the warden and its templates.
     pub(crate) fn only_templates_left(&self) -> bool {
-        !self.templates.is_empty() && self.cgroup.tasks() == Some(1 + self.templates.len() as u64)
+        self.cgroup.tasks() == Some(1 + self.templates.len() as u64)
     }
 
     /// Kills every process that can be found but the warden and its templates. Returns `false` if
@@ -88,6 +88,7 @@ pub(crate) struct RunningStep {
     pub(crate) stdout: OutputReader,
     pub(crate) stderr: OutputReader,
     terminal: Option<OwnedFd>,
+    _stderr_writer: Option<OwnedFd>,
     limits: Limits,
     main: Pid,
     started: Instant,
@@ -138,6 +139,7 @@ impl RunningStep {
             stdout: OutputReader::new(program.stdout, limits.stdout_bytes),
             stderr: OutputReader::new(program.stderr, limits.stderr_bytes),
             terminal: program.terminal,
+            _stderr_writer: program.stderr_writer,
             limits,
             main: program.pid,
             started: counters.started,

@@ -104,6 +104,8 @@ struct Job {
     run: Option<Step>,
     /// `true` if a user interacts with the program, so that output must not be delayed.
     interactive: bool,
+    /// `true` if the program is run many times, so that the node mostly waits for the cleanup too.
+    is_repeated: bool,
     /// Size of the program's terminal, if it has one.
     terminal: Option<WindowSize>,
     /// Maximum size in bytes of the archive to make of the box before the run step.
@@ -260,7 +262,11 @@ impl Warden {
                         }
                     }
                     Source::Output(stream) => {
-                        self.forward_output(stream, READS_PER_TURN)?;
+                        // What has collected in stdout was printed before.
+                        self.forward_output(Stream::Stdout, READS_PER_TURN)?;
+                        if stream == Stream::Stderr {
+                            self.forward_output(stream, READS_PER_TURN)?;
+                        }
                     }
                     Source::Template => self.finish_import()?,
                     Source::Network(ready) => self.serve_network(ready)?,
@@ -319,7 +325,9 @@ impl Warden {
                     (Stream::Stdout, &active.stdout),
                     (Stream::Stderr, &active.stderr),
                 ] {
-                    if let Some(fd) = reader.fd() {
+                    if let Some(fd) = reader.fd()
+                        && reader.paused_until(now).is_none()
+                    {
                         sources.push((Source::Output(stream), fd.as_fd(), PollFlags::IN));
                     }
                 }
@@ -343,7 +351,8 @@ impl Warden {
             (Some(confinement), None) => Some(confinement.next_check),
             _ => None,
         };
-        let next = [next, idle_check, self.out.due_later(now)]
+        let next_read = active.and_then(|active| active.stdout.paused_until(now));
+        let next = [next, next_read, idle_check, self.out.due_later(now)]
             .into_iter()
             .flatten()
             .min();

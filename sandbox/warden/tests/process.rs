@@ -210,6 +210,44 @@ fn output_limit_holds_for_program_that_ends_at_once() {
     }
 }
 
+/// Runs a script with room for its output, and returns the output as it arrives.
+fn outputs_of(script: &str) -> (Vec<(Stream, Vec<u8>)>, Report) {
+    let folder = tempfile::tempdir().unwrap();
+    let mut warden = Warden::start(folder.path());
+    let mut run = job();
+    let step = run.run.as_mut().unwrap();
+    step.argv = vec!["/bin/bash".into(), "-c".into(), script.into()];
+    step.limits.stdout_bytes = 1 << 20;
+    step.limits.printed_bytes = 1 << 20;
+    warden.send(&Request::Run(Box::new(run)));
+
+    let mut outputs = Vec::new();
+    loop {
+        match warden.event() {
+            Event::Output { stream, data, .. } => outputs.push((stream, data)),
+            Event::Done(End::Ran(report)) => return (outputs, report),
+            Event::Done(other) => panic!("{other:?}"),
+            _ => {}
+        }
+    }
+}
+
+#[test(needs = no_runner())]
+fn flushed_lines_are_read_in_batches() {
+    let (outputs, report) = outputs_of("for i in {1..20000}; do echo; done");
+    assert_eq!(report.stdout_bytes, 20_000);
+    // The warden reads up to eight times after each pause of 4 ms.
+    let most = 8 * (report.wall_us / 4000 + 2);
+    assert!(outputs.len() as u64 <= most, "{} > {most}", outputs.len());
+}
+
+#[test(needs = no_runner())]
+fn stderr_does_not_overtake_collected_stdout() {
+    let (outputs, _) = outputs_of("echo; echo >&2; for i in {1..20000}; do :; done");
+    let streams = Vec::from_iter(outputs.into_iter().map(|(stream, _)| stream));
+    assert_eq!(streams, [Stream::Stdout, Stream::Stderr]);
+}
+
 /// Returns a run of a bash program that also starts a waiting interpreter. Its hook records the
 /// process id of the interpreter.
 fn bash_job(folder: &std::path::Path, program: &str, hook: &str) -> Run {

@@ -61,15 +61,8 @@ fn encode_at<T: Serialize>(
     buffer: &mut Vec<u8>,
     start: usize,
 ) -> Result<(), FrameError> {
-    /// Lets postcard append to a buffer that already has content.
-    struct Tail<'a>(&'a mut Vec<u8>);
-    impl Extend<u8> for Tail<'_> {
-        fn extend<I: IntoIterator<Item = u8>>(&mut self, bytes: I) {
-            self.0.extend(bytes);
-        }
-    }
     buffer.extend_from_slice(&[0; HEADER]);
-    postcard::to_extend(message, Tail(buffer)).map_err(FrameError::Malformed)?;
+    postcard::to_io(message, &mut *buffer).map_err(FrameError::Malformed)?;
     let length = buffer.len() - start - HEADER;
     match u32::try_from(length) {
         Ok(header) if length <= MAX_FRAME => {

@@ -3,6 +3,7 @@
 
 use std::io;
 use std::os::fd::RawFd;
+use std::sync::LazyLock;
 
 use quorun_warden::protocol::Limits;
 use rustix::fs::{Mode, OFlags};
@@ -112,6 +113,7 @@ pub(super) struct ChildSetup<'a> {
     pub(super) user: Option<User>,
     pub(super) contained: bool,
     pub(super) confinement: Option<&'a Confinement>,
+    pub(super) ignored_signals: &'a [libc::c_int],
     pub(super) parent: Pid,
     pub(super) limits: Rlimits,
 }
@@ -150,7 +152,7 @@ impl ChildSetup<'_> {
                 .map_err(at(Stage::Redirect))?;
         }
         rustix::process::umask(Mode::from_raw_mode(0o022));
-        reset_signals();
+        reset_signals(self.ignored_signals);
         // Make the kernel kill the job's processes before the warden when memory runs out. The
         // child must be dumpable for this: files in /proc of a process that is not dumpable, such
         // as the warden, belong to root.
@@ -244,11 +246,21 @@ fn last_errno() -> Errno {
     Errno::from_io_error(&io::Error::last_os_error()).unwrap_or(Errno::IO)
 }
 
+/// Signals that the warden ignores. Exec resets every other disposition by itself.
+pub(super) static IGNORED_SIGNALS: LazyLock<Vec<libc::c_int>> = LazyLock::new(|| {
+    // SAFETY: an all-zero sigaction is a valid value, and the call only fills it.
+    let is_ignored = |signal: &libc::c_int| unsafe {
+        let mut action: libc::sigaction = std::mem::zeroed();
+        libc::sigaction(*signal, std::ptr::null(), &raw mut action);
+        action.sa_sigaction == libc::SIG_IGN
+    };
+    (1..=libc::SIGRTMAX()).filter(is_ignored).collect()
+});
+
 /// Restores the default signal dispositions and unblocks all signals.
-fn reset_signals() {
-    for signal in 1..=libc::SIGRTMAX() {
-        // SAFETY: the default disposition is valid for every signal. For signals that cannot be
-        // changed the call fails without effect.
+fn reset_signals(ignored: &[libc::c_int]) {
+    for &signal in ignored {
+        // SAFETY: the default disposition is valid for every signal.
         unsafe {
             libc::signal(signal, libc::SIG_DFL);
         }

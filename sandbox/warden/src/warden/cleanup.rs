@@ -7,8 +7,9 @@ use quorun_warden::protocol::Event;
 use super::Warden;
 use crate::archive::Archive;
 use crate::files::{self, ActingAs};
+use crate::memory;
 use crate::processes::{self, Reap};
-use crate::remains::{self, Own};
+use crate::remains::Own;
 use crate::template::Template;
 use crate::user::User;
 
@@ -30,6 +31,7 @@ impl Warden {
 
     /// Removes everything that a job left, and tells the node whether the sandbox can be reused.
     pub(super) fn clean_and_report(&mut self, user: Option<User>) -> io::Result<()> {
+        memory::release_free_blocks();
         let left = self.clean(user);
         let ok = left.is_empty();
         let worn = ok && self.initial.is_worn(&self.meters.cgroup);
@@ -38,7 +40,30 @@ impl Warden {
 
     /// Removes everything that a job left, and returns descriptions of what could not be removed.
     pub(super) fn clean(&self, user: Option<User>) -> Vec<String> {
+        let mut left = self.processes_left();
+        left.extend(self.wipe_folders(user));
+        left.extend(self.initial.shared_objects());
+
+        // Skip this check if something else is left, because the sandbox is discarded then.
+        if self.options.contained && left.is_empty() {
+            let mut own = Own {
+                bytes: self.held.as_ref().map_or(0, Archive::len),
+                sockets: 0,
+            };
+            for template in &self.templates {
+                own.bytes += template.memory_bytes();
+                own.sockets += Template::SOCKETS;
+            }
+            left = self.initial.wait_for(&self.meters.cgroup, own);
+        }
+        left
+    }
+
+    fn processes_left(&self) -> Vec<String> {
         let mut left = Vec::new();
+        if self.meters.only_templates_left() {
+            return left;
+        }
         match processes::reap() {
             Ok(Reap::Nobody) => {}
             Ok(Reap::Later) if self.meters.only_templates_left() => {}
@@ -52,45 +77,23 @@ impl Warden {
                 Err(error) => left.push(format!("/proc: {error}")),
             }
         }
-        remains::free_sockets_in_flight();
-        match ActingAs::new(user) {
-            Ok(_acting) => {
-                for folder in &self.folders {
-                    if let Err(error) = files::wipe(folder) {
-                        left.push(format!("{}: {error}", folder.display()));
-                    }
-                }
-            }
-            Err(error) => left.push(format!("becoming the job's user: {error}")),
-        }
+        left
+    }
+
+    /// Empties the folders, and returns descriptions of what is left in them.
+    fn wipe_folders(&self, user: Option<User>) -> Vec<String> {
+        let mut left = Vec::new();
         for folder in &self.folders {
-            match files::is_empty(folder) {
+            // Most programs write only into their box.
+            if *folder != self.options.work && matches!(files::is_empty(folder), Ok(true)) {
+                continue;
+            }
+            let wiped = ActingAs::new(user).and_then(|_acting| files::wipe(folder));
+            match wiped.and_then(|()| files::is_empty(folder)) {
                 Ok(true) => {}
                 Ok(false) => left.push(format!("{} is not empty", folder.display())),
                 Err(error) => left.push(format!("{}: {error}", folder.display())),
             }
-        }
-        if self.options.contained {
-            // The system call filter prevents these objects. If one exists, the filter does not
-            // work.
-            for kind in ["shm", "msg", "sem"] {
-                let objects = processes::read_kernel_file(&format!("/proc/sysvipc/{kind}"));
-                if objects.lines().count() > 1 {
-                    left.push(format!("System V {kind} objects"));
-                }
-            }
-        }
-        // Skip this check if something else is left, because the sandbox is discarded then.
-        if self.options.contained && left.is_empty() {
-            let mut own = Own {
-                bytes: self.held.as_ref().map_or(0, Archive::len),
-                sockets: 0,
-            };
-            for template in &self.templates {
-                own.bytes += template.memory_bytes();
-                own.sockets += Template::SOCKETS;
-            }
-            left = self.initial.wait_for(&self.meters.cgroup, own);
         }
         left
     }

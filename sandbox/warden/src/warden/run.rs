@@ -84,6 +84,7 @@ impl Warden {
             user,
             run,
             interactive: !close_stdin,
+            is_repeated: matches!(program, Program::Held),
             terminal,
             hold,
             data,
@@ -254,6 +255,9 @@ impl Warden {
                 let limits = step.limits;
                 let active = RunningStep::new(kind, limits, program, &before, &self.meters, stdin);
                 let active = job.active.insert(active);
+                if !job.interactive && job.terminal.is_none() {
+                    active.stdout.read_in_batches();
+                }
                 if job.cancelled {
                     active.stop(LimitHit::Cancelled, &self.meters);
                 }
@@ -355,13 +359,23 @@ impl Warden {
     }
 
     /// Reports how the job ended, and cleans up afterwards, so that the node does not wait for the
-    /// cleanup.
+    /// cleanup. Between test cases both reports go together, which wakes the node only once.
     pub(super) fn finish(&mut self, end: End) -> io::Result<()> {
         let Some(job) = self.job.take() else {
             return Ok(());
         };
+        let has_succeeded = matches!(
+            end,
+            End::Ran(Report {
+                exit_code: Some(0),
+                limit: None,
+                ..
+            })
+        );
         self.send(&Event::Done(end))?;
-        self.out.flush()?;
+        if job.interactive || !(job.is_repeated && has_succeeded) {
+            self.out.flush()?;
+        }
         if job.zygote.is_some() {
             self.end_all()?;
         }
