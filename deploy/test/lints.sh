@@ -24,7 +24,7 @@ check_scripts() {
         : > "$tools/complete"
     fi
     mapfile -t shell < <(find .ci .github clients deploy.sh deploy node/compat sandbox tests \( -name target -o -name node_modules \) -prune -o -type f -exec sed -nsE '1{/^#!.*sh$/F}' {} +)
-    mapfile -t python < <(find deploy node/compat node/http sandbox tests \( -name target -o -name node_modules \) -prune -o -name '*.py' -print)
+    mapfile -t python < <(find deploy node/bench/src node/compat node/http sandbox tests \( -name target -o -name node_modules \) -prune -o -name '*.py' -print)
     "$tools/bin/shfmt" -d -i 4 -bn -ci -sr "${shell[@]}" deploy/{lib,test}/*.sh tests/platforms/images.sh
     "$tools/bin/shellcheck" -x --check-sourced "${shell[@]}"
     "$tools/bin/ruff" format --check "${python[@]}" clients/python/{quorun,tests}
