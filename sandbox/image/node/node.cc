@@ -1,5 +1,6 @@
 // The program `node`, with the start-up snapshot that Node's own builds have and conda-forge's lacks. Without it, each start
 // compiles and runs the source of Node's library.
+#include <cstdlib>
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <node.h>
@@ -33,16 +34,23 @@ const node::SnapshotData *node::SnapshotBuilder::GetEmbeddedSnapshotData() {
     return SnapshotData::FromEmbedderWrapper(data.get());
 }
 
-// The commands of jobs set the size of the stack.
-static bool is_job;
+static mode_t type_of(int fd) {
+    struct stat file;
+    return fstat(fd, &file) == 0 ? file.st_mode & S_IFMT : 0;
+}
+
+// Returns whether this is a job that has all its input. In a dialogue, both sides could wait for room in their pipes.
+static bool is_batch_job() {
+    const char *user = std::getenv("USER");
+    return user != nullptr && std::string_view(user) == "quorun" && type_of(0) == S_IFREG;
+}
 
 // Node makes a pipe non-blocking and queues what it has no room for, which process.exit() then drops. A job's output must be
 // complete, as it would be in a file. So this wraps libuv's function, and lets stdout and stderr block as they do on Windows.
 extern "C" int uv_pipe_open(void *pipe, int fd) {
     static const auto open = reinterpret_cast<decltype(&uv_pipe_open)>(dlsym(RTLD_NEXT, "uv_pipe_open"));
     int error = open(pipe, fd);
-    struct stat file;
-    if (is_job && (fd == 1 || fd == 2) && fstat(fd, &file) == 0 && S_ISFIFO(file.st_mode)) {
+    if ((fd == 1 || fd == 2) && type_of(fd) == S_IFIFO && is_batch_job()) {
         fcntl(fd, F_SETFL, fcntl(fd, F_GETFL) & ~O_NONBLOCK);
     }
     return error;
@@ -51,7 +59,6 @@ extern "C" int uv_pipe_open(void *pipe, int fd) {
 int main(int argc, char **argv) {
     for (int i = 1; i < argc; i++) {
         if (std::string_view(argv[i]) == JOB_STACK) snapshot = {job_begin, job_end};
-        if (std::string_view(argv[i]).starts_with("--stack-size=")) is_job = true;
     }
     return node::Start(argc, argv);
 }

@@ -10,13 +10,9 @@ use std::time::{Duration, Instant};
 /// Longest pause. A program that suddenly prints much faster waits at most this long.
 const LONGEST: Duration = Duration::from_millis(4);
 
-/// Capacity of a new pipe, and that of one whose program prints much, in bytes. The kernel limits the
-/// sum for all wardens of a host, by default to 64 MiB.
-const USUAL_CAPACITY: usize = 64 << 10;
-const LARGE_CAPACITY: usize = 256 << 10;
-
-/// Output from which a pipe is enlarged, in bytes.
-const MUCH: u64 = 4 << 10;
+/// Capacity of a pipe from its first output on, in bytes. The kernel limits the sum for all wardens of a
+/// host, by default to 64 MiB.
+const CAPACITY: usize = 256 << 10;
 
 /// Schedule of the reads from one pipe.
 #[derive(Debug)]
@@ -32,7 +28,7 @@ impl OutputPace {
     /// Begins with a pause, within which a short program ends.
     pub(crate) fn new(now: Instant) -> Self {
         Self {
-            capacity: USUAL_CAPACITY,
+            capacity: CAPACITY,
             emptied: now,
             total: 0,
             pause: LONGEST,
@@ -49,9 +45,9 @@ impl OutputPace {
         if total == self.total || self.paused_until(now).is_some() {
             return;
         }
-        if self.total < MUCH && total >= MUCH {
+        if self.total == 0 {
             // Beyond the kernel's limit, a pipe can be smaller than usual.
-            self.capacity = rustix::pipe::fcntl_setpipe_size(pipe, LARGE_CAPACITY)
+            self.capacity = rustix::pipe::fcntl_setpipe_size(pipe, CAPACITY)
                 .or_else(|_| rustix::pipe::fcntl_getpipe_size(pipe))
                 .unwrap_or(0);
         }
@@ -92,6 +88,6 @@ mod tests {
     #[test]
     fn fast_output_does_not_fill_pipe() {
         let printed = 1000 * pause_at(1000).as_micros() as usize;
-        assert!(printed < LARGE_CAPACITY / 2, "{printed}");
+        assert!(printed < CAPACITY / 2, "{printed}");
     }
 }

@@ -53,7 +53,8 @@ pub(crate) struct Meters {
 impl Meters {
     /// Returns `true` if the cgroup shows that no process is left but the warden and its templates.
     pub(crate) fn only_templates_left(&self) -> bool {
-        self.cgroup.tasks() == Some(1 + self.templates.len() as u64)
+        // gVisor has no templates, and its count is not known to include processes that are ending.
+        !gvisor::is_kernel() && self.cgroup.tasks() == Some(1 + self.templates.len() as u64)
     }
 
     /// Kills every process that can be found but the warden and its templates. Returns `false` if

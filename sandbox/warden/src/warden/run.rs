@@ -373,7 +373,7 @@ impl Warden {
             })
         );
         self.send(&Event::Done(end))?;
-        if job.interactive || !(job.is_repeated && has_succeeded) {
+        if job.interactive || self.network.is_some() || !(job.is_repeated && has_succeeded) {
             self.out.flush()?;
         }
         if job.zygote.is_some() {
