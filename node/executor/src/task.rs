@@ -250,7 +250,9 @@ const MOST_COMPARED: u64 = 16 << 20;
 pub(crate) fn compared_bytes(limits: &job::Limits, expected: u64) -> u64 {
     let kept = limits.output_kb.saturating_mul(1024);
     let printed = kept.saturating_mul(OUTPUT_EXCESS).min(MOST_COMPARED);
-    printed.max(kept.saturating_add(expected))
+    // Each line of a long answer may end with a blank or a carriage return.
+    let blanks = kept.max(expected.min(MOST_COMPARED));
+    printed.max(expected.saturating_add(blanks))
 }
 
 /// Returns the capacity of the box in bytes for a sandbox with this memory. Files in the box use

@@ -237,6 +237,18 @@ macro_rules! judging {
         }
 
         #[test]
+        fn long_answer_may_have_blanks_at_line_ends() {
+            $with(|executor| async move {
+                let mut task = common::task(common::bash(), "printf '1 \\r\\n%.0s' {1..20000}");
+                task.spec.limits.output_kb = 1;
+                task.spec.checker = quorun_ledger::job::Checker::Lines;
+                task.spec.tests = common::cases(&[("", Some(&"1\n".repeat(20_000)))]);
+                let result = common::run(&executor, task).await;
+                assert_eq!(verdicts(&result), [Verdict::Accepted], "{:?}", result.outcome);
+            });
+        }
+
+        #[test]
         fn truncated_text_ends_at_character_boundary() {
             $with(|executor| async move {
                 let source = "printf ab; for ((n = 0; n < 700; n++)); do printf '\\u20ac%.0s' {1..10}; done";
