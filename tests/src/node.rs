@@ -257,9 +257,19 @@ impl Node {
         );
     }
 
-    /// Suspends the process with SIGSTOP.
+    /// Suspends the process with SIGSTOP. Its other threads go on until the main thread has taken the
+    /// signal, so this waits for that, within a bound.
     pub fn pause(&self) {
         self.signal(Signal::STOP);
+        let Some(child) = &self.child else { return };
+        let is_stopped = || {
+            let stat = std::fs::read_to_string(format!("/proc/{}/stat", child.id()));
+            stat.map_or(true, |stat| stat.contains(") T ") || stat.contains(") Z "))
+        };
+        let began = std::time::Instant::now();
+        while !is_stopped() && began.elapsed().as_secs() < 5 {
+            std::thread::yield_now();
+        }
     }
 
     /// Resumes the process with SIGCONT.
