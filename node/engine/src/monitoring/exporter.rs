@@ -65,7 +65,9 @@ impl Exporter {
                 match self.read_ledger().await {
                     // The other metrics report the damage.
                     Err(_) if self.consensus.damage().is_some() => None,
-                    read => Some(read?),
+                    // A repair may have ended during the read.
+                    Err(_) => Some(self.read_ledger().await?),
+                    Ok(figures) => Some(figures),
                 }
             };
             let scrape = Scrape {
