@@ -7,8 +7,6 @@ use quick_cache::Weighter;
 use quick_cache::unsync::Cache;
 use quorun_ledger::FileHash;
 
-use crate::store::FileStore;
-
 /// Maximum size of a file that is kept in memory, in bytes.
 pub const LARGEST_IN_MEMORY: u64 = 8 << 20;
 
@@ -44,24 +42,15 @@ impl Memory {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(crate) fn get(&self, hash: FileHash) -> Option<Bytes> {
+        self.cache().get(&hash).cloned()
+    }
+
+    pub(crate) fn insert(&self, hash: FileHash, content: Bytes) {
+        self.cache().insert(hash, content);
+    }
+
     pub(crate) fn remove(&self, hash: FileHash) {
         self.cache().remove(&hash);
-    }
-}
-
-impl FileStore {
-    /// Returns the content of a file if it is in memory and the store still has the file, which is
-    /// [renewed](Self::renew).
-    #[must_use]
-    pub fn in_memory(&self, hash: FileHash) -> Option<Bytes> {
-        if !self.renew(hash) {
-            return None;
-        }
-        self.inner.memory.cache().get(&hash).cloned()
-    }
-
-    /// Keeps the whole content that a reader has returned, for as long as there is room.
-    pub fn keep_in_memory(&self, hash: FileHash, content: Bytes) {
-        self.inner.memory.cache().insert(hash, content);
     }
 }

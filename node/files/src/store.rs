@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use quorun_ledger::{FileHash, FileTotals};
 use quorun_metrics::Pace;
 use tokio::sync::watch;
@@ -45,7 +46,7 @@ pub(crate) struct Inner {
     /// See [`FileStore::failure`].
     pub(crate) failure: watch::Sender<Option<String>>,
     pub(crate) rescued: Rescued,
-    pub(crate) memory: Memory,
+    memory: Memory,
 }
 
 /// Keeps all files in the store until it is dropped.
@@ -175,6 +176,21 @@ impl FileStore {
         file.uploaded = Instant::now();
         file.used = file.uploaded;
         true
+    }
+
+    /// Returns the content of a file if it is in memory and the store still has the file, which is
+    /// [renewed](Self::renew).
+    #[must_use]
+    pub fn in_memory(&self, hash: FileHash) -> Option<Bytes> {
+        if !self.renew(hash) {
+            return None;
+        }
+        self.inner.memory.get(hash)
+    }
+
+    /// Keeps the whole content that a reader has returned, for as long as there is room.
+    pub fn keep_in_memory(&self, hash: FileHash, content: Bytes) {
+        self.inner.memory.insert(hash, content);
     }
 
     /// Returns whether a file is in memory because the disk did not take it, and keeps it longer.
