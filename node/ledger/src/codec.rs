@@ -4,10 +4,17 @@
 //! changes. The encoding is deterministic (fields in declaration order, maps sorted), which the
 //! state hash requires.
 
+mod decoder;
+#[cfg(test)]
+mod tests;
+mod tokens;
+
 use std::io::Write;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+
+pub use self::tokens::Malformed;
 
 /// Record version that this program writes, except for values with version [`RULED`].
 pub const VERSION: u8 = 1;
@@ -30,7 +37,7 @@ pub enum DecodeError {
     Version(u8),
     /// The bytes after the version byte are not a valid value.
     #[error("a malformed record: {0}")]
-    Malformed(#[from] rmp_serde::decode::Error),
+    Malformed(#[from] Malformed),
 }
 
 /// Encodes a value.
@@ -74,7 +81,7 @@ fn write_as<T: Serialize>(version: u8, value: &T, into: &mut impl Write) {
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
     match bytes.split_first() {
         None => Err(DecodeError::Empty),
-        Some((&VERSION, body)) => Ok(rmp_serde::from_slice(body)?),
+        Some((&VERSION, body)) => Ok(decoder::from_slice(body)?),
         Some((&other, _)) => Err(DecodeError::Version(other)),
     }
 }
@@ -82,14 +89,13 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
 /// Decodes a value with version [`VERSION`] or [`RULED`].
 pub(crate) fn decode_ruled<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
     match bytes.split_first() {
-        Some((&RULED, body)) => Ok(rmp_serde::from_slice(body)?),
+        Some((&RULED, body)) => Ok(decoder::from_slice(body)?),
         _ => decode(bytes),
     }
 }
 
 /// A type whose encoding is compiled once, in this crate. The generic functions above are compiled
-/// again in every crate that calls them. For these types, that would take a fifth of the program's
-/// build time.
+/// again in every crate that calls them.
 ///
 /// The module `records` lists them.
 pub trait Record: Sized {
