@@ -9,7 +9,7 @@
 
 x-node: &node
   # no registry can have a name below .invalid, so nothing but a build provides this image
-  image: ${QUORUN_NODE_IMAGE:-quorun.invalid/node:0.3.0}
+  image: ${QUORUN_NODE_IMAGE:-quorun.invalid/node:0.4.0}
   restart: unless-stopped
   # a node that is asked to stop finishes or hands back what it runs
   stop_grace_period: 30s
@@ -214,7 +214,7 @@ services:
   # Builds the image in which programs run, and gives it the name by which the nodes know it. Compose must not know that name,
   # because it might pull it. Then this idles, because `up --wait` takes a container that ends for a failure.
   sandbox-image:
-    image: quorun.invalid/sandbox:0.3.0
+    image: quorun.invalid/sandbox:0.4.0
     build:
       context: sandbox/image
       network: host
@@ -228,7 +228,7 @@ services:
       - -c
       - >-
         curl -fsS -X POST --unix-socket /var/run/docker.sock
-        'http://localhost/images/quorun.invalid/sandbox:0.3.0/tag?repo=quorun/sandbox&tag=0.3.0' && exec sleep infinity
+        'http://localhost/images/quorun.invalid/sandbox:0.4.0/tag?repo=quorun/sandbox&tag=0.4.0' && exec sleep infinity
 
 volumes:
   cluster:

@@ -6,6 +6,9 @@ usage() {
     cat << 'END'
 Usage: deploy/release.sh STEP [ARGUMENT]...
 
+Before the tag:
+  set-version VERSION   write this version into all manifests, names of images and pages
+
 On Linux of each architecture:
   version [TAG]         check that the tag, the program, the images, the chart and the clients have one version
   program               build target/portable/quorun for glibc 2.31, in a container
@@ -39,6 +42,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . deploy/lib/debian.sh
 . deploy/lib/images.sh
 . deploy/lib/program.sh
+. deploy/lib/version.sh
 
 readonly PORTABLE_IMAGE=${RUST_IMAGE%%-*}-bullseye PORTABLE_GLIBC=2.31
 readonly PORTABLE=$PWD/target/portable/quorun DIST=target/assets
@@ -63,13 +67,13 @@ take_program() { # [PROGRAM]
 
 release_version() { # [TAG]
     [[ ${1-v$VERSION} == "v$VERSION" ]] || die "the tag is \"$1\", but Cargo.toml asks for v$VERSION"
-    [[ $SANDBOX_IMAGE == *":$VERSION" ]] || die "the sandbox image is $SANDBOX_IMAGE, but the version $VERSION"
-    [[ "$(grep -cxF -e "version: $VERSION" -e "appVersion: $VERSION" deploy/helm/quorun/Chart.yaml)" == 2 ]] \
-        || die "version and appVersion of the chart should be $VERSION"
-    local manifest
-    for manifest in clients/python/pyproject.toml clients/typescript/package.json package.json; do
-        grep -qxF -e "version = \"$VERSION\"" -e "  \"version\": \"$VERSION\"," "$manifest" || die "the version in $manifest should be $VERSION"
-    done
+    for_version_places reject_other_versions
+}
+
+release_set_version() { # VERSION
+    [[ ${1-} =~ ^$VERSION_PATTERN$ ]] || misuse "set-version needs three numbers, such as $VERSION"
+    for_version_places replace_version "$1"
+    cargo update --quiet --workspace
 }
 
 release_program() {
@@ -213,10 +217,10 @@ if [[ ${1:--} == -* ]]; then
     usage
     exit
 fi
-declare -F "release_$1" > /dev/null || misuse "there is no step \"$1\""
+declare -F "release_${1//-/_}" > /dev/null || misuse "there is no step \"$1\""
 # Windows has no /var/tmp
 [[ -d /var/tmp ]] || : "${TMPDIR:=/tmp}"
 WORK=$(mktemp -d "${TMPDIR:-/var/tmp}/quorun-release.XXXXXX")
 trap 'stop_background; remove_work' EXIT
 find_proxies
-"release_$1" "${@:2}"
+"release_${1//-/_}" "${@:2}"

@@ -7,7 +7,7 @@ TEST_PROFILE=default
 TEST_TARGETS=(--workspace --tests)
 TEST_SELECTION=()
 # the version from which a cluster can be upgraded while it runs
-readonly LAST_RELEASE=c3814e9e2974767f916ffd4d150f11276d083fc6
+readonly LAST_RELEASE=81a9b2ecd1794a034623863e9f48ce34b760ae78
 
 # Runs cargo with the settings of the build that is tested: clippy is the compiler with more warnings. Debug information and
 # incremental compilation would only lengthen a build from nothing.

@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
 /// Image of the standard languages.
-const STANDARD: &str = "quorun/sandbox:0.3.0";
+const STANDARD: &str = concat!("quorun/sandbox:", env!("CARGO_PKG_VERSION"));
 
 /// Content of a registry: names with digests.
 type Registry = Arc<Mutex<BTreeSet<String>>>;

@@ -20,7 +20,7 @@ use super::{TEMPLATES, ZYGOTES};
 
 const IMAGE: &str = match option_env!("QUORUN_TEST_IMAGE") {
     Some(image) => image,
-    None => "quorun/sandbox:0.3.0",
+    None => concat!("quorun/sandbox:", env!("CARGO_PKG_VERSION")),
 };
 
 /// Enough memory for interpreters and gcc, and small enough to exhaust quickly.

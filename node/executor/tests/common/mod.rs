@@ -31,7 +31,7 @@ use tokio_util::sync::CancellationToken;
 /// Image of the Docker tests.
 pub const IMAGE: &str = match option_env!("QUORUN_TEST_IMAGE") {
     Some(image) => image,
-    None => "quorun/sandbox:0.3.0",
+    None => concat!("quorun/sandbox:", env!("CARGO_PKG_VERSION")),
 };
 
 /// Timeout for all operations. It is so long that only a hang reaches it.
