@@ -147,7 +147,7 @@ pub(super) async fn forward(
     parts: Arc<Dependencies>,
     forwarder: Arc<Forwarder>,
     leader: NodeId,
-    proposals: Vec<Proposal>,
+    mut proposals: Vec<Proposal>,
     slot: OwnedSemaphorePermit,
 ) -> AttemptResult {
     use v1::propose_reply::Result as Reply;
@@ -159,15 +159,10 @@ pub(super) async fn forward(
         .get(&leader)
         .map(|member| member.peer.clone());
     let client = address.and_then(|address| parts.peers.consensus(leader, &address).ok());
-    let Some(client) = client else {
+    let Some(mut client) = client else {
         return AttemptResult::Again { proposals, asked };
     };
     let deadline = last_deadline(&proposals, parts.time_limit);
-    let left = deadline.saturating_duration_since(Instant::now());
-    let request = v1::ProposeRequest {
-        commands: commands(&proposals),
-        deadline_ms: u64::try_from(left.as_millis()).unwrap_or(u64::MAX),
-    };
     let started = Instant::now();
     let mut status = parts.status.clone();
     let deposed = async {
@@ -176,18 +171,32 @@ pub(super) async fn forward(
             std::future::pending::<()>().await;
         }
     };
-    let called = hold(
-        timeout_at(deadline, forwarder.propose(leader, client, request)),
-        slot,
-        parts.time_limit,
-    );
-    let called = tokio::select! {
-        called = called => called,
-        // The old leader may be unresponsive, and there is a new one to ask.
-        () = deposed => return uncertain(proposals, asked),
+
+    let mut is_sent = false;
+    let call = async {
+        // A proposal whose deadline passes before the leader is reached has certainly no effect.
+        let stream = forwarder.connect(leader, &mut client).await?;
+        proposals.retain(Proposal::expose);
+        if proposals.is_empty() {
+            return Err(NoReply::NotSent);
+        }
+        is_sent = true;
+
+        let left = deadline.saturating_duration_since(Instant::now());
+        let request = v1::ProposeRequest {
+            commands: commands(&proposals),
+            deadline_ms: u64::try_from(left.as_millis()).unwrap_or(u64::MAX),
+        };
+        forwarder.propose(stream, client, request).await
     };
+    let called = tokio::select! {
+        called = hold(timeout_at(deadline, call), slot, parts.time_limit) => called.ok(),
+        // The old leader may be unresponsive, and there is a new one to ask.
+        () = deposed => None,
+    };
+
     match called {
-        Ok(Ok(reply)) => match reply.result {
+        Some(Ok(reply)) => match reply.result {
             Some(Reply::Replies(replies)) => {
                 parts.metrics.forward.took(started.elapsed());
                 let decoded: Result<Vec<_>, _> = replies
@@ -209,11 +218,12 @@ pub(super) async fn forward(
             Some(Reply::NotLeader(_)) => AttemptResult::Again { proposals, asked },
             Some(Reply::Unknown(_)) | None => uncertain(proposals, asked),
         },
-        Ok(Err(NoReply::NotSent)) => AttemptResult::Again { proposals, asked },
-        Ok(Err(NoReply::Broken(status))) => {
+        Some(Err(NoReply::NotSent)) => AttemptResult::Again { proposals, asked },
+        Some(Err(NoReply::Broken(status))) => {
             tracing::debug!(%status, target_node = leader, "a proposal was not answered");
             uncertain(proposals, asked)
         }
-        Err(_) => uncertain(proposals, asked),
+        None if is_sent => uncertain(proposals, asked),
+        None => AttemptResult::Again { proposals, asked },
     }
 }

@@ -9,34 +9,41 @@ use crate::network::{
     ConsensusClient, Exchange, IdleExchanges, LARGE_REQUEST, NoReply, never_sent,
 };
 
+type ProposalStream = Exchange<v1::ProposeRequest, v1::ProposeReply>;
+
 /// Sends batches to the leader, over streams that stay open.
 #[derive(Debug, Default)]
 pub(super) struct Forwarder(IdleExchanges<v1::ProposeRequest, v1::ProposeReply, IN_FLIGHT>);
 
 impl Forwarder {
+    /// Returns a stream that the leader has accepted. No command is sent for that.
+    pub(super) async fn connect(
+        &self,
+        leader: NodeId,
+        client: &mut ConsensusClient,
+    ) -> Result<ProposalStream, NoReply> {
+        if let Some(stream) = self.0.take(leader) {
+            return Ok(stream);
+        }
+        let opened = Exchange::open(leader, |requests| client.stream_propose(requests)).await;
+        opened.map_err(|status| {
+            tracing::debug!(%status, target_node = leader, "no stream for proposals");
+            NoReply::NotSent
+        })
+    }
+
     /// Sends a batch and waits for its reply. If the caller stops waiting, the stream is dropped
     /// together with the reply.
     pub(super) async fn propose(
         &self,
-        leader: NodeId,
-        mut client: ConsensusClient,
+        stream: ProposalStream,
+        client: ConsensusClient,
         request: v1::ProposeRequest,
     ) -> Result<v1::ProposeReply, NoReply> {
         if request.commands.iter().map(Bytes::len).sum::<usize>() >= LARGE_REQUEST {
+            self.0.keep(stream);
             return call(client, request).await;
         }
-        let stream = match self.0.take(leader) {
-            Some(stream) => stream,
-            None => {
-                match Exchange::open(leader, |requests| client.stream_propose(requests)).await {
-                    Ok(stream) => stream,
-                    Err(status) => {
-                        tracing::debug!(%status, target_node = leader, "no stream for proposals");
-                        return Err(NoReply::NotSent);
-                    }
-                }
-            }
-        };
         let (reply, stream) = stream.ask(request).await?;
         self.0.keep(stream);
         Ok(reply)
@@ -92,7 +99,8 @@ mod tests {
             commands: commands.clone(),
             deadline_ms: 1000,
         };
-        let reply = forwarder.propose(leader, client.clone(), request).await?;
+        let stream = forwarder.connect(leader, &mut client.clone()).await?;
+        let reply = forwarder.propose(stream, client.clone(), request).await?;
         let expected = v1::propose_reply::Result::Replies(v1::Replies { replies: commands });
         assert_eq!(reply.result, Some(expected));
         Ok(())
@@ -102,7 +110,7 @@ mod tests {
     async fn batches_to_one_leader_share_a_stream() {
         let (forwarder, peer) = (Forwarder::default(), Peer::default());
         let (served, client) = serve(&peer);
-        for (leader, size, streams) in [(2, LARGE_REQUEST, 0), (2, 1, 1), (2, 2, 1), (3, 3, 2)] {
+        for (leader, size, streams) in [(2, LARGE_REQUEST, 1), (2, 1, 1), (2, 2, 1), (3, 3, 2)] {
             propose(&forwarder, leader, &client, size).await.unwrap();
             assert_eq!(peer.streams.load(Ordering::Acquire), streams);
         }

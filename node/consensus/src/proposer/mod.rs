@@ -18,6 +18,8 @@
 
 mod attempt;
 mod forwarder;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -94,6 +96,17 @@ impl Proposal {
     fn abandoned(&self) -> bool {
         self.reply.is_closed() || self.deadline <= Instant::now()
     }
+
+    /// Notes that the commands are about to leave. Returns false if they must not, because the
+    /// caller may already have been told that they had no effect.
+    fn expose(&self) -> bool {
+        if self.abandoned() {
+            return false;
+        }
+        self.exposed.store(true, Ordering::SeqCst);
+        // The caller reads the flag after the deadline, which may have passed just now.
+        !self.abandoned()
+    }
 }
 
 /// Sending side of the proposer.
@@ -117,7 +130,7 @@ impl Proposer {
         match outcome {
             Some(Ok(replies)) => replies.into_iter().next().ok_or(ProposeError::Unknown),
             Some(Err(Refusal::Stopped)) => Err(ProposeError::Stopped),
-            _ if exposed.load(Ordering::Acquire) => Err(ProposeError::Unknown),
+            _ if exposed.load(Ordering::SeqCst) => Err(ProposeError::Unknown),
             _ => Err(ProposeError::Unavailable),
         }
     }
@@ -349,12 +362,12 @@ impl Loop {
             }
             count += next.commands.len();
             bytes += next.size;
-            next.exposed.store(true, Ordering::Release);
             proposals.push(next);
         }
         let parts = self.parts.clone();
         match target {
             Target::Here { raft, term } => {
+                proposals.retain(Proposal::expose);
                 if proposals.is_empty() && !self.scheduling {
                     return;
                 }
