@@ -4,6 +4,19 @@ ARG BASE=debian:trixie-slim
 # the same Debian, so that the C library fits
 ARG RUST=rust:1.95-slim-trixie
 
+# The workspace with empty programs and libraries. An edit of a source leaves this unchanged, and with it the layer of the
+# compiled dependencies. A cache mount would be shorter, but needs BuildKit.
+FROM ${RUST} AS outline
+WORKDIR /src
+COPY . .
+# target/host has the certificates of the machine that builds
+RUN set -eu; mkdir -p /outline target/host; \
+    cargo metadata --format-version 1 --no-deps --offline | grep -o '"src_path":"/src/[^"]*' | cut -d / -f 3- | while read -r file; do \
+        printf '#![allow(warnings)]\nfn main() {}\n' | install -D -m 644 /dev/stdin "$(realpath -m "/outline/$file")"; \
+    done; \
+    find . -name Cargo.toml -exec cp --parents -t /outline {} +; \
+    cp -R --parents -t /outline Cargo.lock .cargo node/consensus/base2histogram node/executor/build.rs sandbox/image/build/online target/host
+
 FROM ${RUST} AS program
 WORKDIR /src
 ARG PROFILE=release
@@ -11,12 +24,18 @@ ARG FEATURES=
 # jemalloc is built with make
 RUN [ -z "$FEATURES" ] || command -v make > /dev/null \
     || { apt-get update && apt-get install -y --no-install-recommends make && rm -rf /var/lib/apt/lists/*; }
+COPY --from=outline /outline .
+RUN set -eu; \
+    (cd target/host && sh ../../sandbox/image/build/online cargo fetch --locked --target host-tuple); \
+    cargo build --profile "$PROFILE" --features "$FEATURES" --locked -p quorun
+
 COPY . .
 # where a published program finds its release
 ARG QUORUN_RELEASES
-# target/host has the certificates of the machine that builds
-RUN set -eu; mkdir -p target/host; \
-    (cd target/host && sh ../../sandbox/image/build/online cargo fetch --locked --target host-tuple); \
+# Cargo goes by the times of files. All sources must look new, except those that openraft depends on.
+RUN set -eu; \
+    find node proto sandbox -name '*.rs' -exec touch {} +; \
+    find node/consensus/base2histogram -exec touch -d 2000-01-01 {} +; \
     cargo build --profile "$PROFILE" --features "$FEATURES" --locked -p quorun; \
     cp "target/$PROFILE/quorun" /quorun; \
     rm -rf target
