@@ -1,9 +1,9 @@
 //! Builds the warden as a static program, which is embedded in the node.
 //!
 //! A separate cargo process with its own target folder builds it. The outer cargo holds the lock of
-//! its target folder while this script runs, and may build for another purpose (debug, clippy,
-//! dynamic linking). All of these share one build. `QUORUN_WARDEN=/path` uses an existing program
-//! instead.
+//! its target folder while this script runs, and may build for another purpose (clippy, dynamic
+//! linking). All optimized nodes get the published warden, and all others one without optimization.
+//! `QUORUN_WARDEN=/path` uses an existing program instead.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -52,12 +52,17 @@ fn build(workspace: &Path, out: &Path) -> Result<PathBuf, String> {
     let triple = variable("TARGET")?;
     // `out` is target/PROFILE/build/PACKAGE/out.
     let target_dir = out.ancestors().nth(4).unwrap_or(out).join("warden");
+    let profile = match variable("PROFILE")?.as_str() {
+        "debug" => "warden-dev",
+        _ => "warden",
+    };
     let mut command = Command::new(variable("CARGO")?);
     command
         .current_dir(workspace)
         .args([
             "build",
-            "--profile=dist",
+            "--profile",
+            profile,
             "--locked",
             "--package",
             "quorun-warden",
@@ -103,19 +108,10 @@ fn build(workspace: &Path, out: &Path) -> Result<PathBuf, String> {
             command.env_remove(name);
         }
     }
-    // The warden is PID 1 of every sandbox, so it is built small and without unwinding. These
-    // settings are fixed, so that everybody builds the same program.
-    command
-        .env("RUSTC", variable("RUSTC")?)
-        .env(
-            "RUSTFLAGS",
-            "-C target-feature=+crt-static --cap-lints=warn",
-        )
-        .env("CARGO_PROFILE_DIST_PANIC", "abort")
-        .env("CARGO_PROFILE_DIST_LTO", "fat")
-        .env("CARGO_PROFILE_DIST_CODEGEN_UNITS", "1")
-        .env("CARGO_PROFILE_DIST_DEBUG", "none")
-        .env("CARGO_PROFILE_DIST_STRIP", "symbols");
+    command.env("RUSTC", variable("RUSTC")?).env(
+        "RUSTFLAGS",
+        "-C target-feature=+crt-static --cap-lints=warn",
+    );
     let result = command
         .output()
         .map_err(|error| format!("cargo for the warden: {error}"))?;
@@ -132,7 +128,7 @@ fn build(workspace: &Path, out: &Path) -> Result<PathBuf, String> {
             result.status
         ));
     }
-    Ok(target_dir.join(triple).join("dist").join("quorun-warden"))
+    Ok(target_dir.join(triple).join(profile).join("quorun-warden"))
 }
 
 /// Returns whether the linker has missed a part of the static C library.

@@ -157,7 +157,7 @@ macos() {
 }
 
 arm64() {
-    QUORUN_WARDEN=${QUORUN_WARDEN:-$tree/target/warden/x86_64-unknown-linux-gnu/dist/quorun-warden} \
+    QUORUN_WARDEN=${QUORUN_WARDEN:-$tree/target/warden/x86_64-unknown-linux-gnu/warden/quorun-warden} \
         CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc cargo_for aarch64-unknown-linux-gnu build
     client=(qemu-aarch64 -L /usr/aarch64-linux-gnu "$CARGO_TARGET_DIR/aarch64-unknown-linux-gnu/debug/quorun")
     start_node "${client[@]}"

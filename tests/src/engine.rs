@@ -27,14 +27,20 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// Connects to the engine. It is [`required`] for the test.
+    /// Connects to an engine that has the standard image. Both are [`required`] for the test.
     pub async fn find() -> Self {
+        Self::with_image(&standard_image()).await
+    }
+
+    /// Connects to an engine that has this image. Both are [`required`] for the test.
+    pub async fn with_image(image: &str) -> Self {
         let found = match bollard::Docker::connect_with_defaults() {
-            Ok(docker) => docker.ping().await.map(|_| Self { docker }),
+            Ok(docker) => docker.inspect_image(image).await.map(|_| Self { docker }),
             Err(error) => Err(error),
         };
-        let found = found.map_err(|error| format!("there is no container engine: {error}"));
-        required(found)
+        required(
+            found.map_err(|error| format!("there is no container engine with {image}: {error}")),
+        )
     }
 
     /// Returns the containers of a cluster, running or not.

@@ -29,6 +29,7 @@ pub mod python;
 pub mod raw;
 pub mod shared;
 pub mod shim;
+pub mod sick_cluster;
 pub mod slots;
 pub mod tokens;
 pub mod typescript;

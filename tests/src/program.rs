@@ -6,6 +6,14 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
+/// The program that cargo has built together with the running test.
+static BUILT: OnceLock<PathBuf> = OnceLock::new();
+
+/// Names the program that cargo has built for this test, which then starts no build.
+pub fn use_built(path: &str) {
+    BUILT.get_or_init(|| path.into());
+}
+
 /// Returns the path of the `quorun` program: the value of `QUORUN_BIN`, or else a build in the
 /// profile of the running test.
 ///
@@ -23,7 +31,7 @@ pub fn quorun() -> &'static Path {
             );
             path
         }
-        None => build_once(),
+        None => BUILT.get_or_init(build_once).clone(),
     })
 }
 
@@ -102,10 +110,10 @@ fn build(folder: &Path) {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command
         .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."))
-        .args(["build", "--quiet", "--bin", "quorun", "--profile", profile]);
+        .args(["build", "--quiet", "--package=quorun", "--profile", profile]);
     if profile == "dev" {
         // The dependencies then have the features of the tests' build, and are not compiled again.
-        command.args(["--workspace", "--test", "cluster"]);
+        command.arg("--package=quorun-features");
     }
     // Build scripts run again if they see other values of these, which cargo sets for a test.
     for (name, _) in std::env::vars_os() {

@@ -29,7 +29,6 @@ mod engine_faults;
 mod engines;
 mod environments;
 mod executor_nodes;
-mod failover;
 mod federation;
 mod files;
 mod jobs;

@@ -1,31 +1,18 @@
 //! A sick node is no worse than a dead one: work finishes while its fault lasts, and the node returns
 //! afterwards. A cluster in which no node is worse than the others gives up nothing.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use quorun_tests::chaos::caller::Caller;
 use quorun_tests::chaos::cluster::{ChaosCluster, Shape, label_of};
 use quorun_tests::chaos::plan::Sickness;
-use quorun_tests::chaos::sick::{Alarms, Role, Sentinel, Session, SickNode, Work};
-use quorun_tests::cluster::ELECTION_MS;
+use quorun_tests::chaos::sick::{Alarms, Role, Sentinel, Session, SickNode};
+use quorun_tests::sick_cluster::{
+    HEALTHY, NOTICED, SICK, is_worked_around, processes, run, until_unready,
+};
 use quorun_tests::{Engine, Executor, LONG, eventually, within};
 use serde_json::json;
-
-/// The node that gets the fault, and the others.
-const SICK: u64 = 3;
-const HEALTHY: [u64; 2] = [1, 2];
-/// Time limit for a fault to be noticed, on a busy machine.
-const NOTICED: Duration = Duration::from_secs(90);
-
-fn processes() -> Shape {
-    Shape {
-        // Only the fault may change the leader, however busy the machine is.
-        env: vec![(ELECTION_MS.0.to_owned(), "1000".to_owned())],
-        ..Shape::default()
-    }
-}
 
 async fn containers() -> Shape {
     Engine::find().await;
@@ -34,27 +21,6 @@ async fn containers() -> Shape {
         slots: 1,
         ..processes()
     }
-}
-
-/// Runs a test with a client of the healthy nodes. The test returns `None` after a violation.
-async fn run(shape: Shape, test: impl AsyncFnOnce(&ChaosCluster, Caller<'_>) -> Option<()>) {
-    let cluster = ChaosCluster::start(&shape, Arc::default()).await;
-    let caller = Caller::of_fault(&cluster).avoiding(SICK);
-    let ended = Box::pin(test(&cluster, caller)).await;
-
-    let violations = cluster.history.violations();
-    assert!(ended.is_some() && violations.is_empty(), "{violations:#?}");
-}
-
-async fn until_unready(cluster: &ChaosCluster) {
-    within(NOTICED, "the sick node is not ready", async || {
-        let answer = cluster.client(SICK, LONG).get("/readyz").await;
-        match answer.status.as_u16() {
-            503 => Ok(()),
-            _ => Err(answer.text()),
-        }
-    })
-    .await;
 }
 
 /// Waits until a healthy node shows that the sick one lacks an ability, and why.
@@ -69,30 +35,6 @@ async fn until_unable(cluster: &ChaosCluster, ability: &str) {
         Err(status)
     })
     .await;
-}
-
-async fn is_worked_around(role: Role, sickness: Sickness) {
-    run(processes(), async |cluster, _| {
-        let work = Work::on(cluster, SICK, role).await?;
-        let sick = SickNode::new(cluster, SICK, sickness);
-        work.finish(&sick).await?;
-
-        assert!(sick.has_met_fault());
-        cluster.leader_among(&HEALTHY, NOTICED).await.unwrap();
-        until_unready(cluster).await;
-        sick.cure().await
-    })
-    .await;
-}
-
-#[test]
-async fn leader_with_stalled_disk_is_replaced() {
-    is_worked_around(Role::Leader, Sickness::StalledDisk).await;
-}
-
-#[test]
-async fn follower_with_stalled_disk_loses_its_work() {
-    is_worked_around(Role::Follower, Sickness::StalledDisk).await;
 }
 
 #[test]

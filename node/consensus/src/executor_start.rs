@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use quorun_ledger::NodeId;
 use quorun_metrics::Histogram;
+use quorun_opaque::OpaqueArc;
 use quorun_storage::Member;
 use tokio::sync::{mpsc, watch};
 
@@ -62,7 +63,7 @@ pub(crate) fn start(
         time_limit,
     });
     tokio::spawn(reading);
-    let shared = Arc::new(Shared {
+    let shared = OpaqueArc::new(Shared {
         id,
         members: options.members,
         role: Role::Executor(upstream),

@@ -9,6 +9,7 @@ use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{InitializeError, RaftError};
 use quorun_ledger::{Command, NodeId, Reply, StateHash, View};
+use quorun_opaque::OpaqueArc;
 use quorun_storage::{Backup, ClusterId, LedgerStore, Member, Origin, blocking, failure};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
@@ -27,7 +28,7 @@ use crate::status::Status;
 /// Handle of a node's consensus. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Handle {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: OpaqueArc<Shared>,
 }
 
 #[derive(Debug)]

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures::Stream;
 use quorun_ledger::NodeId;
+use quorun_opaque::OpaqueArc;
 use quorun_proto::v1::consensus_server::ConsensusServer;
 use quorun_storage::{LedgerStore, LogStore, failure, is_damage};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -291,7 +292,7 @@ where
     tokio::spawn(reading);
 
     let handle = Handle {
-        shared: Arc::new(Shared {
+        shared: OpaqueArc::new(Shared {
             id: options.id,
             members: options.members,
             role: Role::Member {

@@ -14,8 +14,10 @@ pub mod retry_after;
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
+
+use quorun_opaque::OpaqueArc;
 
 use crate::admission::retry_after::RetryEstimator;
 
@@ -116,7 +118,7 @@ struct Inner {
 /// Admission control of this node. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct AdmissionControl {
-    inner: Arc<Inner>,
+    inner: OpaqueArc<Inner>,
 }
 
 impl AdmissionControl {
@@ -124,7 +126,7 @@ impl AdmissionControl {
     #[must_use]
     pub fn new(bounds: Bounds) -> Self {
         Self {
-            inner: Arc::new(Inner {
+            inner: OpaqueArc::new(Inner {
                 bounds,
                 node: Default::default(),
                 freed: Default::default(),

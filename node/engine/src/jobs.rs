@@ -25,6 +25,7 @@ use quorun_ledger::{
     Command, Job, JobFilter, JobId, JobPage, JobSpec, JobState, NodeId, Output, QueueBound,
     Rejection, Reply,
 };
+use quorun_opaque::OpaqueArc;
 
 use crate::admission::disk_space::DiskSpace;
 use crate::admission::retry_after::RetryEstimator;
@@ -56,7 +57,7 @@ const _: () = assert!(MIN_RETENTION.as_secs() >= 3 * DEADLINE.as_secs());
 /// The cluster's jobs, accessed through this node.
 #[derive(Clone)]
 pub struct Jobs {
-    inner: Arc<Inner>,
+    inner: OpaqueArc<Inner>,
 }
 
 struct Inner {
@@ -106,7 +107,7 @@ impl Jobs {
     #[must_use]
     pub fn new(parts: Parts) -> Self {
         Self {
-            inner: Arc::new(Inner {
+            inner: OpaqueArc::new(Inner {
                 node: parts.node,
                 consensus: parts.consensus,
                 watchers: parts.watchers,

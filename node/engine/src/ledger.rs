@@ -1,6 +1,7 @@
 //! Access to the ledger: reads of this node's copy that do not block the async threads, and
 //! proposals.
 
+use std::any::Any;
 use std::time::Duration;
 
 use quorun_consensus::{Handle, ProposeError, Records};
@@ -61,6 +62,16 @@ where
     F: FnOnce(&View<Records>) -> Result<T, StoreError> + Send + 'static,
     T: Send + 'static,
 {
+    let answer = read_any(consensus, Box::new(|view| Ok(Box::new(question(view)?)))).await?;
+    Ok(*answer.downcast().expect("the type that was boxed above"))
+}
+
+type AnyAnswer = Box<dyn Any + Send>;
+type AnyQuestion = Box<dyn FnOnce(&View<Records>) -> Result<AnyAnswer, StoreError> + Send>;
+
+/// Has no type parameter, because tokio's code for a task is compiled anew for each type of closure
+/// and of result.
+async fn read_any(consensus: &Handle, question: AnyQuestion) -> Result<AnyAnswer, ReadFailed> {
     let view = consensus.view();
     #[cfg(feature = "simulation")]
     if turmoil::in_simulation() {

@@ -27,7 +27,10 @@ async fn main() {
         .parse()
         .unwrap();
     let memory_kb: u64 = argument("--memory-kb", "262144").parse().unwrap();
-    let image = argument("--image", concat!("quorun/sandbox:", env!("CARGO_PKG_VERSION")));
+    let image = argument(
+        "--image",
+        concat!("quorun/sandbox:", env!("CARGO_PKG_VERSION")),
+    );
     let folder = std::env::temp_dir().join(format!("quorun-warm-{}", std::process::id()));
     let labels = Labels {
         cluster: format!("warm-{}", std::process::id()),

@@ -11,12 +11,13 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::{fmt, io};
 
 use bytes::Bytes;
 use quorun_ledger::job::Compile;
 use quorun_ledger::{Content, codec};
+use quorun_opaque::OpaqueArc;
 use quorun_warden::protocol::VERSION;
 
 use crate::task::{self, Task};
@@ -104,7 +105,7 @@ pub(crate) struct Artefact {
 /// Handle to the artefacts of this node. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Artefacts {
-    shared: Arc<Shared>,
+    shared: OpaqueArc<Shared>,
 }
 
 #[derive(Debug)]
@@ -159,7 +160,7 @@ impl Artefacts {
             index.insert(key, bytes);
         }
         let artefacts = Self {
-            shared: Arc::new(Shared {
+            shared: OpaqueArc::new(Shared {
                 folder,
                 capacity,
                 index: Mutex::new(index),

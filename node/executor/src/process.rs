@@ -44,10 +44,10 @@ impl Processes {
         // The warden and its jobs run in other folders, so the paths must be absolute.
         let data_dir = data_dir.canonicalize()?;
         let program = data_dir.join(format!("quorun-warden-{}", *warden::HASH));
-        if std::fs::read(&program).ok().as_deref() != Some(warden::PROGRAM) {
+        if std::fs::read(&program).ok().as_deref() != Some(*warden::PROGRAM) {
             let unfinished = program.with_extension(format!("new-{}", std::process::id()));
             let mut file = std::fs::File::create(&unfinished)?;
-            file.write_all(warden::PROGRAM)?;
+            file.write_all(*warden::PROGRAM)?;
             file.set_permissions(std::fs::Permissions::from_mode(0o755))?;
             // Synced before the rename, so that a file with the final name is complete even after a
             // power failure.

@@ -196,9 +196,11 @@ impl Routes {
 /// Builds the service that answers clients.
 pub fn router(routes: Routes, app: App) -> Router {
     let parameters = Arc::new(routes.parameters);
-    // One stack of layers, from the outermost to the innermost. Each call of `Router::layer` would
-    // box every route again, for each request.
-    let layers = ServiceBuilder::new()
+
+    // The layers, from the outermost to the innermost. Each call of `Router::layer` boxes every
+    // route again, for each request. But the time to check the type of a stack grows exponentially
+    // with its height, so there are three.
+    let outer = ServiceBuilder::new()
         .layer(from_fn_with_state(
             app.requests.clone(),
             request_metrics::count,
@@ -213,7 +215,8 @@ pub fn router(routes: Routes, app: App) -> Router {
         ))
         .layer(option_layer(cors::listed(&app.options.access.origins)))
         .layer(from_fn(routes.adapt))
-        .layer(from_fn_with_state(app.membership.clone(), health::serving))
+        .layer(from_fn_with_state(app.membership.clone(), health::serving));
+    let middle = ServiceBuilder::new()
         .layer(option_layer(app.options.audit_log.is_some().then(|| {
             from_fn_with_state(Arc::clone(&app.options), audit::record)
         })))
@@ -226,7 +229,8 @@ pub fn router(routes: Routes, app: App) -> Router {
         ))
         .layer(option_layer(app.options.federation.clone().map(|all| {
             from_fn_with_state((app.clone(), all), federation::route)
-        })))
+        })));
+    let inner = ServiceBuilder::new()
         .layer(option_layer(app.options.access.tokens.is_some().then(
             || from_fn_with_state(app.jobs.clone(), authorization::only_own_jobs),
         )))
@@ -241,11 +245,14 @@ pub fn router(routes: Routes, app: App) -> Router {
         .layer(from_fn_with_state(parameters, query::reject_unknown))
         // The handlers read bodies themselves, each with its own limit.
         .layer(DefaultBodyLimit::disable());
+
     routes
         .router
         .fallback(unknown_path)
         .method_not_allowed_fallback(wrong_method)
-        .layer(layers)
+        .layer(inner)
+        .layer(middle)
+        .layer(outer)
         .with_state(app)
 }
 

@@ -5,15 +5,15 @@
 //! state hash requires.
 
 mod decoder;
+mod encoder;
 #[cfg(test)]
 mod tests;
 mod tokens;
 
-use std::io::Write;
-
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use self::encoder::Encoder;
 pub use self::tokens::Malformed;
 
 /// Record version that this program writes, except for values with version [`RULED`].
@@ -43,8 +43,7 @@ pub enum DecodeError {
 /// Encodes a value.
 ///
 /// # Panics
-/// Never for the types of this crate: encoding to memory fails only for values that MessagePack
-/// cannot express.
+/// Panics for a type with 128-bit numbers or flattened fields. This crate has none.
 #[must_use]
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     encode_as(VERSION, value)
@@ -57,21 +56,24 @@ pub(crate) fn encode_ruled<T: Serialize>(value: &T) -> Vec<u8> {
 
 fn encode_as<T: Serialize>(version: u8, value: &T) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(USUAL);
-    write_as(version, value, &mut bytes);
+    bytes.push(version);
+    write(value, Encoder::Append(&mut bytes));
     bytes.shrink_to_fit();
     bytes
 }
 
-/// Encodes a value into a writer that never fails and accepts all bytes.
-pub(crate) fn write<T: Serialize>(value: &T, into: &mut impl Write) {
-    write_as(VERSION, value, into);
+/// Returns the length of a value's encoding in bytes, with the version byte.
+pub(crate) fn encoded_len<T: Serialize>(value: &T) -> u64 {
+    let mut count = 1;
+    write(value, Encoder::Count(&mut count));
+    count
 }
 
-fn write_as<T: Serialize>(version: u8, value: &T, into: &mut impl Write) {
-    let version = into.write_all(&[version]);
-    debug_assert!(version.is_ok(), "{version:?}");
-    let written = value.serialize(&mut rmp_serde::Serializer::new(into).with_struct_map());
-    debug_assert!(written.is_ok(), "{written:?}");
+fn write<T: Serialize>(value: &T, mut encoder: Encoder<'_>) {
+    // Only the type can cause an error, never the value. Half a record must not be stored.
+    value
+        .serialize(&mut encoder)
+        .expect("a type that the codec supports");
 }
 
 /// Decodes a value.

@@ -7,12 +7,8 @@
 //! size therefore changes only when data is added to the job: its submission, its result, or an
 //! attempt to deliver its callback.
 
-use std::io;
-
-use serde::Serialize;
-
 use crate::callback::{Callback, DeliveryAttempt};
-use crate::codec;
+use crate::codec::encoded_len;
 use crate::job::{JobSpec, Outcome, Output};
 use crate::session::SessionSettings;
 
@@ -35,27 +31,6 @@ pub const REPLACEMENT: u64 = 224;
 /// Overhead of an encoded string, in bytes.
 const TEXT: u64 = 5;
 
-/// Writer that only counts bytes.
-struct Count(u64);
-
-impl io::Write for Count {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0 += bytes.len() as u64;
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-/// Returns the length of a value's encoding, in bytes.
-fn encoded<T: Serialize>(value: &T) -> u64 {
-    let mut count = Count(0);
-    codec::write(value, &mut count);
-    count.0
-}
-
 const fn text(text: &str) -> u64 {
     text.len() as u64 + TEXT
 }
@@ -64,7 +39,7 @@ const fn text(text: &str) -> u64 {
 #[must_use]
 pub fn of_submission(spec: &JobSpec, key: Option<&str>) -> u64 {
     let owner = spec.owner_name();
-    let submitted = RECORD + JOB_KEY + encoded(spec);
+    let submitted = RECORD + JOB_KEY + encoded_len(spec);
     let labels: u64 = spec.labels.iter().map(|label| text(label)).sum();
     let requires: u64 = spec
         .requires
@@ -77,19 +52,19 @@ pub fn of_submission(spec: &JobSpec, key: Option<&str>) -> u64 {
     let of_job = of_job
         + problem.map_or(0, |problem| text(&problem.name) + text("problem"))
         + spec.environment.as_ref().map_or(0, |own| {
-            text("environment") + encoded(&(&own.name, uuid::Uuid::nil()))
+            text("environment") + encoded_len(&(&own.name, uuid::Uuid::nil()))
         })
         + spec
             .rejudge
-            .map_or(0, |job| encoded(&job) + text("rejudge"))
+            .map_or(0, |job| encoded_len(&job) + text("rejudge"))
         + spec
             .session
             .as_ref()
-            .map_or(0, |session| RECORD + 2 * encoded(session))
+            .map_or(0, |session| RECORD + 2 * encoded_len(session))
         + spec
             .run
             .as_ref()
-            .map_or(0, |run| 2 * encoded(&run.provider));
+            .map_or(0, |run| 2 * encoded_len(&run.provider));
     let job = RECORD + JOB_KEY + JOB + of_job;
     // A job has at most two of these at a time. A queued job has a queue entry, a running one an
     // attempt of its node, and a finished one entries in the expiry and age indexes.
@@ -116,17 +91,17 @@ fn of_delivery(callback: &Callback) -> u64 {
 /// Returns the size of a session's record and of its entry in the index by owner, in bytes.
 #[must_use]
 pub fn of_session(settings: &SessionSettings) -> u64 {
-    2 * (RECORD + JOB_KEY) + encoded(settings)
+    2 * (RECORD + JOB_KEY) + encoded_len(settings)
 }
 
 /// Returns the size that a result adds to a job's records, in bytes.
 #[must_use]
 pub fn of_result(outcome: &Outcome, output: &Output) -> u64 {
-    RECORD + JOB_KEY + encoded(output) + encoded(outcome)
+    RECORD + JOB_KEY + encoded_len(output) + encoded_len(outcome)
 }
 
 /// Returns the size that an attempt to deliver the callback adds to a job's records, in bytes.
 #[must_use]
 pub fn of_attempt(attempt: &DeliveryAttempt) -> u64 {
-    encoded(attempt)
+    encoded_len(attempt)
 }

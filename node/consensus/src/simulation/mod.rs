@@ -175,6 +175,9 @@ pub(crate) async fn stamped(term: u64, batch: &[u8]) {
 
 /// Checks the invariants for an entry that a node applies.
 pub(crate) fn applied(index: u64, term: u64, batch: Option<&[u8]>) {
+    if !active() {
+        return;
+    }
     let stamped_ms = batch
         .and_then(|batch| Batch::from_record(batch).ok())
         .map(|batch: Batch| batch.time_ms);

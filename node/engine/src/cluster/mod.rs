@@ -19,11 +19,10 @@ pub mod reconciler;
 pub mod scheduler;
 pub mod settings;
 
-use std::sync::Arc;
-
 use futures::future::BoxFuture;
 use quorun_consensus::{ClusterId, Handle};
 use quorun_ledger::{Command, Reply};
+use quorun_opaque::OpaqueArc;
 
 use crate::cluster::liveness::Liveness;
 use crate::cluster::membership::Membership;
@@ -37,7 +36,7 @@ pub use overview::{Overview, Readiness};
 /// Service through which operators inspect and change the cluster. Cheap to clone.
 #[derive(Clone)]
 pub struct Cluster {
-    inner: Arc<Inner>,
+    inner: OpaqueArc<Inner>,
 }
 
 struct Inner {
@@ -59,7 +58,7 @@ impl Cluster {
         settings: ClusterSettings,
     ) -> Self {
         Self {
-            inner: Arc::new(Inner {
+            inner: OpaqueArc::new(Inner {
                 id,
                 consensus,
                 membership,

@@ -51,8 +51,8 @@ mod sweep;
 mod voting;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -61,6 +61,7 @@ use quorun_files::{FileStore, Reader, Upload};
 use quorun_ledger::{
     Command, FileFilter, FileHash, FilePage, NodeId, Rejection, Reply, StoredFile,
 };
+use quorun_opaque::OpaqueArc;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tracing::{debug, info};
@@ -99,7 +100,7 @@ pub struct FileLimits {
 /// The cluster's files, accessed through this node. Cheap to clone.
 #[derive(Clone)]
 pub struct Files {
-    pub(crate) inner: Arc<Inner>,
+    pub(crate) inner: OpaqueArc<Inner>,
 }
 
 pub(crate) struct Inner {
@@ -174,7 +175,7 @@ impl Files {
         objects: Option<Objects>,
     ) -> Self {
         Self {
-            inner: Arc::new(Inner {
+            inner: OpaqueArc::new(Inner {
                 node,
                 store,
                 consensus,

@@ -1,7 +1,6 @@
 //! Operations on several jobs at once (submit, wait, cancel), and the state of the queue.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
@@ -112,7 +111,7 @@ impl Jobs {
     ) -> BoxFuture<'_, Result<Vec<Accepted>, Error>> {
         Box::pin(async move {
             permit.set_owners(&mut jobs);
-            let inner = Arc::clone(&self.inner);
+            let inner = self.inner.clone();
             inner.metrics.http.since(permit.began);
             let task = tokio::spawn(async move {
                 let submissions: Vec<Submission> = jobs
@@ -183,7 +182,7 @@ impl Jobs {
     ) -> BoxFuture<'_, Result<Vec<Result<Accepted, Error>>, Error>> {
         Box::pin(async move {
             permit.set_owners(&mut jobs);
-            let inner = Arc::clone(&self.inner);
+            let inner = self.inner.clone();
             inner.metrics.http.since(permit.began);
             let task = tokio::spawn(async move {
                 // Propose all jobs at once. The proposer batches what is there, in this order.

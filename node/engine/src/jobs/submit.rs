@@ -148,7 +148,7 @@ impl Jobs {
     ) -> BoxFuture<'_, Result<Accepted, Error>> {
         Box::pin(async move {
             permit.set_owner(&mut spec, key.as_mut());
-            let inner = Arc::clone(&self.inner);
+            let inner = self.inner.clone();
             inner.metrics.http.since(permit.began);
             let task = tokio::spawn(async move {
                 let _span = permit.trace.map(|trace| trace.span("commit submission"));

@@ -8,6 +8,7 @@ use futures::future::{BoxFuture, join_all};
 use quorun_consensus::Handle;
 use quorun_executor::Executor;
 use quorun_ledger::{Limits, NodeId};
+use quorun_opaque::OpaqueArc;
 use quorun_proto::v1::{Blank, LanguageReport};
 use tokio_util::sync::CancellationToken;
 
@@ -25,7 +26,7 @@ const VERSION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Service through which clients read the languages and admins change them. Cheap to clone.
 #[derive(Clone)]
 pub struct Catalogue {
-    pub(super) parts: Arc<Parts>,
+    pub(super) parts: OpaqueArc<Parts>,
     cache: Arc<tokio::sync::Mutex<Option<Query>>>,
 }
 
@@ -178,7 +179,7 @@ impl Catalogue {
     #[must_use]
     pub fn new(parts: Parts) -> Self {
         Self {
-            parts: Arc::new(parts),
+            parts: OpaqueArc::new(parts),
             cache: Arc::default(),
         }
     }

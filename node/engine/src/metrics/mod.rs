@@ -8,13 +8,12 @@
 
 mod callbacks;
 
-use std::sync::Arc;
-
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use quorun_ledger::{Completion, Verdict};
 use quorun_metrics::Histogram;
+use quorun_opaque::OpaqueArc;
 
 use crate::admission::{LimitExceeded, Resource, Scope};
 
@@ -127,7 +126,7 @@ impl Abort {
 /// Events that a node counts. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Metrics {
-    inner: Arc<Inner>,
+    inner: OpaqueArc<Inner>,
 }
 
 impl std::ops::Deref for Metrics {
@@ -247,7 +246,7 @@ impl Default for Metrics {
             registry,
         };
         Self {
-            inner: Arc::new(inner),
+            inner: OpaqueArc::new(inner),
         }
     }
 }

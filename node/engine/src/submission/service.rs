@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorun_consensus::Handle;
 use quorun_ledger::{Content, FileHash, IdempotencyKey, JobSpec, StoredContent};
+use quorun_opaque::OpaqueArc;
 
 use super::draft::{Data, Draft};
 use super::end_user::end_user_of;
@@ -57,7 +58,7 @@ pub struct Parts {
 /// Turns drafts into jobs and problems. Cheap to clone.
 #[derive(Clone)]
 pub struct Submissions {
-    pub(super) inner: Arc<Parts>,
+    pub(super) inner: OpaqueArc<Parts>,
     pub(super) builds: Builds,
 }
 
@@ -67,7 +68,7 @@ impl Submissions {
     pub fn new(parts: Parts) -> Self {
         Self {
             builds: Builds::new(parts.files.clone()),
-            inner: Arc::new(parts),
+            inner: OpaqueArc::new(parts),
         }
     }
 

@@ -159,7 +159,7 @@ fn warden_archive(volume: Volume) -> io::Result<Bytes> {
     }
     // The warden comes last, so a volume that has it is complete.
     let kernel = kernel::beside_warden().filter(|_| volume == Volume::Machines);
-    for (name, content) in kernel.chain([(WARDEN_NAME.to_owned(), warden::PROGRAM)]) {
+    for (name, content) in kernel.chain([(WARDEN_NAME.to_owned(), *warden::PROGRAM)]) {
         let mut header = tar::Header::new_gnu();
         header.set_size(content.len() as u64);
         header.set_mode(0o755);
@@ -187,5 +187,5 @@ async fn holds_warden(client: &bollard::Docker, helper: &str) -> bool {
         .entries()
         .and_then(|mut entries| entries.next().transpose())
         .and_then(|entry| entry.map_or(Ok(0), |mut entry| entry.read_to_end(&mut found)));
-    read.is_ok() && found == warden::PROGRAM
+    read.is_ok() && found == *warden::PROGRAM
 }

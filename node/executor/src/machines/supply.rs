@@ -10,6 +10,7 @@ use futures::TryFutureExt as _;
 use futures::future::BoxFuture;
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::{FileHash, Limits};
+use quorun_opaque::OpaqueArc;
 use quorun_warden::protocol::channels::{Connection, Side};
 use quorun_warden::protocol::machine::{Call, ImageFolder};
 use tokio::sync::{OnceCell, Semaphore};
@@ -112,7 +113,7 @@ pub struct CacheSizes {
 
 /// Source of a node's machines. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct MachineSupply(Arc<Inner>);
+pub struct MachineSupply(OpaqueArc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
@@ -182,7 +183,7 @@ struct Started {
 
 impl MachineSupply {
     pub(crate) fn new(pool: Pool, health: HealthState, options: &Options) -> Self {
-        Self(Arc::new(Inner {
+        Self(OpaqueArc::new(Inner {
             pool,
             health,
             images: ImageCache::open(
@@ -560,7 +561,7 @@ impl MachineSupply {
 
     /// Makes a container in a task, so that a caller who gives up leaves none behind.
     fn make(&self, kind: Kind) -> JoinHandle<io::Result<Container>> {
-        let inner = Arc::clone(&self.0);
+        let inner = self.0.clone();
         tokio::spawn(async move {
             let turn = inner
                 .closing

@@ -23,6 +23,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Instant;
 
+use quorun_opaque::OpaqueArc;
 use tokio::sync::{Notify, oneshot};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -40,7 +41,7 @@ use crate::backend_types::{CreateError, SandboxHandle, SandboxKey};
 /// Handle to the pool. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Pool {
-    shared: Arc<Shared>,
+    shared: OpaqueArc<Shared>,
 }
 
 #[derive(Debug)]
@@ -63,7 +64,7 @@ impl Pool {
     pub(crate) fn new(backend: Backend, config: PoolConfig) -> Self {
         let state = PoolState::new(&config, Instant::now());
         Self {
-            shared: Arc::new(Shared {
+            shared: OpaqueArc::new(Shared {
                 backend,
                 config: RwLock::new(Arc::new(config)),
                 state: Mutex::new(state),

@@ -25,6 +25,7 @@ use quorun_engine::problems::Problems;
 use quorun_engine::rejudgings::Rejudgings;
 use quorun_engine::submission::Submissions;
 use quorun_ledger::NodeId;
+use quorun_opaque::OpaqueArc;
 use quorun_sessions::Sessions;
 use tokio_util::sync::CancellationToken;
 
@@ -37,7 +38,7 @@ pub use shutdown::Shutdown;
 
 /// Shared state of all handlers. Every layer clones it for every request, so cloning is cheap.
 #[derive(Clone)]
-pub struct App(Arc<AppState>);
+pub struct App(OpaqueArc<AppState>);
 
 /// Settings of the HTTP API.
 #[derive(Debug)]
@@ -113,6 +114,6 @@ impl Deref for App {
 
 impl From<AppState> for App {
     fn from(state: AppState) -> Self {
-        Self(Arc::new(state))
+        Self(OpaqueArc::new(state))
     }
 }

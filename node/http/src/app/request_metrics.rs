@@ -6,7 +6,6 @@
 
 use std::fmt::{self, Write as _};
 use std::hash::{Hash, Hasher};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::extract::{MatchedPath, Request, State};
@@ -18,6 +17,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use quorun_metrics::Histogram;
+use quorun_opaque::OpaqueArc;
 
 /// Methods that the routes have.
 const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
@@ -69,7 +69,7 @@ type Status = [(&'static str, u16); 1];
 
 /// Numbers and durations of the requests that a node has answered. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct RequestMetrics(Arc<Inner>);
+pub struct RequestMetrics(OpaqueArc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
@@ -89,7 +89,7 @@ impl Default for RequestMetrics {
             "From the head of a request to the head of its answer; routes that were asked for",
             times.clone(),
         );
-        Self(Arc::new(Inner {
+        Self(OpaqueArc::new(Inner {
             counts,
             times,
             registry,

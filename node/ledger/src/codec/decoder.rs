@@ -19,8 +19,8 @@ use serde::{Deserialize, forward_to_deserialize_any};
 
 use super::tokens::{Malformed, Token, Tokens};
 
-/// Maximum number of nested collections, which bounds the stack. No type of the ledger is recursive,
-/// so only the value of an unknown field can come near it.
+/// Maximum number of nested collections, which bounds the stack. No request decides how deep a
+/// record is, so only damaged bytes come near it.
 pub(super) const MAX_DEPTH: u32 = 64;
 
 /// Decodes the value with which the bytes begin.
@@ -59,7 +59,7 @@ impl<'de> Decoder<'de> {
     fn open_variant(&mut self, expected: &dyn Expected) -> Result<Variant<'_, 'de>, Malformed> {
         match self.tokens.read()? {
             Token::Text(name) => Ok(Variant {
-                name: check_utf8(name)?,
+                name,
                 content: self.open(0)?,
             }),
             Token::Map(1) => Ok(Variant {
@@ -73,7 +73,7 @@ impl<'de> Decoder<'de> {
     #[inline(never)]
     fn read_name(&mut self) -> Result<&'de str, Malformed> {
         match self.tokens.read()? {
-            Token::Text(name) => check_utf8(name),
+            Token::Text(name) => Ok(name),
             other => Err(other.mismatch(&"the name of a field or variant")),
         }
     }
@@ -90,10 +90,6 @@ impl<'de> Decoder<'de> {
             unread: length,
         })
     }
-}
-
-fn check_utf8(bytes: &[u8]) -> Result<&str, Malformed> {
-    str::from_utf8(bytes).map_err(Malformed::custom)
 }
 
 impl<'de> Deserializer<'de> for &mut Decoder<'de> {
@@ -115,7 +111,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
             Token::Unsigned(value) => visitor.visit_u64(value),
             Token::Signed(value) => visitor.visit_i64(value),
             Token::Float(value) => visitor.visit_f64(value),
-            Token::Text(text) => visitor.visit_borrowed_str(check_utf8(text)?),
+            Token::Text(text) => visitor.visit_borrowed_str(text),
             Token::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
             Token::Array(length) => self.open(length)?.visit_array(visitor),
             Token::Map(length) => visitor.visit_map(self.open(length)?),

@@ -1,4 +1,4 @@
-//! Compares the decoder with that of `rmp-serde`, with which released versions read records.
+//! Compares the codec with `rmp-serde`, with which released versions read and write records.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -71,10 +71,19 @@ fn decode_with_both<T: DeserializeOwned + Debug>(body: &[u8]) -> Option<T> {
     Some(value)
 }
 
+/// Returns a record's body, after asserting that `rmp-serde` writes the same.
+fn encode_with_both(value: &impl Serialize) -> Vec<u8> {
+    let mut record = encode(value);
+    assert_eq!(encoded_len(value), record.len() as u64);
+    let body = record.split_off(1);
+    assert_eq!(body, rmp_serde::to_vec_named(value).unwrap());
+    body
+}
+
 proptest! {
     #[test]
-    fn any_value_reads_as_in_rmp_serde(value in any_value(), cut: prop::sample::Index) {
-        let body = &encode(&value)[1..];
+    fn any_value_is_written_and_read_as_in_rmp_serde(value in any_value(), cut: prop::sample::Index) {
+        let body = &encode_with_both(&value);
         prop_assert_eq!(decode_with_both(body), Some(value));
         prop_assert_eq!(decode_with_both::<Value>(&body[..cut.index(body.len())]), None);
     }
@@ -95,7 +104,7 @@ fn lengths_of_every_width_are_read() {
             Value::List(vec![Value::Bare; length]),
             Value::Map((0..).zip(vec![Value::Bare; length]).collect()),
         ]);
-        assert_eq!(decode_with_both(&encode(&value)[1..]), Some(value));
+        assert_eq!(decode_with_both(&encode_with_both(&value)), Some(value));
     }
 }
 
@@ -157,7 +166,9 @@ fn decoder_survives_any_input() {
     };
     inputs.check(|body| {
         decode_with_both::<Batch>(body);
-        decode_with_both::<Command>(body);
+        if let Some(command) = decode_with_both::<Command>(body) {
+            encode_with_both(&command);
+        }
         decode_with_both::<Reply>(body);
         decode_with_both::<Job>(body);
         decode_with_both::<Counters>(body);

@@ -6,7 +6,7 @@ use std::fmt;
 use rmp::Marker;
 use serde::de::{self, Error as _, Expected, Unexpected};
 
-/// Reason why bytes are not a value of the expected type.
+/// Reason why bytes are not a value of the expected type, or why a value has no encoding.
 // One pointer wide, because every step of decoding returns it.
 #[allow(clippy::box_collection)]
 #[derive(Debug, thiserror::Error)]
@@ -21,6 +21,12 @@ impl de::Error for Malformed {
     }
 }
 
+impl serde::ser::Error for Malformed {
+    fn custom<T: fmt::Display>(message: T) -> Self {
+        de::Error::custom(message)
+    }
+}
+
 /// A whole scalar, or the start of a collection.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Token<'de> {
@@ -29,8 +35,7 @@ pub(super) enum Token<'de> {
     Unsigned(u64),
     Signed(i64),
     Float(f64),
-    /// A string whose UTF-8 is not checked yet.
-    Text(&'de [u8]),
+    Text(&'de str),
     Bytes(&'de [u8]),
     /// This many values follow.
     Array(u32),
@@ -38,7 +43,13 @@ pub(super) enum Token<'de> {
     Map(u32),
 }
 
-impl Token<'_> {
+impl<'de> Token<'de> {
+    fn text(bytes: &'de [u8]) -> Result<Self, Malformed> {
+        str::from_utf8(bytes)
+            .map(Self::Text)
+            .map_err(Malformed::custom)
+    }
+
     /// Returns the error for finding this token in place of another.
     #[cold]
     pub(super) fn mismatch(self, expected: &dyn Expected) -> Malformed {
@@ -82,10 +93,10 @@ impl<'de> Tokens<'de> {
             Marker::F32 => Token::Float(f32::from_be_bytes(self.read_array()?).into()),
             Marker::F64 => Token::Float(f64::from_be_bytes(self.read_array()?)),
 
-            Marker::FixStr(length) => Token::Text(self.read_slice(length.into())?),
-            Marker::Str8 => Token::Text(self.read_prefixed(Self::read_u8)?),
-            Marker::Str16 => Token::Text(self.read_prefixed(Self::read_u16)?),
-            Marker::Str32 => Token::Text(self.read_prefixed(Self::read_u32)?),
+            Marker::FixStr(length) => Token::text(self.read_slice(length.into())?)?,
+            Marker::Str8 => Token::text(self.read_prefixed(Self::read_u8)?)?,
+            Marker::Str16 => Token::text(self.read_prefixed(Self::read_u16)?)?,
+            Marker::Str32 => Token::text(self.read_prefixed(Self::read_u32)?)?,
             Marker::Bin8 => Token::Bytes(self.read_prefixed(Self::read_u8)?),
             Marker::Bin16 => Token::Bytes(self.read_prefixed(Self::read_u16)?),
             Marker::Bin32 => Token::Bytes(self.read_prefixed(Self::read_u32)?),

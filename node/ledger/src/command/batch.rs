@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{Command, QueueBound};
-use crate::codec;
+use crate::codec::Record as _;
 use crate::node::NodeId;
 use crate::time::Stopwatch;
 
@@ -49,7 +49,7 @@ impl Batch {
             queue,
             commands: Vec::new(),
         };
-        let mut bytes = codec::encode(&empty);
+        let mut bytes = empty.to_record();
         // The commands are the last field. An empty list is encoded as one byte, its header.
         bytes.pop();
         bytes.reserve(5 + commands.iter().map(|c| c.as_ref().len()).sum::<usize>());

@@ -22,7 +22,8 @@ use super::released;
 /// apply.
 const AT_ONCE: u32 = 500;
 
-/// Rules of the previous release, the oldest version that can form a cluster with this one.
+/// Rules with which a new cluster begins. The previous release must know them, because it can form a
+/// cluster with this one.
 const KNOWN_TO_ALL: u32 = RULES_RECORDS;
 
 /// Returns the rules in their order, each with the command that begins them.

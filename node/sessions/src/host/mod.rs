@@ -32,6 +32,7 @@ use quorun_executor::kernel::PARTS;
 use quorun_executor::machines::MachineSupply;
 use quorun_ledger::checkpoint::{Checkpoint, Saved};
 use quorun_ledger::{NodeId, OutputFile};
+use quorun_opaque::OpaqueArc;
 use tokio::sync::watch;
 use tracing::warn;
 use uuid::Uuid;
@@ -76,7 +77,7 @@ pub struct HostParts {
 
 /// The machines on this node. Cheap to clone.
 #[derive(Clone)]
-pub struct Host(Arc<Inner>);
+pub struct Host(OpaqueArc<Inner>);
 
 struct Inner {
     node: HostParts,
@@ -96,7 +97,7 @@ impl Host {
     /// Creates a host without machines.
     #[must_use]
     pub fn new(node: HostParts) -> Self {
-        Self(Arc::new(Inner {
+        Self(OpaqueArc::new(Inner {
             node,
             hosted: watch::Sender::default(),
             starting: KeyedSemaphore::new(1),

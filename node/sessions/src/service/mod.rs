@@ -12,7 +12,6 @@ mod records;
 pub(crate) mod run;
 mod validation;
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorun_consensus::{Handle, Records};
@@ -26,6 +25,7 @@ use quorun_engine::ledger;
 use quorun_engine::submission::Submissions;
 use quorun_ledger::session::SessionSettings;
 use quorun_ledger::{Limits, StoreError, View};
+use quorun_opaque::OpaqueArc;
 use tokio_util::sync::CancellationToken;
 
 use crate::error::Error;
@@ -82,7 +82,7 @@ pub struct Parts {
 /// The cluster's sessions, accessed through this node. Cheap to clone.
 #[derive(Clone)]
 pub struct Sessions {
-    pub(crate) node: Arc<Parts>,
+    pub(crate) node: OpaqueArc<Parts>,
 }
 
 impl Sessions {
@@ -90,7 +90,7 @@ impl Sessions {
     #[must_use]
     pub fn new(parts: Parts) -> Self {
         Self {
-            node: Arc::new(parts),
+            node: OpaqueArc::new(parts),
         }
     }
 

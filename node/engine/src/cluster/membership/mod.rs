@@ -13,6 +13,7 @@ use quorun_consensus::{Handle, ProposeError};
 use quorun_executor::Executor;
 use quorun_files::FileStore;
 use quorun_ledger::{Command, Labels, Node, NodeId, RULES_FILES, Rejection, Reply};
+use quorun_opaque::OpaqueArc;
 use quorun_proto::v1::HelloRequest;
 use tokio::sync::{Notify, watch};
 use tonic::Code;
@@ -108,7 +109,7 @@ pub struct Options {
 /// Membership of this node in the cluster. Cheap to clone.
 #[derive(Clone)]
 pub struct Membership {
-    inner: Arc<Inner>,
+    inner: OpaqueArc<Inner>,
 }
 
 struct Inner {
@@ -179,7 +180,7 @@ impl Membership {
             draining: draining.subscribe(),
         });
         Self {
-            inner: Arc::new(Inner {
+            inner: OpaqueArc::new(Inner {
                 options,
                 incarnation,
                 consensus,

@@ -33,6 +33,7 @@ use quorun_executor::{Absence, Executor, Health, Image, Location, Presence, own_
 use quorun_ledger::job::MACHINE;
 use quorun_ledger::requirement::parts_of_needs;
 use quorun_ledger::{JobFilter, JobState, Language, NodeId};
+use quorun_opaque::OpaqueArc;
 use quorun_proto::v1::LanguageReport;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
@@ -101,7 +102,7 @@ pub struct Pulls {
 /// Image manager of this node. Cheap to clone.
 #[derive(Clone)]
 pub struct ImageManager {
-    inner: Arc<Inner>,
+    inner: OpaqueArc<Inner>,
 }
 
 struct Inner {
@@ -164,7 +165,7 @@ impl ImageManager {
         let file = registry.file().iter();
         let runnable = file.map(|language| language.name.clone()).collect();
         Self {
-            inner: Arc::new(Inner {
+            inner: OpaqueArc::new(Inner {
                 node,
                 consensus,
                 executor,

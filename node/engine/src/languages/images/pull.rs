@@ -1,6 +1,5 @@
 //! Pulls of missing images.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorun_executor::{Presence, own_images};
@@ -45,7 +44,7 @@ impl ImageManager {
             state.pulling = Some("waiting for other pulls".to_owned());
             state.is_coming |= state.failures == 0 && self.inner.pulling.available_permits() == 0;
         }
-        let inner = Arc::clone(&self.inner);
+        let inner = self.inner.clone();
         tokio::spawn(async move {
             let Ok(_permit) = inner.pulling.acquire().await else {
                 return;

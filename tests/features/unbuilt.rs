@@ -1,0 +1,1 @@
+//! Cargo accepts no package without a target. See `Cargo.toml`.

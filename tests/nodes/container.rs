@@ -1,0 +1,31 @@
+//! A job in a container of the small image, which `./deploy.sh test` builds where an engine answers.
+
+use quorun_executor::own_images;
+use quorun_tests::{Cluster, Engine, Executor, Plan};
+use serde_json::json;
+
+#[test]
+async fn job_in_a_container_sees_no_file_of_the_host() {
+    let image = own_images::base_of(&own_images::standard()).unwrap();
+    let engine = Engine::with_image(&image).await;
+    let folder = tempfile::tempdir().unwrap();
+    let languages = folder.path().join("languages.toml");
+    let definitions = include_str!("../../sandbox/image/languages.toml");
+    let python: Vec<_> = definitions.split("\n[[language]]").take(2).collect();
+    let definition = python
+        .join("\n[[language]]")
+        .replace(&own_images::standard(), &image);
+    std::fs::write(&languages, definition).unwrap();
+    let plan = Plan::new(Executor::Docker).slots(1);
+    let cluster = Cluster::start(plan.arg(format!("--languages={}", languages.display()))).await;
+
+    let source = format!(
+        "import os; print(6 * 7, os.path.exists({:?}))",
+        folder.path()
+    );
+    let request =
+        json!({ "language": "python", "source": source, "limits": { "wall_ms": 60_000 } });
+    let job = cluster.any().run(&request).await;
+    assert_eq!(job["stdout"], "42 False\n", "{job}");
+    assert!(!engine.sandboxes(&cluster.id().await).await.is_empty());
+}
