@@ -17,7 +17,8 @@ Commands:
   images      only download or build the images; --extra adds more languages (docs/reference/languages.md)
   replace N   restart node N (1, 2 or 3) with an empty data folder, after it was removed from the cluster or lost its disk.
               The other two nodes must be running. Waits until the node is a voter
-  test        run what CI runs: formatting, lints, the build, all tests, and an end-to-end test on a separate cluster
+  test        run the quick tests, those of `cargo test`: units, the simulation, and real nodes that take jobs and are killed.
+              They need Rust, gcc and Python. Where a Docker engine answers, a job also runs in a container
   test WORD...  run only the tests of a crate, or those with this word in their name
 
 Options:
@@ -25,10 +26,11 @@ Options:
                      to the group docker (Debian and Ubuntu; as root, or with sudo)
   --rebuild          with up, images: build the images even if their definitions are unchanged
   --extra[=NAMES]    with images: build the extra images too, all or those named: --extra=light,jvm
-  --long             with test: all suites at their full size, and the rolling upgrade, the extra images, packaging, publishing
-                     and a machine with cgroup v2 too
+  --suite NAMES      with test: run these suites instead, separated by commas: lint, cluster, sandbox, clients, deploy, upgrade
+  --long             with test: all tests, or the named ones, at their full size; adds the extra images, packaging, publishing
+                     and a machine with cgroup v2
   --strict           with test: fail on warnings even if Rust is newer than the version in Cargo.toml
-  --upgrade          with test: only the rolling upgrade from the last release, which it builds
+  --upgrade          with test: the suite upgrade, a rolling upgrade from the last release, which it builds
   --volumes          with down: remove the nodes' data as well
   --help             show this help
 
@@ -253,9 +255,15 @@ clean_up() {
 }
 
 main() {
-    local command='' argument node='' long=0 upgrade=0 strict=0 filters=()
+    local command='' argument node='' long=0 upgrade=0 strict=0 filters=() suites=() names
     RESTART=$(printf '%q ' exec "$BASH" ./deploy.sh "$@")
-    for argument in "$@"; do
+    while (($# > 0)); do
+        argument=$1
+        shift
+        if [[ $argument == --suite && $# -gt 0 ]]; then
+            argument=--suite=$1
+            shift
+        fi
         if [[ $command == test && $argument != -* ]]; then
             filters+=("$argument")
             continue
@@ -271,6 +279,11 @@ main() {
                 ;;
             --install-engine) INSTALL=1 ;;
             --rebuild) FORCE=1 ;;
+            --suite | --suite=) misuse "--suite needs the name of a suite" ;;
+            --suite=*)
+                IFS=, read -ra names <<< "${argument#*=}"
+                suites+=("${names[@]}")
+                ;;
             --long) long=1 ;;
             --strict) strict=1 ;;
             --upgrade) upgrade=1 ;;
@@ -286,7 +299,8 @@ main() {
     done
     command=${command:-up}
     [[ $command == down ]] || ((! VOLUMES)) || misuse "--volumes goes with down only"
-    [[ $command == test ]] || ((! long && ! upgrade && ! strict)) || misuse "--long, --strict and --upgrade go with test only"
+    [[ $command == test ]] || ((! long && ! upgrade && ! strict && ${#suites[@]} == 0)) \
+        || misuse "--suite, --long, --strict and --upgrade go with test only"
     [[ $command == @(up|images) ]] || ((! FORCE)) || misuse "--rebuild goes with up and images only"
     [[ $command == images || -z $EXTRA ]] || misuse "--extra goes with images only"
     [[ $command != @(upgrade|down|replace) ]] || ((! INSTALL)) || misuse "--install-engine does not go with $command"
@@ -300,6 +314,7 @@ main() {
         TEST_UPGRADE=$upgrade
         TEST_STRICT=$strict
         TEST_FILTERS=("${filters[@]}")
+        choose_suites "${suites[@]}"
     fi
 
     WORK=$(mktemp -d "${TMPDIR:-/var/tmp}/quorun-deploy.XXXXXX")

@@ -22,7 +22,7 @@ jobs:
           - runner: ubuntu-24.04
             rust: stable
             containerd: true
-            command: ./deploy.sh test --install-engine
+            command: ./deploy.sh test && ./deploy.sh test --install-engine --suite lint,cluster,sandbox,clients,deploy
           # the strict run
           - runner: ubuntu-24.04-arm
             rust: oldest

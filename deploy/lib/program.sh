@@ -174,5 +174,5 @@ provide_node_image() {
 # On macOS, the program of the nodes is of no use as the command line.
 provide_client() {
     ! is_linux && [[ -z ${INSTALLED_QUORUN-} ]] || return 0
-    get_released_client "$(program_path)" || say "for the command line on this machine, run: cargo build --release"
+    get_released_client "$(program_path)" || say "for the command line on this machine, run: cargo build --release -p quorun"
 }

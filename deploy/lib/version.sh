@@ -6,8 +6,8 @@ readonly VERSION_PATTERN='[0-9]+\.[0-9]+\.[0-9]+'
 for_version_places() { # COMMAND...
     local files names='quorun(\.invalid)?/(node|base|sandbox(-[a-z]+)?):|sandbox&tag=|quorun[-_](npm-)?'
     # The changelog and the tests in Rust name old versions on purpose.
-    mapfile -t files < <(git grep -lIE "($names)$VERSION_PATTERN" -- . ':!CHANGELOG.md' ':!*.rs')
-    ((${#files[@]} > 0)) || die "finding the version needs a checkout of git"
+    mapfile -t files < <(grep -rlIE "($names)$VERSION_PATTERN" --exclude='*.rs' --exclude-dir={node_modules,target} \
+        README.md docker-compose.yaml clients deploy docs examples node sandbox tests)
     "$@" "$names" "${files[@]}"
     "$@" '^version = "' Cargo.toml clients/python/pyproject.toml
     "$@" '^  "version": "' package.json clients/typescript/package.json

@@ -39,4 +39,36 @@ check_scripts() {
     tests/scripts/links.py
     deploy/manual.py --check
     tests/scripts/import_cycles.py
+    deploy/release.sh version
+}
+
+# Prints the dependencies of some packages with their features, without the program itself.
+list_features() { # OPTION...
+    cargo tree --locked --prefix none --format '{p} [{f}]' "$@" | sed -E 's/ \(\*\)$//; /^(quorun |$)/d' | sort -u
+}
+
+check_shared_build() {
+    list_features --package quorun-features --edges normal,build > "$WORK/features"
+    list_features --workspace | diff "$WORK/features" - \
+        || die "cargo build and cargo test would not share one build; add the differences above to tests/features/Cargo.toml"
+}
+
+check_rust() {
+    check_formatting
+    check_shared_build
+    build_without_warnings clippy --workspace --all-targets
+    # --all-targets leaves this one out
+    build_without_warnings clippy --workspace --test integration
+}
+
+begin_lints() {
+    wants lint || return 0
+    beside "lint: scripts and links" in_spare_time check_scripts
+    beside "lint: Rust" in_spare_time check_rust
+}
+
+finish_lints() {
+    [[ ${STEP["lint: Rust"]-} ]] || return 0
+    finish "lint: scripts and links"
+    finish "lint: Rust"
 }

@@ -4,39 +4,38 @@ TEST_TMPDIR=
 # profile of .config/nextest.toml
 TEST_PROFILE=default
 # options with which cargo builds the test programs, and with which nextest selects tests from them
-TEST_TARGETS=(--workspace --tests)
+TEST_TARGETS=(--workspace --lib --bin=quorun{,-warden} --test='*')
 TEST_SELECTION=()
 # the version from which a cluster can be upgraded while it runs
 readonly LAST_RELEASE=81a9b2ecd1794a034623863e9f48ce34b760ae78
 
-# Runs cargo with the settings of the build that is tested: clippy is the compiler with more warnings. Debug information and
-# incremental compilation would only lengthen a build from nothing.
-linting_cargo() { # ARGUMENT...
-    RUSTC_WORKSPACE_WRAPPER=clippy-driver CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo "$@"
+# Runs a command of cargo, and treats its warnings as findings.
+build_without_warnings() { # COMMAND [OPTION]...
+    cargo "$@" --locked --color never 2>&1 | tee "$WORK/cargo-$1.log"
+    ! grep -qE '^warning: .* generated [0-9]+ warning' "$WORK/cargo-$1.log" || reject_findings warnings
 }
 
-# Writes nextest's list of the test programs, with which it builds nothing again.
-list_test_programs() { # CARGO
-    "$1" nextest list "${TEST_TARGETS[@]}" --locked --list-type binaries-only --message-format json > "$WORK/test-programs"
+# Builds the test programs, and writes nextest's list of them, with which it builds nothing again.
+build_test_programs() {
+    cargo nextest list "${TEST_TARGETS[@]}" --locked --list-type binaries-only --message-format json > "$WORK/test-programs"
 }
 
-# Builds the test programs and further targets, and lints them on the way. `cargo check` would link less, but would go through
-# all dependencies again.
-build_tests() { # [OPTION]...
-    local code=0
-    rm -f "$WORK/test-programs"
-    linting_cargo test --no-run "${TEST_TARGETS[@]}" "$@" --locked --message-format json > "$WORK/messages" || code=$?
-    jq -r 'select(.reason == "compiler-message").message.rendered' "$WORK/messages" > "$WORK/warnings"
-    cat "$WORK/warnings"
-    ((code == 0)) || die "the tests could not be built"
-    list_test_programs linting_cargo
-    [[ ! -s $WORK/warnings ]] || reject_findings warnings
-}
-
-# Builds the nodes' program without optimization. With a test program beside it, the dependencies are those of the tests.
+# Builds the nodes' program without optimization.
 build_test_nodes() {
-    cargo build --workspace --bin quorun --test cluster --locked --message-format json-render-diagnostics \
+    cargo build --bin quorun --locked --message-format json-render-diagnostics \
         | jq -r 'select(.target.name == "quorun").executable // empty' > "$WORK/program"
+}
+
+# Builds the nodes' optimized program, unless QUORUN_BIN names one.
+provide_test_program() {
+    if [[ ${QUORUN_BIN-} ]]; then
+        realpath -e "$QUORUN_BIN" > "$WORK/program"
+        return
+    fi
+    build_program
+    # a build in a container leaves no warden
+    [[ $(why_not_on_host) ]] \
+        || realpath -e "$(dirname "$(program_path)")/../warden/$(rustc --print host-tuple)/warden/quorun-warden" > "$WORK/warden"
 }
 
 # Builds the program of the last release without optimization, once. QUORUN_OLD_BIN names a finished one instead.
@@ -77,9 +76,8 @@ skipped_tests() {
         { print $2 " in " $1 ": " ($2 in reason ? reason[$2] : "runs only on request") }' "$WORK/reasons" "$WORK/ignored"
 }
 
-# Runs the selected tests, and adds their outcome to the report.
-run_nextest() { # TITLE
-    local interpreter skipped junit=target/nextest/$TEST_PROFILE/junit.xml code=0
+export_test_settings() {
+    local interpreter
     # where python3 is a script that looks for an interpreter, each of many thousand jobs would pay for looking
     interpreter=$(python3 -c 'import os, sys; print(os.path.dirname(os.path.realpath(sys.executable)))')
     export PATH=$interpreter:$PATH TMPDIR=$TEST_TMPDIR QUORUN_TEST_CLUSTERS=$WORK/test-clusters
@@ -87,12 +85,22 @@ run_nextest() { # TITLE
         QUORUN_BIN=$(cat "$WORK/program")
         export QUORUN_BIN
     fi
+    if [[ -s $WORK/warden ]]; then
+        QUORUN_TEST_WARDEN=$(cat "$WORK/warden")
+        export QUORUN_TEST_WARDEN
+    fi
     # the result of the short run depends on the tree alone; the long one searches with new cases
     if [[ $TEST_PROFILE == long ]]; then
         export SEEDS=${SEEDS:-30}
     else
         export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
     fi
+}
+
+# Runs the selected tests, and adds their outcome to the report.
+run_nextest() { # TITLE
+    local skipped junit=target/nextest/$TEST_PROFILE/junit.xml code=0
+    export_test_settings
     rm -f "$junit"
     skipped=$(skipped_tests | tee -a "$WORK/skipped-tests" | wc -l)
     nextest run || code=$?
@@ -118,14 +126,14 @@ select_tests() { # WORD...
     TEST_SELECTION+=(-- "${names[@]}")
     if ((${#crates[@]} == 0 && ${#programs[@]} > 0)); then
         TEST_TARGETS=(--workspace "${programs[@]}")
-    # the tests with nodes need nearly all crates anyway
-    elif ((${#crates[@]} > 0 && ${#programs[@]} == 0)) && [[ " $* " != *" quorun-tests "* ]]; then
-        TEST_TARGETS=("${crates[@]}" --tests)
+    elif ((${#crates[@]} > 0 && ${#programs[@]} == 0)); then
+        TEST_TARGETS=(--package=quorun-features "${crates[@]}" --tests)
+        [[ " $* " != *" quorun-executor "* ]] || TEST_TARGETS=(--package=quorun-features "${crates[@]}" --lib --bins --test='*')
     fi
 }
 
 build_selected_tests() {
-    list_test_programs cargo
+    build_test_programs
     selected_tests --run-ignored all > "$WORK/selected"
     [[ -s $WORK/selected ]] || die "no test matches ${TEST_FILTERS[*]}; those of the long run need --long"
 }

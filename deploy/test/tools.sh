@@ -2,6 +2,9 @@
 
 # also the oldest version that .config/nextest.toml accepts
 readonly NEXTEST_VERSION=0.9.132
+readonly NODE_VERSION=20.19
+# the PATH of nodes in tests (tests/src/node.rs)
+readonly NODES_PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 
 # what is missing and will not be installed, and the packages that will be
 MISSING=()
@@ -72,24 +75,35 @@ install_browser() {
         || die "no browser could be installed; let CHROMIUM name Chromium or Chrome"
 }
 
-node_version() { node --version 2> /dev/null | tr -d v; }
+has_node() { have npm && at_most "$NODE_VERSION" "$(node --version 2> /dev/null | tr -d v)"; }
 
 # Tests compare Dockerfiles with BuildKit. Clients before version 23 have it built in.
 has_buildkit() {
     docker buildx version > /dev/null 2>&1 || [[ "$(PATH=/usr/bin:$PATH docker --version)" == 'Docker version 20.'* ]]
 }
 
-note_missing_for_rust_tests() {
-    local tool
+note_missing_programs() { # PROGRAM...
+    local program
+    for program; do
+        have "$program" || lacks "$program" "$program"
+    done
+}
+
+needs_nextest() { ((${#TEST_FILTERS[@]} > 0)) || wants cluster sandbox clients deploy upgrade; }
+
+note_missing_for_all_tests() {
     if ! find_cargo || ! at_most "$RUST_VERSION" "$(rustc_version)"; then
         lacks "Rust $RUST_VERSION or later, with cargo (https://rustup.rs)"
     fi
-    has_nextest || ((INSTALL)) || lacks "cargo-nextest $NEXTEST_VERSION or later (https://nexte.st)"
-    links_statically || lacks "a C compiler that links statically; on Fedora with glibc-static" gcc libc6-dev
-    # the manual's examples run as they stand there, and the clients are installed from git
-    for tool in curl jq git openssl; do
-        have "$tool" || lacks "$tool" "$tool"
-    done
+    { links_statically && PATH=$NODES_PATH have gcc; } || lacks "gcc, able to link statically; on Fedora with glibc-static" gcc libc6-dev
+    PATH=$NODES_PATH have python3 || lacks "python3 in /usr/bin or /usr/local/bin" python3
+    if needs_nextest; then
+        has_nextest || ((INSTALL)) || lacks "cargo-nextest $NEXTEST_VERSION or later (https://nexte.st)"
+        note_missing_programs jq
+    fi
+}
+
+note_missing_python() {
     if have python3 && ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))'; then
         lacks "Python 3.11 or later as python3"
     elif ! python3 -c 'import ensurepip, venv' 2> /dev/null; then
@@ -97,57 +111,80 @@ note_missing_for_rust_tests() {
     fi
 }
 
-note_missing_for_all_steps() {
-    cargo fmt --version > /dev/null 2>&1 || lacks "rustfmt (rustup component add rustfmt)"
-    clippy-driver --version > /dev/null 2>&1 || lacks "clippy (rustup component add clippy)"
-    if ! have npm || ! at_most 22 "$(node_version)"; then
-        have micromamba || lacks "Node.js 22 or later with npm (https://nodejs.org), or micromamba, which provides it"
+note_missing_browser() {
+    if find_browser > /dev/null; then
+        return
+    elif [[ ${CHROMIUM-} ]]; then
+        lacks "a browser: CHROMIUM names $CHROMIUM, which is not a program"
+    elif ((! INSTALL)); then
+        lacks "Chromium or Chrome, not as a snap; CHROMIUM can name it"
     fi
-    if ! find_browser > /dev/null; then
-        if [[ ${CHROMIUM-} ]]; then
-            lacks "a browser: CHROMIUM names $CHROMIUM, which is not a program"
-        elif ((! INSTALL)); then
-            lacks "Chromium or Chrome, not as a snap; CHROMIUM can name it"
+}
+
+note_missing_for_suites() {
+    if wants lint; then
+        cargo fmt --version > /dev/null 2>&1 || lacks "rustfmt (rustup component add rustfmt)"
+        clippy-driver --version > /dev/null 2>&1 || lacks "clippy (rustup component add clippy)"
+    fi
+    ! wants lint clients deploy || note_missing_python
+    if wants lint sandbox clients && ! has_node && ! have micromamba; then
+        lacks "Node.js $NODE_VERSION or later with npm (https://nodejs.org), or micromamba, which provides it"
+    fi
+    ! wants clients || note_missing_browser
+    # the manual's examples run as they stand there, and the clients are installed from git
+    ! wants sandbox clients deploy || note_missing_programs curl openssl
+    ! wants clients deploy upgrade || note_missing_programs git
+    # with apt, deploy/check.sh unpacks them below target/
+    ! wants deploy || have apt-get || note_missing_programs prometheus promtool nginx caddy
+
+    if ((! INSTALL)) && wants sandbox clients deploy; then
+        if ! have docker; then
+            lacks "Docker"
+        elif wants sandbox && ! has_buildkit; then
+            lacks "Docker's plugin buildx" docker-buildx
         fi
     fi
-    ! have docker || ((INSTALL)) || has_buildkit || lacks "Docker's plugin buildx" docker-buildx
-    have docker || ((INSTALL)) || lacks "Docker"
-    # with apt, deploy/check.sh unpacks them below target/
-    local tool
-    for tool in prometheus promtool nginx caddy; do
-        have apt-get || have "$tool" || lacks "$tool"
-    done
 }
 
 # The distributions' own Node.js is often too old.
 provide_node() {
-    if have npm && at_most 20.19 "$(node_version)"; then
-        return
-    fi
+    ! has_node || return 0
     local folder=$PWD/target/nodejs
     [[ -x $folder/bin/npm ]] || logged "$WORK/node.log" micromamba create -y -p "$folder" -c conda-forge nodejs=22 \
         || die "Node.js could not be installed; the reason is above"
     PATH=$folder/bin:$PATH
 }
 
-# Ends the script unless the machine has all that these steps need. Tools without a package go below target/.
-require_tools() { # all|rust
+require_test_engine() {
+    require_builder
+    check_engine
+    note_engine
+    # the tests know no contexts of Docker
+    local address
+    address=$(engine_address)
+    [[ -z $address || $address == "unix://$SOCKET" ]] || export DOCKER_HOST=$address
+}
+
+# Ends the script unless the machine has all that this run needs. Tools without a package go below target/.
+require_tools() {
     local nextest=$PWD/target/nextest-$NEXTEST_VERSION
     PATH=$nextest/bin:$PATH
-    note_missing_for_rust_tests
-    [[ $1 != all ]] || note_missing_for_all_steps
+    note_missing_for_all_tests
+    note_missing_for_suites
     provide_missing
 
-    if [[ $1 == all ]]; then
-        require_engine
-        check_engine
-        [[ "$(docker info --format '{{.SecurityOptions}}')" != *rootless* ]] \
-            || die "the tests run a second engine in an unconfined container, so they need a Docker engine that is not rootless"
-        has_buildkit || die "the tests need Docker's plugin buildx, and apt has no package of it"
+    if wants sandbox clients deploy; then
+        require_test_engine
+        ! wants sandbox || has_buildkit || die "the tests need Docker's plugin buildx, and apt has no package of it"
         probe_if_building
-        deploy/check.sh /bin/true tools
-        provide_node
-        find_browser > /dev/null || install_browser
     fi
-    has_nextest || install_nextest "$nextest"
+    if wants deploy; then
+        require_compose
+        [[ "$(docker info --format '{{.SecurityOptions}}')" != *rootless* ]] \
+            || die "the suite deploy runs a second engine in an unconfined container, so it needs a Docker engine that is not rootless"
+        deploy/check.sh /bin/true tools
+    fi
+    ! wants lint sandbox clients || provide_node
+    ! wants clients || find_browser > /dev/null || install_browser
+    ! needs_nextest || has_nextest || install_nextest "$nextest"
 }

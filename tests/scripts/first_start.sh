@@ -65,10 +65,18 @@ for name in chromium chromium-browser google-chrome; do
     printf '#!/bin/sh\nexec /snap/bin/chromium\n' | install /dev/stdin "bin/$name"
 done
 install /bin/false bin/clippy-driver
-for words in 'links statically' 'rustup component add clippy' 'not as a snap'; do
-    expect "$words" COMMAND=test CHROMIUM=
+for words in 'link statically' 'rustup component add clippy' 'not as a snap'; do
+    expect "$words" COMMAND='test --suite lint,clients' CHROMIUM=
 done
-expect 'CHROMIUM names /none' COMMAND=test CHROMIUM=/none
+expect 'CHROMIUM names /none' COMMAND='test --suite=clients' CHROMIUM=/none
+expect 'there is no suite "browser"' COMMAND='test --suite lint,browser'
+expect '--suite does not go with "cluster"' COMMAND='test --suite lint cluster'
+
+# A run asks only for its own tools.
+for options in '' --suite=cluster; do
+    missing=$(CHROMIUM='' ./deploy.sh test ${options:+"$options"} 2>&1 | grep '^  - ') || true
+    [[ $missing == *'link statically'* && $missing != *@(clippy|snap)* ]] || die "test $options asks for: $missing"
+done
 
 # Prints the exit code of a step in which this Rust has given warnings.
 code_with_warnings() { # VERSION STRICT

@@ -1,0 +1,179 @@
+# The suites: everything that the quick tests leave out.
+
+readonly SUITES=(lint cluster sandbox clients deploy upgrade)
+
+# The test programs that `cargo test` leaves out, and the options with which cargo builds them.
+readonly SUITE_PROGRAMS=(quorun-executor::integration quorun-tests quorun-tests::cluster)
+readonly SUITE_TARGETS=(--package=quorun-{features,executor,tests} --lib --test={cluster,integration})
+
+# Their tests by suite, as filters of nextest. A test belongs to the first suite that matches.
+readonly RUST_SUITES=(upgrade clients sandbox cluster)
+declare -grA SUITE_TESTS=(
+    [upgrade]='test(rolling_upgrade)'
+    [clients]='test(/^(drop_in|e2b|mcp|jobs::openapi|jobs::walk|sessions::tools)::/)'
+    [sandbox]='package(quorun-executor)
+        | test(/^(attacks|attacks_zygotes|calls|class|docker|engine_faults|engines|environments)::/)
+        | test(/^(languages|network|sessions|starting)::/)
+        | test(language_without_image_takes_no_jobs) | test(invariants_hold_in_containers) | test(sick::broken_engine)
+        | test(port_forward_carries_both_directions) | test(reference_solutions_get_the_verdicts)'
+    [cluster]='kind(lib)
+        | test(/^(access|backup|bad_input|bench|chaos|collector|dev|dialogues|disk_full|divergence|end_users)::/)
+        | test(/^(executor_nodes|federation|files|jobs|keeping|labels|load|membership|metrics|objects|observability)::/)
+        | test(/^(operator|outputs|overload|owners|rejudging|settings|shim|short_of_disk|sick|stalls|storage|tokens)::/)'
+)
+
+# Succeeds if one of these suites is to run.
+wants() { # SUITE...
+    local suite
+    for suite; do
+        [[ " ${TEST_SUITES[*]} " != *" $suite "* ]] || return 0
+    done
+    return 1
+}
+
+# Prints the filter for the tests of a suite, for the quick tests, or for the tests that belong to none.
+filter_of() { # SUITE|quick|none
+    local suite filter
+    filter="($(printf 'binary_id(=%s) | ' "${SUITE_PROGRAMS[@]}") none())"
+    if [[ $1 == quick ]]; then
+        echo "not $filter"
+        return
+    fi
+    for suite in "${RUST_SUITES[@]}"; do
+        if [[ $suite == "$1" ]]; then
+            filter+=" & (${SUITE_TESTS[$suite]})"
+            break
+        fi
+        filter+=" & not (${SUITE_TESTS[$suite]})"
+    done
+    echo "$filter"
+}
+
+# Prints the test programs that `cargo test` leaves out.
+programs_outside_quick_tests() {
+    cargo metadata --format-version 1 --no-deps --locked | jq -r '.workspace_default_members as $default
+        | .packages[] | select(.name != "quorun-features") | .name as $package | (.id | IN($default[])) as $is_default
+        | .targets[] | select((.test or .kind == ["test"]) and ((.test and $is_default) | not))
+        | if .kind == ["lib"] then $package else "\($package)::\(.name)" end'
+}
+
+check_each_test_has_a_suite() {
+    local programs tests TEST_SELECTION=(-E "$(filter_of none)")
+    programs=$(programs_outside_quick_tests | awk -v known=" ${SUITE_PROGRAMS[*]} " '! index(known, " " $0 " ")')
+    tests=$(selected_tests --ignore-default-filter --run-ignored all)
+    [[ -z $programs$tests ]] || die "no suite in deploy/test/suites.sh has these tests:"$'\n'"$programs"$'\n'"$tests"
+}
+
+run_rust_suite() { # SUITE|quick
+    local TEST_SELECTION=(-E "$(filter_of "$1")")
+    # a test that needs an engine must fail here even on a machine that has one
+    [[ $1 != cluster ]] || export DOCKER_HOST=unix://$WORK/no-engine
+    run_nextest "$1"
+}
+
+# The console: its types, that its built files are those of its sources, and all pages in a browser. The example site is tested with it.
+test_console() {
+    export PLAYWRIGHT_SKIP_BROWSER_DOWNLOAD=1 QUORUN_BIN CHROMIUM
+    CHROMIUM=$(find_browser)
+    QUORUN_BIN=$(cat "$WORK/program")
+    (cd node/console/web && npm ci --silent --ignore-scripts && npm run --silent check)
+    (cd examples/practice-site && npm ci --silent --ignore-scripts && npm run --silent check && npm run --silent build)
+    cd tests/console
+    npm ci --silent --ignore-scripts
+    npx tsc
+    npx playwright test
+}
+
+on_second_engine() {
+    TMPDIR=$TEST_TMPDIR tests/platforms/with_engine.sh deploy/test/on_second_engine.sh "$WORK"
+}
+
+# Provides the optimized program, the images and the last release, as far as the suites need them.
+prepare_nodes() {
+    beside "program" provide_test_program
+    if wants sandbox clients deploy; then
+        step "images" prepare_images
+    fi
+    finish "program"
+    ! wants upgrade || prepare_last_release
+    [[ $TEST_PROFILE != long ]] || ! wants sandbox || step "extra images" ./deploy.sh images --extra
+}
+
+run_scripted_steps() { # PROGRAM
+    ! wants clients || beside "clients: console" test_console
+    ! wants deploy || beside "deploy: Compose" try_deployment
+    ! wants clients || step "clients: Python and TypeScript" clients/test.sh "$1"
+    if wants deploy; then
+        step "deploy: settings" tests/scripts/deploy_settings.sh
+        step "deploy: refusals" tests/scripts/first_start.sh
+        step "deploy: installed program" tests/scripts/installed.sh "$1"
+        finish "deploy: Compose"
+        step "deploy: monitoring and proxies" deploy/check.sh "$1" monitoring proxies
+    fi
+    ! wants clients || finish "clients: console"
+}
+
+run_rust_steps() {
+    local suite
+    step "each test has a suite" check_each_test_has_a_suite
+    ! wants deploy || step "deploy: second engine" on_second_engine
+    for suite in quick cluster upgrade clients; do
+        ! wants "$suite" || step "$suite: tests" run_rust_suite "$suite"
+    done
+    # some of the following tests measure time
+    finish_lints
+    ! wants sandbox || step "sandbox: tests" run_rust_suite sandbox
+}
+
+run_long_steps() { # PROGRAM
+    ! wants clients || step "clients: adapters for agent benchmarks" clients/test_adapters.sh "$1"
+    if wants deploy; then
+        step "deploy: package and chart" deploy/check.sh "$1" package chart
+        step "deploy: published version" tests/platforms/with_engine.sh tests/scripts/published.sh "$1"
+    fi
+    if wants sandbox && [[ $(architecture) == amd64 ]]; then
+        step "sandbox: machine with cgroup v2" tests/platforms/emulated.sh "$1"
+    elif wants sandbox; then
+        echo "machine with cgroup v2: needs x86-64" >> "$WORK/skipped-tests"
+    fi
+    # both must find the bugs that a build with the feature `bugs` can switch on
+    if wants cluster; then
+        step "cluster: chaos finds the planted bugs" cargo run --locked -p quorun-tests --bin chaos -- --validate
+        step "cluster: the simulation finds the planted bugs" \
+            cargo test --locked --package=quorun-{features,sessions} --features quorun-sessions/bugs --lib simulation::planted
+    fi
+}
+
+# Most steps with nodes wait much of the time, so the compiler and the linters run beside them.
+run_suites_with_nodes() {
+    local program
+    prepare_nodes
+    if ((FAILED > 0)); then
+        skipped "all tests with nodes"
+        begin_lints
+        return
+    fi
+    program=$(cat "$WORK/program")
+
+    wants quick || TEST_TARGETS=("${SUITE_TARGETS[@]}")
+    beside "tests are built" in_spare_time build_test_programs
+    run_scripted_steps "$program"
+    finish "tests are built"
+
+    begin_lints
+    if ((STEP_OK)); then
+        run_rust_steps
+    else
+        skipped "all tests in Rust"
+    fi
+    [[ $TEST_PROFILE != long ]] || run_long_steps "$program"
+}
+
+run_suites() {
+    if wants cluster sandbox clients deploy upgrade; then
+        run_suites_with_nodes
+    else
+        begin_lints
+    fi
+    finish_lints
+}
