@@ -10,7 +10,7 @@
 //!
 //! Scalars have few visitors, so they get whichever token comes.
 
-use serde::de::value::BorrowedStrDeserializer;
+use serde::de::value::BytesDeserializer;
 use serde::de::{
     DeserializeSeed, Deserializer, EnumAccess, Error as _, Expected, MapAccess, SeqAccess,
     VariantAccess, Visitor,
@@ -59,22 +59,14 @@ impl<'de> Decoder<'de> {
     fn open_variant(&mut self, expected: &dyn Expected) -> Result<Variant<'_, 'de>, Malformed> {
         match self.tokens.read()? {
             Token::Text(name) => Ok(Variant {
-                name,
+                name: name.as_bytes(),
                 content: self.open(0)?,
             }),
             Token::Map(1) => Ok(Variant {
-                name: self.read_name()?,
+                name: self.tokens.read_name()?,
                 content: self.open(1)?,
             }),
             other => Err(other.mismatch(expected)),
-        }
-    }
-
-    #[inline(never)]
-    fn read_name(&mut self) -> Result<&'de str, Malformed> {
-        match self.tokens.read()? {
-            Token::Text(name) => Ok(name),
-            other => Err(other.mismatch(&"the name of a field or variant")),
         }
     }
 
@@ -127,7 +119,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     }
 
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Malformed> {
-        visitor.visit_str(self.read_name()?)
+        visitor.visit_bytes(self.tokens.read_name()?)
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Malformed> {
@@ -260,7 +252,7 @@ impl<'de> MapAccess<'de> for Collection<'_, 'de> {
 
 /// A variant whose name has been read.
 struct Variant<'a, 'de> {
-    name: &'de str,
+    name: &'de [u8],
     /// One value, or none.
     content: Collection<'a, 'de>,
 }
@@ -270,7 +262,7 @@ impl<'de> Variant<'_, 'de> {
         if self.content.unread == 0 {
             return Err(Malformed::custom(format_args!(
                 "variant `{}` lacks its content",
-                self.name
+                self.name.escape_ascii()
             )));
         }
         Ok(self.content.decoder)
@@ -282,7 +274,7 @@ impl<'de> EnumAccess<'de> for Variant<'_, 'de> {
     type Variant = Self;
 
     fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self), Malformed> {
-        let variant = seed.deserialize(BorrowedStrDeserializer::new(self.name))?;
+        let variant = seed.deserialize(BytesDeserializer::new(self.name))?;
         Ok((variant, self))
     }
 }

@@ -1,14 +1,14 @@
 //! Encodes values in the form that the [decoder](super::decoder) describes.
 //!
 //! The encoder has no type parameter, so the compiler translates each type's `Serialize` once, for
-//! both writing and counting.
+//! both writing and counting. Its methods are not inlined, or each type would get a copy of them.
 
 use std::io::{self, Write};
 
 use rmp::encode;
 use serde::ser::{self, Error as _, Serialize, Serializer};
 
-use super::tokens::{Malformed, Token};
+use super::tokens::Malformed;
 
 type Written = Result<(), Malformed>;
 
@@ -21,11 +21,16 @@ pub(super) enum Encoder<'a> {
 
 impl Write for Encoder<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.write_all(bytes).map(|()| bytes.len())
+    }
+
+    #[inline]
+    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
         match self {
             Self::Append(written) => written.extend_from_slice(bytes),
             Self::Count(count) => **count += bytes.len() as u64,
         }
-        Ok(bytes.len())
+        Ok(())
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -33,36 +38,16 @@ impl Write for Encoder<'_> {
     }
 }
 
-// Each type's `Serialize` calls these, and would get its own copy if they were inlined.
 impl Encoder<'_> {
-    /// Writes a token in its shortest form.
-    #[inline(never)]
-    fn put(&mut self, token: Token<'_>) -> Written {
-        let written = match token {
-            Token::Nil => return encode::write_nil(self).map_err(Malformed::custom),
-            Token::Bool(value) => {
-                return encode::write_bool(self, value).map_err(Malformed::custom);
-            }
-            Token::Unsigned(value) => encode::write_uint(self, value).map(drop),
-            Token::Signed(value) => encode::write_sint(self, value).map(drop),
-            Token::Float(value) => encode::write_f64(self, value),
-            Token::Text(text) => encode::write_str(self, text),
-            Token::Bytes(bytes) => encode::write_bin(self, bytes),
-            Token::Array(length) => encode::write_array_len(self, length).map(drop),
-            Token::Map(length) => encode::write_map_len(self, length).map(drop),
-        };
-        written.map_err(Malformed::custom)
-    }
-
     #[inline(never)]
     fn open_variant(&mut self, name: &str) -> Written {
-        self.put(Token::Map(1))?;
-        self.put(Token::Text(name))
+        self.serialize_map(Some(1))?;
+        self.serialize_str(name)
     }
 
     #[inline(never)]
     fn put_field<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Written {
-        self.put(Token::Text(name))?;
+        self.serialize_str(name)?;
         value.serialize(self)
     }
 }
@@ -73,9 +58,10 @@ fn check_length(length: Option<usize>) -> Result<u32, Malformed> {
 }
 
 macro_rules! serialize_scalars {
-    ($($method:ident($type:ty) as $token:ident,)+) => {$(
+    ($($method:ident($type:ty) by $write:ident,)+) => {$(
+        #[inline(never)]
         fn $method(self, value: $type) -> Written {
-            self.put(Token::$token(value.into()))
+            encode::$write(self, value.into()).map(drop).map_err(Malformed::custom)
         }
     )+};
 }
@@ -96,22 +82,19 @@ impl Serializer for &mut Encoder<'_> {
     }
 
     serialize_scalars! {
-        serialize_bool(bool) as Bool,
-        serialize_u8(u8) as Unsigned,
-        serialize_u16(u16) as Unsigned,
-        serialize_u32(u32) as Unsigned,
-        serialize_u64(u64) as Unsigned,
-        serialize_i8(i8) as Signed,
-        serialize_i16(i16) as Signed,
-        serialize_i32(i32) as Signed,
-        serialize_i64(i64) as Signed,
-        serialize_f64(f64) as Float,
-        serialize_str(&str) as Text,
-        serialize_bytes(&[u8]) as Bytes,
-    }
-
-    fn serialize_f32(self, value: f32) -> Written {
-        encode::write_f32(self, value).map_err(Malformed::custom)
+        serialize_bool(bool) by write_bool,
+        serialize_u8(u8) by write_uint,
+        serialize_u16(u16) by write_uint,
+        serialize_u32(u32) by write_uint,
+        serialize_u64(u64) by write_uint,
+        serialize_i8(i8) by write_sint,
+        serialize_i16(i16) by write_sint,
+        serialize_i32(i32) by write_sint,
+        serialize_i64(i64) by write_sint,
+        serialize_f32(f32) by write_f32,
+        serialize_f64(f64) by write_f64,
+        serialize_str(&str) by write_str,
+        serialize_bytes(&[u8]) by write_bin,
     }
 
     fn serialize_char(self, value: char) -> Written {
@@ -119,24 +102,27 @@ impl Serializer for &mut Encoder<'_> {
     }
 
     fn serialize_none(self) -> Written {
-        self.put(Token::Nil)
+        self.serialize_unit()
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Written {
         value.serialize(self)
     }
 
+    #[inline(never)]
     fn serialize_unit(self) -> Written {
-        self.put(Token::Nil)
+        encode::write_nil(self).map_err(Malformed::custom)
     }
 
+    #[inline(never)]
     fn serialize_seq(self, length: Option<usize>) -> Result<Self, Malformed> {
-        self.put(Token::Array(check_length(length)?))?;
+        encode::write_array_len(self, check_length(length)?).map_err(Malformed::custom)?;
         Ok(self)
     }
 
+    #[inline(never)]
     fn serialize_map(self, length: Option<usize>) -> Result<Self, Malformed> {
-        self.put(Token::Map(check_length(length)?))?;
+        encode::write_map_len(self, check_length(length)?).map_err(Malformed::custom)?;
         Ok(self)
     }
 
@@ -145,7 +131,7 @@ impl Serializer for &mut Encoder<'_> {
     }
 
     fn serialize_unit_struct(self, _: &str) -> Written {
-        self.put(Token::Array(0))
+        self.serialize_seq(Some(0)).map(drop)
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> Written {

@@ -117,6 +117,22 @@ impl<'de> Tokens<'de> {
         })
     }
 
+    /// Reads the name of a field or variant. Half of all tokens are names, and they are only
+    /// compared, so the usual short ones skip the check of UTF-8.
+    #[inline(never)]
+    pub(super) fn read_name(&mut self) -> Result<&'de [u8], Malformed> {
+        if let [marker, rest @ ..] = self.0
+            && let Marker::FixStr(length) = Marker::from_u8(*marker)
+        {
+            self.0 = rest;
+            return self.read_slice(length.into());
+        }
+        match self.read()? {
+            Token::Text(name) => Ok(name.as_bytes()),
+            other => Err(other.mismatch(&"the name of a field or variant")),
+        }
+    }
+
     /// Reads the next token only if it is nil, and returns whether it was.
     pub(super) fn skip_nil(&mut self) -> bool {
         let Some(rest) = self.0.strip_prefix(&[Marker::Null.to_u8()]) else {

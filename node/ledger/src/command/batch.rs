@@ -76,6 +76,7 @@ impl Batch {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::codec;
 
     #[test]
     fn encode_with_matches_encode() {
