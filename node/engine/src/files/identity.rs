@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use futures::future::BoxFuture;
 use quorun_ledger::Command;
 use tracing::{debug, warn};
 use uuid::Uuid;
@@ -20,28 +19,24 @@ impl Files {
     ///
     /// # Errors
     /// Returns an error if the cluster cannot be reached.
-    pub fn identity(&self, stale: bool) -> BoxFuture<'_, Result<(Option<Uuid>, bool), Error>> {
-        Box::pin(async move {
-            if !stale {
-                self.inner.linearize().await?;
-            }
-            let read = ledger::read_few(&self.inner.consensus, |view| {
-                Ok((view.identity()?, view.all_files()?.files > 0))
-            });
-            Ok(read.await?)
-        })
+    pub async fn identity(&self, stale: bool) -> Result<(Option<Uuid>, bool), Error> {
+        if !stale {
+            self.inner.linearize().await?;
+        }
+        let read = ledger::read_few(&self.inner.consensus, |view| {
+            Ok((view.identity()?, view.all_files()?.files > 0))
+        });
+        Ok(read.await?)
     }
 
     /// Waits until the cluster has an identity, and returns it.
-    pub fn wait_for_identity(&self) -> BoxFuture<'_, Uuid> {
-        Box::pin(async move {
-            loop {
-                if let Ok((Some(identity), _)) = self.identity(true).await {
-                    return identity;
-                }
-                tokio::time::sleep(EVERY).await;
+    pub async fn wait_for_identity(&self) -> Uuid {
+        loop {
+            if let Ok((Some(identity), _)) = self.identity(true).await {
+                return identity;
             }
-        })
+            tokio::time::sleep(EVERY).await;
+        }
     }
 
     /// Gives the cluster an identity, if this node leads.

@@ -211,24 +211,20 @@ impl Catalogue {
 
     /// Returns an error if every node has reported that it cannot get a language. A client whose
     /// submission no node can run would otherwise retry forever.
-    pub fn unavailable<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Option<Error>> {
-        Box::pin(async move {
-            let listing = self.listing(Age::Recent).await;
-            // A node that is only away for a while may bring the language back.
-            let status = named(&listing.languages, name)
-                .filter(|known| !listing.languages.may_come_back(&known.needs()))
-                .map(|known| listing.status(known))
-                .filter(|status| {
-                    !status.nodes.is_empty() && status.failed() == status.nodes.len()
-                })?;
-            let reasons = status.nodes.into_iter().map(|(node, report)| {
-                let reason = report.ok().map(|report| report.reason);
-                (node, reason.filter(|reason| !reason.is_empty()))
-            });
-            Some(Error::Unavailable {
-                name: name.to_owned(),
-                reasons: reasons.collect(),
-            })
+    pub async fn unavailable(&self, name: &str) -> Option<Error> {
+        let listing = self.listing(Age::Recent).await;
+        // A node that is only away for a while may bring the language back.
+        let status = named(&listing.languages, name)
+            .filter(|known| !listing.languages.may_come_back(&known.needs()))
+            .map(|known| listing.status(known))
+            .filter(|status| !status.nodes.is_empty() && status.failed() == status.nodes.len())?;
+        let reasons = status.nodes.into_iter().map(|(node, report)| {
+            let reason = report.ok().map(|report| report.reason);
+            (node, reason.filter(|reason| !reason.is_empty()))
+        });
+        Some(Error::Unavailable {
+            name: name.to_owned(),
+            reasons: reasons.collect(),
         })
     }
 

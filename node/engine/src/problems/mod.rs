@@ -266,25 +266,19 @@ impl Problems {
     ///
     /// # Errors
     /// Returns an error if there is no such problem, and the errors of [`store`](Self::store).
-    pub fn inherit<'a>(
-        &'a self,
-        owner: &'a str,
-        name: &'a str,
-    ) -> BoxFuture<'a, Result<Problem, Error>> {
-        Box::pin(async move {
-            let content = self.get("", name).await?.content;
-            let manifest = self.manifest(content.manifest).await?;
-            self.files.share_with(owner, content.files).await?;
-            match self.get(owner, name).await {
-                Err(Error::NoProblem(_)) => {
-                    let own = self
-                        .upload(owner, content.title, BTreeSet::new(), &manifest)
-                        .await?;
-                    Ok(self.store(owner, name, own).await?.0)
-                }
-                // The owner has stored one while the files were copied.
-                own => own,
+    pub async fn inherit(&self, owner: &str, name: &str) -> Result<Problem, Error> {
+        let content = self.get("", name).await?.content;
+        let manifest = self.manifest(content.manifest).await?;
+        self.files.share_with(owner, content.files).await?;
+        match self.get(owner, name).await {
+            Err(Error::NoProblem(_)) => {
+                let own = self
+                    .upload(owner, content.title, BTreeSet::new(), &manifest)
+                    .await?;
+                Ok(self.store(owner, name, own).await?.0)
             }
-        })
+            // The owner has stored one while the files were copied.
+            own => own,
+        }
     }
 }

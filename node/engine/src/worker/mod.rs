@@ -271,52 +271,50 @@ impl Worker {
     ///
     /// # Errors
     /// Returns an error if the ledger cannot be read.
-    pub fn reconcile(&self) -> BoxFuture<'_, Result<(), ledger::ReadFailed>> {
-        Box::pin(async move {
-            let (me, incarnation) = (self.inner.node, self.inner.incarnation);
-            let attempts = ledger::read(&self.inner.consensus, move |view| {
-                let mut attempts = Vec::new();
-                if view.node(me)?.is_some_and(|n| n.incarnation == incarnation) {
-                    for (job, attempt) in view.attempts(me)? {
-                        let record = view.job(job)?;
-                        let runs = record.is_some_and(|j| j.state == JobState::Running);
-                        attempts.push((job, attempt, runs));
-                    }
-                }
-                Ok(attempts)
-            })
-            .await?;
-            let mut wanted = HashMap::new();
-            for (job, attempt, runs) in attempts {
-                if runs {
-                    wanted.insert(job, attempt);
-                } else if !self.inner.running().contains_key(&job) {
-                    // The job was cancelled before this node noticed the assignment. Nothing runs,
-                    // but the slot is still taken.
-                    let inner = Arc::clone(&self.inner);
-                    self.inner.tasks.spawn(async move {
-                        let reason = "cancelled before it was started".to_owned();
-                        let node = inner.node;
-                        let command = Command::Release {
-                            job,
-                            attempt,
-                            node,
-                            reason,
-                        };
-                        inner.report(command).await;
-                    });
+    pub async fn reconcile(&self) -> Result<(), ledger::ReadFailed> {
+        let (me, incarnation) = (self.inner.node, self.inner.incarnation);
+        let attempts = ledger::read(&self.inner.consensus, move |view| {
+            let mut attempts = Vec::new();
+            if view.node(me)?.is_some_and(|n| n.incarnation == incarnation) {
+                for (job, attempt) in view.attempts(me)? {
+                    let record = view.job(job)?;
+                    let runs = record.is_some_and(|j| j.state == JobState::Running);
+                    attempts.push((job, attempt, runs));
                 }
             }
-            for (job, (attempt, cancel)) in self.inner.running().iter() {
-                if wanted.get(job) != Some(attempt) {
-                    cancel.cancel();
-                }
-            }
-            for (job, attempt) in wanted {
-                self.start(job, attempt, Instant::now());
-            }
-            Ok(())
+            Ok(attempts)
         })
+        .await?;
+        let mut wanted = HashMap::new();
+        for (job, attempt, runs) in attempts {
+            if runs {
+                wanted.insert(job, attempt);
+            } else if !self.inner.running().contains_key(&job) {
+                // The job was cancelled before this node noticed the assignment. Nothing runs,
+                // but the slot is still taken.
+                let inner = Arc::clone(&self.inner);
+                self.inner.tasks.spawn(async move {
+                    let reason = "cancelled before it was started".to_owned();
+                    let node = inner.node;
+                    let command = Command::Release {
+                        job,
+                        attempt,
+                        node,
+                        reason,
+                    };
+                    inner.report(command).await;
+                });
+            }
+        }
+        for (job, (attempt, cancel)) in self.inner.running().iter() {
+            if wanted.get(job) != Some(attempt) {
+                cancel.cancel();
+            }
+        }
+        for (job, attempt) in wanted {
+            self.start(job, attempt, Instant::now());
+        }
+        Ok(())
     }
 
     /// Returns the number of running attempts.
@@ -326,11 +324,9 @@ impl Worker {
     }
 
     /// Waits until no attempt runs. The caller ensures that no new attempts are assigned.
-    pub fn drained(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            self.inner.tasks.close();
-            self.inner.tasks.wait().await;
-        })
+    pub async fn drained(&self) {
+        self.inner.tasks.close();
+        self.inner.tasks.wait().await;
     }
 
     /// Cancels the running attempts and releases their jobs to other nodes.

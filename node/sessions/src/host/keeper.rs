@@ -72,7 +72,7 @@ impl Host {
             }
         };
         let both = futures::future::join(keeping, measuring);
-        hosted.machine.ended().run_until_cancelled(both).await;
+        Box::pin(hosted.machine.ended().run_until_cancelled(both)).await;
 
         self.0
             .hosted

@@ -223,32 +223,30 @@ impl Sessions {
     ///
     /// # Errors
     /// Returns an error if the run does not end, or the cluster cannot be reached.
-    pub fn interrupt_run(&self, job: JobId) -> BoxFuture<'_, Result<Details, Error>> {
-        Box::pin(async move {
-            let jobs = &self.node.jobs;
-            let job = jobs.get(job, true).await?.job;
-            let mut has_ended = job.state == JobState::Finished;
-            if let (JobState::Running, Some(node)) = (job.state, job.node) {
-                let signal = async {
-                    if let Ok(mut input) = jobs.open_input(node, (job.id, job.attempt)).await {
-                        // The run is cancelled if the signal does not reach it.
-                        let _ = input.send(InputEvent::Signal(SIGINT)).await;
-                    }
-                    std::future::pending().await
-                };
-                has_ended = tokio::select! {
-                    never = signal => never,
-                    ended = jobs.wait(job.id, Instant::now() + INTERRUPT_GRACE) => ended?.is_some(),
-                };
-            }
+    pub async fn interrupt_run(&self, job: JobId) -> Result<Details, Error> {
+        let jobs = &self.node.jobs;
+        let job = jobs.get(job, true).await?.job;
+        let mut has_ended = job.state == JobState::Finished;
+        if let (JobState::Running, Some(node)) = (job.state, job.node) {
+            let signal = async {
+                if let Ok(mut input) = jobs.open_input(node, (job.id, job.attempt)).await {
+                    // The run is cancelled if the signal does not reach it.
+                    let _ = input.send(InputEvent::Signal(SIGINT)).await;
+                }
+                std::future::pending().await
+            };
+            has_ended = tokio::select! {
+                never = signal => never,
+                ended = jobs.wait(job.id, Instant::now() + INTERRUPT_GRACE) => ended?.is_some(),
+            };
+        }
 
-            if !has_ended {
-                // It may just have finished.
-                let _ = jobs.cancel(job.id).await;
-            }
-            self.finished(job.id, Instant::now() + INTERRUPT_GRACE)
-                .await
-        })
+        if !has_ended {
+            // It may just have finished.
+            let _ = jobs.cancel(job.id).await;
+        }
+        self.finished(job.id, Instant::now() + INTERRUPT_GRACE)
+            .await
     }
 
     /// Returns the run that the field `field` of a request names.

@@ -248,31 +248,29 @@ impl Membership {
     ///
     /// # Errors
     /// Returns an error if the ledger cannot be read.
-    pub fn node_changed(&self, node: NodeId) -> BoxFuture<'_, Result<(), ledger::ReadFailed>> {
-        Box::pin(async move {
-            self.inner.liveness.node_changed(node);
-            self.inner.news.notify_one();
-            let (record, rules) = ledger::read(&self.inner.consensus, move |view| {
-                Ok((view.node(node)?, view.counters()?.rules))
-            })
-            .await?;
-            if node != self.inner.options.id {
-                match record {
-                    Some(record) => self.sweep_if_lost(&record),
-                    None => self.inner.liveness.forget(node),
-                }
-                return Ok(());
-            }
-            let labels = self.inner.labels(rules);
-            let current = record.filter(|r| r.incarnation == self.inner.incarnation && !r.lost);
-            self.inner.announced.send_replace(current.is_some());
-            if current.is_none_or(|record| record.labels != labels) {
-                // Announce again regardless of the previous state. The record may have changed more
-                // than once before this event is handled.
-                self.inner.announce.notify_one();
-            }
-            Ok(())
+    pub async fn node_changed(&self, node: NodeId) -> Result<(), ledger::ReadFailed> {
+        self.inner.liveness.node_changed(node);
+        self.inner.news.notify_one();
+        let (record, rules) = ledger::read(&self.inner.consensus, move |view| {
+            Ok((view.node(node)?, view.counters()?.rules))
         })
+        .await?;
+        if node != self.inner.options.id {
+            match record {
+                Some(record) => self.sweep_if_lost(&record),
+                None => self.inner.liveness.forget(node),
+            }
+            return Ok(());
+        }
+        let labels = self.inner.labels(rules);
+        let current = record.filter(|r| r.incarnation == self.inner.incarnation && !r.lost);
+        self.inner.announced.send_replace(current.is_some());
+        if current.is_none_or(|record| record.labels != labels) {
+            // Announce again regardless of the previous state. The record may have changed more
+            // than once before this event is handled.
+            self.inner.announce.notify_one();
+        }
+        Ok(())
     }
 
     /// Handles a replacement of the whole ledger, like [`node_changed`](Self::node_changed) for all
@@ -280,16 +278,14 @@ impl Membership {
     ///
     /// # Errors
     /// Returns an error if the ledger cannot be read.
-    pub fn all_changed(&self) -> BoxFuture<'_, Result<(), ledger::ReadFailed>> {
-        Box::pin(async move {
-            let nodes = ledger::read(&self.inner.consensus, |view| view.nodes()).await?;
-            for node in &nodes {
-                if node.id != self.inner.options.id {
-                    self.sweep_if_lost(node);
-                }
+    pub async fn all_changed(&self) -> Result<(), ledger::ReadFailed> {
+        let nodes = ledger::read(&self.inner.consensus, |view| view.nodes()).await?;
+        for node in &nodes {
+            if node.id != self.inner.options.id {
+                self.sweep_if_lost(node);
             }
-            self.node_changed(self.inner.options.id).await
-        })
+        }
+        self.node_changed(self.inner.options.id).await
     }
 
     /// Removes what a lost node has left on this node's container engine, once per loss. Every node
@@ -396,104 +392,98 @@ impl Membership {
     ///
     /// # Errors
     /// Returns an error if another process answers.
-    pub fn meet_self<'a>(&'a self, process: &'a str) -> BoxFuture<'a, Result<(), Refusal>> {
-        Box::pin(async move {
-            let options = &self.inner.options;
-            let address = options.advertise_peer.clone();
-            let started = Instant::now();
-            while started.elapsed() < SELF_DEADLINE {
-                match self.hello(options.id, process).await {
-                    Some(Ok(other)) if other == process => return Ok(()),
-                    Some(Ok(_)) => {
-                        return Err(Refusal::Twice {
-                            id: options.id,
-                            address,
-                        });
-                    }
-                    Some(Err(status)) if status.code() == Code::FailedPrecondition => {
-                        return Err(Refusal::Twice {
-                            id: options.id,
-                            address,
-                        });
-                    }
-                    _ => tokio::time::sleep(RETRY).await,
+    pub async fn meet_self(&self, process: &str) -> Result<(), Refusal> {
+        let options = &self.inner.options;
+        let address = options.advertise_peer.clone();
+        let started = Instant::now();
+        while started.elapsed() < SELF_DEADLINE {
+            match self.hello(options.id, process).await {
+                Some(Ok(other)) if other == process => return Ok(()),
+                Some(Ok(_)) => {
+                    return Err(Refusal::Twice {
+                        id: options.id,
+                        address,
+                    });
                 }
+                Some(Err(status)) if status.code() == Code::FailedPrecondition => {
+                    return Err(Refusal::Twice {
+                        id: options.id,
+                        address,
+                    });
+                }
+                _ => tokio::time::sleep(RETRY).await,
             }
-            warn!(
-                address,
-                "this node does not reach itself under the address that the others have; is it right?"
-            );
-            Ok(())
-        })
+        }
+        warn!(
+            address,
+            "this node does not reach itself under the address that the others have; is it right?"
+        );
+        Ok(())
     }
 
     /// Contacts every configured peer that is still a member, until each has answered.
     ///
     /// Returns a refusal if more peers reject this node than belong to its cluster, counting the
     /// node itself. Never returns otherwise.
-    pub fn meet_peers<'a>(&'a self, process: &'a str) -> BoxFuture<'a, Refusal> {
-        Box::pin(async move {
-            let options = &self.inner.options;
-            let mut waiting = options.members.clone();
-            waiting.remove(&options.id);
-            // Once the cluster exists, the list only describes its initial members. The address of
-            // a listed node may belong to another one now.
-            let mut status = self.inner.consensus.status();
-            let _ =
-                tokio::time::timeout(SELF_DEADLINE, status.wait_for(|now| now.initialized)).await;
-            let (mut friends, mut strangers) = (1, 0);
-            let mut without_proof = BTreeSet::new();
-            while !waiting.is_empty() {
-                for id in waiting.clone() {
-                    let gone = {
-                        let now = status.borrow();
-                        now.initialized && !now.members.contains_key(&id)
-                    };
-                    if gone {
-                        waiting.remove(&id);
-                        continue;
-                    }
-                    match self.hello(id, process).await {
-                        Some(Ok(_)) => {
-                            friends += 1;
-                            waiting.remove(&id);
-                        }
-                        // The peer may get the correct secret while this node runs. Log the problem
-                        // once and continue to ask.
-                        Some(Err(status))
-                            if status.code() == Code::Unauthenticated
-                                && without_proof.insert(id) =>
-                        {
-                            error!(
-                                peer = id,
-                                reason = status.message(),
-                                "a peer does not take the calls of this node"
-                            );
-                        }
-                        Some(Err(status)) if status.code() == Code::FailedPrecondition => {
-                            strangers += 1;
-                            waiting.remove(&id);
-                            error!(
-                                peer = id,
-                                reason = status.message(),
-                                "a peer does not accept this node"
-                            );
-                            if strangers > friends {
-                                return Refusal::Foreign {
-                                    reason: status.message().to_owned(),
-                                    peers: options.peers.clone(),
-                                };
-                            }
-                        }
-                        _ => {}
-                    }
+    pub async fn meet_peers(&self, process: &str) -> Refusal {
+        let options = &self.inner.options;
+        let mut waiting = options.members.clone();
+        waiting.remove(&options.id);
+        // Once the cluster exists, the list only describes its initial members. The address of
+        // a listed node may belong to another one now.
+        let mut status = self.inner.consensus.status();
+        let _ = tokio::time::timeout(SELF_DEADLINE, status.wait_for(|now| now.initialized)).await;
+        let (mut friends, mut strangers) = (1, 0);
+        let mut without_proof = BTreeSet::new();
+        while !waiting.is_empty() {
+            for id in waiting.clone() {
+                let gone = {
+                    let now = status.borrow();
+                    now.initialized && !now.members.contains_key(&id)
+                };
+                if gone {
+                    waiting.remove(&id);
+                    continue;
                 }
-                if !waiting.is_empty() {
-                    tokio::time::sleep(RETRY).await;
+                match self.hello(id, process).await {
+                    Some(Ok(_)) => {
+                        friends += 1;
+                        waiting.remove(&id);
+                    }
+                    // The peer may get the correct secret while this node runs. Log the problem
+                    // once and continue to ask.
+                    Some(Err(status))
+                        if status.code() == Code::Unauthenticated && without_proof.insert(id) =>
+                    {
+                        error!(
+                            peer = id,
+                            reason = status.message(),
+                            "a peer does not take the calls of this node"
+                        );
+                    }
+                    Some(Err(status)) if status.code() == Code::FailedPrecondition => {
+                        strangers += 1;
+                        waiting.remove(&id);
+                        error!(
+                            peer = id,
+                            reason = status.message(),
+                            "a peer does not accept this node"
+                        );
+                        if strangers > friends {
+                            return Refusal::Foreign {
+                                reason: status.message().to_owned(),
+                                peers: options.peers.clone(),
+                            };
+                        }
+                    }
+                    _ => {}
                 }
             }
-            std::future::pending().await
-        })
+            if !waiting.is_empty() {
+                tokio::time::sleep(RETRY).await;
+            }
+        }
+        std::future::pending().await
     }
 
     /// Asks a node for the identifier of its process. Returns `None` if it does not answer.

@@ -148,14 +148,12 @@ impl Membership {
     }
 
     /// Returns what the leader knows of every node, executor nodes included.
-    pub fn peers(&self) -> BoxFuture<'_, Vec<PeerReport>> {
-        Box::pin(async move {
-            let has_executors = !self.inner.consensus.status().borrow().executors.is_empty();
-            if has_executors && let Some(all) = self.send_report(ALL_REPORTS, false).await {
-                return all;
-            }
-            self.inner.liveness.peers()
-        })
+    pub async fn peers(&self) -> Vec<PeerReport> {
+        let has_executors = !self.inner.consensus.status().borrow().executors.is_empty();
+        if has_executors && let Some(all) = self.send_report(ALL_REPORTS, false).await {
+            return all;
+        }
+        self.inner.liveness.peers()
     }
 
     /// Returns the other nodes that take work.

@@ -301,33 +301,25 @@ impl ImageManager {
 
     /// Checks a language again after its job has failed. If its image is missing and another node has
     /// it, waits until this node gets no more such jobs or the job is cancelled, and returns the reason.
-    pub fn leave_to_others<'a>(
-        &'a self,
-        needs: &'a str,
-        cancel: &'a CancellationToken,
-    ) -> BoxFuture<'a, Option<String>> {
-        Box::pin(async move {
-            let inner = &self.inner;
-            let now = inner.registry.current();
-            now.runners(needs).find(|node| *node != inner.node)?;
-            let target = inner
-                .targets(&now)
-                .into_iter()
-                .find(|target| target.needs == needs)?;
-            let reason = self.is_missing(&target.language).await?;
-            inner
-                .states()
-                .entry(inner.key(&target))
-                .or_default()
-                .checked = None;
-            inner.wake.notify_one();
-            let mut registry = inner.registry.subscribe();
-            let withdrawn =
-                registry.wait_for(|now| now.runners(needs).all(|node| node != inner.node));
-            let _ =
-                tokio::time::timeout(WITHDRAW_TIMEOUT, cancel.run_until_cancelled(withdrawn)).await;
-            Some(reason)
-        })
+    pub async fn leave_to_others(&self, needs: &str, cancel: &CancellationToken) -> Option<String> {
+        let inner = &self.inner;
+        let now = inner.registry.current();
+        now.runners(needs).find(|node| *node != inner.node)?;
+        let target = inner
+            .targets(&now)
+            .into_iter()
+            .find(|target| target.needs == needs)?;
+        let reason = self.is_missing(&target.language).await?;
+        inner
+            .states()
+            .entry(inner.key(&target))
+            .or_default()
+            .checked = None;
+        inner.wake.notify_one();
+        let mut registry = inner.registry.subscribe();
+        let withdrawn = registry.wait_for(|now| now.runners(needs).all(|node| node != inner.node));
+        let _ = tokio::time::timeout(WITHDRAW_TIMEOUT, cancel.run_until_cancelled(withdrawn)).await;
+        Some(reason)
     }
 
     /// Reports the state of every language on this node.
