@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests both clients as their users install them. `./deploy.sh test` runs it.
+# Tests both clients as their users install them. The suite `clients` runs it.
 set -euo pipefail
 
 if [[ ${1:--} == -* ]]; then

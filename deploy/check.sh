@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests the files of this folder with the real programs. `./deploy.sh test` runs it.
+# Tests the files of this folder with the real programs. The suite `deploy` runs it.
 set -euo pipefail
 
 usage() {

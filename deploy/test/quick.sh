@@ -7,7 +7,11 @@ readonly QUICK_SECONDS=1800
 run_cargo_test() {
     local code=0 log=$WORK/cargo-test.log
     export_test_settings
-    timeout --foreground "$QUICK_SECONDS" cargo test --locked --no-fail-fast -- --color never 2>&1 | tee "$log" || code=$?
+    # Not through a pipe, which a test that hangs would keep open.
+    : > "$log"
+    timeout --foreground "$QUICK_SECONDS" cargo test --locked --no-fail-fast -- --color never >> "$log" 2>&1 &
+    tail -n +1 -f -s 0.1 --pid "$!" "$log"
+    wait "$!" || code=$?
 
     sed -nE 's/^test ([^ ]+) +\.\.\. ignored(, | )?/\1: /p' "$log" >> "$WORK/skipped-tests"
     awk '/^test .* \.\.\. FAILED/ { print "FAILED: " $2 }
@@ -20,14 +24,16 @@ run_cargo_test() {
     return "$code"
 }
 
+has_suitable_engine() { ((INSTALL)) || { engine_answers && ! is_podman && (check_engine); }; }
+
 run_quick_tests() {
     local is_built has_engine=0
-    if ((INSTALL)) || { engine_answers && ! is_podman; }; then
+    if has_suitable_engine; then
         has_engine=1
         require_test_engine
         beside "small image" prepare_python_image
     else
-        say "no Docker engine answers, so no job runs in a container"
+        say "no suitable Docker engine answers, so no job runs in a container"
     fi
 
     step "tests are built" build_without_warnings test --no-run

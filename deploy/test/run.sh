@@ -19,6 +19,9 @@ run_selected_tests() {
     if selection_needs_engine; then
         require_test_engine
         step "images" prepare_images
+    elif grep -q $'\tcontainer::' "$WORK/selected" && has_suitable_engine; then
+        require_test_engine
+        step "small image" prepare_python_image
     fi
     if [[ -z ${QUORUN_BIN-} ]] && grep -q '^quorun-tests::cluster' "$WORK/selected"; then
         step "program" build_test_nodes
@@ -32,7 +35,7 @@ run_selected_tests() {
 }
 
 selection_needs_engine() {
-    local TEST_SELECTION=(-E "($(filter_of sandbox)) | ($(filter_of clients)) | test(/^container::/)")
+    local TEST_SELECTION=(-E "($(filter_of sandbox)) | ($(filter_of clients))")
     selected_tests --run-ignored all > "$WORK/with-engine"
     grep -qxFf "$WORK/with-engine" "$WORK/selected"
 }

@@ -33,8 +33,8 @@ provide_test_program() {
         return
     fi
     build_program
-    # a build in a container leaves no warden
-    [[ $(why_not_on_host) ]] \
+    # neither a build in a container nor one with a given warden leaves one
+    [[ $(why_not_on_host) || ${QUORUN_WARDEN-} ]] \
         || realpath -e "$(dirname "$(program_path)")/../warden/$(rustc --print host-tuple)/warden/quorun-warden" > "$WORK/warden"
 }
 

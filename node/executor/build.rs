@@ -28,6 +28,7 @@ fn run() -> Result<(), String> {
         warden.join("Cargo.toml"),
         workspace.join("node/patterns/src"),
         workspace.join("Cargo.lock"),
+        workspace.join("Cargo.toml"),
     ] {
         println!("cargo::rerun-if-changed={}", path.display());
     }

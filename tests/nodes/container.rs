@@ -1,12 +1,27 @@
 //! A job in a container of the small image, which `./deploy.sh test` builds where an engine answers.
 
+use std::process::Command;
+
 use quorun_executor::own_images;
 use quorun_tests::{Cluster, Engine, Executor, Plan};
 use serde_json::json;
 
-#[test]
-async fn job_in_a_container_sees_no_file_of_the_host() {
+/// Returns the name of the small image if an engine has it.
+fn small_image() -> Result<String, String> {
     let image = own_images::base_of(&own_images::standard()).unwrap();
+    let mut inspect = Command::new("timeout");
+    match inspect
+        .args(["20", "docker", "image", "inspect", &image])
+        .output()
+    {
+        Ok(output) if output.status.success() => Ok(image),
+        _ => Err(format!("needs a Docker engine with {image}")),
+    }
+}
+
+#[test(needs = small_image())]
+async fn job_in_a_container_sees_no_file_of_the_host() {
+    let image = small_image().unwrap();
     let engine = Engine::with_image(&image).await;
     let folder = tempfile::tempdir().unwrap();
     let languages = folder.path().join("languages.toml");

@@ -1,7 +1,8 @@
 //! Compares the memory and CPU time that Quorun reports for a program with the figures of GNU time.
 //! They must agree within 10%.
 //!
-//! `cargo test -p quorun-executor accuracy:: -- --nocapture --test-threads 1` prints the figures.
+//! `cargo test -p quorun-executor --release --test integration accuracy:: -- --nocapture --test-threads 1`
+//! prints the figures.
 //!
 //! The image does not contain GNU time, so a few lines of C (`bare`: fork, exec, wait4) replace it.
 //! If the machine has GNU time, a test compares the two.

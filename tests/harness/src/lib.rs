@@ -5,7 +5,7 @@
 //! when it lists the tests, so nextest counts the test as skipped. The command line and the output
 //! are those of the usual harness.
 //!
-//! Tools that every run of the whole suite has, such as a container engine, are [`required`] instead.
+//! Tools that the test's suite provides, such as a container engine, are [`required`] instead.
 //!
 //! A test program sets `harness = false`, and begins and ends with:
 //!
