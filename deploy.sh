@@ -26,7 +26,8 @@ Options:
                      to the group docker (Debian and Ubuntu; as root, or with sudo)
   --rebuild          with up, images: build the images even if their definitions are unchanged
   --extra[=NAMES]    with images: build the extra images too, all or those named: --extra=light,jvm
-  --suite NAMES      with test: run these suites instead, separated by commas: lint, cluster, sandbox, clients, deploy, upgrade
+  --suite NAMES      with test: run these suites instead, separated by commas:
+                     lint, cluster, sandbox, clients, deploy, containerd, upgrade
   --long             with test: all tests, or the named ones, at their full size; adds the extra images, packaging, publishing
                      and a machine with cgroup v2
   --strict           with test: fail on warnings even if Rust is newer than the version in Cargo.toml

@@ -1,6 +1,6 @@
 # The suites: everything that the quick tests leave out.
 
-readonly SUITES=(lint cluster sandbox clients deploy upgrade)
+readonly SUITES=(lint cluster sandbox clients deploy containerd upgrade)
 
 # The test programs that `cargo test` leaves out, and the options with which cargo builds them.
 readonly SUITE_PROGRAMS=(quorun-executor::integration quorun-tests quorun-tests::cluster)
@@ -30,6 +30,9 @@ wants() { # SUITE...
     done
     return 1
 }
+
+wants_engine() { wants sandbox clients deploy containerd; }
+wants_nodes() { wants_engine || wants cluster upgrade; }
 
 # Prints the filter for the tests of a suite, for the quick tests, or for the tests that belong to none.
 filter_of() { # SUITE|quick|none
@@ -91,7 +94,7 @@ on_second_engine() {
 # Provides the optimized program, the images and the last release, as far as the suites need them.
 prepare_nodes() {
     beside "program" provide_test_program
-    if wants sandbox clients deploy; then
+    if wants_engine; then
         step "images" prepare_images
     fi
     finish "program"
@@ -116,7 +119,7 @@ run_scripted_steps() { # PROGRAM
 run_rust_steps() {
     local suite
     step "each test has a suite" check_each_test_has_a_suite
-    ! wants deploy || step "deploy: second engine" on_second_engine
+    ! wants containerd || step "containerd: second engine" on_second_engine
     for suite in quick cluster upgrade clients; do
         ! wants "$suite" || step "$suite: tests" run_rust_suite "$suite"
     done
@@ -127,10 +130,8 @@ run_rust_steps() {
 
 run_long_steps() { # PROGRAM
     ! wants clients || step "clients: adapters for agent benchmarks" clients/test_adapters.sh "$1"
-    if wants deploy; then
-        step "deploy: package and chart" deploy/check.sh "$1" package chart
-        step "deploy: published version" tests/platforms/with_engine.sh tests/scripts/published.sh "$1"
-    fi
+    ! wants deploy || step "deploy: package and chart" deploy/check.sh "$1" package chart
+    ! wants containerd || step "containerd: published version" tests/platforms/with_engine.sh tests/scripts/published.sh "$1"
     if wants sandbox && [[ $(architecture) == amd64 ]]; then
         step "sandbox: machine with cgroup v2" tests/platforms/emulated.sh "$1"
     elif wants sandbox; then
@@ -170,7 +171,7 @@ run_suites_with_nodes() {
 }
 
 run_suites() {
-    if wants cluster sandbox clients deploy upgrade; then
+    if wants_nodes; then
         run_suites_with_nodes
     else
         begin_lints

@@ -89,7 +89,7 @@ note_missing_programs() { # PROGRAM...
     done
 }
 
-needs_nextest() { ((${#TEST_FILTERS[@]} > 0)) || wants cluster sandbox clients deploy upgrade; }
+needs_nextest() { ((${#TEST_FILTERS[@]} > 0)) || wants_nodes; }
 
 note_missing_for_all_tests() {
     if ! find_cargo || ! at_most "$RUST_VERSION" "$(rustc_version)"; then
@@ -132,12 +132,12 @@ note_missing_for_suites() {
     fi
     ! wants clients || note_missing_browser
     # the manual's examples run as they stand there, and the clients are installed from git
-    ! wants sandbox clients deploy || note_missing_programs curl openssl
-    ! wants clients deploy upgrade || note_missing_programs git
+    ! wants_engine || note_missing_programs curl openssl
+    ! wants clients deploy containerd upgrade || note_missing_programs git
     # with apt, deploy/check.sh unpacks them below target/
     ! wants deploy || have apt-get || note_missing_programs prometheus promtool nginx caddy
 
-    if ((! INSTALL)) && wants sandbox clients deploy; then
+    if ((! INSTALL)) && wants_engine; then
         if ! have docker; then
             lacks "Docker"
         elif wants sandbox && ! has_buildkit; then
@@ -173,16 +173,17 @@ require_tools() {
     note_missing_for_suites
     provide_missing
 
-    if wants sandbox clients deploy; then
+    if wants_engine; then
         require_test_engine
         ! wants sandbox || has_buildkit || die "the tests need Docker's plugin buildx, and apt has no package of it"
         probe_if_building
     fi
     if wants deploy; then
         require_compose
-        [[ "$(docker info --format '{{.SecurityOptions}}')" != *rootless* ]] \
-            || die "the suite deploy runs a second engine in an unconfined container, so it needs a Docker engine that is not rootless"
         deploy/check.sh /bin/true tools
+    fi
+    if wants containerd && [[ "$(docker info --format '{{.SecurityOptions}}')" == *rootless* ]]; then
+        die "the suite containerd runs a second engine in an unconfined container, so it needs a Docker engine that is not rootless"
     fi
     ! wants lint sandbox clients || provide_node
     ! wants clients || find_browser > /dev/null || install_browser

@@ -1,5 +1,5 @@
-# Runs the one suite that .ci/run leaves out: each week, and when the log, the ledger or the peer protocol changes.
-name: upgrade
+# Runs the suites that .ci/run leaves out: each week, and when the log, the ledger or the peer protocol changes.
+name: weekly
 on:
   schedule:
     - cron: "17 3 * * 1"
@@ -10,7 +10,7 @@ permissions:
   contents: read
 
 jobs:
-  upgrade:
+  suites:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
@@ -18,5 +18,6 @@ jobs:
         with:
           fetch-depth: 0
           persist-credentials: false
+      - run: .github/free-disk.sh
       - run: rustup update stable --no-self-update
-      - run: ./deploy.sh test --install-engine --suite upgrade
+      - run: ./deploy.sh test --install-engine --suite containerd,upgrade
