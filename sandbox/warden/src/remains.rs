@@ -198,11 +198,11 @@ mod tests {
         limit.current = limit.maximum;
         setrlimit(Resource::Nofile, limit).unwrap();
 
-        // Other tests of this process and other processes of this machine have sockets, too.
+        // Other tests of this process and other processes of this machine may have sockets, too.
         let pairs: Vec<_> = (0..1000).map(|_| UnixStream::pair().unwrap()).collect();
         let with = sockets();
         drop(pairs);
-        assert!(with > 2000, "{with}");
+        assert!(with >= 2000, "{with}");
     }
 
     #[test]
