@@ -457,15 +457,17 @@ async fn lone_node_rejects_proposals() {
     node.until("the loss of its quorum", |status| !status.quorum)
         .await;
     let shortly = || Instant::now() + Duration::from_millis(500);
-    let error = node
-        .handle
-        .propose(submit(2, 10), shortly())
-        .await
-        .unwrap_err();
-    assert!(matches!(
-        error,
-        ProposeError::Unavailable | ProposeError::Unknown
-    ));
+    // If the node offered them to Raft again and again, some deadline would fall within an attempt.
+    let proposals = (0..1000).map(|later_ms| {
+        let deadline = shortly() + Duration::from_millis(later_ms);
+        node.handle.propose(submit(2, 10), deadline)
+    });
+    for result in futures::future::join_all(proposals).await {
+        assert!(
+            matches!(result, Err(ProposeError::Unavailable)),
+            "{result:?}"
+        );
+    }
     let error = node.handle.linearize(shortly()).await.unwrap_err();
     assert_eq!(error, ReadError::Unavailable);
     // Local data can still be read.

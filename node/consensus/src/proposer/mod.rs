@@ -277,11 +277,13 @@ impl Loop {
             if !self.parts.raft.as_ref().is_some_and(Raft::is_leader) {
                 self.scheduling = false;
                 self.refuse_foreign();
+            } else if !self.parts.status.borrow().quorum {
+                self.refuse_foreign();
             }
         }
     }
 
-    /// Returns the destination of the next batch, or `None` while no leader is known.
+    /// Returns the destination of the next batch, or `None` while no leader can take it.
     fn target(&self) -> Option<Target> {
         let Some(raft) = &self.parts.raft else {
             return self.parts.status.borrow().leader.map(Target::Peer);
@@ -289,6 +291,9 @@ impl Loop {
         match raft.as_leader() {
             // A damaged ledger gives no replies, and its time is stale.
             Ok(_) if self.parts.metrics.repairs.is_under_way() => None,
+            // Raft would refuse the batch, but a caller whose deadline falls within the attempt
+            // could not be told that.
+            Ok(_) if !self.parts.status.borrow().quorum => None,
             Ok(leader) => Some(Target::Here {
                 raft: raft.clone(),
                 term: leader.term(),
