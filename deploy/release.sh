@@ -71,9 +71,11 @@ release_version() { # [TAG]
 }
 
 release_set_version() { # VERSION
-    [[ ${1-} =~ ^$VERSION_PATTERN$ ]] || misuse "set-version needs three numbers, such as $VERSION"
+    [[ $* =~ ^$VERSION_PATTERN$ && .$* != *.0[0-9]* ]] \
+        || misuse "set-version needs one version such as $VERSION, without a prefix, a suffix or leading zeros"
     for_version_places replace_version "$1"
     cargo update --quiet --workspace
+    say "the version is $1; CHANGELOG.md needs a section for it"
 }
 
 release_program() {

@@ -135,5 +135,5 @@ select_tests() { # WORD...
 build_selected_tests() {
     build_test_programs
     selected_tests --run-ignored all > "$WORK/selected"
-    [[ -s $WORK/selected ]] || die "no test matches ${TEST_FILTERS[*]}; those of the long run need --long"
+    [[ -s $WORK/selected ]] || die "no test matches ${TEST_FILTERS[*]}; a suite needs --suite, and tests of the long run need --long"
 }
