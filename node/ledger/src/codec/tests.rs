@@ -161,7 +161,7 @@ fn golden_bodies() -> Vec<Vec<u8>> {
 fn decoder_survives_any_input() {
     let inputs = quorun_fuzz::Inputs {
         examples: golden_bodies(),
-        words: &[],
+        words: &["Submit", "commands", "spec", "solution"],
         cases: 10_000,
     };
     inputs.check(|body| {
