@@ -268,17 +268,20 @@ async fn diverged_node_stops_serving() {
         })
         .await
     };
-    let problem = refused(&cluster).await;
+    // The first report already stops the node, but only the second decides against it.
+    eventually("most voters differ from the node", async || {
+        let detail = refused(&cluster).await["detail"].to_string();
+        if detail.contains("these are most of the voters") {
+            Ok(())
+        } else {
+            Err(detail)
+        }
+    })
+    .await;
     stop.store(true, Ordering::Relaxed);
     for report in reports {
         report.await.expect("the reports");
     }
-    assert!(
-        problem["detail"]
-            .to_string()
-            .contains("these are most of the voters"),
-        "{problem}"
-    );
 
     let moved = |shown: &Value| shown["leader"].as_u64().is_some_and(|leader| leader != odd);
     shows(&cluster, others[0], "another node leads", moved).await;
