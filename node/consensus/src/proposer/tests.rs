@@ -1,4 +1,4 @@
-//! What a caller learns about a proposal whose deadline passes.
+//! Tests of the result that a caller gets when the deadline of its proposal passes.
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
