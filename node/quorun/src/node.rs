@@ -11,14 +11,13 @@ pub mod preflight;
 mod services;
 
 use std::net::{SocketAddr, TcpListener};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use quorun_api::cluster::Admission;
 use quorun_consensus::Handle;
 use quorun_http::access::config::is_loopback;
 use quorun_http::middleware::audit;
-use quorun_ledger::Command;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
@@ -30,11 +29,7 @@ use crate::file_store::{self, FileStore, Unowned};
 use crate::identity::{self, DataFolder};
 use crate::join;
 
-/// Time that a stopping node waits for its running jobs.
-const DRAIN: Duration = Duration::from_secs(16);
-/// Time that it then waits until the remaining jobs are back with the cluster.
-const HAND_BACK: Duration = Duration::from_secs(3);
-/// Time that it then waits for its last responses. It is slightly longer than a request may still
+/// Time that a stopping node waits for its last responses. It is slightly longer than a request may still
 /// wait for its job.
 const LAST_ANSWERS: Duration = Duration::from_secs(8);
 /// Time that it then has to export its last spans.
@@ -93,7 +88,8 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
 
     let result = take_part(&config, &base, &services, object_storage.as_ref(), &stop).await;
     if result.is_ok() {
-        leave(&services, &base.consensus).await;
+        let sessions_saved = Box::pin(services.host.emptied());
+        services.worker.leave(sessions_saved).await;
     }
 
     closing.cancel();
@@ -229,48 +225,4 @@ async fn form(consensus: &Handle, forms: bool) -> anyhow::Result<()> {
         consensus.bootstrap().await.context("form the cluster")?;
     }
     std::future::pending().await
-}
-
-/// Leaves the cluster's work to the other nodes: accepts nothing new, finishes the running jobs, saves
-/// the sessions and transfers the leadership.
-async fn leave(services: &Services, consensus: &Handle) {
-    let Services {
-        membership,
-        worker,
-        host,
-        ..
-    } = services;
-    info!("node drains");
-    membership.drain();
-    let command = Command::Drain {
-        node: membership.id(),
-        draining: true,
-    };
-    let deadline = Instant::now() + Duration::from_secs(2);
-    let announced = consensus.propose(command, deadline.into()).await;
-    if let Err(error) = &announced {
-        warn!(%error, "the others were not told that this node drains");
-    }
-    let saved = async {
-        // Without a majority, no checkpoint can be committed.
-        if announced.is_ok() {
-            host.emptied().await;
-        }
-    };
-    let (drained, _) = tokio::join!(
-        tokio::time::timeout(DRAIN, worker.drained()),
-        tokio::time::timeout(DRAIN, saved)
-    );
-    if drained.is_err() {
-        warn!(
-            attempts = worker.busy(),
-            "giving back what is still running"
-        );
-        worker.hand_back();
-        let _ = tokio::time::timeout(HAND_BACK, worker.drained()).await;
-    }
-    let leading = consensus.status().borrow().leading;
-    if leading && let Err(error) = consensus.transfer_leadership(None).await {
-        debug!(%error, "leadership not handed over");
-    }
 }

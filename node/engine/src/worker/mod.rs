@@ -12,6 +12,7 @@
 mod audit;
 mod execution;
 mod image;
+mod leaving;
 mod prompts;
 mod storing;
 
@@ -321,20 +322,6 @@ impl Worker {
     #[must_use]
     pub fn busy(&self) -> usize {
         self.inner.running().len()
-    }
-
-    /// Waits until no attempt runs. The caller ensures that no new attempts are assigned.
-    pub async fn drained(&self) {
-        self.inner.tasks.close();
-        self.inner.tasks.wait().await;
-    }
-
-    /// Cancels the running attempts and releases their jobs to other nodes.
-    pub fn hand_back(&self) {
-        self.inner.handing_back.store(true, Ordering::Release);
-        for (_, cancel) in self.inner.running().values() {
-            cancel.cancel();
-        }
     }
 
     fn start(&self, job: JobId, attempt: u32, assigned: Instant) {
