@@ -33,7 +33,7 @@ use quorun_ledger::codec::Record as _;
 use quorun_ledger::{Batch, NodeId};
 pub(crate) use quorun_storage::simulation::active;
 use quorun_storage::simulation::{self as disks, random};
-pub use quorun_storage::simulation::{DiskFault, crash, disk_fault, slow_disks};
+pub use quorun_storage::simulation::{DiskFault, crash, disk_fault, slow_disks, sync_times};
 use rand::RngExt as _;
 
 pub(crate) use self::rng::SimulationRng;

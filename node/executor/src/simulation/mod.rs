@@ -27,7 +27,7 @@ use crate::warden_client::Link;
 const START: Duration = Duration::from_millis(100);
 
 /// A simulated program.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Script {
     /// A job prints this line. A command appends it to its session's only file when it begins, and
     /// prints that file when it ends.
@@ -55,6 +55,8 @@ pub enum EngineFault {
     CreationHangs,
     /// Pings are answered, but the creation of a container fails.
     Refuses,
+    /// Containers are created, but no sandbox can start a process.
+    CannotFork,
 }
 
 /// The engine of one node. Clones share their state.
@@ -104,7 +106,7 @@ impl SimulatedEngine {
         sleep(START).await;
         let fault = *self.fault.borrow();
         match fault {
-            None => {}
+            None | Some(EngineFault::CannotFork) => {}
             Some(EngineFault::Refuses) => {
                 return Err(CreateError::Other("the engine refuses".to_owned()));
             }
@@ -119,7 +121,7 @@ impl SimulatedEngine {
         if is_machine {
             tokio::spawn(machine::serve(warden));
         } else {
-            tokio::spawn(sandbox::serve(warden));
+            tokio::spawn(sandbox::serve(warden, self.fault.subscribe()));
         }
         let (reader, writer) = tokio::io::split(node);
         Ok(SandboxHandle {

@@ -6,9 +6,10 @@ use quorun_warden::protocol::{
     Decoder, End, Event, LimitHit, Report, Request, StepKind, Stream, encode,
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
+use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::{Script, unsupported};
+use super::{EngineFault, Script, unsupported};
 
 struct Warden {
     stream: DuplexStream,
@@ -16,13 +17,25 @@ struct Warden {
 }
 
 /// Runs jobs until the connection ends.
-pub(super) async fn serve(stream: DuplexStream) -> io::Result<()> {
+pub(super) async fn serve(
+    stream: DuplexStream,
+    fault: watch::Receiver<Option<EngineFault>>,
+) -> io::Result<()> {
     let mut warden = Warden {
         stream,
         decoder: Decoder::default(),
     };
     loop {
         match warden.receive().await? {
+            Request::Run(_) if *fault.borrow() == Some(EngineFault::CannotFork) => {
+                let end = End::Failed {
+                    message: "fork: Resource temporarily unavailable".to_owned(),
+                    submission: false,
+                };
+                warden.finish(end).await?;
+            }
+            // The executor's probe has no script.
+            Request::Run(run) if run.stdin.is_empty() => warden.run(Script::default()).await?,
             Request::Run(run) => warden.run(serde_json::from_slice(&run.stdin)?).await?,
             // It has crossed the end of its job.
             Request::Kill => {}
@@ -60,7 +73,11 @@ impl Warden {
             }
         }
 
-        self.send(&Event::Done(End::Ran(report))).await?;
+        self.finish(End::Ran(report)).await
+    }
+
+    async fn finish(&mut self, end: End) -> io::Result<()> {
+        self.send(&Event::Done(end)).await?;
         self.send(&Event::Clean {
             ok: true,
             left: Vec::new(),

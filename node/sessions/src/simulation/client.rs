@@ -19,11 +19,17 @@ use uuid::Uuid;
 use super::history::{Seen, Shared, now};
 use super::node::{LANGUAGE, Node};
 
+/// Time limit of a long job, whose program takes half of it.
+pub(super) const LONG_WALL_MS: u64 = 50_000;
+
 /// Behaviour of all clients of a cluster.
 pub(super) struct Load {
     /// True if clients give up on requests early, leave jobs behind, and have programs that outlast a
     /// failover.
     pub(super) is_rough: bool,
+    /// True if one client's programs outlast the time for which a stopping node waits.
+    pub(super) has_long_jobs: bool,
+    pub(super) has_sessions: bool,
     pub(super) max_attempts: u32,
     pub(super) retention: Duration,
     /// Set when clients must not submit further work.
@@ -35,6 +41,8 @@ impl Load {
     pub(super) const fn ordinary() -> Self {
         Self {
             is_rough: false,
+            has_long_jobs: false,
+            has_sessions: true,
             max_attempts: 3,
             retention: Duration::from_hours(24),
             is_over: Cell::new(false),
@@ -179,6 +187,19 @@ impl Client {
         }
     }
 
+    pub(super) async fn submit_one(mut self, key: &str) {
+        self.history
+            .lock()
+            .unwrap()
+            .awaited
+            .insert(key.to_owned(), now());
+        let spec = self.spec(10);
+        let job = self
+            .submit(key, &spec, |id, spec| submission(id, spec, key))
+            .await;
+        self.wait(key, job).await;
+    }
+
     /// Returns the key of the next submission, whose time begins now.
     pub(super) fn begin(&mut self) -> String {
         self.count += 1;
@@ -204,6 +225,7 @@ impl Client {
         spec.limits.wall_ms = match self.load.is_rough {
             true if self.rng.random_ratio(1, 8) => 8_000,
             true => 2_000,
+            false if self.load.has_long_jobs && self.number == 0 => LONG_WALL_MS,
             false => 1_000,
         };
         spec
@@ -219,6 +241,8 @@ impl Client {
         loop {
             let node = self.rng.random_range(0..self.nodes.len());
             if self.nodes[node].is_sick.get() {
+                // All nodes may be sick.
+                self.pause(1..2).await;
                 continue;
             }
             // The node that receives a submission generates the id. The client does so here.

@@ -18,7 +18,7 @@ use super::node::{Node, PORT, Size};
 use super::process;
 use super::summary::Summary;
 
-const TICK: Duration = Duration::from_millis(2);
+pub(super) const TICK: Duration = Duration::from_millis(2);
 /// Time limit for the cluster to settle after the last fault.
 const SETTLE: Duration = Duration::from_secs(60);
 const JOB_CLIENTS: usize = 3;
@@ -63,10 +63,11 @@ pub(super) fn hosts<'a>(
     sizes: &[Size],
     snapshot_after: u64,
     dir: &Path,
+    tick: Duration,
 ) -> (Sim<'a>, Vec<Rc<Node>>, Shared) {
     let mut sim = turmoil::Builder::new()
         .rng_seed(seed)
-        .tick_duration(TICK)
+        .tick_duration(tick)
         .simulation_duration(Duration::from_secs(600))
         .epoch(SystemTime::UNIX_EPOCH + EPOCH)
         .min_message_latency(Duration::from_micros(100))
@@ -104,12 +105,17 @@ pub(super) fn hosts<'a>(
 
 impl Cluster<'_> {
     /// Starts a simulation on this thread, with a node of each size.
-    pub(super) fn new(seed: u64, sizes: &[Size], load: Load) -> Result<Self, String> {
+    pub(super) fn new(
+        seed: u64,
+        sizes: &[Size],
+        load: Load,
+        tick: Duration,
+    ) -> Result<Self, String> {
         let entered = simulation::enter(seed);
         let mut rng = SmallRng::seed_from_u64(seed);
         let snapshot_after = rng.random_range(40..400);
         let folder = folder()?;
-        let (sim, nodes, history) = hosts(seed, sizes, snapshot_after, folder.path());
+        let (sim, nodes, history) = hosts(seed, sizes, snapshot_after, folder.path(), tick);
         Ok(Self {
             sim,
             rng,
@@ -122,21 +128,34 @@ impl Cluster<'_> {
         })
     }
 
+    fn client(&mut self, number: usize) -> Client {
+        Client {
+            number,
+            count: 0,
+            rng: SmallRng::from_rng(&mut self.rng),
+            nodes: Rc::clone(&self.nodes),
+            history: Arc::clone(&self.history),
+            load: Rc::clone(&self.load),
+        }
+    }
+
+    /// Starts a further client, which submits one job with this key.
+    pub(super) fn submit_one(&mut self, key: &'static str) {
+        let client = self.client(0);
+        self.sim.client(key, async move {
+            client.submit_one(key).await;
+            Ok(())
+        });
+    }
+
     pub(super) fn start_clients(&mut self) {
         let mut clients = Vec::new();
         for number in 0..JOB_CLIENTS + SESSION_CLIENTS {
-            let client = Client {
-                number,
-                count: 0,
-                rng: SmallRng::from_rng(&mut self.rng),
-                nodes: Rc::clone(&self.nodes),
-                history: Arc::clone(&self.history),
-                load: Rc::clone(&self.load),
-            };
+            let client = self.client(number);
             clients.push(async move {
                 if number < JOB_CLIENTS {
                     client.submit_jobs().await;
-                } else {
+                } else if client.load.has_sessions {
                     client.use_sessions().await;
                 }
             });
@@ -252,6 +271,14 @@ impl Cluster<'_> {
         self.summary.at_risk += simulation::crash(&node.data_dir);
     }
 
+    /// Starts the process of a node, unless it has one.
+    pub(super) fn start_if_down(&mut self, index: usize) {
+        let name = self.nodes[index].name();
+        if !self.sim.is_host_running(name.as_str()) {
+            self.sim.bounce(name);
+        }
+    }
+
     /// Describes the state of a submission, as a healthy node sees it.
     pub(super) fn describe(&self, job: Option<JobId>) -> String {
         let healthy = self.nodes.iter().find(|node| !node.is_sick.get());
@@ -271,7 +298,7 @@ impl Cluster<'_> {
     }
 
     /// Returns the reason why the cluster has not settled yet. Returns `None` if it has.
-    fn unsettled(&self) -> Option<String> {
+    pub(super) fn unsettled(&self) -> Option<String> {
         let mut states = BTreeSet::new();
         for node in self.nodes.iter() {
             let id = node.id;

@@ -13,6 +13,7 @@ use quorun_executor::{JobStreams, Task};
 use quorun_ledger::{JobId, JobResult, JobSpec, Verdict};
 use tokio_util::sync::CancellationToken;
 
+use super::client::LONG_WALL_MS;
 use super::history::{Process, Shared};
 
 pub(super) struct RecordingExecutor {
@@ -45,7 +46,10 @@ impl RecordingExecutor {
     /// identifies the process that has printed it.
     fn script(&self, task: &Task) -> Script {
         let [.., last] = *task.job.as_bytes();
-        let part = u64::from(last.wrapping_mul(task.attempt as u8));
+        let part = match task.spec.limits.wall_ms {
+            LONG_WALL_MS => 256,
+            _ => u64::from(last.wrapping_mul(task.attempt as u8)),
+        };
         Script {
             line: format!("{} {} {:?}", task.job, task.attempt, self.process),
             duration: Duration::from_millis(5 + task.spec.limits.wall_ms * part / 512),

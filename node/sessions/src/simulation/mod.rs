@@ -1,12 +1,13 @@
 //! Simulation of a cluster under faults that are generated from a seed.
 //!
-//! A run has three or five unequal nodes on a simulated network ([`turmoil`]), with simulated disks
+//! A run has up to five unequal nodes on a simulated network ([`turmoil`]), with simulated disks
 //! and clocks (`quorun_consensus::simulation`) and container engines
 //! (`quorun_executor::simulation`). Above these, each [`process`] runs the production code.
 //! [`client`]s submit, retry, read and cancel jobs, and use [`sessions`].
 //!
 //! The invariants of [`history`] hold in every scenario. The scenarios are a [`storm`] of short
-//! faults, [`retention`] in such a storm, and the lasting [`sickness`] of one node.
+//! faults, [`retention`] in such a storm, the lasting [`sickness`] of one node, a failover on a slow
+//! [`background`], and [`pairs`] of faults on such a background.
 //! `docs/internals/simulation.md` has the commands.
 //!
 //! The seed determines the plan of faults exactly, and all random choices of consensus, clients,
@@ -15,12 +16,14 @@
 //! same faults at the same times and nearly the same history, but may differ in single messages.
 //! Repeat a failed seed a few times.
 
+mod background;
 mod client;
 mod cluster;
 mod executor;
 mod faults;
 mod history;
 mod node;
+mod pairs;
 #[cfg(feature = "bugs")]
 mod planted;
 mod process;
@@ -78,6 +81,8 @@ enum Scenario {
     Retention,
     Sick(Role, Sickness),
     AllSlow(Duration),
+    Failover,
+    Pairs,
 }
 
 impl Scenario {
@@ -86,6 +91,8 @@ impl Scenario {
         let lasts = Duration::from_secs(if seed.is_multiple_of(2) { 14 } else { 40 });
         match self {
             Self::Storm => storm::run(seed),
+            Self::Failover => background::failover(seed),
+            Self::Pairs => pairs::run(seed),
             Self::Retention => retention::run(seed),
             Self::Sick(role, sickness) => sickness::one_sick(seed, sickness, role, lasts),
             Self::AllSlow(sync) => sickness::all_slow(seed, sync, lasts),
@@ -180,6 +187,16 @@ fn seeds() {
 }
 
 #[test]
+fn slow_cluster_elects_a_leader() {
+    check(vec![Scenario::Failover], 0..2, 5);
+}
+
+#[test]
+fn no_job_pays_for_pairs_of_faults() {
+    check(vec![Scenario::Pairs], 0..4, 1);
+}
+
+#[test]
 fn records_expire_on_time() {
     check(vec![Scenario::Retention], 0..1, 5);
 }
@@ -191,6 +208,8 @@ fn work_finishes_beside_a_sick_node() {
             Scenario::Sick(Role::Leader, Sickness::Log(DiskFault::Stalled)),
             Scenario::Sick(Role::Leader, Sickness::Port(PortFault::Blocked)),
             Scenario::Sick(Role::Follower, Sickness::FullDisk),
+            Scenario::Sick(Role::Leader, Sickness::Log(DiskFault::Bursts)),
+            Scenario::Sick(Role::Follower, Sickness::Engine(EngineFault::CannotFork)),
             Scenario::Sick(Role::Leader, Sickness::Engine(EngineFault::CreationHangs)),
         ]
     } else {

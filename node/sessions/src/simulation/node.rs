@@ -7,6 +7,7 @@ use quorun_consensus::Handle;
 use quorun_executor::simulation::SimulatedEngine;
 use quorun_ledger::NodeId;
 use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
 
 use super::client::Request;
 
@@ -61,6 +62,8 @@ pub(super) struct Node {
     pub(super) is_sick: Cell<bool>,
     /// True while its process has a reason to end by itself.
     pub(super) may_end: Cell<bool>,
+    /// Tells its current process to end in order.
+    pub(super) stop: RefCell<CancellationToken>,
     /// Set by a process that asks to be ended.
     pub(super) has_ended: Cell<bool>,
     /// True if it is to overlook its next assignment, which its audit must find.
@@ -83,6 +86,7 @@ impl Node {
             engine: SimulatedEngine::default(),
             is_sick: Cell::new(false),
             may_end: Cell::new(false),
+            stop: RefCell::default(),
             has_ended: Cell::new(false),
             overlooks: Cell::new(false),
             incarnation: Cell::new(0),
@@ -112,6 +116,7 @@ impl Node {
     pub(super) fn crashed(&self) {
         self.handle.take();
         self.requests.take();
+        self.unready.replace(Some("it is down".to_owned()));
     }
 
     pub(super) fn name(&self) -> String {

@@ -34,6 +34,7 @@ use quorun_executor::{Executor, Kind, Labels, Options};
 use quorun_files::FileStore;
 use quorun_ledger::{Event, Language, Limits, NodeId};
 use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
 
 use super::client;
 use super::executor::RecordingExecutor;
@@ -71,6 +72,8 @@ pub(super) async fn run(
     // the process instead.
     let incarnation = node.incarnation.get() + 1;
     node.incarnation.set(incarnation);
+    let stop = CancellationToken::new();
+    node.stop.replace(stop.clone());
     let mut options =
         quorun_consensus::Options::new(id, ClusterId([7; 16]), members, node.data_dir.clone());
     options.snapshot_after = snapshot_after;
@@ -103,9 +106,10 @@ pub(super) async fn run(
         started.map_err(|error| format!("node {id} does not start: {error}"))?;
     consensus.bootstrap().await?;
 
-    let services = start_services(&node, &consensus, &peers, &history)?;
+    let (services, host) = start_services(&node, &consensus, &peers, &history)?;
     start_leader_tasks(&services, peers.liveness, eligible);
     let membership = services.membership.clone();
+    let worker = services.worker.clone();
     tokio::task::spawn_local(dispatch(Rc::clone(&node), notices, services, history));
     tokio::task::spawn_local(watch_readiness(Rc::clone(&node), membership.clone()));
     let reporting = membership.clone();
@@ -116,12 +120,12 @@ pub(super) async fn run(
     node.handle.replace(Some(consensus.clone()));
     node.requests.replace(Some(requests));
 
-    let error = tokio::select! {
-        error = consensus.stopped() => error,
+    tokio::select! {
+        error = consensus.stopped() => if !node.may_end.get() {
+            return Err(format!("node {id} has ended: {error}").into());
+        },
         refusal = membership.announce() => return Err(refusal.into()),
-    };
-    if !node.may_end.get() {
-        return Err(format!("node {id} has ended: {error}").into());
+        () = stop.cancelled() => worker.leave(Box::pin(host.emptied())).await,
     }
     // turmoil closes the connections of a host only if it crashes.
     node.has_ended.set(true);
@@ -159,13 +163,13 @@ fn start_executor(node: &Node) -> turmoil::Result<Executor> {
     Ok(executor)
 }
 
-/// Starts the services, and returns the dispatcher that has them.
+/// Starts the services, and returns the dispatcher that has them, and the host of sessions.
 fn start_services(
     node: &Node,
     consensus: &Handle,
     peers: &PeerState,
     history: &Shared,
-) -> turmoil::Result<Dispatcher> {
+) -> turmoil::Result<(Dispatcher, Host)> {
     let id = node.id;
     let incarnation = node.incarnation.get();
     let executor = start_executor(node)?;
@@ -246,7 +250,7 @@ fn start_services(
             storage,
             problems: problems.clone(),
             proxy,
-            host: Arc::new(host),
+            host: Arc::new(host.clone()),
         },
         process: (id, incarnation),
         slots: node.size.slots,
@@ -268,7 +272,7 @@ fn start_services(
     });
     tokio::spawn(worker.clone().audit());
 
-    Ok(Dispatcher {
+    let dispatcher = Dispatcher {
         consensus: consensus.clone(),
         watchers: Watchers::default(),
         worker,
@@ -285,7 +289,8 @@ fn start_services(
         metrics,
         throughput: Throughput::default(),
         callback_due: Arc::default(),
-    })
+    };
+    Ok((dispatcher, host))
 }
 
 fn start_leader_tasks(
@@ -314,7 +319,11 @@ fn start_leader_tasks(
 /// Publishes the node's readiness. It must be read within the host, which has the simulated clock.
 async fn watch_readiness(node: Rc<Node>, membership: Membership) {
     loop {
-        node.unready.replace(membership.health().reason());
+        let reason = match membership.announced() {
+            true => membership.health().reason(),
+            false => Some("it has not announced itself".to_owned()),
+        };
+        node.unready.replace(reason);
         tokio::time::sleep(Duration::from_millis(250)).await;
     }
 }

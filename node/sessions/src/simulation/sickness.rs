@@ -10,7 +10,7 @@ use quorun_executor::simulation::EngineFault;
 use rand::RngExt as _;
 
 use super::client::Load;
-use super::cluster::Cluster;
+use super::cluster::{Cluster, TICK};
 use super::node::Size;
 use super::summary::Summary;
 
@@ -25,6 +25,9 @@ const DAY_MS: i64 = 86_400_000;
 /// A lasting fault of one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sickness {
+    Dead,
+    /// All packets from it and to it are lost. To the others, that is the same as a pause.
+    CutOff,
     Log(DiskFault),
     /// Every access to its stored files fails.
     FileStore,
@@ -47,7 +50,11 @@ pub(super) enum Role {
 }
 
 impl Sickness {
-    pub(super) const ALL: [Self; 14] = [
+    pub(super) const ALL: [Self; 18] = [
+        Self::Dead,
+        Self::CutOff,
+        Self::Log(DiskFault::Bursts),
+        Self::Engine(EngineFault::CannotFork),
         Self::Log(DiskFault::Stalled),
         Self::Log(DiskFault::Slow(Duration::from_secs(1))),
         Self::Log(DiskFault::Failing),
@@ -64,12 +71,15 @@ impl Sickness {
         Self::Clock(-2),
     ];
 
-    fn begin(self, cluster: &Cluster<'_>, victim: usize) {
+    pub(super) fn begin(self, cluster: &mut Cluster<'_>, victim: usize) {
         let Cluster { sim, nodes, .. } = cluster;
         let node = &nodes[victim];
         let others = nodes.iter().filter(|other| other.id != node.id);
+        tracing::info!(sickness = ?self, node = node.id, at = ?sim.elapsed(), "a node falls sick");
         node.is_sick.set(true);
         match self {
+            Self::Dead => cluster.crash(victim),
+            Self::CutOff => others.for_each(|other| sim.partition(node.name(), other.name())),
             Self::Log(fault) => {
                 node.may_end.set(fault == DiskFault::Failing);
                 simulation::disk_fault(&node.data_dir, Some(fault));
@@ -92,11 +102,13 @@ impl Sickness {
         }
     }
 
-    fn cure(self, cluster: &mut Cluster<'_>, victim: usize) {
+    pub(super) fn cure(self, cluster: &mut Cluster<'_>, victim: usize) {
         let Cluster { sim, nodes, .. } = cluster;
         let node = &nodes[victim];
+        tracing::info!(node = node.id, at = ?sim.elapsed(), "the node is cured");
         node.is_sick.set(false);
         match self {
+            Self::Dead => {}
             Self::Log(_) => simulation::disk_fault(&node.data_dir, None),
             Self::FileStore => {
                 let folder = node.files_dir();
@@ -106,7 +118,7 @@ impl Sickness {
             Self::FullDisk => node.set_disk_full(false),
             Self::Engine(_) => node.engine.set_fault(None),
             Self::Port(_) => simulation::port_fault(sim.lookup(node.name()), None),
-            Self::OutgoingLoss | Self::IncomingLoss => {
+            Self::CutOff | Self::OutgoingLoss | Self::IncomingLoss => {
                 for other in nodes.iter().filter(|other| other.id != node.id) {
                     sim.repair(node.name(), other.name());
                 }
@@ -114,14 +126,15 @@ impl Sickness {
             Self::Clock(_) => simulation::wrong_clock(node.id, 0),
         }
         if node.may_end.replace(false) {
-            sim.bounce(node.name());
+            cluster.crash(victim);
         }
+        cluster.start_if_down(victim);
     }
 }
 
 /// Returns a cluster that has worked without a fault for a few seconds.
 fn healthy<'a>(seed: u64, sizes: &[Size]) -> Result<Cluster<'a>, String> {
-    let mut cluster = Cluster::new(seed, sizes, Load::ordinary())?;
+    let mut cluster = Cluster::new(seed, sizes, Load::ordinary(), TICK)?;
     simulation::late_batches(u32::MAX);
     cluster.wait_until_quiet()?;
     // The nodes offer their sizes meanwhile.
@@ -178,12 +191,10 @@ pub(super) fn one_sick(
     };
     let id = cluster.nodes[victim].id;
 
-    tracing::info!(?sickness, node = id, at = ?cluster.sim.elapsed(), "a node falls sick");
-    sickness.begin(&cluster, victim);
+    sickness.begin(&mut cluster, victim);
     demand_progress(&mut cluster, lasts, RECOVERY, USUAL)
         .map_err(|wrong| format!("node {id} is sick: {wrong}"))?;
 
-    tracing::info!(at = ?cluster.sim.elapsed(), "the node is cured");
     sickness.cure(&mut cluster, victim);
     cluster.settle()?;
     cluster.compare()?;

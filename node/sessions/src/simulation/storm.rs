@@ -9,7 +9,7 @@ use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::client::{Load, Request};
-use super::cluster::{Cluster, LATENCY};
+use super::cluster::{Cluster, LATENCY, TICK};
 use super::faults::{self, AT_COMMIT, Fault, Planned, Victim};
 use super::node::Size;
 use super::summary::Summary;
@@ -67,7 +67,7 @@ impl<'a> Storm<'a> {
         let mut rng = SmallRng::seed_from_u64(seed);
         let sync = SYNC[rng.random_range(0..SYNC.len())];
         let count = if rng.random_ratio(2, 3) { 3 } else { 5 };
-        let mut cluster = Cluster::new(rng.random(), &Size::mixed(seed, count), load)?;
+        let mut cluster = Cluster::new(rng.random(), &Size::mixed(seed, count), load, TICK)?;
         let plan = faults::plan(&mut rng, count, length).into();
 
         simulation::slow_disks(sync);

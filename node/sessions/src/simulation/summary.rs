@@ -13,6 +13,11 @@ pub(super) struct Summary {
     pub(super) session_runs: usize,
     /// Longest time from a submission to its result.
     pub(super) longest_wait: Duration,
+    /// Longest time from a leader's death to the next accepted submission, if that was measured.
+    pub(super) longest_failover: Duration,
+    /// Numbers of faults in series, and of orderly restarts.
+    pub(super) sicknesses: usize,
+    pub(super) restarts: usize,
     pub(super) attempts: usize,
     pub(super) reads: usize,
     pub(super) terms: usize,
@@ -29,6 +34,9 @@ impl Summary {
         self.jobs += other.jobs;
         self.session_runs += other.session_runs;
         self.longest_wait = self.longest_wait.max(other.longest_wait);
+        self.longest_failover = self.longest_failover.max(other.longest_failover);
+        self.sicknesses += other.sicknesses;
+        self.restarts += other.restarts;
         self.attempts += other.attempts;
         self.reads += other.reads;
         self.terms += other.terms;
@@ -68,7 +76,14 @@ impl fmt::Display for Summary {
             self.connections,
             self.at_risk
         )?;
-        for (name, count) in NAMES.iter().zip(self.faults) {
+        if !self.longest_failover.is_zero() {
+            write!(f, ", longest failover {:?}", self.longest_failover)?;
+        }
+        let of_pairs = [
+            ("faults in series", self.sicknesses),
+            ("orderly restarts", self.restarts),
+        ];
+        for (name, count) in NAMES.into_iter().zip(self.faults).chain(of_pairs) {
             if count > 0 {
                 write!(f, ", {name} {count}")?;
             }

@@ -19,6 +19,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
 use std::marker::PhantomData;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -27,6 +28,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use tokio::sync::watch;
 
 const EIO: i32 = 5;
+const BURST: Duration = Duration::from_millis(2_300);
 
 /// A fault of the syncs of one node's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +37,8 @@ pub enum DiskFault {
     Stalled,
     /// Each sync takes about this long.
     Slow(Duration),
+    /// Every third sync stalls, for less than the time after which a disk counts as stalled.
+    Bursts,
     /// Each sync fails with EIO.
     Failing,
 }
@@ -43,8 +47,10 @@ struct World {
     rng: SmallRng,
     disks: BTreeMap<PathBuf, disk::Image>,
     files: BTreeMap<PathBuf, file::Image>,
-    /// Maximum duration of a sync.
-    slowest_sync: Duration,
+    /// Durations of a sync on a disk without a fault.
+    sync_times: RangeInclusive<Duration>,
+    /// Number of syncs on disks that stall in bursts.
+    syncs: u64,
     /// Faults by data folder.
     faults: BTreeMap<PathBuf, watch::Sender<Option<DiskFault>>>,
 }
@@ -86,7 +92,8 @@ pub fn enter(seed: u64) -> Entered {
         rng: SmallRng::seed_from_u64(seed),
         disks: BTreeMap::new(),
         files: BTreeMap::new(),
-        slowest_sync: Duration::from_millis(4),
+        sync_times: Duration::ZERO..=Duration::from_millis(4),
+        syncs: 0,
         faults: BTreeMap::new(),
     }));
     Entered {
@@ -102,7 +109,12 @@ pub fn random<T>(draw: impl FnOnce(&mut SmallRng) -> T) -> Option<T> {
 
 /// Sets the maximum duration of a sync from now on.
 pub fn slow_disks(slowest_sync: Duration) {
-    with(|world| world.slowest_sync = slowest_sync);
+    sync_times(Duration::ZERO..=slowest_sync);
+}
+
+/// Sets the durations of a sync from now on.
+pub fn sync_times(times: RangeInclusive<Duration>) {
+    with(|world| world.sync_times = times);
 }
 
 /// Discards the unsynced writes of all databases and files below a folder, as a power failure does.
@@ -139,9 +151,13 @@ pub fn disk_fault(data_dir: &Path, fault: Option<DiskFault>) {
 pub(crate) async fn sync(data_dir: &Path) -> io::Result<()> {
     let drawn = with(|world| {
         let faults = world.faults.entry(data_dir.to_owned()).or_default();
+        if *faults.borrow() == Some(DiskFault::Bursts) {
+            world.syncs += 1;
+        }
         let durations = match *faults.borrow() {
             Some(DiskFault::Slow(usual)) => usual * 3 / 4..=usual * 5 / 4,
-            _ => Duration::ZERO..=world.slowest_sync,
+            Some(DiskFault::Bursts) if world.syncs.is_multiple_of(3) => BURST..=BURST,
+            _ => world.sync_times.clone(),
         };
         (world.rng.random_range(durations), faults.subscribe())
     });
