@@ -242,6 +242,46 @@ async fn equally_slow_nodes_lose_nothing() {
 }
 
 #[test]
+async fn slow_disks_elect_a_leader_with_the_shipped_timeouts() {
+    run(Shape::default(), async |cluster, caller| {
+        Role::Leader.give(cluster, SICK).await?;
+        for place in HEALTHY {
+            cluster.shim(place).sync_delay(Duration::from_millis(500));
+        }
+        cluster.node(SICK).kill();
+        caller
+            .accepted(&caller.submit(json!({ "source": "true" })).await?)
+            .await?;
+        Some(())
+    })
+    .await;
+}
+
+#[test]
+async fn node_without_a_majority_says_who_is_missing() {
+    run(processes(), async |cluster, _| {
+        Role::Follower.give(cluster, SICK).await?;
+        for place in HEALTHY {
+            cluster.node(place).kill();
+        }
+        eventually("the log names the voters", async || {
+            let log = cluster.node(SICK).log();
+            let names_both = |line: &str| {
+                line.contains("elections fail") && line.matches("does not answer").count() == 2
+            };
+            if log.lines().any(names_both) {
+                Ok(())
+            } else {
+                Err(log)
+            }
+        })
+        .await;
+        Some(())
+    })
+    .await;
+}
+
+#[test]
 async fn nodes_that_stall_together_lose_nothing() {
     shared_fault_costs_nothing(Sickness::StalledDisk, Duration::from_secs(8)).await;
 }

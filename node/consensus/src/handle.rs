@@ -432,7 +432,10 @@ impl Handle {
                 .await
                 .map_err(|_| self.ended())?;
             let moved = status.wait_for(|now| now.leader.is_some_and(|leader| leader != id));
-            match tokio::time::timeout(2 * self.shared.election, moved).await {
+            // An election takes four syncs in a row, and entries may be ahead of them.
+            let syncs = 6 * self.shared.metrics.syncs.times().slowest;
+            let time_limit = 4 * self.shared.election + syncs.min(crate::elections::MAX_WAIT / 2);
+            match tokio::time::timeout(time_limit, moved).await {
                 Ok(Ok(_)) => Ok(()),
                 Ok(Err(_)) => Err(self.ended()),
                 Err(_) => Err(Error::Failed(format!(

@@ -67,6 +67,7 @@ mod bugs;
 mod clock;
 mod confirm;
 mod conversions;
+mod elections;
 mod error;
 mod executor_node;
 mod executor_start;

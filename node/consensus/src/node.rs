@@ -388,7 +388,10 @@ async fn open(
             clocks,
             history: log.history(),
         },
-        LogStorage(log.clone()),
+        LogStorage {
+            log: log.clone(),
+            elections: peers.elections.clone(),
+        },
         machine,
     )
     .await;

@@ -21,7 +21,10 @@ impl StoreBuilder<TypeConfig, LogStorage, StateMachine, tempfile::TempDir> for B
             cluster: ClusterId([1; 16]),
             node: 0,
         };
-        let log = LogStorage(LogStore::open(&location).unwrap());
+        let log = LogStorage {
+            log: LogStore::open(&location).unwrap(),
+            elections: std::sync::Arc::default(),
+        };
         let ledger = LedgerStore::open(dir.path(), None).unwrap();
         let (notify, _) = mpsc::unbounded_channel();
         // The suite applies entries that are in no log.

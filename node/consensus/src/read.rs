@@ -21,6 +21,9 @@ use crate::status::Status;
 /// Delay before a retry after a refusal. A status change ends it early.
 const PAUSE: Duration = Duration::from_millis(25);
 
+/// Shortest time limit of a request to the leader, which takes two round trips.
+const MIN_TIME_LIMIT: Duration = Duration::from_secs(2);
+
 /// Sending side of the reader.
 #[derive(Clone, Debug)]
 pub(crate) struct Reader {
@@ -114,12 +117,13 @@ impl Dependencies {
         let Ok(mut client) = self.peers.consensus(leader, &address) else {
             return Answer::Nobody;
         };
+        let time_limit = self.time_limit.max(MIN_TIME_LIMIT);
         let mut status = self.status.clone();
         let request = v1::ReadIndexRequest {
-            deadline_ms: u64::try_from(self.time_limit.as_millis()).unwrap_or(u64::MAX),
+            deadline_ms: u64::try_from(time_limit.as_millis()).unwrap_or(u64::MAX),
         };
         let reply = tokio::select! {
-            reply = timeout(self.time_limit, client.read_index(request)) => reply,
+            reply = timeout(time_limit, client.read_index(request)) => reply,
             Ok(_) = status.wait_for(|status| status.leader != Some(leader)) => return Answer::Nobody,
         };
         match reply {

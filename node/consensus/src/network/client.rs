@@ -32,6 +32,7 @@ use super::append::HeartbeatStream;
 use super::check::Identity;
 use crate::clock::Clocks;
 use crate::conversions;
+use crate::elections::{self, Elections};
 use crate::error::Error;
 use crate::peer_access::PeerAccess;
 use crate::peer_tls::PeerTls;
@@ -84,6 +85,8 @@ pub(crate) struct Peers {
     /// See [`Options::dial`](crate::Options::dial).
     dial: BTreeMap<String, String>,
     access: PeerAccess,
+    /// Decides when pre-votes may pass between this node and its peers.
+    pub(crate) elections: Arc<Elections>,
     channels: Mutex<BTreeMap<(NodeId, Purpose), (String, Channel)>>,
 }
 
@@ -101,6 +104,7 @@ impl Peers {
             runtime,
             dial,
             access,
+            elections: Arc::default(),
             channels: Mutex::new(BTreeMap::new()),
         }
     }
@@ -266,7 +270,16 @@ impl RaftNetworkFactory<TypeConfig> for Connections {
             transfers: self.transfers.clone(),
             clocks: self.clocks.clone(),
             history: self.history.clone(),
+            elections: self.peers.elections.clone(),
             heartbeat_stream: None,
+            is_for_heartbeats: false,
+        }
+    }
+
+    async fn new_heartbeat_client(&mut self, target: NodeId, member: &Member) -> Connection {
+        Connection {
+            is_for_heartbeats: true,
+            ..self.new_client(target, member).await
         }
     }
 }
@@ -283,6 +296,9 @@ pub(crate) struct Connection {
     transfers: SnapshotTransfers,
     pub(super) clocks: Arc<Clocks>,
     history: History,
+    elections: Arc<Elections>,
+    /// True if openraft takes the replies only as signs of life, and not as progress of the log.
+    pub(super) is_for_heartbeats: bool,
     /// Stream that the last single append used.
     pub(super) heartbeat_stream: Option<HeartbeatStream>,
 }
@@ -317,11 +333,40 @@ impl Connection {
         })
     }
 
+    /// Asks for a vote or a pre-vote, and notes the reason if there is none.
+    async fn ask_voter(
+        &self,
+        request: VoteRequest<TypeConfig>,
+        pre_vote: bool,
+    ) -> Result<VoteResponse<TypeConfig>, RaftRpcError> {
+        let own_last = request.last_log_id;
+        let response = self.call_vote(request, pre_vote).await;
+        let reason = match &response {
+            Ok(reply) if reply.vote_granted => return response,
+            Ok(reply) if reply.last_log_id > own_last => "has a longer log".to_owned(),
+            Ok(reply) => {
+                let leader = reply.vote.leader_id;
+                format!("supports node {} in term {}", leader.voted_for, leader.term)
+            }
+            Err(error) => format!("does not answer: {error}"),
+        };
+        self.elections.note_refusal(self.target, reason);
+        response
+    }
+
+    fn check_may_ask(&self) -> Result<(), RaftRpcError> {
+        if self.elections.may_ask() {
+            return Ok(());
+        }
+        Err(unreachable_peer(&Status::aborted(
+            "an election is under way",
+        )))
+    }
+
     async fn call_vote(
         &self,
         request: VoteRequest<TypeConfig>,
         pre_vote: bool,
-        option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RaftRpcError> {
         let mut client = self.client()?;
         let request = v1::VoteRequest {
@@ -334,7 +379,8 @@ impl Connection {
                 .as_ref()
                 .map(conversions::vote_to_proto),
         };
-        let time_limit = option.soft_ttl();
+        // A voter syncs before it answers, and openraft counts late replies too.
+        let time_limit = elections::MAX_WAIT;
         let reply = tokio::time::timeout(time_limit, client.vote(request))
             .await
             .map_err(|_| self.timeout(RPCTypes::Vote, time_limit))?
@@ -355,17 +401,20 @@ impl NetVote<TypeConfig> for Connection {
     async fn vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RaftRpcError> {
-        self.call_vote(request, false, option).await
+        self.ask_voter(request, false).await
     }
 
     async fn pre_vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RaftRpcError> {
-        self.call_vote(request, true, option).await
+        self.check_may_ask()?;
+        let response = self.ask_voter(request, true).await?;
+        self.check_may_ask()?;
+        Ok(response)
     }
 }
 
@@ -440,7 +489,7 @@ impl NetTransferLeader<TypeConfig> for Connection {
                 .copied()
                 .map(conversions::log_id_to_proto),
         };
-        let time_limit = option.soft_ttl();
+        let time_limit = option.soft_ttl().max(elections::MAX_WAIT);
         let reply = tokio::time::timeout(time_limit, client.transfer_leader(request))
             .await
             .map_err(|_| self.timeout(RPCTypes::TransferLeader, time_limit))?

@@ -158,9 +158,10 @@ impl v1::consensus_server::Consensus for Service {
             self.raft.vote(request).await
         };
         let response = response.map_err(|error| stopped(&error))?;
+        let is_too_early = message.pre_vote && !self.confirmer.peers.elections.may_grant();
         Ok(Response::new(v1::VoteReply {
             vote: Some(conversions::vote_to_proto(&response.vote)),
-            granted: response.vote_granted,
+            granted: response.vote_granted && !is_too_early,
             last_log_id: response.last_log_id.map(conversions::log_id_to_proto),
             clock_ms: self.metrics.clocks.own_ms(),
         }))

@@ -178,7 +178,7 @@ impl NetStreamAppend<TypeConfig> for Connection {
             let time_limit = option.soft_ttl().max(CONNECT);
             let second = input.next().now_or_never();
             if let Some(None) = second {
-                let result = self.append_one(&first, time_limit).await?;
+                let result = self.append_one(&first, &option).await?;
                 let result: BoxStream<'s, _> =
                     Box::pin(futures::stream::once(std::future::ready(Ok(result))));
                 return Ok(result);
