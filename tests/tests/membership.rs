@@ -218,6 +218,17 @@ async fn dead_leader_is_removed_at_once() {
 }
 
 #[test]
+async fn incomplete_cluster_counts_usage() {
+    let cluster = Cluster::start_without_third(Plan::new(quorun_tests::Executor::Process)).await;
+    let client = cluster.client(1);
+    client
+        .run(&json!({ "language": "bash", "source": "true" }))
+        .await;
+    let usage = client.get("/v1/usage").await.expect(200);
+    assert_eq!(usage["usage"][0]["jobs"], 1, "{usage}");
+}
+
+#[test]
 async fn node_that_never_joined_holds_no_rules_back() {
     let plan = Plan::new(quorun_tests::Executor::Process);
     let mut cluster = Cluster::start_without_third(plan).await;

@@ -139,7 +139,7 @@ pub struct Job {
     pub state: JobState,
     /// Number of the current or last attempt; 0 before the first.
     pub attempt: u32,
-    /// Maximum number of attempts.
+    /// Number of failures after which the job is given up. `rules/attempts.rs` says which count.
     pub max_attempts: u32,
     /// Node of the current or last attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -210,16 +210,20 @@ pub struct Job {
     /// The job whose result counts instead of this one's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced_by: Option<Box<Replacement>>,
-    /// Number of attempts that were [deferred](crate::Command::Defer), or that the restore of a backup
-    /// took from a run. They do not count towards `max_attempts`.
+    /// Number of attempts that were [deferred](crate::Command::Defer), that ended on a draining node,
+    /// or that the restore of a backup took from a run. They do not count towards `max_attempts`.
     #[serde(default, skip_serializing_if = "is_never")]
     pub deferrals: u32,
     /// Number of attempts that were [declined](crate::Command::Decline). They do not count either.
     #[serde(default, skip_serializing_if = "is_never")]
     pub declines: u32,
-    /// Nodes that have given an attempt back. Placement avoids them.
+    /// Nodes on which an attempt has failed or was lost.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub failed_on: BTreeSet<NodeId>,
+    /// Nodes that could not begin an attempt. Before [`RULES_ATTEMPTS`](crate::RULES_ATTEMPTS), they
+    /// are in `failed_on`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub declined_by: BTreeSet<NodeId>,
     /// Reason why the job waits for the file storage, before its run or after it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_wait: Option<String>,
@@ -244,6 +248,12 @@ impl Job {
     #[must_use]
     pub const fn used_attempts(&self) -> u32 {
         self.attempt.saturating_sub(self.deferrals + self.declines)
+    }
+
+    /// Returns whether placement prefers any other node to this one.
+    #[must_use]
+    pub fn avoids(&self, node: NodeId) -> bool {
+        self.failed_on.contains(&node) || self.declined_by.contains(&node)
     }
 
     /// Returns whether an attempt before the current one may have begun.

@@ -33,6 +33,9 @@ pub const RULES_RECORDS: u32 = 7;
 /// Rules 8: work avoids sick nodes, and an attempt that never began does not count.
 pub const RULES_HEALTH: u32 = 8;
 
+/// Rules 9: an orderly stop costs a job no attempt, and its attempts go to different nodes.
+pub const RULES_ATTEMPTS: u32 = 9;
+
 /// The newest rules that this program knows. The effect of a command may only change through
 /// another command, which activates new rules once every node knows them.
-pub const RULES: u32 = RULES_HEALTH;
+pub const RULES: u32 = RULES_ATTEMPTS;

@@ -8,8 +8,8 @@
 
 use crate::command::{Command, Reply};
 use crate::counters::{
-    AgeIndex, Counters, RULES, RULES_AGE_INDEX, RULES_FAIR_QUEUE, RULES_FILES, RULES_HEALTH,
-    RULES_KEEPING, RULES_RECORDS, RULES_STORED_SIZE, RULES_TEMPLATES, SizeMethod,
+    AgeIndex, Counters, RULES, RULES_AGE_INDEX, RULES_ATTEMPTS, RULES_FAIR_QUEUE, RULES_FILES,
+    RULES_HEALTH, RULES_KEEPING, RULES_RECORDS, RULES_STORED_SIZE, RULES_TEMPLATES, SizeMethod,
 };
 use crate::event::Event;
 use crate::keys;
@@ -24,10 +24,10 @@ const AT_ONCE: u32 = 500;
 
 /// Rules with which a new cluster begins. The previous release must know them, because it can form a
 /// cluster with this one.
-const KNOWN_TO_ALL: u32 = RULES_RECORDS;
+const KNOWN_TO_ALL: u32 = RULES_HEALTH;
 
 /// Returns the rules in their order, each with the command that begins them.
-const fn steps() -> [(u32, Command); 8] {
+const fn steps() -> [(u32, Command); 9] {
     const fn begin(rules: u32) -> (u32, Command) {
         (rules, Command::Begin { rules })
     }
@@ -41,6 +41,7 @@ const fn steps() -> [(u32, Command); 8] {
         begin(RULES_KEEPING),
         begin(RULES_RECORDS),
         begin(RULES_HEALTH),
+        begin(RULES_ATTEMPTS),
     ]
 }
 
@@ -66,6 +67,7 @@ pub fn next_rules(counters: &Counters) -> Option<(u32, Command)> {
         counters.rules >= RULES_KEEPING,
         counters.rules >= RULES_RECORDS,
         counters.rules >= RULES_HEALTH,
+        counters.rules >= RULES_ATTEMPTS,
     ];
     let mut steps = steps().into_iter().zip(apply);
     steps.find(|(_, applies)| !applies).map(|(step, _)| step)

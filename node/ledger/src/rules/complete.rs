@@ -5,14 +5,9 @@ use crate::job::{Job, JobId, JobResult, JobState, Outcome};
 use crate::node::NodeId;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
-use crate::versions::RULES_HEALTH;
 
-use super::{checkpoints, files, identity, jobs, runs, usage};
-
-/// Number of declined attempts after which a job ends, once all suitable nodes have failed.
-const MIN_DECLINES: u32 = 3;
-/// Number of declined attempts after which a job ends although further nodes are left.
-const MAX_DECLINES: u32 = 16;
+use super::attempts::{self, Ending};
+use super::{files, identity, jobs, runs, usage};
 
 /// Accepts a result if it comes from the current attempt. A worker may report the same result again
 /// if it does not know that the first report was committed. It then gets the same reply.
@@ -58,52 +53,18 @@ fn fenced<S>(tx: &mut Transaction<S>) -> Completion {
     Completion::Fenced
 }
 
-/// Takes back an attempt that its node cannot run. It still counts as an attempt, so that a job
-/// that no node can run comes to an end.
-pub(super) fn release<S: Store>(
+/// Takes back an attempt that its node cannot run.
+pub(super) fn give_back<S: Store>(
     tx: &mut Transaction<S>,
     id: JobId,
     attempt: u32,
     node: NodeId,
+    ending: Ending,
     reason: &str,
 ) -> Result<Reply, StoreError> {
-    take_back(tx, id, attempt, node, |tx, mut job| {
-        if tx.counters.rules >= RULES_HEALTH {
-            job.failed_on.insert(node);
-        }
-        jobs::retry(tx, job, &format!("node {node} gave it back: {reason}"))
-    })
-}
-
-/// Takes back an attempt that has not begun, without counting it.
-///
-/// A job that no node can begin must still end. Placement returns it to a node that has failed
-/// only if there is no other one, so that is when it is given up.
-pub(super) fn decline<S: Store>(
-    tx: &mut Transaction<S>,
-    id: JobId,
-    attempt: u32,
-    node: NodeId,
-    reason: &str,
-) -> Result<Reply, StoreError> {
-    take_back(tx, id, attempt, node, |tx, mut job| {
-        checkpoints::attempt_failed(tx, &job)?;
-        job.declines += 1;
-        let is_new_node = job.failed_on.insert(node);
-        let limit = if is_new_node {
-            MAX_DECLINES
-        } else {
-            MIN_DECLINES
-        };
-        if job.declines < limit {
-            return jobs::requeue(tx, job, None);
-        }
-
-        let message = format!(
-            "gave up after {} attempts that could not begin; the last one: node {node} gave it back: {reason}",
-            job.declines
-        );
-        jobs::finish(tx, job, JobResult::internal_error(message))
+    let why = format!("node {node} gave it back: {reason}");
+    take_back(tx, id, attempt, node, |tx, job| {
+        attempts::end(tx, job, node, ending, &why)
     })
 }
 

@@ -8,7 +8,6 @@ use crate::node::NodeId;
 use crate::store::{Store, StoreError};
 use crate::stored_size;
 use crate::transaction::Transaction;
-use crate::versions::RULES_RECORDS;
 
 use super::{
     callback, checkpoints, end_users, expire, files, owners, rejudge, released, turns, usage,
@@ -145,6 +144,17 @@ pub(super) fn free_slot<S: Store>(
     Ok(())
 }
 
+/// Frees the slot of an attempt, and tells its node to stop it.
+pub(super) fn revoke_slot<S: Store>(
+    tx: &mut Transaction<S>,
+    node: NodeId,
+    job: crate::job::JobId,
+    attempt: u32,
+) -> Result<(), StoreError> {
+    tx.events.push(Event::Revoked { job, attempt, node });
+    free_slot(tx, node, job)
+}
+
 /// Ends a job with its final result. The caller must free the slot.
 pub(super) fn finish<S: Store>(
     tx: &mut Transaction<S>,
@@ -197,36 +207,8 @@ pub(super) fn finish<S: Store>(
     callback::make_due(tx, &job)
 }
 
-/// Handles a failed attempt: returns the job to the front of the queue, or ends it if its attempts
-/// are used up. The caller must have freed the slot.
-pub(super) fn retry<S: Store>(
-    tx: &mut Transaction<S>,
-    job: Job,
-    why: &str,
-) -> Result<(), StoreError> {
-    checkpoints::attempt_failed(tx, &job)?;
-    if tx.counters.rules >= RULES_RECORDS {
-        if checkpoints::would_act_twice(tx, &job)? {
-            return interrupt(tx, job, PARTLY_SAVED, why);
-        }
-        if job.in_machine().is_some() && job.max_attempts == 1 {
-            return interrupt(tx, job, ONLY_ONCE, why);
-        }
-    }
-    if job.used_attempts() >= job.max_attempts {
-        let message = format!(
-            "gave up after {} of {} attempts; the last one: {why}",
-            job.used_attempts(),
-            job.max_attempts
-        );
-        return finish(tx, job, JobResult::internal_error(message));
-    }
-    requeue(tx, job, None)
-}
-
 /// Obstacle to repeating a run that [would act twice](checkpoints::would_act_twice).
 pub(super) const PARTLY_SAVED: &str = "a part of its work may be saved already";
-const ONLY_ONCE: &str = "it has \"repeat\": false or open input, or is in the background";
 
 /// Ends a run that cannot have a further attempt.
 pub(super) fn interrupt<S: Store>(

@@ -2,6 +2,7 @@
 //! several of them share.
 
 mod assign;
+mod attempts;
 mod begin;
 mod callback;
 mod cancel;
@@ -36,6 +37,7 @@ mod tokens;
 mod turns;
 mod usage;
 
+use self::attempts::Ending;
 use crate::command::{Batch, Command, QueueBound, Reply};
 use crate::event::Event;
 use crate::keys;
@@ -103,13 +105,13 @@ fn apply<S: Store>(
             attempt,
             node,
             reason,
-        } => complete::release(tx, job, attempt, node, &reason),
+        } => complete::give_back(tx, job, attempt, node, Ending::Released, &reason),
         Command::Decline {
             job,
             attempt,
             node,
             reason,
-        } => complete::decline(tx, job, attempt, node, &reason),
+        } => complete::give_back(tx, job, attempt, node, Ending::Declined, &reason),
         Command::Defer {
             job,
             attempt,

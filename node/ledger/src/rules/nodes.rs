@@ -12,6 +12,7 @@ use crate::session::Session;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 
+use super::attempts::{self, Ending};
 use super::{checkpoints, jobs, usage};
 
 const LOST: &str = "its node was lost";
@@ -263,19 +264,14 @@ fn revoke<S: Store>(
     attempt: u32,
     why: &str,
 ) -> Result<bool, StoreError> {
-    jobs::free_slot(tx, node, id)?;
-    tx.events.push(Event::Revoked {
-        job: id,
-        attempt,
-        node,
-    });
+    jobs::revoke_slot(tx, node, id, attempt)?;
     let Some(job) = tx.view().job(id)? else {
         return Ok(false); // cancelled and expired since
     };
     let is_current =
         job.state == JobState::Running && job.node == Some(node) && job.attempt == attempt;
     if is_current {
-        jobs::retry(tx, job, why)?;
+        attempts::end(tx, job, node, Ending::Lost, why)?;
     }
     Ok(is_current)
 }

@@ -10,7 +10,7 @@
 //! are broken round-robin, starting after the node that was assigned a job last. Runs of sessions
 //! go back to their node, see [`machines`](super::machines) and [`runs::home`].
 //!
-//! A job does not return to a node that has given it back while another eligible node can run it.
+//! A job does not return to a node that has failed it while another eligible node can run it.
 //! It waits for that node, and the jobs behind it pass.
 //!
 //! Placement does not read the whole queue, but the first job of each distinct
@@ -65,7 +65,7 @@ pub(super) fn place<S: Store>(
         })?;
         let runners = &heads[head].runners;
         let home = runs::home(tx, &job)?.filter(|home| runners.contains(home));
-        let node = if job.failed_on.contains(&node) {
+        let node = if job.avoids(node) {
             least_busy(&free, &untried(tx, &job, runners), tx.counters.turn)
         } else {
             Some(node)
@@ -98,11 +98,11 @@ fn free_nodes<'a, S>(
         .filter(|node| eligible.contains(&node.id) && node.has_room())
 }
 
-/// Returns the runners that have not given a job back, or all of them if none is left.
+/// Returns the runners that have not failed a job, or all of them if none is left.
 fn untried<S>(tx: &Transaction<S>, job: &Job, runners: &[NodeId]) -> Vec<NodeId> {
     let mut untried = runners.to_vec();
     let takes_jobs = |node: &Node| !node.lost && !node.draining && node.slots > 0;
-    untried.retain(|id| !job.failed_on.contains(id) && tx.nodes.get(id).is_some_and(takes_jobs));
+    untried.retain(|id| !job.avoids(*id) && tx.nodes.get(id).is_some_and(takes_jobs));
     if untried.is_empty() {
         runners.to_vec()
     } else {

@@ -8,7 +8,7 @@ use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::view;
 
-use super::{checkpoints, expire, files, jobs, machines, purge, usage};
+use super::{attempts, checkpoints, expire, files, jobs, machines, purge, usage};
 
 impl<S: Store> Transaction<S> {
     /// Removes all nodes, including the markers of removed ones, and returns the jobs that they
@@ -46,7 +46,8 @@ impl<S: Store> Transaction<S> {
                     // The number of the next attempt tells its node that there was one before.
                     job.deferrals += 1;
                 }
-                jobs::retry(self, job, why)?;
+                let is_only_once = job.in_machine().is_some() && job.max_attempts == 1;
+                attempts::repeat(self, job, is_only_once, why)?;
             }
         }
         for node in nodes {

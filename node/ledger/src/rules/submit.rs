@@ -266,6 +266,7 @@ fn accept<S: Store>(
         deferrals: 0,
         declines: 0,
         failed_on: [].into(),
+        declined_by: [].into(),
         storage_wait: None,
         samples_only: spec.problem.as_ref().is_some_and(|own| own.samples_only),
     };

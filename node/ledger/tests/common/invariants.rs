@@ -283,7 +283,12 @@ impl InvariantChecker {
                 assert!(view.output(*id).unwrap().is_none(), "left behind: output");
                 continue;
             };
-            assert!(job.used_attempts() <= job.max_attempts);
+            // Further attempts are only for a job that has not been to enough nodes.
+            if job.used_attempts() > job.max_attempts {
+                assert!(view.counters().unwrap().rules >= quorun_ledger::RULES_ATTEMPTS);
+                assert!(job.failed_on.len() <= job.max_attempts as usize);
+                assert!(job.used_attempts() <= 2 * job.max_attempts);
+            }
             callbacks += usize::from(job.callback);
             assert!(view.spec(*id).unwrap().is_some());
             let current = job.node.map(|node| (node, job.attempt));

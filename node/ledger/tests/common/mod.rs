@@ -11,8 +11,8 @@ use quorun_ledger::view::UsageFilter;
 use quorun_ledger::{
     Applied, Batch, Command, Content, Event, FileHash, JobId, JobResult, JobSpec, Labels, Language,
     Limits, MemoryStore, NodeId, Outcome, Output, Owner, Priority, QueueBound, RULES,
-    RULES_FAIR_QUEUE, RULES_FILES, RULES_HEALTH, RULES_KEEPING, RULES_RECORDS, RULES_TEMPLATES,
-    Reply, SourceFile, StepLimits, Transaction, Verdict, View, first_commands,
+    RULES_ATTEMPTS, RULES_FAIR_QUEUE, RULES_FILES, RULES_HEALTH, RULES_KEEPING, RULES_RECORDS,
+    RULES_TEMPLATES, Reply, SourceFile, StepLimits, Transaction, Verdict, View, first_commands,
 };
 
 /// Selects all usage, as one sum.
@@ -112,7 +112,7 @@ impl Ledger {
 }
 
 /// Returns the commands that convert a released ledger to the newest rules.
-pub fn begin_rules() -> [Vec<Command>; 8] {
+pub fn begin_rules() -> [Vec<Command>; 9] {
     let limit = u32::MAX;
     let (order, reweigh) = (Command::OrderByAge { limit }, Command::Reweigh { limit });
     [
@@ -133,6 +133,9 @@ pub fn begin_rules() -> [Vec<Command>; 8] {
         }],
         vec![Command::Begin {
             rules: RULES_HEALTH,
+        }],
+        vec![Command::Begin {
+            rules: RULES_ATTEMPTS,
         }],
     ]
 }

@@ -1,4 +1,4 @@
-//! Jobs that nodes give back.
+//! Jobs that nodes give back or lose.
 
 use quorun_ledger::{Command, Job, JobState, NodeId};
 
@@ -93,4 +93,76 @@ fn job_that_no_node_can_begin_ends() {
         let message = job(&ledger, 1).outcome.unwrap().message.unwrap();
         assert!(message.ends_with("no container"), "{message}");
     }
+}
+
+/// Restarts the node of job 1, and returns it.
+fn restart_its_node(ledger: &mut Ledger) -> NodeId {
+    let node = job(ledger, 1).node.unwrap();
+    let incarnation = ledger.view().node(node).unwrap().unwrap().incarnation;
+    ledger.run(node_up(node, incarnation + 1, 1));
+    node
+}
+
+/// Lets job 1 kill each node that it gets, and returns them.
+fn victims(ledger: &mut Ledger) -> Vec<NodeId> {
+    let mut victims = Vec::new();
+    while job(ledger, 1).state == JobState::Running && victims.len() < 20 {
+        victims.push(restart_its_node(ledger));
+    }
+    let message = job(ledger, 1).outcome.unwrap().message.unwrap();
+    assert!(message.starts_with("gave up after"), "{message}");
+    victims
+}
+
+#[test]
+fn job_that_kills_its_nodes_is_given_up() {
+    for (nodes, expected) in [
+        (1, [1, 1, 1]),
+        (2, [1, 2, 1]),
+        (3, [1, 2, 3]),
+        (5, [1, 2, 3]),
+    ] {
+        assert_eq!(victims(&mut with_nodes(nodes)), expected);
+    }
+}
+
+#[test]
+fn sick_node_grants_further_attempts_up_to_a_bound() {
+    let mut ledger = with_nodes(3);
+    ledger.eligible = [1, 2].into();
+    assert_eq!(victims(&mut ledger).len(), 6);
+}
+
+#[test]
+fn lost_job_waits_for_another_node() {
+    let mut ledger = with_nodes(2);
+    ledger.run(submit(2));
+    restart_its_node(&mut ledger);
+    assert_eq!(job(&ledger, 1).state, JobState::Queued);
+}
+
+#[test]
+fn nodes_that_could_not_begin_are_no_failures() {
+    let mut ledger = with_nodes(5);
+    give_back(&mut ledger, false);
+    give_back(&mut ledger, false);
+    assert_eq!(victims(&mut ledger), [3, 4, 5]);
+}
+
+#[test]
+fn orderly_stops_cost_nothing() {
+    let mut ledger = with_nodes(1);
+    for incarnation in 2..10 {
+        ledger.run(Command::Drain {
+            node: 1,
+            draining: true,
+        });
+        // Without a majority, a node ends before it has given its jobs back.
+        if incarnation % 2 == 0 {
+            give_back(&mut ledger, true);
+        }
+        ledger.run(node_up(1, incarnation, 1));
+        assert!(!job(&ledger, 1).avoids(1));
+    }
+    assert_eq!(victims(&mut ledger), [1, 1, 1]);
 }

@@ -5,7 +5,7 @@ use crate::common::{
     Ledger, begin_rules, complete, id, node_up, result, spec, submit, submit_of, submit_with,
 };
 use quorun_ledger::{
-    Batch, Command, Counters, JobSpec, Priority, RULES, RULES_HEALTH, RULES_RECORDS,
+    Batch, Command, Counters, JobSpec, Priority, RULES, RULES_ATTEMPTS, RULES_HEALTH,
     RULES_STORED_SIZE, Reply, SizeMethod, Transaction, codec, keys, next_rules,
 };
 
@@ -127,9 +127,9 @@ fn begin_rejects_unknown_rules() {
 #[test]
 fn new_ledger_has_the_newest_rules_that_all_versions_know() {
     let mut ledger = Ledger::default();
-    assert_eq!(ledger.view().counters().unwrap().rules, RULES_RECORDS);
+    assert_eq!(ledger.view().counters().unwrap().rules, RULES_HEALTH);
     let (rules, command) = next_rules(&ledger.view().counters().unwrap()).unwrap();
-    assert_eq!(rules, RULES_HEALTH);
+    assert_eq!(rules, RULES_ATTEMPTS);
     ledger.run(command);
     assert_eq!(next_rules(&ledger.view().counters().unwrap()), None);
     let mut released = Ledger::released();
@@ -148,7 +148,7 @@ fn released_ledger_is_converted_in_steps() {
         begun.push(rules);
         ledger.run(command);
     }
-    assert_eq!(begun, [1, 1, 1, 2, 2, 2, 3, 4, 5, 6, 7, 8]);
+    assert_eq!(begun, [1, 1, 1, 2, 2, 2, 3, 4, 5, 6, 7, 8, 9]);
     let counters = ledger.view().counters().unwrap();
     assert_eq!(counters.rules, RULES);
     assert!(counters.queued_bytes > by_payload + 500 * counters.queued);

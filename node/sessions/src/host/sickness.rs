@@ -57,7 +57,7 @@ impl Host {
                 && !other.lost
                 && !other.draining
                 && other.can_run(&needs)
-                && !job.failed_on.contains(&other.id)
+                && !job.avoids(other.id)
         };
         nodes
             .iter()
