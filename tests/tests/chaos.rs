@@ -18,6 +18,7 @@ fn usual() -> Settings {
     Settings {
         seed: 20_260_801,
         length: Duration::from_secs(45),
+        needs_all_faults: true,
         nodes: 3,
         executor: Executor::Process,
         kinds: FaultPlan::usual(Executor::Process),
@@ -75,6 +76,19 @@ async fn invariants_hold_under_all_faults() {
     assert!(report.samples.1 > 50, "{:?} states", report.samples);
     assert!(report.sessions.restored > 0, "{:?}", report.sessions);
     assert!(report.sessions.commands > 0, "{:?}", report.sessions);
+}
+
+#[test]
+async fn no_fault_begins_after_the_time_is_up() {
+    let settings = Settings {
+        length: Duration::from_secs(1),
+        needs_all_faults: false,
+        kinds: vec![Kind::KillLeader, Kind::KillFollower, Kind::Split],
+        pause: Duration::from_secs(3),
+        mix_rate: 0.0,
+        ..usual()
+    };
+    assert_eq!(chaos::run(&settings).await.faults.len(), 1);
 }
 
 pub fn long_run() -> Result<(), String> {

@@ -28,6 +28,9 @@ struct Args {
     /// Duration of the fault injection, in minutes
     #[arg(long, default_value_t = 2.0)]
     minutes: f64,
+    /// Go on beyond --minutes until every kind of fault has occurred
+    #[arg(long)]
+    all_faults: bool,
     /// Number of nodes
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(3..=5))]
     nodes: u16,
@@ -188,6 +191,7 @@ fn settings(args: &Args) -> Result<Settings, String> {
     }
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     Ok(Settings {
+        needs_all_faults: args.all_faults,
         seed: args
             .seed
             .unwrap_or_else(|| now.map_or(0, |now| u64::from(now.subsec_nanos()) ^ now.as_secs())),

@@ -219,7 +219,15 @@ impl<'a> Caller<'a> {
             if let Ok(answer) = Client::try_send(http.body(request.body.clone())).await {
                 match answer.status.as_u16() {
                     409 if TRANSIENT.iter().any(|kind| answer.json()["type"] == *kind) => {}
-                    status if request.statuses.contains(&status) => return Some(answer),
+                    status if request.statuses.contains(&status) => {
+                        let text = answer.text();
+                        if text.contains("internal_error")
+                            && let Ok(shown) = serde_json::from_str(&text)
+                        {
+                            self.cluster.history.note_if_given_up(&shown);
+                        }
+                        return Some(answer);
+                    }
                     202 => {}
                     _ if is_overloaded(&answer) => {}
                     _ => {

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+use super::workload::has_given_up;
 use crate::say;
 
 /// The invariants. [`invariants`](super::invariants) lists where each is checked.
@@ -53,6 +54,8 @@ pub enum Invariant {
     I19,
     /// Without a sick node, the cluster gives up no leader, no node and no process of a session.
     I20,
+    /// No job is given up while a healthy node could run it.
+    I21,
     /// Clients receive only expected answers.
     Answers,
     /// No process exits by itself without a reason.
@@ -152,6 +155,8 @@ struct Inner {
     jobs: BTreeMap<u64, Record>,
     violations: Vec<Violation>,
     tally: Tally,
+    /// Jobs and runs that the cluster has given up, as they were shown, by id.
+    given_up: BTreeMap<String, Value>,
     /// Times at which an acknowledged request was sent and answered.
     accepted: Vec<(Instant, Instant)>,
     /// State hash at each index, with the node that reported it first.
@@ -183,6 +188,20 @@ impl Default for History {
 const SHOWN: usize = 30;
 
 impl History {
+    /// Keeps a job or a run for the final checks, if the cluster has given it up.
+    pub fn note_if_given_up(&self, shown: &Value) {
+        if has_given_up(shown) {
+            self.lock()
+                .given_up
+                .insert(shown["id"].to_string(), shown.clone());
+        }
+    }
+
+    /// Returns the jobs and runs that the cluster has given up.
+    pub fn given_up(&self) -> Vec<Value> {
+        self.lock().given_up.values().cloned().collect()
+    }
+
     fn lock(&self) -> MutexGuard<'_, Inner> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -44,7 +44,7 @@ use self::faults::{FaultContext, FaultRecord, inject};
 use self::history::{History, Invariant};
 use self::invariants::{ExecutionStats, FinalState, PeakUsage};
 use self::mix::{Mix, Server};
-use self::plan::{FaultPlan, Kind, Reach};
+use self::plan::{FaultPlan, Kind, Reach, Step};
 use self::report::Report;
 use self::sessions::SessionStats;
 use self::sick::Alarms;
@@ -64,6 +64,8 @@ pub struct Settings {
     pub seed: u64,
     /// Duration of the fault phase.
     pub length: Duration,
+    /// Goes on beyond that until every kind of fault has occurred.
+    pub needs_all_faults: bool,
     /// Number of nodes.
     pub nodes: u16,
     /// Executor of the nodes.
@@ -201,7 +203,7 @@ pub async fn run(settings: &Settings) -> Report {
 
     let began = Instant::now();
     let (faults, found) = tokio::select! {
-        faults = harm(&context, &plan, settings.length) => (faults, false),
+        faults = harm(&context, &plan, settings) => (faults, false),
         () = found(&history, &settings.until) => (Vec::new(), true),
     };
     let harmed = began.elapsed();
@@ -236,13 +238,10 @@ pub async fn run(settings: &Settings) -> Report {
             *loud.entry(what).or_default() += count;
         }
     }
-    for kind in plan.kinds() {
-        let mut of_it = faults.iter().filter(|done| done.step.kind == kind);
-        // A run that ended early because of a violation does not get to all planned faults.
-        if !found && !of_it.any(|done| done.seen.is_ok()) {
-            let what = format!("{} was planned and never seen to happen", kind.name());
-            history.violated(Invariant::Faults, what);
-        }
+    // A run that ended early because of a violation has no records of its faults.
+    if !found {
+        invariants::check_given_up(&history, &faults);
+        check_coverage(&history, &plan, &faults, settings.needs_all_faults);
     }
     let report = Report {
         settings: settings.clone(),
@@ -294,86 +293,128 @@ async fn expect_calm(cluster: &ChaosCluster, length: Duration) -> Option<()> {
 
 /// Number of retries for a fault that did not take effect, with no other fault in progress, and the
 /// pause before each.
-const SOLO_RETRIES: u32 = 5;
+const SOLO_RETRIES: usize = 5;
 const SOLO_RETRY_DELAY: Duration = Duration::from_secs(2);
 
-/// Injects the planned faults until the time is up and every kind has been injected.
-async fn harm(context: &Arc<FaultContext>, plan: &FaultPlan, length: Duration) -> Vec<FaultRecord> {
+/// Reports the kinds of faults that never took effect. That is no violation if the time ran out
+/// before their last try.
+fn check_coverage(history: &History, plan: &FaultPlan, faults: &[FaultRecord], needs_all: bool) {
+    for kind in plan.kinds() {
+        if was_seen(faults, kind) {
+            continue;
+        }
+        let tries = faults.iter().filter(|done| done.step.kind == kind).count();
+        if needs_all || tries > SOLO_RETRIES {
+            let what = format!("{} was planned and never seen to happen", kind.name());
+            history.violated(Invariant::Faults, what);
+        } else {
+            say(&format!("no time was left for {}", kind.name()));
+        }
+    }
+}
+
+fn was_seen(faults: &[FaultRecord], kind: Kind) -> bool {
+    faults
+        .iter()
+        .any(|done| done.step.kind == kind && done.seen.is_ok())
+}
+
+/// Injects the planned faults. Those that are in progress when the time is up are completed.
+async fn harm(
+    context: &Arc<FaultContext>,
+    plan: &FaultPlan,
+    settings: &Settings,
+) -> Vec<FaultRecord> {
     if plan.steps.is_empty() {
-        Box::pin(expect_calm(&context.cluster, length)).await;
+        Box::pin(expect_calm(&context.cluster, settings.length)).await;
         return Vec::new();
     }
 
-    let began = Instant::now();
-    let minority = context.cluster.minority();
-    let mut slots = FaultSlots::default();
-    let mut tasks = JoinSet::new();
-    let mut all = Vec::new();
-    let kinds = plan.kinds();
-    for (n, step) in plan.steps.iter().enumerate() {
-        if n >= kinds.len() && began.elapsed() >= length {
-            break;
-        }
-        tokio::time::sleep_until((began + step.at).into()).await;
-        while !slots.has_room(step.kind.reach(), minority) {
-            let Some(done) = tasks.join_next().await else {
-                break;
-            };
-            ended(context, &mut slots, &mut all, done);
-        }
-        slots.begins(step.kind.reach());
-        let (context, step) = (Arc::clone(context), *step);
-        tasks.spawn(async move { inject(&context, step).await });
-    }
-    while let Some(done) = tasks.join_next().await {
-        ended(context, &mut slots, &mut all, done);
-    }
-    // Another fault may have prevented one from taking effect, so it is retried alone.
-    let missing = |all: &[FaultRecord], kind| {
-        let mut begun = all.iter().filter(|done| done.step.kind == kind).peekable();
-        begun.peek().is_some() && !begun.any(|done| done.seen.is_ok())
+    let mut injector = Injector {
+        context,
+        began: Instant::now(),
+        slots: FaultSlots::default(),
+        tasks: JoinSet::new(),
+        records: Vec::new(),
     };
-    for step in plan.steps.iter().filter(|step| kinds.contains(&step.kind)) {
-        for _ in 0..SOLO_RETRIES {
+    // The plan begins with one fault of each kind.
+    let (first, further) = plan.steps.split_at(plan.kinds().len());
+    let limit = if settings.needs_all_faults {
+        Duration::MAX
+    } else {
+        settings.length
+    };
+    injector.run(first, limit).await;
+
+    // Another fault may have prevented one from taking effect, so it is retried alone.
+    for step in first {
+        for retry in 1..=SOLO_RETRIES {
             // A run that has failed needs no further evidence.
-            if !missing(&all, step.kind) || !context.cluster.history.violations().is_empty() {
+            if was_seen(&injector.records, step.kind)
+                || !context.cluster.history.violations().is_empty()
+            {
                 break;
             }
-            tokio::time::sleep(SOLO_RETRY_DELAY).await;
-            slots.begins(step.kind.reach());
-            let (context_of, step) = (Arc::clone(context), *step);
-            let done = tokio::spawn(async move { inject(&context_of, step).await }).await;
-            ended(context, &mut slots, &mut all, done);
+            let again = Step {
+                at: injector.began.elapsed() + SOLO_RETRY_DELAY,
+                seed: step.seed.wrapping_add(retry as u64),
+                ..*step
+            };
+            injector.run(&[again], limit).await;
         }
     }
-    all
+
+    injector.run(further, settings.length).await;
+    injector.records
 }
 
-fn ended(
-    context: &FaultContext,
-    slots: &mut FaultSlots,
-    all: &mut Vec<FaultRecord>,
-    done: Result<FaultRecord, tokio::task::JoinError>,
-) {
-    let history = &context.cluster.history;
-    match done {
-        Ok(done) => {
-            let kind = done.step.kind;
-            slots.ends(kind.reach());
-            let at = history.now().as_secs_f64();
-            let count = history.acknowledgements();
-            match &done.seen {
-                Ok(what) => say(&format!(
-                    "{at:8.2}s {count:6} jobs  {}: {what}",
-                    kind.name()
-                )),
-                Err(why) => say(&format!(
-                    "{at:8.2}s {count:6} jobs  {} NOT SEEN: {why}",
-                    kind.name()
-                )),
+/// The faults of a run that have begun.
+struct Injector<'a> {
+    context: &'a Arc<FaultContext>,
+    began: Instant,
+    slots: FaultSlots,
+    tasks: JoinSet<FaultRecord>,
+    records: Vec<FaultRecord>,
+}
+
+impl Injector<'_> {
+    /// Injects the faults that can begin before the time `limit`, and waits for their end.
+    async fn run(&mut self, steps: &[Step], limit: Duration) {
+        let minority = self.context.cluster.minority();
+        for &step in steps.iter().filter(|step| step.at < limit) {
+            tokio::time::sleep_until((self.began + step.at).into()).await;
+            while !self.slots.has_room(step.kind.reach(), minority) && self.finish_next().await {}
+            if self.began.elapsed() >= limit {
+                break;
             }
-            all.push(done);
+            self.slots.begins(step.kind.reach());
+            let context = Arc::clone(self.context);
+            self.tasks
+                .spawn(async move { inject(&context, step).await });
         }
-        Err(error) => history.violated(Invariant::Faults, format!("a fault has failed: {error}")),
+        while self.finish_next().await {}
+    }
+
+    /// Waits for the end of a fault, and records it. Returns false if none is in progress.
+    async fn finish_next(&mut self) -> bool {
+        let history = &self.context.cluster.history;
+        match self.tasks.join_next().await {
+            None => return false,
+            Some(Err(error)) => {
+                history.violated(Invariant::Faults, format!("a fault has failed: {error}"))
+            }
+            Some(Ok(done)) => {
+                self.slots.ends(done.step.kind.reach());
+                let at = history.now().as_secs_f64();
+                let count = history.acknowledgements();
+                let name = done.step.kind.name();
+                match &done.seen {
+                    Ok(what) => say(&format!("{at:8.2}s {count:6} jobs  {name}: {what}")),
+                    Err(why) => say(&format!("{at:8.2}s {count:6} jobs  {name} NOT SEEN: {why}")),
+                }
+                self.records.push(done);
+            }
+        }
+        true
     }
 }

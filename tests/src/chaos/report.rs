@@ -148,13 +148,18 @@ impl Report {
         if names.is_empty() {
             names.push("none");
         }
+        let all_faults = if self.settings.needs_all_faults {
+            " --all-faults"
+        } else {
+            ""
+        };
         let containers = if *executor == Executor::Docker {
             " --containers"
         } else {
             ""
         };
         format!(
-            "cargo run -p quorun-tests --bin chaos -- --seed {seed} --minutes {} --nodes {nodes}{containers} --rate {rate} --mix-rate {mix_rate} --sweep-s {sweep_s}{} --pause-ms {} --faults {}",
+            "cargo run -p quorun-tests --bin chaos -- --seed {seed} --minutes {}{all_faults} --nodes {nodes}{containers} --rate {rate} --mix-rate {mix_rate} --sweep-s {sweep_s}{} --pause-ms {} --faults {}",
             length.as_secs_f64() / 60.0,
             postgres.unwrap_or_default(),
             pause.as_millis(),

@@ -240,7 +240,8 @@ pub fn check(
     }
 }
 
-/// Returns whether a job has ended because all its attempts were lost.
+/// Returns whether a job has ended because all its attempts were lost. Whether the faults explain
+/// that is [checked](super::invariants::check_given_up) when all of them are known.
 pub(super) fn has_given_up(shown: &Value) -> bool {
     let message = shown["message"].as_str().unwrap_or_default();
     shown["verdict"] == "internal_error" && message.starts_with("gave up after ")

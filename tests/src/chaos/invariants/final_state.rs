@@ -224,6 +224,7 @@ async fn check_acknowledged_jobs(
         let verdict = shown["verdict"].as_str().unwrap_or_default().to_owned();
         if verdict == "internal_error" {
             settled.given_up += 1;
+            history.note_if_given_up(&shown);
         }
         settled.verdicts.insert(job, verdict);
         match workload::check(&name(job), record.program, record.cancelled, &shown) {

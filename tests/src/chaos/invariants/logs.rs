@@ -20,6 +20,7 @@ const ALLOWED: &[(&str, &str)] = &[
         "is not among this machine's commands",
         "a machine does not have all languages",
     ),
+    ("elections fail: ", "there was no majority, or it was slow"),
     ("node lost", "nodes are killed, paused and cut off"),
     (
         "writing the log is slow",

@@ -21,15 +21,18 @@
 //! | I18 | nothing ordinary destroys work; `not_saved` is true | the same; the faults that stop or drain a host |
 //! | I19 | work finishes while a node is sick | [`Work`](super::sick::Work) |
 //! | I20 | there is no false alarm | [`Alarms`](super::sick::Alarms), in a run without faults |
+//! | I21 | no job is given up while a healthy node could run it | [`check_given_up`] |
 
 mod executions;
 mod final_state;
+mod given_up;
 mod liveness;
 mod logs;
 mod monitor;
 
 pub use executions::{Execution, ExecutionStats, check_executions, read_executions};
 pub use final_state::{FinalState, check_final_state};
+pub use given_up::check_given_up;
 pub use liveness::{check_slots, watch_aborts};
 pub use logs::check_logs;
 pub use monitor::{PeakUsage, monitor};
