@@ -8,6 +8,7 @@
 #[macro_use(test)]
 extern crate quorun_harness;
 
+mod attempts;
 mod container;
 mod failover;
 mod jobs;

@@ -23,11 +23,9 @@ async fn cancellation_frees_the_slot_of_a_frozen_sandbox() {
     let next = json!({ "language": "bash", "source": "echo 1" });
     assert_eq!(client.run(&next).await["stdout"], "1\n");
     let figures = client.figures().await;
+    // The attempt gives its sandbox up before the guard has to drop it.
     let aborted = |reason| figures.sum("quorun_attempts_aborted_total", &[("reason", reason)]);
-    assert_eq!(
-        ["cancellation", "deadline", "lost"].map(aborted),
-        [1.0, 0.0, 0.0]
-    );
+    assert_eq!(["cancellation", "deadline", "lost"].map(aborted), [0.0; 3]);
     eventually("the sandbox is removed", async || {
         let is_gone = !std::path::Path::new(&format!("/proc/{warden}")).exists();
         is_gone.then_some(()).ok_or("its warden is still there")

@@ -8,9 +8,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorun_executor::deadline::Step;
 use quorun_executor::machines::JobLayer;
-use quorun_executor::{
-    DOWNLOAD_LIMIT, Executor, JobFiles, JobStreams, OutputStore, StoredFile, StoredFiles, Task,
-};
+use quorun_executor::{Executor, JobFiles, JobStreams, OutputStore, StoredFile, StoredFiles, Task};
 use quorun_ledger::{FileHash, JobResult, JobSpec, Outcome, Output, Verdict};
 use tokio_util::sync::CancellationToken;
 
@@ -50,6 +48,10 @@ impl JobExecutor for ExecutorWithFiles {
             self.host.convert_released(spec).await?;
             self.problems.complete(spec).await
         })
+    }
+
+    fn doubt(&self) {
+        self.executor.doubt();
     }
 
     fn image_of_machine(&self, session: uuid::Uuid) -> Option<String> {
@@ -187,7 +189,7 @@ impl ExecutorWithFiles {
 
     /// Brings a file to this node.
     async fn download(&self, hash: FileHash) -> Result<(), Error> {
-        let _step = Step::begin(DOWNLOAD_LIMIT);
+        let _step = Step::brief();
         self.storage.open(hash).await.map(drop)
     }
 

@@ -12,6 +12,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 use std::{fmt, io};
 
 use bytes::Bytes;
@@ -21,6 +22,9 @@ use quorun_opaque::OpaqueArc;
 use quorun_warden::protocol::VERSION;
 
 use crate::task::{self, Task};
+
+/// Time after which compiling is preferred to a read that hangs.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Magic number of an artefact's file, which includes the version of the format.
 const MAGIC: &[u8; 8] = b"QRNART01";
@@ -181,9 +185,13 @@ impl Artefacts {
             return None;
         }
         let artefacts = self.clone();
-        tokio::task::spawn_blocking(move || artefacts.read(key))
-            .await
-            .ok()?
+        let read = tokio::task::spawn_blocking(move || artefacts.read(key));
+        let Ok(read) = tokio::time::timeout(READ_TIMEOUT, read).await else {
+            tracing::warn!("the disk does not deliver an artefact; compiling it again");
+            self.shared.index().remove(key);
+            return None;
+        };
+        read.ok()?
     }
 
     fn read(&self, key: ArtefactKey) -> Option<Artefact> {

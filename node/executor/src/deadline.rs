@@ -21,6 +21,8 @@ use tokio_util::sync::CancellationToken;
 const SLACK: Duration = Duration::from_secs(60);
 /// Time in which a cancelled attempt must end, in seconds.
 const CANCEL_GRACE_S: u32 = 5;
+/// Time that a sandbox gets to stop then. It is shorter, so that the attempt ends by itself.
+pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
 tokio::task_local! {
     static LIMITS: RefCell<Limits>;
@@ -34,6 +36,7 @@ struct Limits {
     steps: Vec<Instant>,
     /// See [`has_begun`].
     has_begun: bool,
+    cancel: CancellationToken,
 }
 
 impl Limits {
@@ -72,6 +75,11 @@ impl Step {
         Self { limit, until }
     }
 
+    /// Begins a step that should take no time, such as a read from the disk. It has only the slack.
+    pub fn brief() -> Self {
+        Self::begin(Duration::ZERO)
+    }
+
     /// Grants the step its whole limit again, because it has made progress.
     pub(crate) fn renew(&mut self) {
         *self = Self::begin(self.limit);
@@ -90,7 +98,7 @@ impl Drop for Step {
     }
 }
 
-/// Notes that the current attempt is about to have an effect, such as starting its program.
+/// Notes that the current attempt may have an effect, such as the start of its program.
 pub fn note_begun() {
     let _ = LIMITS.try_with(|limits| limits.borrow_mut().has_begun = true);
 }
@@ -101,6 +109,13 @@ pub fn has_begun() -> bool {
     LIMITS
         .try_with(|limits| limits.borrow().has_begun)
         .unwrap_or(true)
+}
+
+/// Returns whether the current attempt is cancelled as a whole, so that nobody needs its result.
+pub(crate) fn is_cancelled() -> bool {
+    LIMITS
+        .try_with(|limits| limits.borrow().cancel.is_cancelled())
+        .unwrap_or(false)
 }
 
 /// Runs an attempt, and drops it if it passes its deadline or ignores `cancel`.
@@ -115,6 +130,7 @@ pub async fn supervise<T>(
         progress: Instant::now(),
         steps: Vec::new(),
         has_begun: false,
+        cancel: cancel.clone(),
     });
     let supervised = async {
         tokio::select! {

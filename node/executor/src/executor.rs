@@ -262,6 +262,11 @@ impl Executor {
         self.sandboxes.health.subscribe()
     }
 
+    /// Asks for a probe of whether this node can run jobs.
+    pub fn doubt(&self) {
+        self.sandboxes.health.doubt();
+    }
+
     /// Removes the sandboxes that another node left on this node's engine, up to and including
     /// `incarnation`. The caller must know that this incarnation is lost. Sandboxes that cannot be
     /// removed are left to that node's next incarnation.

@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
@@ -11,9 +10,6 @@ use quorun_warden::protocol::{File, MAX_OUTPUT};
 use tokio::sync::mpsc;
 
 use crate::deadline::Step;
-
-/// Maximum time for the download of a stored file. It fails much sooner if it makes no progress.
-pub const DOWNLOAD_LIMIT: Duration = Duration::from_hours(6);
 
 /// Size up to which a stored source file becomes part of the job before it starts, in bytes. The
 /// executor can then look into it, as into any other source.
@@ -136,7 +132,7 @@ impl JobFiles {
             Content::Inline(bytes) => return Ok(bytes.clone()),
             Content::Stored(stored) => stored,
         };
-        let _step = Step::begin(DOWNLOAD_LIMIT);
+        let mut step = Step::brief();
         let mut file = self.open(stored.hash).await?;
         let mut piece = file.read(0).await?;
         if piece.len() as u64 == stored.size {
@@ -145,6 +141,7 @@ impl JobFiles {
 
         let mut whole = BytesMut::with_capacity(usize::try_from(stored.size).unwrap_or(0));
         while !piece.is_empty() {
+            step.renew();
             whole.extend_from_slice(&piece);
             piece = file.read(whole.len() as u64).await?;
         }

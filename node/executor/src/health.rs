@@ -2,8 +2,13 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use tokio::sync::watch;
+use tokio::time::timeout;
+
+/// Longest time for which a failed attempt waits for the probe.
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Readiness of the executor to run jobs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,8 +58,10 @@ pub(crate) struct HealthState {
     current: watch::Sender<Health>,
     /// True while the executor stays not ready, even if its engine answers.
     is_suspended: Arc<AtomicBool>,
-    /// True if a container could not be created, and no probe has followed.
-    is_doubted: Arc<AtomicBool>,
+    /// Number of failures that have asked for a probe.
+    doubts: watch::Sender<u64>,
+    /// Number of those that a probe has followed.
+    probed: watch::Sender<u64>,
 }
 
 impl HealthState {
@@ -63,7 +70,8 @@ impl HealthState {
         Self {
             current: watch::Sender::new(Health::Starting),
             is_suspended: Arc::default(),
-            is_doubted: Arc::default(),
+            doubts: watch::Sender::default(),
+            probed: watch::Sender::default(),
         }
     }
 
@@ -116,11 +124,10 @@ impl HealthState {
         Unavailable { reason }
     }
 
-    /// Rejects jobs until a probe has succeeded, and returns the reason as the error of the current
-    /// job.
-    pub(crate) fn suspend(&self, reason: String) -> Unavailable {
+    /// Rejects jobs until a probe has succeeded.
+    pub(crate) fn suspend(&self, reason: String) {
         self.is_suspended.store(true, Ordering::Release);
-        self.set_unavailable(reason)
+        self.set(Health::NotReady { reason });
     }
 
     /// Ends a suspension. The next check of the engine makes the executor ready.
@@ -132,14 +139,35 @@ impl HealthState {
         self.is_suspended.load(Ordering::Acquire)
     }
 
-    /// Asks for a probe, after a failure that may be the fault of one image.
+    /// Asks for a probe, after a failure that may be the fault of one job.
     pub(crate) fn doubt(&self) {
-        self.is_doubted.store(true, Ordering::Release);
+        self.doubts.send_modify(|doubts| *doubts += 1);
     }
 
-    /// Returns whether a probe was asked for since the last call.
-    pub(crate) fn take_doubt(&self) -> bool {
-        self.is_doubted.swap(false, Ordering::AcqRel)
+    /// Asks for a probe, and waits until it has ended or the executor is known not to be ready.
+    pub(crate) async fn verify(&self) {
+        if self.check().is_err() {
+            return;
+        }
+        self.doubt();
+        let doubts = *self.doubts.borrow();
+        let mut probed = self.probed.subscribe();
+        tokio::select! {
+            _ = timeout(VERIFY_TIMEOUT, probed.wait_for(|probed| *probed >= doubts)) => {}
+            _ = self.failure() => {}
+        }
+    }
+
+    /// Returns whether a failure waits for a probe.
+    pub(crate) fn is_doubted(&self) -> bool {
+        *self.doubts.borrow() > *self.probed.borrow()
+    }
+
+    /// Runs a probe, which settles all doubts from before its start.
+    pub(crate) async fn settle_doubts(&self, probe: impl Future<Output = ()>) {
+        let doubts = *self.doubts.borrow();
+        probe.await;
+        self.probed.send_replace(doubts);
     }
 
     /// Rejects all further jobs.

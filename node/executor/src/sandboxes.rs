@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use crate::artefacts::{Artefact, ArtefactKey, Artefacts};
 use crate::backend_types::{CreateError, SandboxKey};
 use crate::compiling::{Compilations, Servers};
-use crate::deadline::Step;
+use crate::deadline::{self, Step};
 use crate::health::{HealthState, Unavailable};
 use crate::output_log::OutputLog;
 use crate::pool::{DiscardReason, Lease, Owner, Pool};
@@ -33,14 +33,24 @@ const ACQUIRE_LIMIT: Duration = Duration::from_mins(15);
 pub(crate) enum RunResult {
     /// The job has ended.
     Finished(Box<JobResult>),
-    /// The sandbox broke. Another one may work.
+    /// The sandbox broke, or could not be created. Another one may work.
     Retry(String),
-    /// No sandbox could be created here. Another node may be able to.
-    NoSandbox(String),
+    /// This node cannot run the job now. Another one may be able to.
     Unavailable(Unavailable),
 }
 
 impl RunResult {
+    const fn unavailable(reason: String) -> Self {
+        Self::Unavailable(Unavailable { reason })
+    }
+
+    fn cancelled(message: &str) -> Self {
+        Self::finished(JobResult {
+            outcome: Outcome::without_run(Verdict::Cancelled, message),
+            output: Output::default(),
+        })
+    }
+
     pub(crate) fn finished(result: JobResult) -> Self {
         Self::Finished(Box::new(result))
     }
@@ -123,37 +133,26 @@ impl Sandboxes {
         let _step = Step::begin(ACQUIRE_LIMIT);
         let lease = tokio::select! {
             biased;
-            () = cancel.cancelled() => {
-                return Err(RunResult::finished(JobResult {
-                    outcome: Outcome::without_run(Verdict::Cancelled, "cancelled before it ran"),
-                    output: Output::default(),
-                }));
-            }
+            () = cancel.cancelled() => return Err(RunResult::cancelled("cancelled before it ran")),
             lease = self.pool.acquire(&key, &owner) => lease,
             unavailable = self.health.failure() => return Err(RunResult::Unavailable(unavailable)),
         };
         self.waits.since(began);
         let mut lease = lease.map_err(|error| match error {
-            CreateError::Unreachable(_) => {
-                RunResult::Unavailable(self.health.set_unavailable(error.to_string()))
-            }
-            // One owner's files must not suspend the node. A probe finds out whether it is sick.
+            CreateError::Unreachable(_) => RunResult::unavailable(error.to_string()),
             _ if task.is_in_environment() => {
-                self.health.doubt();
-                RunResult::Unavailable(Unavailable {
-                    reason: format!("the job's environment: {error}"),
-                })
+                RunResult::unavailable(format!("the job's environment: {error}"))
             }
             CreateError::ImageMissing(_) => {
                 RunResult::finished(JobResult::internal_error(error.to_string()))
             }
-            CreateError::Other(_) => RunResult::NoSandbox(error.to_string()),
+            CreateError::Other(_) => RunResult::Retry(error.to_string()),
         })?;
         if let Some(link) = lease.link() {
             link.network.clone_from(&task.network);
         }
         if let Some(cores) = &self.cores {
-            lease.pin(cores).await.map_err(RunResult::NoSandbox)?;
+            lease.pin(cores).await.map_err(RunResult::Retry)?;
         }
         Ok(lease)
     }
@@ -186,6 +185,10 @@ impl Sandboxes {
         output: &OutputLog,
     ) -> Result<JobResult, RunResult> {
         let Interrupted { cause, started } = interrupted;
+        if deadline::is_cancelled() {
+            lease.discard(DiscardReason::from(&cause));
+            return Err(RunResult::cancelled("cancelled"));
+        }
         if let (SandboxError::Timeout(_), Err(unavailable)) = (&cause, self.health.check()) {
             lease.discard(DiscardReason::from(&cause));
             // The sandbox may have answered, but the engine does not pass the answer on. Another
@@ -203,12 +206,12 @@ impl Sandboxes {
             return Ok(verdict::out_of_memory(task, stdout, stderr));
         }
         if let SandboxError::Timeout(timeout) = cause {
-            // A second try would take just as long.
-            return Err(RunResult::finished(JobResult::internal_error(format!(
+            // A second try here would take just as long.
+            return Err(RunResult::unavailable(format!(
                 "the sandbox did not answer within {} s, which is the time of the job's steps and {} s more",
                 timeout.as_secs(),
                 GRACE.as_secs()
-            ))));
+            )));
         }
         Err(RunResult::Retry(cause.to_string()))
     }

@@ -22,7 +22,7 @@ pub use self::network::Network;
 use self::output_files::OutputFiles;
 use self::progress::RunProgress;
 pub(crate) use self::progress::{Compiled, Transcript};
-use crate::deadline::Step;
+use crate::deadline::{self, STOP_TIMEOUT, Step};
 use crate::files::JobFiles;
 use crate::input::Input;
 use crate::output_log::OutputLog;
@@ -30,7 +30,7 @@ use crate::output_log::OutputLog;
 /// Size of the read buffer, in bytes.
 const READ_BUFFER_BYTES: usize = 64 << 10;
 
-/// Timeout for the warden to end a cancelled job, to clean up, and to answer other requests.
+/// Timeout for the warden to end a run that is no longer needed, to clean up, and to answer other requests.
 const END_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Reason why a sandbox can no longer be used.
@@ -195,6 +195,10 @@ impl Link {
         let ended = self
             .exchange(run, output, input, cancel, timeout, &mut progress)
             .await;
+        // Only the warden can tell that nothing has run.
+        if progress.started || !matches!(ended, Ok(End::Failed { .. })) {
+            deadline::note_begun();
+        }
         match ended {
             Ok(end) => Ok(Transcript {
                 files: progress.files.finish().await,
@@ -243,10 +247,11 @@ impl Link {
                 () = cancel.cancelled(), if !cancelled => {
                     cancelled = true;
                     protocol::encode(&Request::Kill, &mut waiting)?;
-                    let earlier = Instant::now() + END_TIMEOUT;
+                    let grace = if deadline::is_cancelled() { STOP_TIMEOUT } else { END_TIMEOUT };
+                    let earlier = Instant::now() + grace;
                     if earlier < deadline {
                         deadline = earlier;
-                        timeout = END_TIMEOUT;
+                        timeout = grace;
                     }
                 }
                 () = output.release_incomplete(), if interactive => {}

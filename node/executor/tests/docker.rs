@@ -343,6 +343,34 @@ fn retried_job_does_not_repeat_output() {
 }
 
 #[test]
+fn unusable_image_leaves_the_executor_ready() {
+    with(|executor| async move {
+        // Its `/box` is a file, so no container starts.
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("box"), "").unwrap();
+        let packed = std::process::Command::new("tar")
+            .args(["cf", "image.tar", "box"])
+            .current_dir(&folder)
+            .status();
+        assert!(packed.unwrap().success());
+        let image = format!("quorun-test/unusable:{}", std::process::id());
+        docker(&[
+            "import",
+            folder.path().join("image.tar").to_str().unwrap(),
+            &image,
+        ]);
+
+        let health = executor.health();
+        let mut task = common::task(common::bash(), "true");
+        task.language.image.clone_from(&image);
+        let reason = common::given_back(&executor, task).await;
+        docker(&["rmi", "-f", &image]);
+        assert!(reason.contains("/box"), "{reason}");
+        assert!(!health.has_changed().unwrap(), "{:?}", health.borrow());
+    });
+}
+
+#[test]
 fn missing_image_is_reported() {
     with(|executor| async move {
         let mut task = common::task(common::bash(), "echo on");

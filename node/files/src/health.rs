@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::blocking::blocking;
@@ -18,10 +19,16 @@ impl FileStore {
         self.inner.failure.borrow().clone()
     }
 
-    /// Returns the age of the oldest unfinished write. Never blocks.
+    /// Returns the age of the oldest unfinished read or write. Never blocks.
     #[must_use]
-    pub fn oldest_write(&self) -> Duration {
-        self.inner.writes.times().pending
+    pub fn oldest_operation(&self) -> Duration {
+        self.inner.operations.times().pending
+    }
+
+    /// Returns a count that grows while any file is being written.
+    #[must_use]
+    pub fn writes(&self) -> u64 {
+        self.inner.writes.load(Ordering::Relaxed)
     }
 
     /// Probes the disk after a failure, and frees rescued files. Never returns.
@@ -49,7 +56,8 @@ impl FileStore {
 
     /// Performs a write to the disk, and records its duration and its failure.
     pub(crate) fn observed<T>(&self, write: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
-        let _operation = self.inner.writes.begin();
+        let _operation = self.inner.operations.begin();
+        self.inner.writes.fetch_add(1, Ordering::Relaxed);
         write().inspect_err(|error| {
             self.inner.failure.send_replace(Some(error.to_string()));
         })

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quorun_metrics::Pace;
 use rustix::fs::{Advice, fadvise};
 
 use crate::blocking::blocking;
@@ -26,6 +27,8 @@ struct Inner {
     file: File,
     length: u64,
     sums: Checksums,
+    /// Record in which a read that hangs is seen.
+    operations: Pace,
 }
 
 /// Creates the error for content that is not what was written.
@@ -35,19 +38,25 @@ fn damaged(what: impl Into<String>) -> io::Error {
 
 impl Reader {
     /// Opens a file. Blocks the thread.
-    pub(crate) fn open(path: &Path) -> io::Result<Self> {
-        Self::of(File::open(path)?)
+    pub(crate) fn open(path: &Path, operations: Pace) -> io::Result<Self> {
+        let _operation = operations.begin();
+        Self::of(File::open(path)?, operations)
     }
 
     /// Reads the checksums of an open file. Blocks the thread.
-    pub(crate) fn of(file: File) -> io::Result<Self> {
+    pub(crate) fn of(file: File, operations: Pace) -> io::Result<Self> {
         let whole = file.metadata()?.len();
         let length = Checksums::content_length(whole).ok_or_else(|| damaged("it is too short"))?;
         let end = usize::try_from(whole - length).map_err(io::Error::other)?;
         let mut end = vec![0; end];
         file.read_exact_at(&mut end, length)?;
         let sums = Checksums::decode(end).ok_or_else(|| damaged("its checksums are damaged"))?;
-        let inner = Inner { file, length, sums };
+        let inner = Inner {
+            file,
+            length,
+            sums,
+            operations,
+        };
         Ok(Self {
             inner: Arc::new(inner),
         })
@@ -84,6 +93,7 @@ impl Inner {
         let start = offset - within;
         let length = (left + within).min((BLOCKS * BLOCK) as u64);
         let mut content = vec![0; usize::try_from(length).map_err(io::Error::other)?];
+        let _operation = self.operations.begin();
         self.file.read_exact_at(&mut content, start)?;
         let first = usize::try_from(start / BLOCK as u64).map_err(io::Error::other)?;
         for (n, block) in content.chunks(BLOCK).enumerate() {

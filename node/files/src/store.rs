@@ -42,7 +42,10 @@ pub(crate) struct Inner {
     next: AtomicU64,
     /// Number of [`Kept`] guards.
     kept: AtomicU64,
-    pub(crate) writes: Pace,
+    /// Reads and writes of the disk.
+    pub(crate) operations: Pace,
+    /// See [`FileStore::writes`].
+    pub(crate) writes: AtomicU64,
     /// See [`FileStore::failure`].
     pub(crate) failure: watch::Sender<Option<String>>,
     pub(crate) rescued: Rescued,
@@ -116,7 +119,8 @@ impl FileStore {
                 naming: Mutex::default(),
                 next: AtomicU64::new(0),
                 kept: AtomicU64::new(0),
-                writes: Pace::default(),
+                operations: Pace::default(),
+                writes: AtomicU64::new(0),
                 failure: watch::Sender::new(None),
                 rescued: Rescued::new(),
                 memory: Memory::new(),
@@ -241,7 +245,8 @@ impl FileStore {
 
     async fn reader(&self, hash: FileHash) -> io::Result<Option<Reader>> {
         let path = self.path(hash);
-        let opened = blocking(move || Reader::open(&path)).await;
+        let operations = self.inner.operations.clone();
+        let opened = blocking(move || Reader::open(&path, operations)).await;
         match opened {
             Ok(reader) => Ok(Some(reader)),
             // It was removed a moment ago.

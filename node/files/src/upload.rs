@@ -247,7 +247,7 @@ impl Writer {
             })
         })?;
         if let Some(room) = self.memory.take() {
-            let reader = Reader::of(self.file.try_clone()?)?;
+            let reader = Reader::of(self.file.try_clone()?, self.store.inner.operations.clone())?;
             self.store.inner.rescued.add(hash, reader, room);
         }
         Ok((hash, size))

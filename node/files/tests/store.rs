@@ -260,3 +260,28 @@ async fn memory_is_bounded_and_forgets_removed_files() {
     upload(&store, &content(seed, 10), None).await.unwrap();
     assert!(store.in_memory(hash).is_none());
 }
+
+#[tokio::test]
+async fn hanging_read_is_seen() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = FileStore::open(folder.path(), 0).unwrap();
+    let hash = upload(&store, &content(1, 10), None).await.unwrap();
+    // Opening a pipe waits for its writer.
+    let path = folder.path().join(hash.to_string());
+    std::fs::remove_file(&path).unwrap();
+    let made = std::process::Command::new("mkfifo").arg(&path).status();
+    assert!(made.unwrap().success());
+
+    let watch = async {
+        let seen = tokio::time::timeout(Duration::from_secs(30), async {
+            while store.oldest_operation() < Duration::from_millis(50) {
+                tokio::task::yield_now().await;
+            }
+        });
+        let seen = seen.await;
+        std::fs::write(&path, "").unwrap();
+        seen
+    };
+    tokio::join!(store.open_file(hash), watch).1.unwrap();
+    assert_eq!(store.oldest_operation(), Duration::ZERO);
+}

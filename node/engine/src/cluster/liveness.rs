@@ -17,10 +17,13 @@ use quorun_proto::v1::{NodeReport, PeerReport};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::cluster::flapping::Flapping;
 use crate::cluster::health::{Cause, Health};
 
 /// Time beyond the timeout for which the sessions of a silent node are held.
 const HELD_FOR: Duration = Duration::from_secs(6);
+/// Time beyond the timeout that nodes get after their leader was cut off from a majority.
+const RECONNECT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 struct State {
@@ -34,7 +37,7 @@ struct State {
     received: BTreeMap<NodeId, (Instant, NodeReport)>,
     /// Time of each node's last report in which it was not stalled.
     working: BTreeMap<NodeId, Instant>,
-    /// Last time at which this leader lacked the reports of a majority.
+    /// Time until which the silence of other nodes may be the fault of this leader's network.
     deaf: Option<Instant>,
     /// Nodes that were drained when the ledger was last read.
     draining: BTreeSet<NodeId>,
@@ -43,6 +46,7 @@ struct State {
     /// Time of the last change of each node's record. A node that has just announced itself has one
     /// timeout to report.
     announced: BTreeMap<NodeId, Instant>,
+    flapping: Flapping,
     /// Last answer of the leader, with the time of its arrival. Used by nodes that do not lead.
     from_leader: Option<(Instant, Vec<PeerReport>)>,
 }
@@ -101,6 +105,11 @@ impl Liveness {
         self.lock().announced.insert(node, Instant::now());
     }
 
+    /// Takes the changed record of a node, to notice if the node keeps failing.
+    pub fn observe(&self, node: &Node) {
+        self.lock().flapping.observe(node);
+    }
+
     /// Records the leader's report about itself.
     pub fn received_own(&self, report: NodeReport) {
         {
@@ -143,6 +152,7 @@ impl Liveness {
         state.received.remove(&node);
         state.working.remove(&node);
         state.announced.remove(&node);
+        state.flapping.forget(node);
     }
 
     /// Records the leader's answer to this node's report.
@@ -190,10 +200,13 @@ impl Liveness {
     /// Restarts the timeouts of all nodes unless this leader hears a majority. Their silence may be
     /// the fault of its own network.
     pub fn check_hearing(&self, leader: NodeId, voters: &BTreeSet<NodeId>) {
-        let heard_at = self.majority_heard_at(leader, voters);
-        if heard_at.is_none_or(|at| at.elapsed() > self.timeout / 2) {
-            self.lock().deaf = Some(Instant::now());
-        }
+        let grace = match self.majority_heard_at(leader, voters) {
+            Some(at) if at.elapsed() <= self.timeout / 2 => return,
+            // A node has to notice that its connection is broken before it can report again.
+            Some(_) => RECONNECT,
+            None => Duration::ZERO,
+        };
+        self.lock().deaf = Some(Instant::now() + grace);
     }
 
     /// Returns the voter that is best suited to take over from a sick leader, if any can lead. If the
@@ -372,6 +385,7 @@ impl Liveness {
                 judgement.eligible.insert(node.id);
             }
         }
+        state.flapping.exclude(&mut judgement.eligible);
         Some(judgement)
     }
 

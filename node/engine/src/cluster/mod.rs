@@ -10,6 +10,7 @@
 pub mod agreement;
 mod error;
 mod expiry;
+mod flapping;
 pub mod health;
 pub mod liveness;
 mod members;

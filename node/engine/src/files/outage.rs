@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use quorun_executor::deadline::Step;
 use quorun_ledger::{Command, FileHash, View};
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -23,6 +24,8 @@ const PROBE_AFTER: Duration = Duration::from_secs(1);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Longest pause before deferred jobs are resumed.
 const MAX_PAUSE: Duration = Duration::from_secs(30);
+/// Time without any progress after which a job stops waiting for a download in its slot.
+const MAX_STANDSTILL: Duration = Duration::from_mins(2);
 /// Maximum number of jobs that one command resumes, so that no batch takes long to apply.
 const RESUME_AT_ONCE: u32 = 500;
 
@@ -64,30 +67,39 @@ impl StorageWatch {
         if self.files.inner.store.renew(hash) {
             return self.files.open(hash).await;
         }
-        let outage = |reason| Error::NotCopied {
-            hash,
-            reason: format!("the object storage: {reason}"),
-        };
-        if let Some(reason) = self.failure.borrow().clone() {
-            return Err(outage(reason));
+        if let Some(reason) = &*self.failure.borrow() {
+            let reason = format!("the object storage: {reason}");
+            return Err(Error::NotCopied { hash, reason });
         }
         // A download can delay the probe on a slow link. It goes on without the job, which finds
         // the file in the cache when it is resumed.
         let files = self.files.clone();
         let mut download = tokio::spawn(async move { files.open(hash).await });
-        let fails = async {
-            loop {
-                sleep(PROBE_AFTER).await;
-                if let Some(reason) = self.probe().await {
-                    return reason;
-                }
-            }
-        };
         tokio::select! {
             biased;
             opened = &mut download => opened.map_err(std::io::Error::other)?,
-            reason = fails => Err(outage(reason)),
+            reason = self.download_failure() => Err(Error::NotCopied { hash, reason }),
         }
+    }
+
+    /// Returns when downloads have stopped making progress. Until then, an attempt may wait for its own,
+    /// which can be behind those of others.
+    async fn download_failure(&self) -> String {
+        let store = &self.files.inner.store;
+        let mut writes = store.writes();
+        let mut progress = Instant::now();
+        while progress.elapsed() < MAX_STANDSTILL {
+            let _step = Step::begin(PROBE_AFTER + PROBE_TIMEOUT);
+            sleep(PROBE_AFTER).await;
+            if let Some(reason) = self.probe().await {
+                return format!("the object storage: {reason}");
+            }
+            if store.writes() > writes {
+                writes = store.writes();
+                progress = Instant::now();
+            }
+        }
+        format!("nothing has arrived for {} s", MAX_STANDSTILL.as_secs())
     }
 
     /// Returns the reason if the object storage does not answer.

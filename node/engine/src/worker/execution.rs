@@ -1,6 +1,7 @@
 //! Execution of a submission: finds its languages and input, and hands it to the executor.
 
 use std::panic::AssertUnwindSafe;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use futures::FutureExt;
@@ -10,7 +11,7 @@ use quorun_ledger::{JobResult, JobSpec, Language, Outcome, Output, Verdict, lang
 use tracing::warn;
 
 use super::image::ImageSearch;
-use super::{Controls, Inner, NotRun, Report};
+use super::{Controls, Inner, NotRun, Report, SHUTTING_DOWN};
 use crate::files;
 use crate::languages::images::wording;
 use crate::metrics::Abort;
@@ -40,19 +41,18 @@ impl Inner {
         let cancel = controls.cancel.clone();
         // Boxed, because the guards would each reserve room for a copy.
         let execution = Box::pin(self.execute(attempt, spec, assigned, controls, trace));
-        let execution = execution.map(|report| match report {
+        let execution = execution.map(|report| match self.hand_back_if_leaving(report) {
             Report::Release(reason) if !deadline::has_begun() => Report::Decline(reason),
             report => report,
         });
         let execution = deadline::supervise(execution, &cancel);
-        let execution = execution.map(|ended| ended.unwrap_or_else(|why| self.aborted(why)));
+        let execution = execution
+            .map(|ended| ended.unwrap_or_else(|why| self.hand_back_if_leaving(self.aborted(why))));
         let (report, cpu_us) = cpu_meter::measure(AssertUnwindSafe(execution).catch_unwind()).await;
         // Without a report, the job would stay assigned and occupy the slot for as long as this
         // node lives.
         let mut report = report.unwrap_or_else(|_| {
-            Report::Result(Box::new(JobResult::internal_error(
-                "the node that ran the job has a bug; its log has the place",
-            )))
+            Report::Release("the node that ran the job has a bug; its log has the place".to_owned())
         });
         if let Report::Result(result) = &mut report {
             result.output.attempt_us = u64::try_from(began.elapsed().as_micros()).ok();
@@ -64,9 +64,23 @@ impl Inner {
         report
     }
 
+    /// Replaces the result of an attempt that this node has cancelled in order to stop.
+    fn hand_back_if_leaving(&self, report: Report) -> Report {
+        match report {
+            Report::Result(result)
+                if result.outcome.verdict == Verdict::Cancelled
+                    && self.handing_back.load(Ordering::Acquire) =>
+            {
+                Report::Release(SHUTTING_DOWN.to_owned())
+            }
+            report => report,
+        }
+    }
+
     /// Logs and counts an attempt that was dropped, and returns its report.
     fn aborted(&self, reason: Aborted) -> Report {
         warn!(%reason, "attempt aborted");
+        self.executor.doubt();
         match reason {
             Aborted::Deadline => {
                 self.metrics.aborted(Abort::Deadline);

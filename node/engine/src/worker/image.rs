@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use quorun_executor::deadline::Step;
-use quorun_executor::{Absence, DOWNLOAD_LIMIT, Location, own_images};
+use quorun_executor::{Absence, Location, PULL_TIMEOUT, own_images};
 use quorun_ledger::{Command, JobResult, JobSpec, Language};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
@@ -74,7 +74,7 @@ impl<'a> ImageSearch<'a> {
         is_enough: impl Fn(&Absence, &Language) -> bool,
     ) -> Option<Absence> {
         loop {
-            let _step = Step::begin(DOWNLOAD_LIMIT);
+            let _step = Step::begin(PULL_TIMEOUT);
             let absence = match self.worker.images.locate(language).await? {
                 Location::Here { name, .. } => {
                     if own_images::successor(&language.image).as_ref() == Some(&name) {
@@ -186,7 +186,7 @@ impl<'a> ImageSearch<'a> {
             }
             Some(_) if may_pull && worker.images.pulls_for_sessions(&language.image) => {
                 self.announce(&language.image).await;
-                let _step = Step::begin(DOWNLOAD_LIMIT);
+                let _step = Step::begin(PULL_TIMEOUT);
                 let pull = worker.images.pull_for_session(&language.image);
                 let pulled = self.cancel.run_until_cancelled(pull).await;
                 pulled.transpose().map_err(Report::Release)?;

@@ -85,6 +85,9 @@ pub trait JobExecutor: Send + Sync {
         cancel: CancellationToken,
     ) -> BoxFuture<'_, Result<JobResult, NotRun>>;
 
+    /// Makes the node probe whether it can run jobs.
+    fn doubt(&self) {}
+
     /// Returns the name of the image in which a session has a machine on this node.
     fn image_of_machine(&self, _session: uuid::Uuid) -> Option<String> {
         None
@@ -382,12 +385,6 @@ impl Inner {
             }
         };
         let report = match report {
-            Report::Result(result)
-                if result.outcome.verdict == Verdict::Cancelled
-                    && self.handing_back.load(Ordering::Acquire) =>
-            {
-                Report::Release(SHUTTING_DOWN.to_owned())
-            }
             Report::Decline(reason) if !self.has_rules(RULES_HEALTH).await => {
                 Report::Release(reason)
             }

@@ -18,12 +18,12 @@ use crate::judging::grader;
 use crate::judging::judge::Judge;
 use crate::judging::solution::{self, Supplied};
 use crate::judging::unit_tests::{Grading, Round, refusal};
+use crate::noop;
 use crate::output_log::OutputLog;
 use crate::pool::Lease;
 use crate::program::JobProgram;
 use crate::sandboxes::{RunResult, TRIES};
 use crate::task::Task;
-use crate::{deadline, noop};
 
 /// Connections to the clients that follow a job or interact with it.
 #[derive(Debug, Default)]
@@ -63,15 +63,15 @@ fn max_spare_slots(task: &Task) -> usize {
 }
 
 impl Executor {
-    /// Runs a task to its end. Errors are reported as a result with the verdict `internal_error`.
+    /// Runs a task to its end.
     ///
     /// If the sandbox breaks, the job and its output log start again. If the program has already
     /// received interactive input, the job ends with `internal_error` instead.
     ///
     /// # Errors
     ///
-    /// Returns an error if this node cannot run jobs now, because the engine does not answer or the
-    /// node is shutting down. There is no result then, and the attempt should be given back.
+    /// Returns an error if this node cannot run the job, because its engine or its sandboxes fail or
+    /// it is shutting down. There is no result then, and the attempt should be given back.
     pub fn execute(
         &self,
         task: Task,
@@ -229,55 +229,57 @@ impl Executor {
         Ok(grading.finish())
     }
 
+    /// Runs a task. A failure may be due to the job or to this node, which only a probe can tell.
     async fn run_with_retries(
         &self,
         task: &Task,
         io: &mut JobIo<'_>,
     ) -> Result<JobResult, Unavailable> {
+        let result = self.try_sandboxes(task, io).await;
+        if result.is_err() {
+            // A node that fails its jobs quickly looks like the least busy one, and would get most of
+            // them. So the attempt keeps its slot until the node's health is known.
+            io.cancel
+                .run_until_cancelled(self.sandboxes.health.verify())
+                .await;
+        }
+        result
+    }
+
+    async fn try_sandboxes(
+        &self,
+        task: &Task,
+        io: &mut JobIo<'_>,
+    ) -> Result<JobResult, Unavailable> {
         let mut reason = String::new();
-        let mut no_sandbox = false;
         for number in 0..TRIES {
             self.sandboxes.health.check()?;
             io.output.restart();
-            match self.attempt(task, io, number == 0).await {
+            reason = match self.attempt(task, io, number == 0).await {
                 RunResult::Finished(result) => return Ok(*result),
+                RunResult::Unavailable(unavailable) => return Err(unavailable),
                 // Shutting down ends all sandboxes, so this needs no warning in the log.
-                RunResult::Retry(_) | RunResult::NoSandbox(_)
-                    if self.sandboxes.pool.is_closed() =>
-                {
+                RunResult::Retry(_) if self.sandboxes.pool.is_closed() => {
                     return Err(Unavailable::shutting_down());
                 }
-                RunResult::Retry(cause) => {
-                    tracing::warn!(job = %task.job, attempt = task.attempt, "{cause}");
-                    reason = cause;
-                    no_sandbox = false;
-                    // If the engine has stopped, its warm sandboxes break one after the other. It
-                    // is therefore checked before the next try.
-                    if let Err(reason) = self.sandboxes.pool.backend().check().await {
-                        return Err(self.sandboxes.health.set_unavailable(reason));
-                    }
-                }
-                RunResult::NoSandbox(cause) => {
-                    tracing::warn!(job = %task.job, attempt = task.attempt, "{cause}");
-                    reason = cause;
-                    no_sandbox = true;
-                }
-                RunResult::Unavailable(unavailable) => return Err(unavailable),
+                RunResult::Retry(reason) => reason,
+            };
+            tracing::warn!(job = %task.job, attempt = task.attempt, "{reason}");
+
+            // If the engine has stopped, its warm sandboxes break one after the other. It is therefore
+            // checked before the next try.
+            let check = self.sandboxes.pool.backend().check();
+            if let Some(Err(reason)) = io.cancel.run_until_cancelled(check).await {
+                return Err(self.sandboxes.health.set_unavailable(reason));
             }
             if io.input.is_used() {
+                self.doubt();
                 return Ok(JobResult::internal_error(format!(
                     "{reason}; the input that the program has received cannot be repeated"
                 )));
             }
         }
-        if no_sandbox {
-            // A node that fails its jobs quickly looks like the least busy one. It would receive
-            // most of the jobs if it kept accepting them.
-            return Err(self.sandboxes.health.suspend(reason));
-        }
-        Ok(JobResult::internal_error(format!(
-            "given up after {TRIES} tries: {reason}"
-        )))
+        Err(Unavailable { reason })
     }
 
     /// Returns the result of a job, or the fault of its joined assertion if that has caused it.
@@ -386,7 +388,6 @@ impl Executor {
         cancel: &CancellationToken,
     ) -> RunResult {
         let (task, output) = (job_run.task(), job_run.output());
-        deadline::note_begun();
         loop {
             let sandbox = lease.id().to_owned();
             tracing::debug!(job = %task.job, attempt = task.attempt, sandbox, "running");

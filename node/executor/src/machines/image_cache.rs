@@ -4,12 +4,10 @@
 
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
 
 use crate::docker::{Build, Docker, NotShown, Parts};
+use crate::images::PULL_TIMEOUT;
 use crate::own_images::is_own;
-
-const PULL_TIMEOUT: Duration = Duration::from_mins(30);
 
 #[derive(Debug)]
 pub(super) struct ImageCache {

@@ -194,6 +194,16 @@ pub async fn run(executor: &Executor, task: Task) -> JobResult {
     .expect("the executor is available")
 }
 
+/// Runs a task that the executor must give back, and returns the reason.
+pub async fn given_back(executor: &Executor, task: Task) -> String {
+    let run = executor.execute(task, JobStreams::default(), CancellationToken::new());
+    let ended = tokio::time::timeout(TIMEOUT, run).await;
+    ended
+        .expect("the job came to an end")
+        .expect_err("it has no result")
+        .reason
+}
+
 /// Runs a task repeatedly until its artefact is cached. The artefact is only fetched after the job
 /// has its result.
 pub async fn until_cached(executor: &Executor, task: Task) -> JobResult {

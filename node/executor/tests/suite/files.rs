@@ -155,9 +155,8 @@ macro_rules! files {
                     let mut task = common::task(common::bash(), "wc -c");
                     task.spec.stdin = stored(b'!', size);
                     let task = with_files(task, &[stored(b'!', size)]);
-                    let result = common::run(&executor, task).await;
-                    assert_eq!(result.outcome.verdict, Verdict::InternalError, "{result:?}");
-                    let message = result.outcome.message.unwrap();
+                    // Another node may be able to read it.
+                    let message = common::given_back(&executor, task).await;
                     assert!(message.contains("it is damaged"), "{message}");
                 }
             });

@@ -12,7 +12,7 @@ use quorun_executor::deadline::{self, Step};
 use quorun_executor::kernel::RESULT;
 use quorun_executor::machines::JobLayer;
 use quorun_executor::machines::{RunOutcome, Work};
-use quorun_executor::{DOWNLOAD_LIMIT, JobStreams, Task};
+use quorun_executor::{JobStreams, Task};
 use quorun_ledger::action::{Action, Mode, RunSpec};
 use quorun_ledger::job::PinnedBuild;
 use quorun_ledger::session::Session;
@@ -24,7 +24,7 @@ use uuid::Uuid;
 
 use super::hosted::{Hosted, InUse, Losses};
 use super::requests::{incoming, outgoing};
-use super::{Host, not_run};
+use super::{Host, MACHINE_LIMIT, not_run};
 use crate::released::request;
 
 /// Time for which a client is taken to wait for a command, if its API does not say. That is how long
@@ -133,7 +133,7 @@ impl Host {
         }
 
         if !self.0.node.membership.health().is_well() {
-            let _step = Step::begin(DOWNLOAD_LIMIT);
+            let _step = Step::begin(MACHINE_LIMIT);
             let host = self.clone();
             let session = session.clone();
             // In a task, because a machine whose processes are stopped must also be ended.
@@ -142,7 +142,7 @@ impl Host {
         }
 
         self.wait_for_room(session.id, task).await?;
-        let _step = Step::begin(DOWNLOAD_LIMIT);
+        let _step = Step::begin(MACHINE_LIMIT);
         let host = self.clone();
         let session = session.clone();
         let task = task.clone();

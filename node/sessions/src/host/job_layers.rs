@@ -7,12 +7,12 @@ use quorun_engine::environments::BuildResult;
 use quorun_engine::files;
 use quorun_engine::session_host::NoLayer;
 use quorun_engine::worker::NotRun;
+use quorun_executor::JobFiles;
 use quorun_executor::deadline::Step;
 use quorun_executor::machines::{JobLayer, JobLayerSpec};
-use quorun_executor::{DOWNLOAD_LIMIT, JobFiles};
 use quorun_ledger::job::PinnedBuild;
 
-use super::Host;
+use super::{Host, MACHINE_LIMIT};
 
 impl Host {
     pub(super) async fn provide_job_layer(
@@ -26,7 +26,6 @@ impl Host {
             return Ok(layer);
         }
 
-        let _step = Step::begin(DOWNLOAD_LIMIT);
         let downloaded = Box::pin(self.download_build(build)).await;
         let BuildResult {
             settings,
@@ -47,6 +46,7 @@ impl Host {
             max_bytes: settings.limits.disk_mb.unwrap_or(node.disk_mb) << 20,
             files: JobFiles::new(Some(Arc::new(node.storage.clone())), None),
         };
+        let _step = Step::begin(MACHINE_LIMIT);
         node.supply
             .job_layer(spec)
             .await

@@ -18,6 +18,7 @@ mod standby;
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use quorun_consensus::Handle;
 use quorun_engine::cluster::membership::Membership;
@@ -38,6 +39,10 @@ use tracing::warn;
 use uuid::Uuid;
 
 use self::hosted::Hosted;
+
+/// Time limit for starting or saving a machine, or making a layer. It is the sum of the limits for
+/// pulling an image and for moving a disk twice.
+const MACHINE_LIMIT: Duration = Duration::from_hours(1);
 
 /// Parts of a node that its machines use.
 pub struct HostParts {

@@ -84,6 +84,10 @@ impl JobExecutor for RecordingExecutor {
         })
     }
 
+    fn doubt(&self) {
+        self.executor.doubt();
+    }
+
     fn image_of_machine(&self, session: uuid::Uuid) -> Option<String> {
         self.executor.image_of_machine(session)
     }

@@ -131,7 +131,8 @@ impl Scenario<'_> {
 fn scenario(seed: u64) -> Read {
     let _entered = simulation::enter(seed);
     let dir = cluster::folder().unwrap();
-    let (sim, nodes, history) = cluster::hosts(seed, &[Size::LARGE; 3], 1_000, dir.path(), cluster::TICK);
+    let (sim, nodes, history) =
+        cluster::hosts(seed, &[Size::LARGE; 3], 1_000, dir.path(), cluster::TICK);
     let mut run = Scenario { sim, nodes };
     let leads = |nodes: &[Rc<Node>]| nodes.iter().position(|node| node.leads().is_some());
     let first = run.until("a leader", leads);

@@ -25,7 +25,7 @@ pub(super) use self::monitor::{Monitor, Sources};
 /// Kind of an [`Ailment`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// A write to the disk does not finish.
+    /// A read or a write does not finish.
     DiskStalled,
     /// Syncs take far longer than on the other voters.
     DiskSlow,

@@ -104,7 +104,7 @@ impl Monitor {
         self.sources
             .files
             .as_ref()
-            .map_or(Duration::ZERO, FileStore::oldest_write)
+            .map_or(Duration::ZERO, FileStore::oldest_operation)
     }
 
     /// Returns a channel with the causes of the current ailments.

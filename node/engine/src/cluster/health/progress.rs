@@ -13,6 +13,9 @@ use super::{Ailment, Cause};
 pub(super) const TICK: Duration = Duration::from_millis(250);
 /// Duration below which a sync is never slow.
 const SLOW_SYNC: Duration = Duration::from_millis(250);
+/// Number of the last 32 ticks at which a slow sync must have been pending for a disk to stall in
+/// bursts. A single stall reaches its own limit before that.
+const BURSTY_TICKS: u32 = 14;
 /// Factor by which a node must be slower than the other voters.
 const FAR_SLOWER: u32 = 4;
 /// Factor by which the limit is longer for work that a busy node can delay: large files, and tasks
@@ -29,7 +32,7 @@ const FORGIVEN_AFTER: Duration = Duration::from_secs(60);
 pub(super) struct Observation {
     /// Pace of the log's syncs.
     pub(super) syncs: Times,
-    /// Age of the oldest unfinished write of the file store.
+    /// Age of the oldest unfinished read or write of a file.
     pub(super) files_stalled: Duration,
     pub(super) applied_index: u64,
     /// Progress of the other voters, if any have reported lately.
@@ -62,6 +65,8 @@ pub(super) struct Progress {
     applied_index: u64,
     /// Index that the others had applied when this node fell behind.
     target: u64,
+    /// One bit for each of the last ticks, which is set if a slow sync was pending.
+    slow_ticks: u32,
     unsynced: Duration,
     unstored: Duration,
     unapplied: Duration,
@@ -147,18 +152,34 @@ impl Progress {
         if now.others.is_some() || self.last.is_none() {
             self.others = now.others;
         }
+
+        let is_slow =
+            self.others.is_some() && self.unsynced > TICK && self.unsynced >= self.tolerated_sync();
+        self.slow_ticks = self.slow_ticks << 1 | u32::from(is_slow);
+        if self.unsynced >= self.limit {
+            // That stall has a diagnosis and a probation of its own.
+            self.slow_ticks = 0;
+        }
     }
 
-    /// Returns the gravest symptom.
-    fn symptom(&self, now: &Observation) -> Option<Ailment> {
-        let theirs = self.others.map(|others| others.slowest_sync);
+    /// Returns the duration from which a sync is far slower than those of the other voters.
+    fn tolerated_sync(&self) -> Duration {
         // A node that is sick must come closer to the others than one that is well may drift away.
         let factor = if self.last.is_some() {
             FAR_SLOWER / 2
         } else {
             FAR_SLOWER
         };
-        let tolerated = theirs.unwrap_or_default().saturating_mul(factor);
+        self.others
+            .unwrap_or_default()
+            .slowest_sync
+            .saturating_mul(factor)
+    }
+
+    /// Returns the gravest symptom.
+    fn symptom(&self, now: &Observation) -> Option<Ailment> {
+        let theirs = self.others.map(|others| others.slowest_sync);
+        let tolerated = self.tolerated_sync();
         let limit = self.limit.max(tolerated);
         let lasting = |cause: Cause, what: &str, time: Duration| {
             Some(cause.because(format!("{what} for {} s", time.as_secs())))
@@ -174,7 +195,7 @@ impl Progress {
         if theirs.is_some() && self.unstored / BULKY >= limit {
             return lasting(
                 Cause::DiskStalled,
-                "its disk has not stored a file",
+                "its disk has not finished reading or writing a file",
                 self.unstored,
             );
         }
@@ -206,6 +227,14 @@ impl Progress {
                 "its disk takes {} ms for a sync, and those of the other voters at most {} ms",
                 now.syncs.fastest.as_millis(),
                 theirs.as_millis()
+            )));
+        }
+        let slow_ticks = self.slow_ticks.count_ones();
+        if slow_ticks >= BURSTY_TICKS {
+            return Some(Cause::DiskSlow.because(format!(
+                "its disk has kept syncs waiting for {} of the last {} s",
+                (slow_ticks * TICK).as_secs(),
+                (u32::BITS * TICK).as_secs()
             )));
         }
         if self.behind >= limit {
@@ -306,6 +335,25 @@ mod tests {
             now.others = others(time.saturating_sub(SECOND), 1);
         };
         assert_eq!(watch(&mut progress(), 60, all_stall), None);
+    }
+
+    #[test]
+    fn repeated_stalls_add_up() {
+        let with_stall_every = |period_ms: u128, theirs| {
+            watch(&mut progress(), 8, |now, time| {
+                let age = Duration::from_millis((time.as_millis() % period_ms) as u64);
+                if age <= 2 * SECOND {
+                    now.syncs.pending = age;
+                }
+                now.others = others(theirs, 0);
+            })
+        };
+        assert_eq!(
+            with_stall_every(2_500, Duration::ZERO),
+            Some(Cause::DiskSlow)
+        );
+        assert_eq!(with_stall_every(2_500, 2 * SECOND), None);
+        assert_eq!(with_stall_every(7_000, Duration::ZERO), None);
     }
 
     #[test]

@@ -255,6 +255,9 @@ impl Membership {
             Ok((view.node(node)?, view.counters()?.rules))
         })
         .await?;
+        if let Some(record) = &record {
+            self.inner.liveness.observe(record);
+        }
         if node != self.inner.options.id {
             match record {
                 Some(record) => self.sweep_if_lost(&record),
@@ -281,6 +284,7 @@ impl Membership {
     pub async fn all_changed(&self) -> Result<(), ledger::ReadFailed> {
         let nodes = ledger::read(&self.inner.consensus, |view| view.nodes()).await?;
         for node in &nodes {
+            self.inner.liveness.observe(node);
             if node.id != self.inner.options.id {
                 self.sweep_if_lost(node);
             }

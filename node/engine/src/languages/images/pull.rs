@@ -2,13 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use quorun_executor::{Presence, own_images};
+use quorun_executor::{PULL_TIMEOUT, Presence, own_images};
 use tracing::{debug, info, warn};
 
 use super::{ImageManager, Target, shortened};
 
-/// Time limit of one pull.
-const PULL_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// First and longest pause after a failed pull of an image.
 const FIRST_PULL_PAUSE: Duration = Duration::from_secs(10);
 const MAX_PULL_PAUSE: Duration = Duration::from_secs(600);
