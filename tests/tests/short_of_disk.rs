@@ -1,6 +1,6 @@
-//! A node without room for a stored file passes it on.
+//! A node without room passes stored files on, and still answers requests.
 
-use quorun_tests::{Cluster, Executor, Plan, eventually, program};
+use quorun_tests::{Client, Cluster, Executor, Plan, eventually, program};
 use reqwest::Method;
 use serde_json::json;
 
@@ -59,4 +59,51 @@ async fn files_of_the_object_storage_are_passed_on() {
     let storage = tempfile::tempdir().expect("a folder");
     let store = format!("--file-store=file://{}", storage.path().display());
     passes_files_on(Plan::new(Executor::Process).arg(store)).await;
+}
+
+async fn becomes_unready(client: &Client, probe: &str, reason: &str) {
+    eventually(reason, async || {
+        let answer = client.get(probe).await;
+        if answer.status == 503 && answer.text().contains(reason) {
+            Ok(())
+        } else {
+            Err(answer.text())
+        }
+    })
+    .await;
+}
+
+#[test]
+async fn full_disks_leave_nodes_ready_for_requests() {
+    const PROBE: &str = "/readyz?for=requests";
+    let folder = tempfile::tempdir().expect("a folder");
+    let free = folder.path().join("free");
+    std::fs::write(&free, "1000").expect("write");
+    let plan = Plan::new(Executor::Noop).nodes(2).arg("--min-free-mb=100");
+    let mut cluster = Cluster::start(plan.arg(format!("--free-mb-file={}", free.display()))).await;
+
+    std::fs::write(&free, "50").expect("write");
+    for client in cluster.clients() {
+        becomes_unready(client, "/readyz", "takes no work").await;
+        eventually("the node is ready for requests", async || {
+            let answer = client.get(PROBE).await;
+            if answer.status == 200 {
+                Ok(())
+            } else {
+                Err(answer.text())
+            }
+        })
+        .await;
+    }
+    let unknown = cluster.any().get("/readyz?for=request").await.expect(422);
+    assert_eq!(unknown["field"], "for");
+
+    cluster
+        .any()
+        .post("/v1/cluster/nodes/2/drain", "")
+        .await
+        .expect(200);
+    becomes_unready(cluster.client(2), PROBE, "drain").await;
+    cluster.node(2).kill();
+    becomes_unready(cluster.client(1), PROBE, "lead").await;
 }

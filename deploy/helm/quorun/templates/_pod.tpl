@@ -118,7 +118,7 @@ containers:
       failureThreshold: 6
     readinessProbe:
       # A pod needs its sandbox image to be ready, or an update could leave no node that has it.
-      httpGet: { path: "/readyz?image=true", port: http }
+      httpGet: { path: "/readyz?for=requests&image=true", port: http }
       periodSeconds: 2
       timeoutSeconds: {{ $probe }}
     securityContext: {{- include "quorun.securityContext" . | nindent 6 }}

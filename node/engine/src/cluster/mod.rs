@@ -31,7 +31,7 @@ use crate::ledger::{catch_up, propose};
 
 pub use error::Error;
 pub use members::{Candidate, Removal};
-pub use overview::{Overview, Readiness};
+pub use overview::{Overview, Purpose, Readiness};
 
 /// Service through which operators inspect and change the cluster. Cheap to clone.
 #[derive(Clone)]

@@ -41,10 +41,19 @@ pub struct Overview {
     pub state_hash: StateHash,
 }
 
-/// Whether this node accepts requests and jobs.
+/// What a node can be ready for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// It has a leader, and does not drain.
+    Requests,
+    /// It has also caught up, is healthy, and executes jobs.
+    Work,
+}
+
+/// Whether this node is ready for a [`Purpose`].
 #[derive(Debug)]
 pub struct Readiness {
-    /// Reasons why it does not. Empty if the node is ready.
+    /// Reasons why it is not. Empty if the node is ready.
     pub reasons: Vec<String>,
     /// Id of this node.
     pub node: NodeId,
@@ -100,8 +109,8 @@ impl Cluster {
         })
     }
 
-    /// Returns whether this node has a leader, has caught up and executes jobs.
-    pub fn readiness(&self) -> BoxFuture<'_, Readiness> {
+    /// Returns whether this node is ready for a purpose.
+    pub fn readiness(&self, purpose: Purpose) -> BoxFuture<'_, Readiness> {
         Box::pin(async move {
             let inner = &self.inner;
             let status = inner.status();
@@ -131,13 +140,17 @@ impl Cluster {
                 )),
                 Some(_) => {}
             }
-            if !inner.membership.announced() {
+            if purpose == Purpose::Work && !inner.membership.announced() {
                 reasons.push(
                     "this node has not caught up with the ledger, or was declared lost".to_owned(),
                 );
             }
             let health = inner.membership.health();
-            if let Some(reason) = inner.membership.refusal(&health) {
+            if purpose == Purpose::Requests {
+                if inner.membership.draining() {
+                    reasons.push("this node takes no work: draining".to_owned());
+                }
+            } else if let Some(reason) = inner.membership.refusal(&health) {
                 reasons.push(format!("this node takes no work: {reason}"));
             } else if inner.consensus.metrics().syncs.times().pending > ledger::DEADLINE {
                 reasons.push(

@@ -1,13 +1,13 @@
-//! `/healthz` shows that the process runs; `/readyz` shows whether this node accepts requests and
-//! jobs.
+//! `/healthz` shows that the process runs; `/readyz` shows whether this node takes work, or
+//! whether it can answer requests.
 
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::{Method, StatusCode};
-use quorun_engine::cluster::Cluster;
 use quorun_engine::cluster::health::Cause;
 use quorun_engine::cluster::membership::Membership;
+use quorun_engine::cluster::{Cluster, Purpose};
 use quorun_engine::languages::Catalogue;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -19,7 +19,7 @@ use crate::request::query::{Parameters, RawQuery};
 /// Readiness of a node.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Readiness {
-    /// True if the node accepts requests and jobs.
+    /// True if the node accepts requests and, unless `for` is `requests`, executes jobs.
     ready: bool,
     /// Reasons why the node is not ready.
     reasons: Vec<String>,
@@ -44,8 +44,11 @@ pub async fn healthz() -> &'static str {
 /// Check whether this node is ready
 #[utoipa::path(
     get, path = "/readyz", operation_id = "get_readiness", tag = "cluster",
-    description = "Readiness probe for load balancers. It succeeds if this node has a leader, has caught up, and executes jobs. Otherwise the response names the cause.",
-    params(("image" = Option<bool>, Query, description = "With `true`, the node must also have the standard sandbox image.")),
+    description = "Readiness probe. It succeeds if this node has a leader, has caught up, and executes jobs. Otherwise the response names the cause. Load balancers should send `for=requests`.",
+    params(
+        ("for" = Option<String>, Query, pattern = "^(work|requests)$", description = "`work` (the default) or `requests`. With `requests`, the probe fails only if this node has no leader, drains, or refuses clients. A full disk or a stopped container engine does not fail it."),
+        ("image" = Option<bool>, Query, description = "With `true`, the node must also have the standard sandbox image."),
+    ),
     responses(
         (status = 200, description = "It can", body = Readiness,
             example = json!({ "ready": true, "reasons": [], "node": 1, "leader": 2, "applied_index": 117 })),
@@ -56,12 +59,31 @@ pub async fn healthz() -> &'static str {
 )]
 pub async fn readyz(
     State(cluster): State<Cluster>,
+    State(membership): State<Membership>,
     State(catalogue): State<Catalogue>,
     query: RawQuery,
 ) -> Result<(StatusCode, Json<Readiness>), ApiError> {
-    let needs_image = Parameters::new(query)?.flag("image")? == Some(true);
-    let readiness = cluster.readiness().await;
+    let parameters = Parameters::new(query)?;
+    let needs_image = parameters.flag("image")? == Some(true);
+    let purpose = match parameters.word("for")?.as_deref() {
+        None | Some("work") => Purpose::Work,
+        Some("requests") => Purpose::Requests,
+        Some(other) => {
+            return Err(ApiError::no_such(
+                "for",
+                other,
+                "work (the default) or requests",
+            ));
+        }
+    };
+
+    let readiness = cluster.readiness(purpose).await;
     let mut reasons = readiness.reasons;
+    if purpose == Purpose::Requests
+        && let Some((_, detail)) = refusal(&membership, false)
+    {
+        reasons.push(detail);
+    }
     if needs_image && !catalogue.has_standard_image() {
         reasons.push("this node lacks the standard sandbox image".to_owned());
     }
@@ -97,6 +119,14 @@ pub async fn serving(
 
     let query = request.uri().query().unwrap_or_default();
     let is_stale = query.split('&').any(|pair| pair == "consistency=stale");
+    match refusal(&membership, is_stale) {
+        Some((error, detail)) => ApiError::new(error, detail).into_response(),
+        None => next.run(request).await,
+    }
+}
+
+/// Returns why this node refuses clients, if it does. `is_stale` is true if stale data will do.
+fn refusal(membership: &Membership, is_stale: bool) -> Option<(ErrorType, String)> {
     for ailment in membership.health().ailments {
         let error = match ailment.cause {
             Cause::Diverged => ErrorType::LedgerDiffers,
@@ -106,7 +136,7 @@ pub async fn serving(
             _ => continue,
         };
         let detail = format!("this node does not serve clients: {}", ailment.message);
-        return ApiError::new(error, detail).into_response();
+        return Some((error, detail));
     }
-    next.run(request).await
+    None
 }
