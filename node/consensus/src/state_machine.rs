@@ -11,7 +11,7 @@ use quorun_ledger::{Event, JobId};
 use quorun_metrics::Histogram;
 use quorun_storage::{
     Group, LedgerSnapshot, LedgerStore, LogStore, READ_LIMIT, blocking, ends_group, failure,
-    is_damage, next_index,
+    is_damage,
 };
 use tokio::sync::{mpsc, watch};
 
@@ -114,22 +114,19 @@ impl StateMachine {
         is_damaged
     }
 
-    /// Replaces a damaged ledger with a snapshot, and applies the skipped entries after it. The
-    /// snapshot must not end after them.
+    /// Makes a damaged ledger intact by calling `mend`, and applies the skipped entries. `mend` must
+    /// not move the ledger backwards, or beyond these entries.
     pub(crate) async fn repair(
         &mut self,
-        snapshot: LedgerSnapshot,
+        mend: impl FnOnce(&LedgerStore) -> io::Result<()> + Send + 'static,
         log: LogStore,
     ) -> io::Result<()> {
         // The leader may have sent a snapshot meanwhile.
         if self.store.damage().is_none() {
             return Ok(());
         }
-        if next_index(snapshot.meta().applied.as_ref()) < *self.store.applied().borrow() {
-            return Err(io::Error::other("its ledger is behind this one"));
-        }
 
-        let replaced = self.replace(move |store| store.repair(&snapshot)).await;
+        let replaced = self.replace(mend).await;
         if self.store.damage().is_some() {
             return replaced;
         }

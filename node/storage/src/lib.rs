@@ -18,7 +18,7 @@
 //! - The ledger does not wait for the disk. It applies only entries that the log has on disk, and
 //!   the log keeps them until the ledger's files cover them.
 //! - After a failed write, a store accepts nothing more, and the process must exit (`failure`).
-//! - A damaged ledger is no failure. It waits for a snapshot ([`LedgerStore::damage`]).
+//! - A damaged ledger is no failure. It waits for its repair ([`LedgerStore::damage`]).
 //!
 //! # Other modules
 //!
@@ -48,7 +48,7 @@ pub use files::free_bytes;
 pub use history::{Difference, History, of_part};
 pub use ledger_store::{
     Backup, Group, LedgerMeta, LedgerSnapshot, LedgerStore, Origin, Received, SnapshotReader,
-    ends_group, is_damage, snapshot_folder,
+    VerifiedFiles, ends_group, is_damage, snapshot_folder,
 };
 pub use log_store::{Done, Location, LogRange, LogStore, READ_LIMIT};
 pub use restore::{RestoreTarget, Restored, Source, restore};

@@ -148,6 +148,65 @@ async fn repair_waits_for_a_member_and_needs_only_one() {
     cluster.all_show(&jobs).await;
 }
 
+/// Sets the first byte of all SSTables. `Q` is the right one.
+fn set_first_bytes(data: &Path, byte: u8) {
+    for path in tables(data).keys() {
+        if let Ok(file) = fs::OpenOptions::new().write(true).open(path) {
+            file.write_all_at(&[byte], 0).unwrap();
+        }
+    }
+}
+
+/// Damages the SSTables of all nodes for a while, during which clients go on submitting.
+async fn returns_when_damage_has_passed(nodes: u16) {
+    let (mut cluster, mut jobs) = with_jobs(plan().nodes(nodes).arg(SCRUB_OFTEN)).await;
+    let client = cluster.any().clone();
+    let load = async {
+        let job = json!({ "language": "bash", "source": "true" });
+        loop {
+            let _ = Client::try_send(client.request(Method::POST, "/v1/jobs").json(&job)).await;
+        }
+    };
+    let damage = eventually("all nodes are damaged", async || {
+        let mut damaged = 0.0;
+        for node in cluster.nodes() {
+            set_first_bytes(node.data(), b'!');
+            damaged += node.client().figures().await.sum("quorun_damaged", &[]);
+        }
+        if damaged < f64::from(nodes) {
+            Err(damaged)
+        } else {
+            Ok(())
+        }
+    });
+    tokio::select! {
+        () = load => {}
+        () = damage => {}
+    }
+
+    for node in cluster.nodes() {
+        set_first_bytes(node.data(), b'Q');
+    }
+    for client in cluster.clients() {
+        is_repaired(client).await;
+    }
+    cluster.ready().await;
+    jobs.push(run_job(&client, 10).await);
+    cluster.agree().await;
+    cluster.all_show(&jobs).await;
+    assert!(can_back_up(&client).await);
+}
+
+#[test]
+async fn single_node_returns_when_damage_has_passed() {
+    returns_when_damage_has_passed(1).await;
+}
+
+#[test]
+async fn all_nodes_return_when_damage_has_passed() {
+    returns_when_damage_has_passed(3).await;
+}
+
 #[test]
 async fn damage_at_start_is_repaired() {
     let damages: [fn(&Path); 4] = [
@@ -235,6 +294,8 @@ async fn single_node_names_remedy_and_keeps_its_files() {
     })
     .await;
     assert!(!can_back_up(cluster.any()).await);
+    let probe = cluster.any().get("/readyz?for=requests").await;
+    assert!(probe.expect(503).to_string().contains("damaged"));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Repair of a damaged ledger with the copy of another member.
+//! Repair of a damaged ledger, from its own files or with the copy of another member.
 //!
 //! The ledger follows from the log, and Raft's promises concern only the log and the vote. A repair
 //! touches neither. So the node forgets nothing, and goes on voting and storing entries:
@@ -10,6 +10,9 @@
 //! 3. The node waits until its own log has committed all entries of the snapshot, and compares the
 //!    histories of both logs. So the ledger moves neither backwards nor ahead of the log.
 //! 4. The state machine verifies and installs the snapshot, and applies the skipped entries after it.
+//!
+//! Read errors can pass, and can hit all members at once. So each round begins with a check of the
+//! node's own files. If they are intact, the state machine only applies the skipped entries.
 //!
 //! One rename of the manifest replaces the ledger. A crash before it leaves the damage, which the
 //! next start finds again. A crash after it leaves an ordinary ledger.
@@ -25,8 +28,8 @@ use std::time::Duration;
 use quorun_ledger::NodeId;
 use quorun_proto::v1;
 use quorun_storage::{
-    LedgerMeta, LedgerSnapshot, Member, Received, SnapshotReader, blocking, failure, free_bytes,
-    next_index, snapshot_folder,
+    LedgerMeta, LedgerSnapshot, LedgerStore, Member, Received, SnapshotReader, blocking, failure,
+    free_bytes, next_index, snapshot_folder,
 };
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -50,7 +53,7 @@ const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(15);
 
 /// What the operator can do if a repair fails.
-const REMEDY: &str = "it could not be repaired from another member: start one with an intact ledger, restart this node if the read error has passed, or restore a backup (quorun restore)";
+const REMEDY: &str = "it could not be repaired from another member: start one with an intact ledger, salvage this node's data (quorun restore --salvage), or restore a backup";
 
 fn pause(failed_rounds: u32) -> Duration {
     FIRST_PAUSE
@@ -125,9 +128,11 @@ impl Repairer {
         let mut damage = self.guard.ledger.watch_damage();
         while let Some(cause) = failure::wait(&mut damage).await {
             repairs.begin();
-            tracing::error!("{cause}; repairing it from another member");
+            tracing::error!(
+                "{cause}; verifying it again, or else repairing it from another member"
+            );
 
-            while !self.ask_all().await {
+            while !self.run_round().await {
                 let pause = pause(repairs.failed_rounds());
                 repairs.fail_round();
                 if repairs.failed_rounds().is_power_of_two() {
@@ -141,8 +146,13 @@ impl Repairer {
         }
     }
 
-    /// Asks one member after the other for a copy. Returns whether the ledger is intact again.
-    async fn ask_all(&mut self) -> bool {
+    /// Verifies the ledger's own files, and then asks one member after the other for a copy. Returns
+    /// whether the ledger is intact again.
+    async fn run_round(&mut self) -> bool {
+        if let Err(error) = self.resume().await {
+            tracing::warn!(%error, "the ledger is still damaged");
+        }
+
         // Right after the start, Raft has not reported the members yet.
         let _ = timeout(TIMEOUT, self.status.wait_for(|now| now.initialized)).await;
         let status = self.status.borrow().clone();
@@ -160,6 +170,13 @@ impl Repairer {
             }
         }
         self.guard.ledger.damage().is_none()
+    }
+
+    /// Goes on with the ledger's own files, if they are intact.
+    async fn resume(&self) -> io::Result<()> {
+        let ledger = self.guard.ledger.clone();
+        let files = blocking(move || ledger.verify_again()).await??;
+        self.mend(move |ledger| ledger.resume(files)).await
     }
 
     async fn repair_from(&mut self, id: NodeId, member: &Member) -> io::Result<()> {
@@ -189,14 +206,28 @@ impl Repairer {
         let snapshot = blocking(|| LedgerSnapshot::open_received(received, offer.meta)).await??;
 
         self.log_reaches(end).await?;
-        let log = self.guard.log.clone();
-        if let Some(difference) = log.history().difference(&offer.history, end) {
+        if let Some(difference) = self.guard.log.history().difference(&offer.history, end) {
             return Err(io::Error::other(format!("its log differs: {difference}")));
         }
 
+        let install = move |ledger: &LedgerStore| {
+            if end < *applied.borrow() {
+                return Err(io::Error::other("its ledger is behind this one"));
+            }
+            ledger.repair(&snapshot)
+        };
+        self.mend(install).await
+    }
+
+    /// Has the state machine call `mend` between two entries, and apply those that it has skipped.
+    async fn mend(
+        &self,
+        mend: impl FnOnce(&LedgerStore) -> io::Result<()> + Send + 'static,
+    ) -> io::Result<()> {
+        let log = self.guard.log.clone();
         let repaired = self
             .raft
-            .with_state_machine(|machine| Box::pin(machine.repair(snapshot, log)));
+            .with_state_machine(|machine| Box::pin(machine.repair(mend, log)));
         repaired.await.map_err(io::Error::other)?
     }
 

@@ -91,14 +91,15 @@ impl Handle {
     /// Waits until the ledger is not damaged, for a node that cannot start without its records.
     ///
     /// # Errors
-    /// Returns an error if there is no other member, if none has had a copy for a minute, or if
-    /// consensus has ended.
+    /// Returns an error if the damage lasts and there is no other member, if none has had a copy for
+    /// a minute, or if consensus has ended.
     pub fn repaired(&self) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move {
             while let Some(cause) = self.shared.ledger().and_then(LedgerStore::damage) {
                 let status = self.status().borrow().clone();
                 let is_alone = status.members.keys().eq([&self.shared.id]);
-                if is_alone || self.shared.metrics.repairs.failed_rounds() >= ROUNDS {
+                let rounds = if is_alone { 1 } else { ROUNDS };
+                if self.shared.metrics.repairs.failed_rounds() >= rounds {
                     return Err(Error::storage(&format!("{cause}; {REMEDY}")));
                 }
 

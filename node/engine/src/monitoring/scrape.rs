@@ -320,7 +320,7 @@ impl Scrape {
         )?;
         page.counter(
             "quorun_repairs",
-            "Times that this node has replaced its damaged ledger with the copy of another member",
+            "Times that this node has found its damaged ledger intact again, or replaced it with the copy of another member",
             self.consensus.metrics().repairs.completed(),
         )
     }

@@ -1,6 +1,8 @@
-//! Damage of the ledger's files: its record, and the scrub that looks for it.
+//! Damage of the ledger's files: its record, the scrub that looks for it, and the check whether it
+//! has passed.
 //!
-//! A damaged ledger has the following invariants, until a snapshot replaces it:
+//! A damaged ledger has the following invariants, until a snapshot replaces it or its files prove
+//! to be intact:
 //!
 //! - Its files stay as they are, and so the log keeps all entries after them.
 //! - It yields no snapshot and no backup.
@@ -14,14 +16,24 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use super::frames::{invalid, is_damage, unreadable};
+use super::layers::SsTables;
 use super::manifest::Manifest;
+use super::open::open_tables;
 use super::sstable::SsTable;
-use super::{LedgerStore, SnapshotReader};
+use super::verify::MemtableVerifier;
+use super::{LedgerStore, SnapshotReader, closed};
 use crate::failure;
 
+/// SSTables of a damaged ledger that were read again and found intact.
+#[derive(Debug)]
+pub struct VerifiedFiles {
+    manifest: Manifest,
+    tables: SsTables,
+}
+
 impl LedgerStore {
-    /// Returns a description of the first damage that was found, until a snapshot has replaced the
-    /// ledger. Never waits for the disk.
+    /// Returns a description of the first damage that was found, until the ledger is intact again.
+    /// Never waits for the disk.
     #[must_use]
     pub fn damage(&self) -> Option<String> {
         self.inner.damage.borrow().clone()
@@ -60,6 +72,57 @@ impl LedgerStore {
                 self.note_damage(error);
             }
         });
+    }
+
+    /// Opens the SSTables of a damaged ledger anew, and verifies all their checksums and their state
+    /// hash. It succeeds if the damage was a read error that has passed. Changes nothing.
+    pub fn verify_again(&self) -> io::Result<VerifiedFiles> {
+        let data_dir = &self.inner.data_dir;
+        let manifest = self.inner.manifest.lock().clone();
+        let is_stand_in = self.inner.current.read().is_stand_in;
+        if is_stand_in && Manifest::read(data_dir)?.as_ref() != Some(&manifest) {
+            return Err(invalid("its manifest was lost at the start"));
+        }
+
+        let tables = open_tables(data_dir, &manifest)?;
+        for table in tables.list() {
+            io::copy(&mut table.reader_from_disk()?, &mut io::sink())?;
+        }
+        if !self.check_tables(&tables, manifest.hash)? {
+            return Err(closed());
+        }
+        Ok(VerifiedFiles { manifest, tables })
+    }
+
+    /// Ends the damage if the changes in memory fit the verified files. The ledger keeps its
+    /// position.
+    pub fn resume(&self, files: VerifiedFiles) -> io::Result<()> {
+        let _no_flush = self.inner.flushing.lock();
+        let manifest = self.inner.manifest.lock();
+        if *manifest != files.manifest {
+            return Err(io::Error::other("its files have changed meanwhile"));
+        }
+
+        if let Some(layers) = &mut self.inner.current.write().layers {
+            layers.thaw();
+        }
+        let hash = self.layers_of(|layers| {
+            MemtableVerifier::of(&layers.memtable, &files.tables, manifest.hash)
+        });
+        let hash = hash.ok_or_else(closed)??;
+
+        let mut current = self.inner.current.write();
+        if hash != current.hash {
+            return Err(invalid("the ledger is not what was applied"));
+        }
+        current.layers.as_mut().ok_or_else(closed)?.tables = files.tables;
+        if std::mem::take(&mut current.is_stand_in)
+            && let Some(last) = current.meta.applied
+        {
+            current.states.push(last.index, hash);
+        }
+        self.inner.damage.send_replace(None);
+        Ok(())
     }
 
     /// Begins a scrub. Reading the result to its end verifies all SSTables as the next start would

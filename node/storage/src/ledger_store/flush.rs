@@ -174,7 +174,7 @@ impl LedgerStore {
             let store = self.clone();
             match blocking(move || store.flush(flush_bytes())).await {
                 Ok(Ok(())) => {}
-                // A snapshot will replace the ledger.
+                // The ledger will be repaired.
                 Ok(Err(error)) if is_damage(&error) => {}
                 Ok(Err(error)) => {
                     tracing::debug!(%error, "no run of the overlay; the ledger has said why");

@@ -77,6 +77,18 @@ impl Layers {
         std::iter::once(&self.memtable).chain(self.frozen.as_deref())
     }
 
+    /// Takes the pairs of a frozen memtable back, after it could not be written.
+    pub(super) fn thaw(&mut self) {
+        let Some(frozen) = self.frozen.take() else {
+            return;
+        };
+        for (key, value) in frozen.iter() {
+            if self.memtable.get(key).is_none() {
+                self.memtable.insert(key, value.clone());
+            }
+        }
+    }
+
     /// Returns whether a layer below the memtable may have a value or a tombstone for a key.
     pub(super) fn may_be_below(&self, key: &[u8]) -> bool {
         let frozen = self.frozen.as_ref();

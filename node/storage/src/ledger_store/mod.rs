@@ -52,6 +52,7 @@ use quorun_proto::v1;
 use tokio::sync::{Notify, watch};
 
 pub use self::apply::Group;
+pub use self::damage::VerifiedFiles;
 use self::flush::FlushReason;
 pub use self::frames::is_damage;
 use self::layers::{Layers, SsTables};

@@ -174,7 +174,7 @@ impl LedgerStore {
 
 /// Opens the SSTables that the manifest lists. Checks that this program knows the rules of their
 /// ledger.
-fn open_tables(data_dir: &Path, manifest: &Manifest) -> io::Result<SsTables> {
+pub(super) fn open_tables(data_dir: &Path, manifest: &Manifest) -> io::Result<SsTables> {
     let mut tables = Vec::new();
     for number in &manifest.tables {
         let path = manifest::table_path(data_dir, *number);

@@ -125,7 +125,6 @@ impl<'a> MemtableVerifier<'a> {
 
     /// Returns the state hash after all changes in a memtable. Returns an error if it differs from
     /// the one in the counters, or if chunks are missing.
-    #[cfg(test)]
     pub(super) fn of(
         memtable: &'a Memtable,
         tables: &'a SsTables,
@@ -196,7 +195,7 @@ impl LedgerStore {
         Ok((self.tables()?, manifest.hash))
     }
 
-    fn check_tables(&self, tables: &SsTables, expected: StateHash) -> io::Result<bool> {
+    pub(super) fn check_tables(&self, tables: &SsTables, expected: StateHash) -> io::Result<bool> {
         if tables.list().is_empty() {
             return Ok(true);
         }

@@ -9,7 +9,7 @@ fn drain(mut reader: impl Read) -> io::Result<u64> {
     io::copy(&mut reader, &mut io::sink())
 }
 
-fn flip(path: &Path, at: u64) {
+pub(super) fn flip(path: &Path, at: u64) {
     let file = fs::File::options()
         .read(true)
         .write(true)
@@ -158,4 +158,45 @@ fn damage_in_replaced_files_is_not_recorded() {
     assert_eq!(store.damage(), None);
     store.close();
     intact.close();
+}
+
+#[test]
+fn ledger_resumes_when_damage_has_passed() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_, _, end) = with_snapshot(dir.path());
+    let store = open(dir.path());
+    let path = newest_table(dir.path());
+    let middle = fs::metadata(&path).unwrap().len() / 2;
+
+    // A flush that meets damage leaves its memtable frozen, beneath later changes.
+    store.apply(vec![entry(61, vec![submit(61, 500)])]).unwrap();
+    store.freeze(FlushReason::Memtable).unwrap();
+    apply_rest(&store, 62);
+    flip(&path, middle);
+    drain(store.scrub().unwrap()).unwrap_err();
+    store.verify_again().unwrap_err();
+
+    flip(&path, middle);
+    store.resume(store.verify_again().unwrap()).unwrap();
+    assert_eq!(store.damage(), None);
+    assert_eq!(store.copy().unwrap().1, end);
+    assert!(store.check().unwrap());
+    store.close();
+}
+
+#[test]
+fn stand_in_resumes_only_at_the_position_of_its_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let (log, at_snapshot, end) = with_snapshot(dir.path());
+    let store = LedgerStore::stand_in(dir.path(), LedgerMeta::default(), "EIO").unwrap();
+    store.verify_again().unwrap_err();
+    store.close();
+
+    let meta = LedgerStore::stored_meta(dir.path(), log).unwrap();
+    let store = LedgerStore::stand_in(dir.path(), meta, "EIO").unwrap();
+    store.resume(store.verify_again().unwrap()).unwrap();
+    assert_eq!(store.view().counters().unwrap().hash, at_snapshot);
+    apply_rest(&store, 61);
+    assert_eq!(store.copy().unwrap().1, end);
+    store.close();
 }
