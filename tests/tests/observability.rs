@@ -186,3 +186,36 @@ async fn audit_log_names_token_that_can_be_revoked() {
     })
     .await;
 }
+
+#[test]
+async fn node_works_and_ends_while_nobody_reads_its_log() {
+    use std::io::Write as _;
+
+    let (_reader, mut log) = std::os::unix::net::UnixStream::pair().unwrap();
+    log.set_nonblocking(true).unwrap();
+    while log.write(b"full").is_ok() {}
+    log.set_nonblocking(false).unwrap();
+
+    let mut cluster = Cluster::start(Plan::new(Executor::Noop).nodes(1)).await;
+    let client = cluster.any().clone();
+    cluster.stop().await;
+    let mut command = tokio::process::Command::from(cluster.node(1).settings().command());
+    command
+        .stdin(Stdio::piped())
+        .stderr(std::os::fd::OwnedFd::from(log));
+    let mut node = command.kill_on_drop(true).spawn().unwrap();
+    eventually("the node is ready", async || {
+        match Client::try_send(client.request(Method::GET, "/readyz")).await {
+            Ok(answer) if answer.status == 200 => Ok(()),
+            _ => Err("not yet"),
+        }
+    })
+    .await;
+    client
+        .run(&json!({ "language": "bash", "source": "true" }))
+        .await;
+
+    // This closes its standard input, which tells it to end.
+    let ended = tokio::time::timeout(LONG, node.wait()).await;
+    assert!(ended.unwrap().unwrap().success());
+}

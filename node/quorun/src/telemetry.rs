@@ -89,7 +89,7 @@ pub fn init(text: &str, json: bool) -> anyhow::Result<()> {
     })?;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(Stderr::start())
+        .with_writer(Stderr::start(json))
         .with_ansi(io::IsTerminal::is_terminal(&io::stderr()));
     if json {
         builder.json().init();
