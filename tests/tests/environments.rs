@@ -460,3 +460,32 @@ async fn death_of_a_node_repeats_the_step_or_fails_the_build() {
     wait_until_no_session(client).await;
     assert_eq!(printed(client, "app", "cat f").await, "one\ntwo\n");
 }
+
+#[test]
+async fn snapshot_of_busy_session_names_the_run_after_its_wait() {
+    let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
+    let client = cluster.any();
+    let runs = begin(client, &json!({})).await;
+    let session = runs.split('/').nth(3).unwrap();
+    let endless = json!({ "command": "sleep infinity" });
+    let run = client
+        .post_json(&format!("{runs}?wait=0"), &endless)
+        .await
+        .expect(202);
+
+    for request in [
+        json!({ "session": session }),
+        json!({ "session": session, "run": 1 }),
+    ] {
+        let answer = put(client, "busy?wait=0.1", &request).await;
+        assert_eq!(answer.problem(409, "session-busy")["job"], run["id"]);
+    }
+    put(
+        client,
+        "busy?wait=60",
+        &json!({ "session": session, "run": 0 }),
+    )
+    .await
+    .expect(200);
+    client.delete(&format!("/v1/sessions/{session}")).await;
+}

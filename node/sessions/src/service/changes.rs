@@ -160,7 +160,7 @@ impl Sessions {
     ) -> BoxFuture<'_, Result<Diff, Error>> {
         Box::pin(async move {
             if to.is_none() {
-                self.settle(&session).await?;
+                self.settle(&session, None, super::deadline()).await?;
                 let id = session.id;
                 session = self
                     .read(move |view| view.session(id))

@@ -138,11 +138,24 @@ impl Sessions {
         Ok(details)
     }
 
-    /// Waits for the runs that are not in the background.
-    pub(super) async fn settle(&self, session: &Session) -> Result<(), Error> {
-        let deadline = deadline();
-        for (job, _) in session.active.iter().filter(|(_, until)| until.is_some()) {
-            self.finished(*job, deadline).await?;
+    /// Waits for the runs that are not in the background, or only for the one with the number `run`.
+    ///
+    /// # Errors
+    /// Returns an error that names a run if it has not ended by the deadline.
+    pub async fn settle(
+        &self,
+        session: &Session,
+        run: Option<u32>,
+        deadline: Instant,
+    ) -> Result<(), Error> {
+        let only = match run {
+            Some(run) => Some(self.run_of(session, "run", run).await?.job),
+            None => None,
+        };
+        for (job, until) in &session.active {
+            if until.is_some() && only.is_none_or(|only| only == *job) {
+                self.finished(*job, deadline).await?;
+            }
         }
         Ok(())
     }
@@ -153,7 +166,7 @@ impl Sessions {
     /// # Errors
     /// Returns an error if a run does not end, or the state cannot be saved.
     pub async fn present_state(&self, session: &Session) -> Result<Checkpoint, Error> {
-        self.settle(session).await?;
+        self.settle(session, None, deadline()).await?;
         let committed = self.committed_state(session).await?;
         let is_changing =
             !committed.processes.is_empty() || session.active.values().any(Option::is_none);

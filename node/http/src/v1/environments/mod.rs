@@ -99,7 +99,7 @@ fn example() -> Value {
     description = "Sessions get the previous version until the build is ready. Steps whose results are cached do not run again.",
     params(
         ("name" = String, Path, pattern = "^[A-Za-z0-9][A-Za-z0-9._-]{0,127}(:[A-Za-z0-9][A-Za-z0-9._-]{0,127})?$", description = "`NAME` or `NAME:TAG`"),
-        ("wait" = Option<f64>, Query, minimum = 0, description = "Time to wait for the end of the build, in seconds; by default 300"),
+        ("wait" = Option<f64>, Query, minimum = 0, description = "Time to wait for the end of the build, in seconds; by default 300. With `session`, time to wait for its runs before the request fails with `session-busy`; there, 0 means the default."),
     ),
     request_body(content = Option<EnvironmentRequest>, example = json!({ "steps": [{ "run": "echo hello > greeting" }] })),
     responses(
@@ -129,6 +129,12 @@ pub async fn put(
     recipe::check(&request)?;
     let place = if let Some(id) = request.session {
         let session = sessions.get(&user.principal, &id.to_string()).await?;
+        // Clients that follow a build send 0, and expect a snapshot to wait as usual.
+        if let Some(wait) = wait.filter(|wait| !wait.is_zero()) {
+            sessions
+                .settle(&session, request.run, Instant::now() + wait)
+                .await?;
+        }
         let state = match request.run {
             Some(run) => sessions.state_after(&session, "run", run).await?,
             None => sessions.present_state(&session).await?,
