@@ -1,6 +1,8 @@
 //! Backup of a running cluster, and recovery from the backup or from the folder of the only node
 //! left.
 
+mod salvage;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::TcpListener;
@@ -69,6 +71,17 @@ async fn save(client: &Client, file: &Path) {
 /// Moves the folders of all nodes away, creates new ones from `source`, and starts the nodes with
 /// them.
 pub(crate) async fn restore(cluster: &mut Cluster, source: &Path, old: &Path) {
+    restore_with(cluster, source, old, &[]).await;
+}
+
+/// Does the same with further options. Returns what the last restore has printed.
+async fn restore_with(
+    cluster: &mut Cluster,
+    source: &Path,
+    old: &Path,
+    options: &[&str],
+) -> String {
+    let mut printed = String::new();
     cluster.kill_all();
     for node in cluster.nodes() {
         if node.data().exists() {
@@ -87,9 +100,10 @@ pub(crate) async fn restore(cluster: &mut Cluster, source: &Path, old: &Path) {
             &settings.cluster,
         ];
         let source = ["restore", text(source), "--data", text(&settings.data)];
-        succeeds(&[&source[..], &place].concat()).await;
+        printed = succeeds(&[&source[..], &place, options].concat()).await;
     }
     cluster.restart_all().await;
+    printed
 }
 
 /// Returns the files of a folder with their contents.

@@ -76,6 +76,9 @@
 //! key determines the job's position within the queue and contains its level, see [`Priority`]. The
 //! owner of a file is empty if it was uploaded without an owner.
 //!
+//! A [salvage](crate::salvage) keeps only the tables that it copies or derives, so a new table needs a
+//! step there.
+//!
 //! Numbers are big-endian, so that keys sort numerically. All tables have a letter below `z`. Keys
 //! from `z` on are reserved for the store itself.
 //!
@@ -140,7 +143,7 @@ fn key(table: u8, parts: &[&[u8]]) -> Vec<u8> {
 /// Half-open range of keys: the first key in the range, and the first key after it.
 pub type Range = (Vec<u8>, Vec<u8>);
 
-fn table(letter: u8) -> Range {
+pub(crate) fn table(letter: u8) -> Range {
     (vec![letter], vec![letter + 1])
 }
 

@@ -514,6 +514,7 @@ mod tests {
             time_ms: 0,
             expired: quorun_ledger::view::Expired::default(),
             files: Vec::new(),
+            losses: Vec::new(),
         };
         restoring(&folder).unwrap();
         let error = check(&own).unwrap_err().to_string();

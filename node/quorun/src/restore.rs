@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, anyhow, bail, ensure};
 use clap::Args;
 use humantime::Rfc3339Timestamp;
 use quorun_cli::{eprintln, println};
@@ -55,6 +55,10 @@ pub struct RestoreArgs {
     /// removed seconds after the start
     #[arg(long, value_name = "S", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=LONGEST_S))]
     retention_s: u64,
+    /// Restore what is readable from a damaged SOURCE, and list what is lost. Also passes a log entry
+    /// that stops every node
+    #[arg(long)]
+    salvage: bool,
     /// Configuration file of the node, as for quorun serve
     #[arg(long, env = "QUORUN_CONFIG", value_name = "FILE.toml")]
     config: Option<PathBuf>,
@@ -82,11 +86,12 @@ pub async fn restore(args: RestoreArgs) -> anyhow::Result<ExitCode> {
         members: config.members.clone(),
         data_dir: config.settings.data.clone(),
         retention: Duration::from_secs(args.retention_s),
+        salvage: args.salvage,
     };
+    let explain = |error| refused(&displayed, error, args.salvage);
     let (source, stored_files) = match source {
         Source::Backup(backup) => {
-            let (ledger, files) =
-                files::open(backup).map_err(|error| refused(&displayed, error))?;
+            let (ledger, files) = files::open(backup).map_err(explain)?;
             (Source::Backup(ledger), files)
         }
         Source::Folder { ref path, .. } => {
@@ -96,13 +101,16 @@ pub async fn restore(args: RestoreArgs) -> anyhow::Result<ExitCode> {
     };
     let restored = quorun_storage::restore(source, target)
         .await
-        .map_err(|error| refused(&displayed, error))?;
+        .map_err(explain)?;
     let folder = config.settings.data.join("files");
-    let files = files::restore(stored_files, &folder, &restored.files)
+    let files = files::restore(stored_files, &folder, &restored.files, args.salvage)
         .await
-        .map_err(|error| refused(&displayed, error))?;
+        .map_err(explain)?;
     identity::restored(&new_folder.folder, &config, &restored)?;
     new_folder.keep();
+    for loss in &restored.losses {
+        println!("lost: {loss}");
+    }
     println!("{}", summary(&config, &restored, files));
     if restored.expired != Expired::default() {
         eprintln!("quorun: {}", expiry_warning(&restored));
@@ -148,13 +156,15 @@ fn summary(config: &Config, restored: &Restored, files: usize) -> String {
     )
 }
 
-fn refused(source: &str, error: io::Error) -> anyhow::Error {
-    let newer = error.kind() == io::ErrorKind::Unsupported;
+fn refused(source: &str, error: io::Error, is_salvage: bool) -> anyhow::Error {
+    let kind = error.kind();
     let error = anyhow::Error::new(error).context(format!("restore from {source}"));
-    if newer {
-        return error.context("a newer version of Quorun is needed");
+    match kind {
+        io::ErrorKind::Unsupported => error.context("a newer version of Quorun is needed"),
+        io::ErrorKind::PermissionDenied | io::ErrorKind::StorageFull => error,
+        _ if is_salvage => error,
+        _ => anyhow!("{error:#}; if the source is damaged, --salvage restores what is readable"),
     }
-    error
 }
 
 /// Opens the source of a restore. A data folder is locked until the second value is dropped, so

@@ -25,10 +25,11 @@ use quorun_proto::v1;
 
 use crate::blocking::blocking;
 use crate::cluster::{ClusterId, Member};
-use crate::entry::{LogId, Membership, Vote, next_index};
+use crate::entry::{Entry, LogId, Membership, Vote, next_index};
 use crate::error::Error;
+use crate::ledger_store::salvage::DamagedLedger;
 use crate::ledger_store::{LedgerStore, backup};
-use crate::log_store::{Location, LogStore, READ_LIMIT};
+use crate::log_store::{Location, LogRange, LogStore, READ_LIMIT};
 use crate::{files, stores};
 
 /// Source of the ledger.
@@ -61,6 +62,8 @@ pub struct RestoreTarget {
     /// Minimum time for which finished jobs and files are kept, beginning with the time of the last
     /// entry; 0 keeps their own retention. It must be the same for all nodes.
     pub retention: Duration,
+    /// Whether to [salvage](quorun_ledger::salvage) a damaged source, instead of refusing it.
+    pub salvage: bool,
 }
 
 /// Origin and contents of a restored folder.
@@ -85,6 +88,8 @@ pub struct Restored {
     pub expired: Expired,
     /// Stored files that the ledger names. Their contents are not part of it.
     pub files: Vec<FileHash>,
+    /// Descriptions of what a salvage has left out.
+    pub losses: Vec<String>,
 }
 
 impl ClusterId {
@@ -111,7 +116,15 @@ fn digest(text: &str) -> ClusterId {
 pub fn restore(source: Source, target: RestoreTarget) -> BoxFuture<'static, io::Result<Restored>> {
     Box::pin(async move {
         let data_dir = target.data_dir.clone();
+        let mut losses = Vec::new();
         let (cluster, ledger) = match source {
+            source if target.salvage => {
+                let (cluster, damaged, entries) = read_damaged(source, data_dir.clone()).await?;
+                let folder = data_dir.clone();
+                losses = blocking(move || damaged.salvage(entries, &folder)).await??;
+                let ledger = blocking(move || LedgerStore::open(&data_dir, None)).await?;
+                (cluster, ledger.map_err(of_source)?)
+            }
             Source::Backup(backup) => {
                 let unpacked = blocking(move || {
                     let origin = backup::unpack(backup, &data_dir)?;
@@ -126,7 +139,7 @@ pub fn restore(source: Source, target: RestoreTarget) -> BoxFuture<'static, io::
                 node,
             } => {
                 let copying = data_dir.clone();
-                blocking(move || copy_parts(&path, &copying)).await??;
+                blocking(move || copy_parts(&path, &copying, &["ledger", "log"])).await??;
                 let old = Location {
                     data_dir,
                     cluster,
@@ -147,8 +160,77 @@ pub fn restore(source: Source, target: RestoreTarget) -> BoxFuture<'static, io::
         };
         let first = target.members.keys().next().copied().unwrap_or(target.id);
         begin_log(location, position, first).await?;
-        Ok(restored)
+        Ok(Restored { losses, ..restored })
     })
+}
+
+/// Returns the id of a source's cluster, the files of its ledger, and the log entries after them.
+async fn read_damaged(
+    source: Source,
+    data_dir: PathBuf,
+) -> io::Result<(String, DamagedLedger, Vec<Entry>)> {
+    let (path, cluster, node) = match source {
+        Source::Folder {
+            path,
+            cluster,
+            node,
+        } => (path, cluster, node),
+        Source::Backup(backup) => {
+            let unpacked = blocking(move || {
+                let origin = backup::unpack_unverified(backup, &data_dir)?;
+                let ledger = DamagedLedger::find(&data_dir, LogRange::default())?;
+                Ok((origin.cluster, ledger, Vec::new()))
+            });
+            return unpacked.await?;
+        }
+    };
+
+    // Opening a log changes it. The ledger is read in place, because a bad sector would end its copy.
+    let source = path.clone();
+    let copy = Location {
+        data_dir: data_dir.clone(),
+        cluster,
+        node,
+    };
+    let log = blocking(move || {
+        copy_parts(&source, &copy.data_dir, &["log"])?;
+        LogStore::open(&copy).map_err(of_source)
+    });
+    let log = log.await?.map_err(|error| {
+        io::Error::new(
+            error.kind(),
+            format!("a salvage needs an intact log: {error}"),
+        )
+    })?;
+
+    let read = async {
+        let range = log.range();
+        let ledger = blocking(move || DamagedLedger::find(&path, range)).await??;
+        let mut unread = ledger.next_index()..next_index(range.last.as_ref());
+        let mut entries = Vec::new();
+        while !unread.is_empty() {
+            let more = log.read(unread.clone(), READ_LIMIT).await?;
+            if more
+                .first()
+                .is_none_or(|entry| entry.id.index != unread.start)
+            {
+                return Err(io::Error::other(format!(
+                    "its log lacks entry {}",
+                    unread.start
+                )));
+            }
+            unread.start += more.len() as u64;
+            entries.extend(more);
+        }
+        Ok((cluster.to_string(), ledger, entries))
+    };
+    let read = read.await;
+    blocking(move || {
+        log.close();
+        remove_log(&data_dir)
+    })
+    .await??;
+    read
 }
 
 /// Turns the ledger into that of the new cluster. Returns the position at which the new log begins.
@@ -182,6 +264,7 @@ fn begin(
         time_ms: counters.time_ms,
         expired: Expired::default(),
         files: Vec::new(),
+        losses: Vec::new(),
     };
     while let Some(hash) = view
         .next_file(restored.files.last().copied())
@@ -246,8 +329,7 @@ async fn replayed(folder: Location) -> io::Result<LedgerStore> {
             ledger.abandon();
             return Err(error);
         }
-        fs::remove_dir_all(folder.data_dir.join("log"))?;
-        fs::remove_file(folder.data_dir.join("log.watermark"))?;
+        remove_log(&folder.data_dir)?;
         Ok(ledger)
     })
     .await?
@@ -266,12 +348,17 @@ async fn replay(log: &LogStore, ledger: &LedgerStore) -> io::Result<()> {
     }
 }
 
-/// Copies the log and the ledger of a node's folder.
-fn copy_parts(from: &Path, to: &Path) -> io::Result<()> {
+fn remove_log(data_dir: &Path) -> io::Result<()> {
+    fs::remove_dir_all(data_dir.join("log"))?;
+    fs::remove_file(data_dir.join("log.watermark"))
+}
+
+/// Copies these folders of a node's data folder, and the watermark of its log.
+fn copy_parts(from: &Path, to: &Path, parts: &[&str]) -> io::Result<()> {
     let about = |part: &str, error: io::Error| {
         io::Error::new(error.kind(), format!("copy its {part}: {error}"))
     };
-    for part in ["ledger", "log"] {
+    for part in parts {
         copy_folder(&from.join(part), &to.join(part)).map_err(|error| about(part, error))?;
     }
     let mark = "log.watermark";

@@ -46,7 +46,8 @@ pub(super) fn make_due<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(
     Ok(())
 }
 
-fn schedule<S: Store>(
+/// Writes a delivery that is due at this steady time.
+pub(super) fn schedule<S: Store>(
     tx: &mut Transaction<S>,
     job: JobId,
     mut delivery: Delivery,

@@ -209,22 +209,32 @@ pub(super) fn store<S: Store>(
         created_ms: tx.counters.time_ms,
         expires_ms: now.saturating_add(retention_ms),
     };
-    if !tx.view().has_file(hash)? {
-        count(tx, keys::ALL_FILES.to_vec(), |all| add(all, size))?;
-    }
-    count(tx, keys::file_totals(owner), |all| add(all, size))?;
-    tx.put(keys::file(hash, owner), &file)?;
-    tx.put(keys::owned_file(owner, hash), &())?;
-    tx.put(keys::file_expiry(file.expires_ms, hash, owner), &())?;
+    insert(tx, owner, hash, file)?;
     set_name(tx, owner, hash, name)?;
     tx.events.push(Event::FileChanged { hash });
     let created = true;
     Ok(Reply::FileStored { file, created })
 }
 
+/// Writes the record of a file that the owner does not have yet.
+pub(super) fn insert<S: Store>(
+    tx: &mut Transaction<S>,
+    owner: &str,
+    hash: FileHash,
+    file: StoredFile,
+) -> Result<(), StoreError> {
+    if !tx.view().has_file(hash)? {
+        count(tx, keys::ALL_FILES.to_vec(), |all| add(all, file.size))?;
+    }
+    count(tx, keys::file_totals(owner), |all| add(all, file.size))?;
+    tx.put(keys::file(hash, owner), &file)?;
+    tx.put(keys::owned_file(owner, hash), &())?;
+    tx.put(keys::file_expiry(file.expires_ms, hash, owner), &())
+}
+
 /// Gives a file a name. Another file of the owner loses it, and a file with too many names loses the
 /// first one.
-fn set_name<S: Store>(
+pub(super) fn set_name<S: Store>(
     tx: &mut Transaction<S>,
     owner: &str,
     hash: FileHash,

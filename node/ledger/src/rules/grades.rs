@@ -49,7 +49,7 @@ pub(super) fn keep<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(), S
 }
 
 /// Adds the key of a record to the index by end user. Returns `false` if the owner has no room for it.
-fn add_to_index<S: Store>(
+pub(super) fn add_to_index<S: Store>(
     tx: &mut Transaction<S>,
     owner: &str,
     end_user: &str,

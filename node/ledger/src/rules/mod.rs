@@ -28,6 +28,7 @@ mod released;
 mod requirements;
 mod restore;
 mod runs;
+pub mod salvage;
 mod sessions;
 mod storage_wait;
 mod submit;

@@ -43,6 +43,11 @@ pub(super) fn remove<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(),
     let left = runs::files_left_by(tx, job)?;
     expire::remove(tx, job)?;
     files::discard(tx, job.owner.as_deref().unwrap_or_default(), left)?;
+    mark(tx, id)
+}
+
+/// Writes the marker of a purged job.
+pub(super) fn mark<S: Store>(tx: &mut Transaction<S>, id: JobId) -> Result<(), StoreError> {
     tx.counters.purged += 1;
     tx.put(keys::purged(id), &())?;
     let until = tx.counters.steady_ms().saturating_add(PURGED_MS);

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use crate::job::JobState;
+use crate::job::{Job, JobState};
 use crate::keys;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
@@ -31,22 +31,11 @@ impl<S: Store> Transaction<S> {
         attempts.sort_by_key(|(job, ..)| Reverse(*job));
         for (id, attempt, node) in attempts {
             jobs::free_slot(self, node, id)?;
-            let Some(mut job) = self.view().job(id)? else {
+            let Some(job) = self.view().job(id)? else {
                 continue; // cancelled and expired since
             };
             if job.state == JobState::Running && job.node == Some(node) && job.attempt == attempt {
-                let why = "its cluster was restored";
-                if checkpoints::would_act_twice(self, &job)? {
-                    jobs::interrupt(self, job, jobs::PARTLY_SAVED, why)?;
-                    continue;
-                }
-                if job.in_machine().is_none() {
-                    job.attempt = attempt.saturating_sub(1);
-                } else if job.max_attempts > 1 {
-                    // The number of the next attempt tells its node that there was one before.
-                    job.deferrals += 1;
-                }
-                jobs::retry(self, job, why)?;
+                self.take_back(job)?;
             }
         }
         for node in nodes {
@@ -64,6 +53,21 @@ impl<S: Store> Transaction<S> {
         self.remove(keys::IDENTITY.to_vec())?;
         self.events.clear();
         Ok(())
+    }
+
+    /// Takes a running job from a node of the old cluster.
+    pub(super) fn take_back(&mut self, mut job: Job) -> Result<(), StoreError> {
+        let why = "its cluster was restored";
+        if checkpoints::would_act_twice(self, &job)? {
+            return jobs::interrupt(self, job, jobs::PARTLY_SAVED, why);
+        }
+        if job.in_machine().is_none() {
+            job.attempt = job.attempt.saturating_sub(1);
+        } else if job.max_attempts > 1 {
+            // The number of the next attempt tells its node that there was one before.
+            job.deferrals += 1;
+        }
+        jobs::retry(self, job, why)
     }
 
     /// Extends the retention of finished jobs and of files that would expire before `until_ms` to

@@ -202,7 +202,8 @@ pub(super) fn limit_output<S: Store>(
     Ok(())
 }
 
-fn count<S: Store>(
+/// Changes the number of an owner's sessions.
+pub(super) fn count<S: Store>(
     tx: &mut Transaction<S>,
     owner: Option<&str>,
     change: i64,

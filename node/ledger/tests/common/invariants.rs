@@ -160,7 +160,9 @@ impl InvariantChecker {
             if seen {
                 assert_eq!(job.weight, by_records);
             }
-            let key = job.finished_ms.map(|time| keys::undelivered(time, job.id));
+            let key = job
+                .steady_finished_ms()
+                .map(|time| keys::undelivered(time, job.id));
             let apart = key
                 .as_ref()
                 .is_some_and(|key| store.get(key).unwrap().is_some());
@@ -205,7 +207,7 @@ impl InvariantChecker {
                 let (finished, id) = keys::time_and_job(key).unwrap();
                 let job = now.jobs.get(&id).expect("left behind: age");
                 assert_eq!(job.state, JobState::Finished);
-                assert_eq!(job.finished_ms, Some(finished));
+                assert_eq!(job.steady_finished_ms(), Some(finished));
                 id
             })
             .collect();

@@ -1,6 +1,7 @@
 //! An in-memory ledger, and functions that create commands for it.
 
 pub mod invariants;
+pub mod salvage;
 
 use std::collections::{BTreeMap, BTreeSet};
 

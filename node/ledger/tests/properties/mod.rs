@@ -12,7 +12,7 @@ use quorun_ledger::{
 };
 
 use crate::common::invariants::{InvariantChecker, submitted};
-use crate::common::{self, Ledger, complete, id, node_up, spec};
+use crate::common::{self, Ledger, complete, id, node_up, salvage, spec};
 
 const NODES: NodeId = 4;
 const JOBS: u8 = 24;
@@ -238,6 +238,29 @@ proptest! {
             let submitted = submitted(&commands);
             let applied = ledger.batch(commands);
             checker.check(&submitted, &applied, &ledger.store);
+        }
+    }
+
+    #[test]
+    fn invariants_hold_after_salvage(
+        mut log in log(),
+        cut: prop::sample::Index,
+        gaps: [prop::sample::Index; 4],
+    ) {
+        // The checker takes the job with the lowest date for the one that has waited longest.
+        log.sort_by_key(|batch| batch.time_ms);
+        let (before, after) = log.split_at(cut.index(log.len() + 1));
+        let mut store = Ledger::newest().store;
+        for batch in before {
+            let mut tx = Transaction::begin(&store).unwrap();
+            tx.apply(batch.clone()).unwrap();
+            let writes = tx.finish().unwrap();
+            store.commit(writes);
+        }
+        for gap in gaps {
+            let salvaged = salvage::without(&store, gap.get(&salvage::gaps(&store)), after);
+            salvage::check(&salvaged.records);
+            prop_assert!(!salvaged.losses.concat().contains("log entry"), "{:?}", salvaged.losses);
         }
     }
 

@@ -17,6 +17,7 @@ mod rejudgings;
 mod released;
 mod requirements;
 mod retention;
+mod salvage;
 mod session_bytes;
 mod session_records;
 mod sessions;

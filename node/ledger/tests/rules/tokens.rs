@@ -7,7 +7,7 @@ use crate::common::Ledger;
 
 const OUTDATED: Reply = Reply::Rejected(Rejection::TokensOutdated);
 
-fn key(n: u64) -> TokenKey {
+pub fn key(n: u64) -> TokenKey {
     TokenKey {
         hash: TokenHash::from_slice(&n.to_be_bytes().repeat(4)).unwrap(),
         public: "key".into(),
@@ -16,7 +16,7 @@ fn key(n: u64) -> TokenKey {
 
 /// Returns the command for a token that is valid from 100 to 200. `replaces` has the old token and
 /// its grace period.
-fn create(n: u64, replaces: Option<(u64, u64)>) -> Command {
+pub fn create(n: u64, replaces: Option<(u64, u64)>) -> Command {
     let token = StoredToken {
         key: key(n),
         grant: Grant::default(),
@@ -35,7 +35,7 @@ fn create(n: u64, replaces: Option<(u64, u64)>) -> Command {
     }
 }
 
-fn revoke(n: u64) -> Command {
+pub fn revoke(n: u64) -> Command {
     Command::RevokeTokens {
         tokens: vec![key(n).hash],
     }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorun_api::backup::{Contents, HEAD, Part, Section, Unpacker};
-use quorun_cli::eprintln;
+use quorun_cli::{eprintln, println};
 use quorun_files::{FileStore, Upload, UploadError};
 use quorun_ledger::FileHash;
 use quorun_storage::blocking;
@@ -127,13 +127,19 @@ pub fn open(mut backup: Box<dyn Read + Send>) -> io::Result<(Box<dyn Read + Send
 }
 
 /// Restores the files into `folder`, and returns how many of `named` are there. Warns of the others.
-pub async fn restore(source: FileSource, folder: &Path, named: &[FileHash]) -> io::Result<usize> {
+/// A salvage leaves out the damaged files of a backup.
+pub async fn restore(
+    source: FileSource,
+    folder: &Path,
+    named: &[FileHash],
+    is_salvage: bool,
+) -> io::Result<usize> {
     let mut storage = String::new();
     let store = match source {
         FileSource::Backup(parts) => {
             storage.clone_from(&lock(&parts).contents.storage);
             let store = FileStore::open(folder, 0)?;
-            unpack(parts, &store).await?;
+            tolerate_damage(unpack(parts, &store, is_salvage).await, is_salvage)?;
             store
         }
         FileSource::Folder(from) => {
@@ -144,6 +150,11 @@ pub async fn restore(source: FileSource, folder: &Path, named: &[FileHash]) -> i
         FileSource::None => FileStore::open(folder, 0)?,
     };
     let mut missing = named.iter().filter(|hash| !store.has(**hash));
+    if is_salvage && storage.is_empty() {
+        for hash in missing.clone() {
+            println!("lost: content of file {hash}");
+        }
+    }
     let Some(first) = missing.next() else {
         return Ok(named.len());
     };
@@ -160,11 +171,20 @@ pub async fn restore(source: FileSource, folder: &Path, named: &[FileHash]) -> i
 }
 
 /// Stores the files of a backup, and reads it to its end.
-async fn unpack(parts: Arc<Mutex<Parts>>, store: &FileStore) -> io::Result<()> {
+async fn unpack(parts: Arc<Mutex<Parts>>, store: &FileStore, is_salvage: bool) -> io::Result<()> {
     let mut file: Option<(String, Upload)> = None;
     loop {
         let reading = Arc::clone(&parts);
-        match blocking(move || lock(&reading).next()).await?? {
+        let part = blocking(move || lock(&reading).next()).await?;
+        // The checksum of a damaged backup fails right behind its last file, which may be intact.
+        if is_salvage
+            && part.is_err()
+            && let Some((sha256, upload)) = file.take()
+        {
+            finish(&sha256, upload).await?;
+        }
+
+        match part? {
             Part::Data(data) => {
                 if let Some((_, upload)) = &mut file {
                     upload.write(data.into()).await.map_err(of_upload)?;
@@ -173,7 +193,7 @@ async fn unpack(parts: Arc<Mutex<Parts>>, store: &FileStore) -> io::Result<()> {
             Part::Section(Section::Unavailable { .. }) => file = None,
             Part::Section(section) => {
                 if let Some((sha256, upload)) = file.take() {
-                    finish(&sha256, upload).await?;
+                    tolerate_damage(finish(&sha256, upload).await, is_salvage)?;
                 }
                 match section {
                     Section::File { sha256 } => {
@@ -191,6 +211,18 @@ async fn unpack(parts: Arc<Mutex<Parts>>, store: &FileStore) -> io::Result<()> {
         parts.unpacker.finish()
     })
     .await?
+}
+
+/// Turns an error that means damage into a warning, if this is a salvage.
+fn tolerate_damage(result: io::Result<()>, is_salvage: bool) -> io::Result<()> {
+    use io::ErrorKind::{InvalidData, UnexpectedEof};
+    match result {
+        Err(error) if is_salvage && matches!(error.kind(), InvalidData | UnexpectedEof) => {
+            eprintln!("quorun: the backup: {error}");
+            Ok(())
+        }
+        result => result,
+    }
 }
 
 async fn finish(sha256: &str, upload: Upload) -> io::Result<()> {

@@ -115,7 +115,12 @@ impl LedgerStore {
                         let what = format!("the batch of entry {}: {error}", id.index);
                         io::Error::new(io::ErrorKind::InvalidData, what)
                     })?;
-                    let mut applied = transaction.apply(batch).map_err(io::Error::other)?;
+                    let mut applied = transaction.apply(batch).map_err(|error| {
+                        io::Error::other(format!(
+                            "log entry {} cannot be applied: {error}",
+                            id.index
+                        ))
+                    })?;
                     events.append(&mut applied.events);
                     changed = true;
                     applied.replies

@@ -34,6 +34,7 @@ mod memtable;
 mod meta;
 mod open;
 mod read;
+pub(crate) mod salvage;
 mod snapshot;
 mod sstable;
 mod state_hashes;

@@ -8,7 +8,8 @@ use quorun_ledger::{Command, Job};
 use uuid::Uuid;
 
 use super::fixture::{Cluster, rewind, saved};
-use crate::common::node_up;
+use super::invariants;
+use crate::common::{Ledger, node_up, salvage};
 use crate::rules::session_records::settings;
 
 /// Applies one of 16 kinds of steps. `attempts` has all so far, so that reports can be late or repeated.
@@ -50,6 +51,32 @@ fn step(cluster: &mut Cluster, id: Uuid, attempts: &[Job], kind: u8, n: u8) {
     }
 }
 
+/// Checks that each session survives a loss of records with its checkpoint, or is named.
+fn check_salvages(intact: &Ledger, sessions: &[Uuid]) {
+    for gap in salvage::gaps(&intact.store).iter().step_by(5) {
+        let salvaged = salvage::without(&intact.store, gap, &[]);
+        let mut ledger = Ledger {
+            store: salvaged.records,
+            ..Ledger::released()
+        };
+        invariants::check(&ledger);
+        for &id in sessions {
+            let is_named = salvaged.losses.contains(&format!("session {id}"));
+            assert!(
+                is_named
+                    || ledger.view().checkpoint(id).unwrap()
+                        == intact.view().checkpoint(id).unwrap()
+            );
+            ledger.run(Command::RemoveSession {
+                id,
+                limit: u32::MAX,
+            });
+        }
+        invariants::check(&ledger);
+        assert_eq!(ledger.view().counters().unwrap().session_bytes, 0);
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(crate::common::by_profile(20, 100)))]
 
@@ -67,5 +94,6 @@ proptest! {
             attempts.extend(jobs.filter(|job| job.node.is_some()));
             step(&mut cluster, sessions[which], &attempts, kind, n);
         }
+        check_salvages(&cluster.ledger, &sessions);
     }
 }

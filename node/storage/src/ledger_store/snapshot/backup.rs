@@ -121,6 +121,20 @@ pub(crate) fn unpack(backup: impl Read, data_dir: &Path) -> io::Result<Origin> {
         from: backup,
         hasher: blake3::Hasher::new(),
     };
+    let origin = unpack_unverified(&mut reader, data_dir)?;
+    let mut checksum = [0; CHECKSUM];
+    reader.from.read_exact(&mut checksum).map_err(cut_short)?;
+    if reader.hasher.finalize() != checksum {
+        return Err(invalid("it is damaged: its checksum is wrong"));
+    }
+    if reader.from.read(&mut [0])? > 0 {
+        return Err(invalid("something follows its end"));
+    }
+    Ok(origin)
+}
+
+/// Does the same as [`unpack`], but stops before the checksum. The SSTables may be damaged.
+pub(crate) fn unpack_unverified(mut reader: impl Read, data_dir: &Path) -> io::Result<Origin> {
     let mut head = [0; MAGIC.len() + 1];
     reader.read_exact(&mut head).map_err(cut_short)?;
     match head.strip_prefix(MAGIC) {
@@ -140,14 +154,6 @@ pub(crate) fn unpack(backup: impl Read, data_dir: &Path) -> io::Result<Origin> {
         }
         file.sync_all()?;
         tables.push(number);
-    }
-    let mut checksum = [0; CHECKSUM];
-    reader.from.read_exact(&mut checksum).map_err(cut_short)?;
-    if reader.hasher.finalize() != checksum {
-        return Err(invalid("it is damaged: its checksum is wrong"));
-    }
-    if reader.from.read(&mut [0])? > 0 {
-        return Err(invalid("something follows its end"));
     }
     let origin = codec::decode(&origin).map_err(|error| invalid(&error.to_string()))?;
     let meta = LedgerMeta::decode(&header.meta)?;

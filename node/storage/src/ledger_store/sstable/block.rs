@@ -3,8 +3,8 @@
 use std::io;
 use std::sync::Arc;
 
-use super::RawPair;
-use crate::ledger_store::frames::take;
+use super::{MAX_BLOCK, RawPair};
+use crate::ledger_store::frames::{invalid, take};
 
 /// Cache of recently read blocks, by the number of the SSTable and the number of the block.
 pub(crate) type BlockCache = quick_cache::sync::Cache<(u64, usize), Arc<Block>>;
@@ -25,7 +25,21 @@ pub(crate) struct Block {
 }
 
 impl Block {
-    pub(super) fn parse(data: Vec<u8>) -> io::Result<Self> {
+    /// Decompresses the body of a frame.
+    pub(super) fn unpack(body: &[u8]) -> io::Result<Self> {
+        let wrong = |error: lz4_flex::block::DecompressError| invalid(&error.to_string());
+        let (size, packed) = lz4_flex::block::uncompressed_size(body).map_err(wrong)?;
+        if size as u64 > MAX_BLOCK {
+            return Err(invalid("it is too large"));
+        }
+        let block = Self::parse(lz4_flex::block::decompress(packed, size).map_err(wrong)?)?;
+        if block.pairs.is_empty() {
+            return Err(invalid("it is empty"));
+        }
+        Ok(block)
+    }
+
+    fn parse(data: Vec<u8>) -> io::Result<Self> {
         let mut pairs = Vec::new();
         let mut rest = data.as_slice();
         let at = |rest: &[u8]| u32::try_from(data.len() - rest.len()).unwrap_or(u32::MAX);

@@ -17,6 +17,7 @@ mod block;
 mod filter;
 mod iter;
 mod reader;
+pub(super) mod salvage;
 mod writer;
 
 use std::fs::File;
@@ -224,23 +225,10 @@ impl SsTable {
         self.file
             .read_exact_at(&mut frame, begin)
             .map_err(|error| unreadable(&self.path, error))?;
-        let wrong = |error: &dyn std::fmt::Display| {
-            invalid(&self.path, &format!("block {number}: {error}"))
-        };
-        let body = FrameReader(frame.as_slice())
+        FrameReader(frame.as_slice())
             .read()
-            .map_err(|error| wrong(&error))?;
-        let (size, packed) =
-            lz4_flex::block::uncompressed_size(&body).map_err(|error| wrong(&error))?;
-        if size as u64 > MAX_BLOCK {
-            return Err(wrong(&"it is too large"));
-        }
-        let data = lz4_flex::block::decompress(packed, size).map_err(|error| wrong(&error))?;
-        let block = Block::parse(data).map_err(|error| wrong(&error))?;
-        if block.pairs.is_empty() {
-            return Err(wrong(&"it is empty"));
-        }
-        Ok(block)
+            .and_then(|body| Block::unpack(&body))
+            .map_err(|error| invalid(&self.path, &format!("block {number}: {error}")))
     }
 
     fn block(&self, cache: &BlockCache, number: usize) -> io::Result<Arc<Block>> {

@@ -3,6 +3,7 @@
 mod damage;
 mod flush;
 mod recovery;
+mod salvage;
 mod snapshots;
 
 use std::fs;
