@@ -498,3 +498,24 @@ async fn damaged_backup_is_refused_and_leaves_nothing() {
     assert!(said.contains("not empty"), "{said}");
     assert_eq!(contents(&data).len(), 1);
 }
+
+#[test]
+async fn executor_node_joins_the_restored_cluster() {
+    let mut cluster = Cluster::start(Plan::new(Executor::Noop).nodes(1)).await;
+    let files = folder();
+    let mut settings = cluster.joining();
+    settings
+        .args
+        .extend(["--executor-only".into(), "--label=far".into()]);
+    let mut executor = node::Node::new(settings, files.path().join("log"));
+    executor.restart().await;
+    let backup = files.path().join("backup");
+    save(cluster.any(), &backup).await;
+
+    restore(&mut cluster, &backup, files.path()).await;
+    assert!(!executor.ends().await.success());
+    assert!(executor.log().contains("as after a restore"));
+    executor.restart().await;
+    let job = json!({ "language": "bash", "source": "true", "requires": ["far"] });
+    assert_eq!(cluster.any().run(&job).await["verdict"], "accepted");
+}

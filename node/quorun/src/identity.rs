@@ -148,6 +148,27 @@ pub fn joined(folder: &DataFolder) -> anyhow::Result<Option<NodeIdentity>> {
     record.identity(&path).map(Some)
 }
 
+/// Returns the executor node that a folder belongs to, or `None` for any other folder.
+///
+/// # Errors
+/// Returns an error if the record cannot be read.
+pub fn of_executor(folder: &DataFolder) -> anyhow::Result<Option<NodeIdentity>> {
+    let path = folder.dir.join(FILE);
+    match read(&path)? {
+        Some(record) if record.executor => record.identity(&path).map(Some),
+        _ => Ok(None),
+    }
+}
+
+/// Frees the folder of an executor node for another cluster. Such a folder has only caches.
+///
+/// # Errors
+/// Returns an error if the record cannot be removed.
+pub fn forget_executor(folder: &DataFolder) -> anyhow::Result<()> {
+    let path = folder.dir.join(FILE);
+    std::fs::remove_file(&path).with_context(|| format!("remove {}", path.display()))
+}
+
 /// Returns the node that a folder belongs to, or `None` if it belongs to none.
 ///
 /// # Errors

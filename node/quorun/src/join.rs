@@ -14,6 +14,7 @@ use quorun_api::words::Role;
 use quorun_client::Client;
 use quorun_client::error::problem;
 use quorun_consensus::{ClusterId, Member};
+use quorun_engine::cluster::liveness::Liveness;
 use quorun_ledger::NodeId;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
@@ -26,6 +27,8 @@ const RETRY: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(25);
 /// Time for which a conflict with the former owner of the address is tolerated.
 const FORMER_OWNER: Duration = Duration::from_secs(30);
+/// Interval at which an executor node without a leader checks whether its cluster was replaced.
+const REPLACEMENT_POLL: Duration = Duration::from_secs(2);
 
 /// The id of a node and the cluster that it belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,6 +75,70 @@ pub async fn require_open(members: &[String], stop: &CancellationToken) -> anyho
         "the cluster requires authentication, but this node has no tokens; start it with the same --tokens FILE"
     );
     Ok(())
+}
+
+/// Returns the id of the cluster to which the addresses of the members lead. That is `own` if any of
+/// them does. Another cluster counts only if it has a leader.
+async fn find_cluster(own: ClusterId, members: &[String]) -> Option<ClusterId> {
+    let status = async |url: &String| {
+        let client = Client::new(url).ok()?;
+        let call = client.json(Method::GET, "/v1/cluster", None);
+        let (_, body) = tokio::time::timeout(TIMEOUT, call).await.ok()?.ok()?;
+        Cluster::deserialize(&body).ok()
+    };
+
+    let mut other = None;
+    for url in members {
+        match status(url).await {
+            Some(found) if found.cluster_id == own.to_string() => return Some(own),
+            Some(found) if found.leader.is_some() => other = found.cluster_id.parse().ok(),
+            _ => {}
+        }
+    }
+    other
+}
+
+/// Waits for the members, and returns whether another cluster has taken their place, as after a
+/// restore.
+///
+/// # Errors
+/// Returns an error in the same cases as [`join`].
+pub async fn is_replaced(
+    own: ClusterId,
+    members: &[String],
+    stop: &CancellationToken,
+) -> anyhow::Result<bool> {
+    loop {
+        ask(
+            members,
+            Method::GET,
+            "/v1/cluster",
+            None,
+            |_| Some(()),
+            stop,
+        )
+        .await?;
+        if let Some(found) = find_cluster(own, members).await {
+            return Ok(found != own);
+        }
+        tokio::time::sleep(RETRY).await;
+    }
+}
+
+/// Returns the error with which an executor node ends, once another cluster has taken the place of
+/// its own. It asks only while the node reaches no leader.
+pub async fn replacement(own: ClusterId, members: &[String], liveness: &Liveness) -> anyhow::Error {
+    loop {
+        tokio::time::sleep(REPLACEMENT_POLL).await;
+        if !liveness.in_touch()
+            && let Some(found) = find_cluster(own, members).await
+            && found != own
+        {
+            return anyhow!(
+                "--join now leads to cluster {found}, not to {own}, as after a restore; start this node again, and it joins the new cluster"
+            );
+        }
+    }
 }
 
 /// Asks for the peer addresses of the members, from which an executor node reads the ledger.

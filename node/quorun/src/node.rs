@@ -128,6 +128,13 @@ async fn identify(
     if config.settings.executor_only && config.access.tokens.is_none() {
         join::require_open(&config.join, stop).await?;
     }
+    if config.settings.executor_only
+        && let Some(old) = identity::of_executor(folder)?
+        && join::is_replaced(old.cluster, &config.join, stop).await?
+    {
+        warn!(cluster = %old.cluster, "the cluster of this executor node was replaced; joining the new one");
+        identity::forget_executor(folder)?;
+    }
     if !identity::is_listed(folder, config)? {
         let identity = match identity::joined(folder)? {
             Some(identity) => identity,
@@ -213,8 +220,10 @@ async fn take_part(
             Err(error) = file_store::identify(object_storage, files) => Err(error),
         }
     };
+    let replaced = join::replacement(config.cluster, &config.join, &base.peers.liveness);
     tokio::select! {
         () = stop.cancelled() => Ok(()),
+        error = replaced, if config.settings.executor_only => Err(error),
         error = base.consensus.stopped() => Err(anyhow!(error).context("the consensus has ended")),
         Err(error) = announce => Err(error),
         refusal = membership.meet_peers(&base.process) => Err(refusal.into()),
