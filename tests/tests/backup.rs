@@ -1,6 +1,8 @@
 //! Backup of a running cluster, and recovery from the backup or from the folder of the only node
 //! left.
 
+mod salvage;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::TcpListener;
@@ -69,6 +71,17 @@ async fn save(client: &Client, file: &Path) {
 /// Moves the folders of all nodes away, creates new ones from `source`, and starts the nodes with
 /// them.
 pub(crate) async fn restore(cluster: &mut Cluster, source: &Path, old: &Path) {
+    restore_with(cluster, source, old, &[]).await;
+}
+
+/// Does the same with further options. Returns what the last restore has printed.
+async fn restore_with(
+    cluster: &mut Cluster,
+    source: &Path,
+    old: &Path,
+    options: &[&str],
+) -> String {
+    let mut printed = String::new();
     cluster.kill_all();
     for node in cluster.nodes() {
         if node.data().exists() {
@@ -87,9 +100,10 @@ pub(crate) async fn restore(cluster: &mut Cluster, source: &Path, old: &Path) {
             &settings.cluster,
         ];
         let source = ["restore", text(source), "--data", text(&settings.data)];
-        succeeds(&[&source[..], &place].concat()).await;
+        printed = succeeds(&[&source[..], &place, options].concat()).await;
     }
     cluster.restart_all().await;
+    printed
 }
 
 /// Returns the files of a folder with their contents.
@@ -483,4 +497,25 @@ async fn damaged_backup_is_refused_and_leaves_nothing() {
     let said = refused(&good, &[]).await;
     assert!(said.contains("not empty"), "{said}");
     assert_eq!(contents(&data).len(), 1);
+}
+
+#[test]
+async fn executor_node_joins_the_restored_cluster() {
+    let mut cluster = Cluster::start(Plan::new(Executor::Noop).nodes(1)).await;
+    let files = folder();
+    let mut settings = cluster.joining();
+    settings
+        .args
+        .extend(["--executor-only".into(), "--label=far".into()]);
+    let mut executor = node::Node::new(settings, files.path().join("log"));
+    executor.restart().await;
+    let backup = files.path().join("backup");
+    save(cluster.any(), &backup).await;
+
+    restore(&mut cluster, &backup, files.path()).await;
+    assert!(!executor.ends().await.success());
+    assert!(executor.log().contains("as after a restore"));
+    executor.restart().await;
+    let job = json!({ "language": "bash", "source": "true", "requires": ["far"] });
+    assert_eq!(cluster.any().run(&job).await["verdict"], "accepted");
 }

@@ -34,6 +34,7 @@ mod memtable;
 mod meta;
 mod open;
 mod read;
+pub(crate) mod salvage;
 mod snapshot;
 mod sstable;
 mod state_hashes;
@@ -52,6 +53,7 @@ use quorun_proto::v1;
 use tokio::sync::{Notify, watch};
 
 pub use self::apply::Group;
+pub use self::damage::VerifiedFiles;
 use self::flush::FlushReason;
 pub use self::frames::is_damage;
 use self::layers::{Layers, SsTables};
