@@ -34,11 +34,33 @@ async fn job_that_breaks_all_sandboxes_ends_and_makes_no_node_sick() {
     assert_eq!(done["verdict"], "internal_error", "{done}");
     assert_eq!(done["attempts"], 3, "{done}");
 
+    let last = cluster.client(done["node"].as_u64().unwrap());
+    eventually("the alert's metric counts it", async || {
+        let count = last.figures().await.sum(
+            "quorun_attempts_finished_total",
+            &[("verdict", "internal_error")],
+        );
+        if count > 0.0 { Ok(()) } else { Err(count) }
+    })
+    .await;
     for node in cluster.nodes() {
         let log = node.log();
         assert!(log.contains("attempt given back"), "{log}");
         assert!(!log.contains("the executor is not ready"), "{log}");
     }
+}
+
+#[test]
+async fn tool_that_does_not_start_is_tried_on_other_nodes() {
+    let cluster = Cluster::of_processes().await;
+    let mut lost = job("true");
+    lost["env"] = json!({ "PATH": "/nowhere" });
+    let done = cluster.client(1).run(&lost).await;
+    assert_eq!(done["attempts"], 3, "{done}");
+    assert!(
+        done["message"].to_string().contains("was not found"),
+        "{done}"
+    );
 }
 
 #[test]

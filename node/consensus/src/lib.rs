@@ -113,6 +113,6 @@ pub use options::Options;
 pub use peer_access::{PeerAccess, Secrets};
 pub use peer_tls::{NAME as PEER_CERTIFICATE_NAME, PeerCertificates, PeerTls};
 // Types of the stores that are part of this crate's interface.
-pub use quorun_storage::{Backup, ClusterId, Member};
+pub use quorun_storage::{Backup, ClusterId, Member, oldest_ledger_read};
 pub use state_machine::Notice;
 pub use status::Status;

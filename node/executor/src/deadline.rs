@@ -34,8 +34,8 @@ struct Limits {
     progress: Instant,
     /// Times at which the limits of the current steps run out.
     steps: Vec<Instant>,
-    /// See [`has_begun`].
-    has_begun: bool,
+    /// Number of effects that the attempt may have had.
+    effects: u32,
     cancel: CancellationToken,
 }
 
@@ -53,7 +53,10 @@ impl Limits {
 pub enum Aborted {
     /// The attempt has passed its deadline.
     #[error("it was stalled for {} s beyond its time limits", SLACK.as_secs())]
-    Deadline,
+    Deadline {
+        /// See [`has_begun`].
+        has_begun: bool,
+    },
     /// The attempt went on after its cancellation.
     #[error("it did not stop within {CANCEL_GRACE_S} s after its cancellation")]
     Cancellation,
@@ -100,14 +103,19 @@ impl Drop for Step {
 
 /// Notes that the current attempt may have an effect, such as the start of its program.
 pub fn note_begun() {
-    let _ = LIMITS.try_with(|limits| limits.borrow_mut().has_begun = true);
+    let _ = LIMITS.try_with(|limits| limits.borrow_mut().effects += 1);
+}
+
+/// Takes back one [`note_begun`], whose program is known not to have started.
+pub(crate) fn note_not_started() {
+    let _ = LIMITS.try_with(|limits| limits.borrow_mut().effects -= 1);
 }
 
 /// Returns whether the current attempt may have had an effect. If not, it can be repeated freely.
 #[must_use]
 pub fn has_begun() -> bool {
     LIMITS
-        .try_with(|limits| limits.borrow().has_begun)
+        .try_with(|limits| limits.borrow().effects > 0)
         .unwrap_or(true)
 }
 
@@ -129,16 +137,19 @@ pub async fn supervise<T>(
     let limits = RefCell::new(Limits {
         progress: Instant::now(),
         steps: Vec::new(),
-        has_begun: false,
+        effects: 0,
         cancel: cancel.clone(),
     });
     let supervised = async {
         tokio::select! {
             biased;
-            ended = attempt => Ok(ended),
-            () = cancel_grace(cancel) => Err(Aborted::Cancellation),
-            () = overdue() => Err(Aborted::Deadline),
+            ended = attempt => return Ok(ended),
+            () = cancel_grace(cancel) => return Err(Aborted::Cancellation),
+            () = overdue() => {}
         }
+        Err(Aborted::Deadline {
+            has_begun: has_begun(),
+        })
     };
     LIMITS.scope(limits, supervised).await
 }
@@ -182,10 +193,14 @@ mod tests {
     async fn step_that_ignores_its_limit_is_aborted() {
         let attempt = async {
             let _step = Step::begin(HOUR);
+            note_begun();
             pending::<()>().await;
         };
         let ended = end_of(attempt, &CancellationToken::new()).await;
-        assert_eq!(ended, (Err(Aborted::Deadline), HOUR + SLACK));
+        assert_eq!(
+            ended,
+            (Err(Aborted::Deadline { has_begun: true }), HOUR + SLACK)
+        );
     }
 
     #[tokio::test(start_paused = true)]
@@ -198,7 +213,10 @@ mod tests {
             pending::<()>().await;
         };
         let ended = end_of(attempt, &CancellationToken::new()).await;
-        assert_eq!(ended, (Err(Aborted::Deadline), ran + SLACK));
+        assert_eq!(
+            ended,
+            (Err(Aborted::Deadline { has_begun: false }), ran + SLACK)
+        );
     }
 
     #[tokio::test(start_paused = true)]

@@ -140,7 +140,11 @@ impl Executor {
             };
             let result = self
                 .execute(task, JobStreams::default(), CancellationToken::new())
-                .await?;
+                .await;
+            let Ok(result) = result else {
+                // If the node has passed its probe, the image is at fault, and will be again.
+                return self.sandboxes.health.check().map(|()| None);
+            };
             Ok([&result.output.stdout, &result.output.stderr]
                 .into_iter()
                 .find_map(|text| first_line(text)))

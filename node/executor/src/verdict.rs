@@ -7,6 +7,7 @@ use quorun_ledger::job::{
 };
 use quorun_warden::protocol::network::most_sockets;
 use quorun_warden::protocol::{End, LimitHit, Report, StartError};
+use rustix::io::Errno;
 
 use crate::input::Input;
 use crate::task::{self, OUTPUT_EXCESS, Task};
@@ -108,8 +109,20 @@ pub(crate) fn sandbox_failed(transcript: &Transcript) -> Option<String> {
             message,
             submission: false,
         } => Some(message.clone()),
+        End::Ran(report) => machine_failed(report),
+        End::NotCompiled => machine_failed(&transcript.compile.as_ref()?.report),
         _ => None,
     }
+}
+
+/// Returns the reason if a program could not be executed because of the disk, or because the whole
+/// machine has run out of open files.
+fn machine_failed(report: &Report) -> Option<String> {
+    let error = report.start_error.as_ref()?;
+    let is_of_machine = [Errno::IO, Errno::NFILE]
+        .map(Errno::raw_os_error)
+        .contains(&error.errno);
+    is_of_machine.then(|| error.to_string())
 }
 
 /// Returns the result of a run whose sandbox was killed as a whole because it ran out of memory. It
@@ -686,6 +699,26 @@ pub(crate) mod tests {
         };
         assert!(sandbox_failed(&failed(false)).is_some());
         assert!(sandbox_failed(&failed(true)).is_none());
+        for (errno, is_of_sandbox) in [(Errno::IO, true), (Errno::NOEXEC, false)] {
+            let start_error = Some(StartError {
+                program: "./main".into(),
+                stage: "cannot be executed".into(),
+                errno: errno.raw_os_error(),
+                not_found: false,
+            });
+            let end = End::Ran(Report {
+                start_error,
+                ..Report::default()
+            });
+            assert_eq!(
+                sandbox_failed(&Transcript {
+                    end,
+                    ..failed(true)
+                })
+                .is_some(),
+                is_of_sandbox
+            );
+        }
         let result = result(
             &task(),
             &task().spec.limits,

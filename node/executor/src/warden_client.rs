@@ -192,12 +192,13 @@ impl Link {
             files: OutputFiles::new(run.collect.clone(), files.clone()),
             ..RunProgress::default()
         };
+        deadline::note_begun();
         let ended = self
             .exchange(run, output, input, cancel, timeout, &mut progress)
             .await;
         // Only the warden can tell that nothing has run.
-        if progress.started || !matches!(ended, Ok(End::Failed { .. })) {
-            deadline::note_begun();
+        if !progress.started && ended.is_ok() {
+            deadline::note_not_started();
         }
         match ended {
             Ok(end) => Ok(Transcript {

@@ -220,8 +220,8 @@ pub struct Job {
     /// Nodes on which an attempt has failed or was lost.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub failed_on: BTreeSet<NodeId>,
-    /// Nodes that could not begin an attempt. Before [`RULES_ATTEMPTS`](crate::RULES_ATTEMPTS), they
-    /// are in `failed_on`.
+    /// Nodes that could not begin an attempt since the last failure. Before
+    /// [`RULES_ATTEMPTS`](crate::RULES_ATTEMPTS), they are in `failed_on`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub declined_by: BTreeSet<NodeId>,
     /// Reason why the job waits for the file storage, before its run or after it.

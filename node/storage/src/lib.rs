@@ -48,7 +48,7 @@ pub use files::free_bytes;
 pub use history::{Difference, History, of_part};
 pub use ledger_store::{
     Backup, Group, LedgerMeta, LedgerSnapshot, LedgerStore, Origin, Received, SnapshotReader,
-    VerifiedFiles, ends_group, is_damage, snapshot_folder,
+    VerifiedFiles, ends_group, is_damage, oldest_ledger_read, snapshot_folder,
 };
 pub use log_store::{Done, Location, LogRange, LogStore, READ_LIMIT};
 pub use restore::{RestoreTarget, Restored, Source, restore};

@@ -401,7 +401,7 @@ impl Injector<'_> {
         match self.tasks.join_next().await {
             None => return false,
             Some(Err(error)) => {
-                history.violated(Invariant::Faults, format!("a fault has failed: {error}"))
+                history.violated(Invariant::Faults, format!("a fault has failed: {error}"));
             }
             Some(Ok(done)) => {
                 self.slots.ends(done.step.kind.reach());

@@ -555,6 +555,20 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn nodes_get_time_to_reconnect_to_a_leader_that_was_cut_off() {
+        let liveness = Liveness::new(Duration::from_secs(2));
+        liveness.leading(true);
+        liveness.received(report(2, 1, true));
+        receive_nothing(&liveness).await;
+        liveness.check_hearing(1, &[1, 2, 3].into());
+
+        for lost in [vec![], vec![(3, 1)]] {
+            receive_nothing(&liveness).await;
+            assert_eq!(liveness.judge(&[node(3)]).unwrap().lost, lost);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn sessions_of_a_silent_node_are_held_for_a_while() {
         let liveness = Liveness::new(Duration::from_secs(2));
         let mut nodes = [node(2)];

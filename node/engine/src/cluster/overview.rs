@@ -10,6 +10,7 @@ use uuid::Uuid;
 
 use super::health::Health;
 use super::{Cluster, Error};
+use crate::cluster::health::Cause;
 use crate::{jobs, ledger};
 
 /// State of the cluster.
@@ -140,7 +141,7 @@ impl Cluster {
                 )),
                 Some(_) => {}
             }
-            if purpose == Purpose::Work && !inner.membership.announced() {
+            if !inner.membership.announced() {
                 reasons.push(
                     "this node has not caught up with the ledger, or was declared lost".to_owned(),
                 );
@@ -149,6 +150,10 @@ impl Cluster {
             if purpose == Purpose::Requests {
                 if inner.membership.draining() {
                     reasons.push("this node takes no work: draining".to_owned());
+                }
+                if health.has(Cause::Stuck) || health.has(Cause::Lagging) {
+                    reasons
+                        .push("this node's ledger is behind, so its reads would wait".to_owned());
                 }
             } else if let Some(reason) = inner.membership.refusal(&health) {
                 reasons.push(format!("this node takes no work: {reason}"));

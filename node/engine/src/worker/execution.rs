@@ -7,13 +7,17 @@ use std::time::Instant;
 use futures::FutureExt;
 use quorun_executor::deadline::{self, Aborted};
 use quorun_executor::{JobFiles, JobStreams, Task, cpu_meter};
-use quorun_ledger::{JobResult, JobSpec, Language, Outcome, Output, Verdict, language::needed};
+use quorun_ledger::{
+    JobId, JobResult, JobSpec, Language, Node, Outcome, Output, Party, Verdict, language::needed,
+};
+use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::image::ImageSearch;
 use super::{Controls, Inner, NotRun, Report, SHUTTING_DOWN};
 use crate::files;
 use crate::languages::images::wording;
+use crate::ledger;
 use crate::metrics::Abort;
 use crate::streams::output_log::Attempt;
 use crate::traces::Context;
@@ -82,9 +86,12 @@ impl Inner {
         warn!(%reason, "attempt aborted");
         self.executor.doubt();
         match reason {
-            Aborted::Deadline => {
+            Aborted::Deadline { has_begun } => {
                 self.metrics.aborted(Abort::Deadline);
-                Report::Release(reason.to_string())
+                match has_begun {
+                    true => Report::Release(reason.to_string()),
+                    false => Report::Decline(reason.to_string()),
+                }
             }
             Aborted::Cancellation => {
                 self.metrics.aborted(Abort::Cancellation);
@@ -94,6 +101,42 @@ impl Inner {
                 }))
             }
         }
+    }
+
+    /// Returns why another node should repeat a job that has ended with an internal error here, such
+    /// as a missing tool or an overload. The last node that can try reports its error as the result.
+    async fn reason_to_pass_on(
+        &self,
+        id: JobId,
+        outcome: &Outcome,
+        needs: &str,
+        cancel: &CancellationToken,
+    ) -> Option<String> {
+        if let Some(reason) = self.images.leave_to_others(needs, cancel).await {
+            return Some(format!("it cannot run {needs}: {reason}"));
+        }
+        if outcome.cause()?.party != Party::Cluster {
+            return None;
+        }
+        self.executor.doubt();
+
+        let read = ledger::read(&self.consensus, move |view| {
+            Ok((view.job(id)?, view.nodes()?))
+        });
+        let (Some(job), nodes) = read.await.ok()? else {
+            return None;
+        };
+        let ready = self.membership.ready_peers().await;
+        let is_untried = |node: &Node| {
+            ready.contains(&node.id)
+                && !node.draining
+                && !job.avoids(node.id)
+                && node.can_run(&job.needs())
+        };
+        if job.used_attempts() >= job.max_attempts || !nodes.iter().any(is_untried) {
+            return None;
+        }
+        outcome.message.clone()
     }
 
     /// Returns the language of a checker, grader or solution, or why it cannot run on this node.
@@ -239,9 +282,10 @@ impl Inner {
         if !in_session
             && let Ok(result) = &result
             && result.outcome.verdict == Verdict::InternalError
-            && let Some(reason) = self.images.leave_to_others(&needs, &cancel).await
+            && let Some(reason) =
+                Box::pin(self.reason_to_pass_on(job, &result.outcome, &needs, &cancel)).await
         {
-            return Report::Release(format!("it cannot run {needs}: {reason}"));
+            return Report::Release(reason);
         }
         match result {
             Ok(mut result) => {

@@ -390,6 +390,7 @@ impl Inner {
             }
             report => report,
         };
+        let is_given_back = matches!(report, Report::Release(_) | Report::Decline(_));
         let completion = match report {
             Report::Result(mut result) => {
                 // A leader of the last release refuses a command with a field that it does not know.
@@ -444,7 +445,20 @@ impl Inner {
         };
         if completion == Some(Completion::Fenced) {
             info!("the report was fenced: the job has another attempt or has ended");
+        } else if is_given_back && self.was_given_up((job, attempt)).await {
+            self.metrics.ended(Verdict::InternalError, completion);
         }
+    }
+
+    /// Returns whether the ledger has ended a job after this node gave its attempt back.
+    async fn was_given_up(&self, (job, attempt): Attempt) -> bool {
+        if self.membership.draining() || ledger::catch_up(&self.consensus).await.is_err() {
+            return false;
+        }
+        let record = ledger::read_few(&self.consensus, move |view| view.job(job)).await;
+        let last = record.ok().flatten().filter(|job| job.attempt == attempt);
+        last.and_then(|job| job.outcome)
+            .is_some_and(|outcome| outcome.verdict == Verdict::InternalError)
     }
 
     /// Returns whether these rules have begun in the ledger.

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorun_warden::protocol::{Collect, End, File, Limits, Program, Run, Step};
+use quorun_warden::protocol::{Collect, File, Limits, Program, Run, Step};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -19,6 +19,7 @@ use crate::health::HealthState;
 use crate::input::Input;
 use crate::output_log::OutputLog;
 use crate::pool::Pool;
+use crate::verdict::sandbox_failed;
 use crate::warden_client::Link;
 
 /// Interval at which the need for a probe is checked.
@@ -130,15 +131,15 @@ async fn run_small_job(link: &mut Link) -> Result<(), String> {
             JOB_TIMEOUT,
         )
         .await;
-    let reason = match ran.map(|transcript| transcript.end) {
-        Ok(End::Failed {
-            message,
-            submission: false,
-        }) => message,
-        Ok(_) => return Ok(()),
-        Err(interrupted) => interrupted.cause.to_string(),
+    // The job's own end proves nothing, because an image need not have a shell.
+    let failure = match ran {
+        Ok(transcript) => sandbox_failed(&transcript),
+        Err(interrupted) => Some(interrupted.cause.to_string()),
     };
-    Err(format!("its sandboxes run no program: {reason}"))
+    match failure {
+        Some(reason) => Err(format!("its sandboxes run no program: {reason}")),
+        None => Ok(()),
+    }
 }
 
 /// Returns a job that needs what all jobs need: a file is written, and a process starts.

@@ -46,7 +46,7 @@ pub async fn healthz() -> &'static str {
     get, path = "/readyz", operation_id = "get_readiness", tag = "cluster",
     description = "Readiness probe. It succeeds if this node has a leader, has caught up, and executes jobs. Otherwise the response names the cause. Load balancers should send `for=requests`.",
     params(
-        ("for" = Option<String>, Query, pattern = "^(work|requests)$", description = "`work` (the default) or `requests`. With `requests`, the probe fails only if this node has no leader, drains, or refuses clients. A full disk or a stopped container engine does not fail it."),
+        ("for" = Option<String>, Query, pattern = "^(work|requests)$", description = "`work` (the default) or `requests`. With `requests`, the probe fails only if this node has no leader, is behind, drains, or refuses clients. A full disk or a stopped container engine does not fail it."),
         ("image" = Option<bool>, Query, description = "With `true`, the node must also have the standard sandbox image."),
     ),
     responses(

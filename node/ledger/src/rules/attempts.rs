@@ -21,7 +21,7 @@ use crate::versions::{RULES_ATTEMPTS, RULES_HEALTH, RULES_RECORDS};
 
 use super::{checkpoints, jobs};
 
-/// Number of attempts that did not begin after which a job ends, once it has been to all nodes.
+/// Number of attempts that did not begin after which a job ends, once no node could begin it.
 const MIN_DECLINES: u32 = 3;
 /// Number of such attempts after which it ends although further nodes are left.
 const MAX_DECLINES: u32 = 16;
@@ -135,7 +135,8 @@ fn charge<S>(tx: &Transaction<S>, job: &mut Job, node: NodeId, ending: Ending) -
             job.declines += 1;
             // One fault can hit all nodes at once. Only a second refusal points at the job.
             let is_repeated = !job.declined_by.insert(node);
-            let is_hopeless = is_repeated && !has_untried_node(tx, job);
+            let is_hopeless =
+                is_repeated && able_nodes(tx, job).all(|node| job.declined_by.contains(&node));
             job.declines
                 >= if is_hopeless {
                     MIN_DECLINES
@@ -151,8 +152,11 @@ fn charge<S>(tx: &Transaction<S>, job: &mut Job, node: NodeId, ending: Ending) -
         }
         Ending::Released | Ending::Lost => {
             job.failed_on.insert(node);
+            // Those nodes may have recovered while the job ran.
+            job.declined_by.clear();
+            let has_untried_node = able_nodes(tx, job).any(|node| !job.failed_on.contains(&node));
             let mut limit = job.max_attempts;
-            if job.failed_on.len() < limit as usize && has_untried_node(tx, job) {
+            if job.failed_on.len() < limit as usize && has_untried_node {
                 limit = limit.saturating_mul(UNTRIED_FACTOR);
             }
             job.used_attempts() >= limit
@@ -160,16 +164,12 @@ fn charge<S>(tx: &Transaction<S>, job: &mut Job, node: NodeId, ending: Ending) -
     }
 }
 
-/// Returns whether a node could run a job, and has not failed it. One that has stopped in order is
-/// expected back.
-fn has_untried_node<S>(tx: &Transaction<S>, job: &Job) -> bool {
+/// Returns the nodes that could run a job. One that has stopped in order is expected back.
+fn able_nodes<S>(tx: &Transaction<S>, job: &Job) -> impl Iterator<Item = NodeId> {
     let needs = job.needs_of_language();
     let could_run =
-        |node: &&Node| (!node.lost || node.draining) && node.slots > 0 && node.can_run(&needs);
-    tx.nodes
-        .values()
-        .filter(could_run)
-        .any(|node| !job.avoids(node.id))
+        move |node: &&Node| (!node.lost || node.draining) && node.slots > 0 && node.can_run(&needs);
+    tx.nodes.values().filter(could_run).map(|node| node.id)
 }
 
 /// Counterpart of [`charge`] for the entries that released versions have written.

@@ -208,7 +208,8 @@ fn wake<S: Store>(
             lacks(hosting.memory_mb, memory_mb) || lacks(hosting.millicpus, millicpus);
         (
             is_too_small && tx.counters.rules >= RULES_RECORDS,
-            job.avoids(node.id),
+            job.declined_by.contains(&node.id),
+            job.failed_on.contains(&node.id),
             session.failed_on.contains(&node.id),
             used,
             node.id <= tx.counters.turn,

@@ -98,11 +98,15 @@ fn free_nodes<'a, S>(
         .filter(|node| eligible.contains(&node.id) && node.has_room())
 }
 
-/// Returns the runners that have not failed a job, or all of them if none is left.
+/// Returns the runners that a job does not avoid. Without one, returns those that could at least
+/// begin it, or else all.
 fn untried<S>(tx: &Transaction<S>, job: &Job, runners: &[NodeId]) -> Vec<NodeId> {
     let mut untried = runners.to_vec();
     let takes_jobs = |node: &Node| !node.lost && !node.draining && node.slots > 0;
-    untried.retain(|id| !job.avoids(*id) && tx.nodes.get(id).is_some_and(takes_jobs));
+    untried.retain(|id| !job.declined_by.contains(id) && tx.nodes.get(id).is_some_and(takes_jobs));
+    if untried.iter().any(|id| !job.avoids(*id)) {
+        untried.retain(|id| !job.avoids(*id));
+    }
     if untried.is_empty() {
         runners.to_vec()
     } else {

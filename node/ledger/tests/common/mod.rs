@@ -55,6 +55,13 @@ impl Ledger {
         }
     }
 
+    /// Creates a ledger with the rules of 0.2.0, which have neither usage nor a steady time.
+    pub fn before_health() -> Self {
+        let mut ledger = Self::released();
+        ledger.batch(begin_rules()[..RULES_RECORDS as usize].concat());
+        ledger
+    }
+
     /// Creates a ledger with the rules of the second release, in which sessions have no records.
     pub fn before_keeping() -> Self {
         let mut ledger = Self::released();

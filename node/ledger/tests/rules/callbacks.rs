@@ -201,5 +201,7 @@ fn delivery_is_removed_with_job() {
     });
     assert_eq!(ledger.view().due(None, u64::MAX, 10).unwrap(), []);
     let left: Vec<_> = ledger.store.iter().map(|(key, _)| key.clone()).collect();
-    assert_eq!(left, [keys::COUNTERS]);
+    // The usage of the day outlives its jobs.
+    assert_eq!(ledger.usage(&crate::common::ALL_USAGE).len(), 1);
+    assert_eq!(left[1..], [keys::COUNTERS]);
 }

@@ -143,10 +143,10 @@ fn lost_job_waits_for_another_node() {
 
 #[test]
 fn nodes_that_could_not_begin_are_no_failures() {
-    let mut ledger = with_nodes(5);
+    let mut ledger = with_nodes(3);
     give_back(&mut ledger, false);
     give_back(&mut ledger, false);
-    assert_eq!(victims(&mut ledger), [3, 4, 5]);
+    assert_eq!(victims(&mut ledger), [3, 1, 2]);
 }
 
 #[test]

@@ -87,7 +87,7 @@ fn small_steps_of_the_date_do_not_add_up() {
 
 #[test]
 fn older_rules_ignore_the_stopwatch() {
-    let mut ledger = Ledger::default();
+    let mut ledger = Ledger::before_health();
     set(&mut ledger, TODAY, (1, 0, 0));
     assert_eq!(set(&mut ledger, TODAY - DAY, (1, 0, DAY)), TODAY);
     assert_eq!(ledger.view().counters().unwrap().timeline, None);

@@ -59,7 +59,7 @@ fn repeated_and_fenced_reports_count_nothing() {
 #[test]
 fn usage_changes_no_byte_before_its_rules() {
     let [old, new] = [complete(1, 1, 1, ""), report(1, 1, 500)].map(|report| {
-        let mut ledger = Ledger::default();
+        let mut ledger = Ledger::before_health();
         ledger.batch(vec![node_up(1, 1, 1), submit(1)]);
         ledger.run(report);
         assert_eq!(ledger.usage(&ALL_USAGE), []);

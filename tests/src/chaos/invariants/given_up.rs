@@ -43,6 +43,9 @@ fn is_explained(shown: &Value, faults: &[FaultRecord]) -> bool {
     {
         return during.next().is_some();
     }
+    if shown["message"].to_string().contains("could not begin") {
+        return false;
+    }
     let harmful = Vec::from_iter(during.filter(|fault| costs_attempts(fault.step.kind)));
     let hit = BTreeSet::from_iter(harmful.iter().flat_map(|fault| &fault.nodes));
     // A fault that ends several nodes can cost a second attempt on one that is not known to be dead.

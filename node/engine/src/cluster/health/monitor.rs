@@ -105,6 +105,7 @@ impl Monitor {
             .files
             .as_ref()
             .map_or(Duration::ZERO, FileStore::oldest_operation)
+            .max(quorun_consensus::oldest_ledger_read())
     }
 
     /// Returns a channel with the causes of the current ailments.

@@ -165,7 +165,7 @@ fn copy_files(tx: &mut NewLedger<'_>, old: &Remains) -> Result<(), StoreError> {
             tx.put(keys::history(owner, since_ms, hash), &hash)?;
             tx.put(keys::history_since(hash, owner), &since_ms)?;
             files::count(tx, keys::history_totals(owner), |all| {
-                files::add(all, file.size)
+                files::add(all, file.size);
             })?;
         }
         Ok(())

@@ -193,10 +193,10 @@ impl Replay<'_> {
             }
             Command::RemoveProblem { owner, name } => grades::remove(tx, owner, name)?,
             Command::SettleRejudging { id, apply: true } => {
-                losses.add(format!("application of rejudging {id}"))
+                losses.add(format!("application of rejudging {id}"));
             }
             Command::SetLanguage { language, .. } => {
-                losses.add_record(&keys::language(&language.name))
+                losses.add_record(&keys::language(&language.name));
             }
             Command::DisableLanguage { name, .. } | Command::RemoveLanguage { name, .. } => {
                 losses.add_record(&keys::language(name));

@@ -34,6 +34,17 @@ fn declined_run_moves_although_it_is_never_repeated() {
 }
 
 #[test]
+fn run_that_is_given_back_takes_the_others_along() {
+    let (mut cluster, session) = Cluster::with_session();
+    let first = cluster.start(session);
+    let second = cluster.start(session);
+    cluster.decline(&second);
+    let moved = cluster.job(first.id);
+    assert_eq!(moved.node, Some(2));
+    assert_eq!(moved.used_attempts(), 1);
+}
+
+#[test]
 fn paused_node_gets_its_sessions_back() {
     let (mut cluster, session, server) = with_server();
     cluster.apply(SILENT);

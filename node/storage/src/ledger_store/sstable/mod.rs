@@ -24,8 +24,10 @@ use std::fs::File;
 use std::io::{self, BufReader, Read, Seek as _, SeekFrom};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
+use quorun_metrics::Pace;
 use serde::{Deserialize, Serialize};
 use sled::IVec;
 
@@ -53,6 +55,20 @@ const MAX_FIGURE: u64 = 1 << 56;
 
 /// A key and its value as stored in a layer.
 pub(super) type RawPair = (IVec, IVec);
+
+/// Reads of blocks in this process. The record is outside the store, whose locks a read can hold.
+static READS: LazyLock<Pace> = LazyLock::new(Pace::default);
+
+/// Returns the age of the oldest unfinished read of the ledger's files. Never waits for the disk.
+#[must_use]
+pub fn oldest_ledger_read() -> Duration {
+    // Simulated nodes share the process, but not its clock.
+    #[cfg(feature = "simulation")]
+    if crate::simulation::active() {
+        return Duration::ZERO;
+    }
+    READS.times().pending
+}
 
 fn invalid(path: &Path, what: &str) -> io::Error {
     let message = format!("the sorted run {}: {what}", path.display());
@@ -222,6 +238,7 @@ impl SsTable {
             .map_or(self.index_at, |next| next.1);
         let length = usize::try_from(end.saturating_sub(begin)).unwrap_or(0);
         let mut frame = vec![0; length];
+        let _read = READS.begin();
         self.file
             .read_exact_at(&mut frame, begin)
             .map_err(|error| unreadable(&self.path, error))?;
