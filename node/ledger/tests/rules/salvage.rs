@@ -2,8 +2,10 @@
 
 use quorun_ledger::environment::{Build, BuildState, Environment};
 use quorun_ledger::rejudging::{NewJob, Selection};
+use quorun_ledger::salvage::{Remains, Salvaged};
 use quorun_ledger::{
-    Batch, Command, JobProblem, JobSpec, ProblemContent, Reply, Settings, StoredContent, View, keys,
+    Batch, Command, JobProblem, JobSpec, ProblemContent, Reply, Settings, StoredContent,
+    Submission, View, keys,
 };
 use uuid::Uuid;
 
@@ -246,4 +248,161 @@ fn lost_records_are_named_by_their_indexes() {
         let losses = salvage::without(&intact, &(vec![table], vec![table + 1]), &[]).losses;
         assert!(losses.iter().any(|loss| loss == name), "{losses:?}");
     }
+}
+
+fn batch(ledger: &Ledger, commands: Vec<Command>) -> Batch {
+    Batch {
+        time_ms: ledger.time_ms,
+        stopwatch: None,
+        eligible: ledger.eligible.clone(),
+        queue: None,
+        commands,
+    }
+}
+
+/// Salvages a ledger that has lost a table. The commands cannot be repeated exactly.
+fn replay(ledger: &Ledger, table: u8, mut commands: Vec<Command>) -> Salvaged {
+    commands.insert(0, failing_command());
+    let log = [batch(ledger, commands)];
+    salvage::without(&ledger.store, &(vec![table], vec![table + 1]), &log)
+}
+
+/// Returns a command that the rules cannot apply, because a counter has the key of the empty name.
+fn failing_command() -> Command {
+    Command::DisableLanguage {
+        name: String::new(),
+        disabled: false,
+        expected: None,
+    }
+}
+
+/// Returns a submission with an idempotency key, in both of its forms.
+fn keyed(n: u8, key: &str) -> [Command; 2] {
+    let single = with_key(n, key, 1);
+    let Command::Submit { id, spec, key } = single.clone() else {
+        unreachable!()
+    };
+    let jobs = vec![Submission { id, spec, key }];
+    [single, Command::SubmitAll { jobs }]
+}
+
+fn assert_lost(salvaged: &Salvaged, n: u8) {
+    assert_eq!(View::new(&salvaged.records).job(id(n)).unwrap(), None);
+    assert!(salvaged.losses.contains(&format!("job {}", id(n))));
+}
+
+#[test]
+fn retry_does_not_revive_purged_job() {
+    for table in [b'j', keys::idempotency(None, "key")[0]] {
+        for retry in keyed(5, "key") {
+            let commands = vec![retry, Command::Purge { job: id(3) }];
+            assert_lost(&replay(&filled(), table, commands), 5);
+        }
+    }
+}
+
+#[test]
+fn refused_submission_does_not_replace_its_retry() {
+    for (refused, retry) in keyed(5, "new").into_iter().zip(keyed(6, "new")) {
+        let mut commands = vec![refused, retry, with_key(7, "other", 1)];
+        let salvaged = replay(&filled(), b'n', commands.clone());
+        assert_lost(&salvaged, 5);
+        assert_lost(&salvaged, 6);
+        assert!(View::new(&salvaged.records).job(id(7)).unwrap().is_some());
+
+        commands.push(complete(6, 1, 1, "secret"));
+        let salvaged = replay(&filled(), b'n', commands.clone());
+        assert!(
+            View::new(&salvaged.records)
+                .output(id(6))
+                .unwrap()
+                .is_some()
+        );
+
+        commands.push(Command::Purge { job: id(6) });
+        let salvaged = replay(&filled(), b'n', commands);
+        assert_lost(&salvaged, 5);
+        assert!(View::new(&salvaged.records).was_purged(id(6)).unwrap());
+    }
+}
+
+#[test]
+fn job_with_result_takes_over_its_key() {
+    let commands = vec![with_key(5, "key", 1), complete(5, 1, 1, "new")];
+    let salvaged = replay(&filled(), b'n', commands);
+    assert_lost(&salvaged, 3);
+    assert!(
+        View::new(&salvaged.records)
+            .output(id(5))
+            .unwrap()
+            .is_some()
+    );
+}
+
+#[test]
+fn refused_purge_removes_and_names_job() {
+    let commands = vec![submit(5), Command::Purge { job: id(5) }];
+    assert_lost(&replay(&filled(), b'n', commands), 5);
+}
+
+#[test]
+fn conflicting_change_keeps_environment() {
+    let mut stale = set_environment();
+    if let Command::SetEnvironment { environment, .. } = &mut stale {
+        environment.revision = Uuid::from_u128(1);
+    }
+    let records = replay(&filled(), b'n', vec![stale]).records;
+    let kept = View::new(&records).environment(OWNER, "app").unwrap();
+    assert_eq!(kept.unwrap().revision, Uuid::max());
+}
+
+#[test]
+fn problem_with_lost_file_keeps_grades() {
+    let ledger = filled();
+    let mut problem = ledger.view().problem(OWNER, "sum").unwrap().unwrap();
+    problem.content.manifest = stored(3);
+    let store = Command::StoreProblem {
+        owner: OWNER.to_owned(),
+        name: "sum".to_owned(),
+        content: Box::new(problem.content),
+    };
+    let records = replay(&ledger, b'b', vec![store]).records;
+    salvage::check(&records);
+    assert_eq!(View::new(&records).problem(OWNER, "sum").unwrap(), None);
+    assert_eq!(View::new(&records).grades(OWNER).count(), 1);
+}
+
+#[test]
+fn language_is_removed_or_disabled_at_any_version() {
+    let commands = vec![
+        Command::RemoveLanguage {
+            name: "c".to_owned(),
+            expected: Some(9),
+        },
+        Command::DisableLanguage {
+            name: "go".to_owned(),
+            disabled: true,
+            expected: Some(9),
+        },
+    ];
+    let records = replay(&filled(), b'n', commands).records;
+    let view = View::new(&records);
+    assert_eq!(view.language("c").unwrap(), None);
+    assert!(view.language("go").unwrap().unwrap().disabled);
+}
+
+#[test]
+fn failing_removal_fails_salvage() {
+    // A counter has the key of the empty name.
+    let removal = Command::RemoveLanguage {
+        name: String::new(),
+        expected: None,
+    };
+    let ledger = filled();
+    let log = [(0, batch(&ledger, vec![removal]))];
+    let remains = Remains {
+        records: ledger.store,
+        ..Remains::default()
+    };
+    assert!(quorun_ledger::salvage::salvage(remains, &log).is_err());
 }

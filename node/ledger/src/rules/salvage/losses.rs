@@ -103,12 +103,14 @@ fn holder_key(key: &[u8]) -> Option<Vec<u8>> {
     }
 }
 
+/// Joins the names in a key with slashes.
+pub(super) fn path(names: &[u8]) -> String {
+    let names = String::from_utf8_lossy(names);
+    names.trim_start_matches('\0').replace('\0', "/")
+}
+
 /// Returns the name of a record, unless it only follows from others.
 fn describe(key: &[u8]) -> Option<String> {
-    let path = |names: &[u8]| {
-        let names = String::from_utf8_lossy(names);
-        names.trim_start_matches('\0').replace('\0', "/")
-    };
     Some(match key {
         [b'j', id @ ..] => format!("job {}", JobId::from_slice(id)?),
         [b'T', id @ ..] => format!("session {}", Uuid::from_slice(id).ok()?),

@@ -59,7 +59,7 @@ pub fn salvage(mut remains: Remains, mut log: &[(u64, Batch)]) -> Result<Salvage
     let mut losses = Losses::default();
     let mut records = rebuild::rebuild(&remains, &mut losses)?;
     losses.compare(&remains, &records)?;
-    replay::replay(&mut records, log, &mut losses)?;
+    replay::replay(&mut records, &remains, log, &mut losses)?;
     Ok(Salvaged {
         records,
         losses: losses.into_list(),

@@ -165,7 +165,7 @@ fn copy_files(tx: &mut NewLedger<'_>, old: &Remains) -> Result<(), StoreError> {
             tx.put(keys::history(owner, since_ms, hash), &hash)?;
             tx.put(keys::history_since(hash, owner), &since_ms)?;
             files::count(tx, keys::history_totals(owner), |all| {
-                files::add(all, file.size)
+                files::add(all, file.size);
             })?;
         }
         Ok(())
@@ -202,12 +202,21 @@ fn copy_problems(tx: &mut NewLedger<'_>, old: &Remains) -> Result<(), StoreError
         tx.put(key.to_vec(), &problem)?;
     }
 
-    old.each(keys::table(b'N'), |key, record: Grades| {
-        if let Some(end_user) = &record.end_user {
-            grades::add_to_index(tx, &record.owner, end_user, key)?;
-        }
-        tx.put(key.to_vec(), &record)
+    old.each(keys::table(b'N'), |key, record| {
+        put_grades(tx, key, &record)
     })
+}
+
+/// Writes a record of grades, and its entry in the index by end user.
+pub(super) fn put_grades(
+    tx: &mut NewLedger<'_>,
+    key: &[u8],
+    record: &Grades,
+) -> Result<(), StoreError> {
+    if let Some(end_user) = &record.end_user {
+        grades::add_to_index(tx, &record.owner, end_user, key)?;
+    }
+    tx.put(key.to_vec(), record)
 }
 
 fn copy_environments(tx: &mut NewLedger<'_>, old: &Remains) -> Result<(), StoreError> {

@@ -1,38 +1,47 @@
 //! Application of log entries to a rebuilt ledger.
 //!
 //! The log has the commands, but not whether they were accepted, nor where jobs were placed. Both
-//! followed from records that may be lost. So no job is placed here, and three rules are added:
+//! followed from records that may be lost. So no job is placed here, and four rules are added:
 //!
 //! - A job gets the result of its last attempt that has reported one. No attempt follows the one
 //!   whose result was committed.
+//! - Each retry of a submission has a new job ID, and only a result proves which one was accepted.
+//!   So a submission without a result is left out if another may have had its idempotency key.
 //! - A session that runs or saves is left out, because its placement decided which checkpoint counts.
-//! - A removal always takes effect. If a replacement is rejected, the old version goes too.
+//! - A removal always takes effect. If a replacement is rejected, the old version goes too,
+//!   unless the replacement has only lost a race.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
-use super::rebuild::NewLedger;
-use super::{Losses, transact};
-use crate::command::{Batch, Command, Reply};
+use super::losses::path;
+use super::rebuild::{NewLedger, put_grades};
+use super::{Losses, Remains, transact};
+use crate::command::{Batch, Command, Rejection, Reply, Submission};
 use crate::environment::Environment;
 use crate::job::{JobId, JobResult, JobState};
 use crate::keys;
 use crate::node::NodeId;
 use crate::rules::{
-    self, cancel, end_users, environments, files, grades, jobs, problems, purge, sessions, tokens,
+    self, cancel, end_users, environments, files, grades, jobs, languages, problems, purge,
+    sessions, submit, tokens,
 };
-use crate::store::{MemoryStore, StoreError};
+use crate::store::{MemoryStore, Store as _, StoreError};
 use crate::token::TokenHash;
+use crate::view::decode;
 
 /// Applies the commands of the batches one by one. Skips those that the rules cannot apply.
 pub(super) fn replay(
     records: &mut MemoryStore,
+    old: &Remains,
     log: &[(u64, Batch)],
     losses: &mut Losses,
 ) -> Result<(), StoreError> {
     let mut replay = Replay {
         last_attempts: BTreeMap::new(),
+        old,
+        key_users: BTreeMap::new(),
         revoked: BTreeSet::new(),
         losses,
     };
@@ -42,6 +51,11 @@ pub(super) fn replay(
         {
             let last = replay.last_attempts.entry(*job).or_default();
             *last = (*attempt).max(*last);
+        }
+        for job in submissions(command) {
+            if let Some(key) = idempotency_key(&job) {
+                replay.key_users.entry(key).or_default().insert(job.id);
+            }
         }
     }
 
@@ -66,7 +80,28 @@ pub(super) fn replay(
     Ok(())
 }
 
-const fn is_removal(command: &Command) -> bool {
+fn submissions(command: &Command) -> Vec<Submission> {
+    match command {
+        Command::Submit { id, spec, key } => vec![Submission {
+            id: *id,
+            spec: spec.clone(),
+            key: key.clone(),
+        }],
+        Command::SubmitAll { jobs } | Command::SubmitCompiled { jobs } => jobs.clone(),
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the key of a submission's idempotency record.
+fn idempotency_key(job: &Submission) -> Option<Vec<u8>> {
+    let key = job.key.as_ref()?;
+    Some(keys::idempotency(job.spec.owner_name(), &key.key))
+}
+
+fn is_removal(command: &Command) -> bool {
+    if let Command::SetEnvironment { environment, .. } = command {
+        return environment.builds.is_empty();
+    }
     matches!(
         command,
         Command::RevokeTokens { .. }
@@ -77,6 +112,7 @@ const fn is_removal(command: &Command) -> bool {
             | Command::Purge { .. }
             | Command::RemoveEndUser { .. }
             | Command::RemoveFile { .. }
+            | Command::RemoveLanguage { .. }
             | Command::RemoveProblem { .. }
             | Command::RemoveSession { .. }
     )
@@ -85,6 +121,10 @@ const fn is_removal(command: &Command) -> bool {
 struct Replay<'a> {
     /// Number of the last attempt of each job that reports a result.
     last_attempts: BTreeMap<JobId, u32>,
+    /// The damaged ledger, before the first of the replayed entries.
+    old: &'a Remains,
+    /// IDs of the submissions in the log, by the key of their idempotency record.
+    key_users: BTreeMap<Vec<u8>, BTreeSet<JobId>>,
     /// Tokens that the log has revoked so far, even if the ledger did not have them.
     revoked: BTreeSet<TokenHash>,
     losses: &'a mut Losses,
@@ -98,6 +138,9 @@ impl Replay<'_> {
         }
 
         match command.clone() {
+            Command::Submit { .. } | Command::SubmitAll { .. } | Command::SubmitCompiled { .. } => {
+                self.submit(tx, command)
+            }
             Command::Complete {
                 job,
                 attempt,
@@ -118,10 +161,59 @@ impl Replay<'_> {
             Command::CreateToken { token, .. } if self.revoked.contains(&token.key.hash) => Ok(()),
             // Jobs that were running count as queued here, so the bound of the queue does not apply.
             other => match rules::apply(tx, other, None)? {
-                Reply::Rejected(_) => self.overrule(tx, command),
+                Reply::Rejected(rejection) => self.overrule(tx, command, &rejection),
                 _ => Ok(()),
             },
         }
+    }
+
+    /// Accepts each submission of a command under its own ID, or names it as lost.
+    fn submit(&mut self, tx: &mut NewLedger<'_>, command: &Command) -> Result<(), StoreError> {
+        let mut ids = Vec::new();
+        let mut admitted = Vec::new();
+        for job in submissions(command) {
+            if tx.view().job(job.id)?.is_some() || tx.view().was_purged(job.id)? {
+                continue;
+            }
+            ids.push(job.id);
+
+            if self.last_attempts.contains_key(&job.id) {
+                // The job has run, so an earlier job with its key had expired in the cluster.
+                if let Some(key) = &job.key
+                    && let Some(earlier) = tx.view().key(job.spec.owner_name(), &key.key)?
+                {
+                    self.discard(tx, earlier.job)?;
+                }
+            } else if self.may_share_key(&job) {
+                continue;
+            }
+            admitted.push(job);
+        }
+
+        submit::submit_all(tx, admitted, None)?;
+        for id in ids {
+            if tx.view().job(id)?.is_none() {
+                self.losses.add_record(&keys::job(id));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether another job may have had the idempotency key of a submission.
+    fn may_share_key(&self, job: &Submission) -> bool {
+        idempotency_key(job).is_some_and(|key| {
+            self.key_users[&key].len() > 1 || !matches!(self.old.get(&key), Ok(None))
+        })
+    }
+
+    /// Removes a job in any state, and names it as lost.
+    fn discard(&mut self, tx: &mut NewLedger<'_>, id: JobId) -> Result<(), StoreError> {
+        cancel::cancel(tx, id)?;
+        if let Some(job) = tx.view().job(id)? {
+            self.losses.add_record(&keys::job(id));
+            purge::remove(tx, &job)?;
+        }
+        Ok(())
     }
 
     fn complete(
@@ -161,22 +253,15 @@ impl Replay<'_> {
     }
 
     /// Handles a rejected command, which the old cluster may have accepted.
-    fn overrule(&mut self, tx: &mut NewLedger<'_>, command: &Command) -> Result<(), StoreError> {
+    fn overrule(
+        &mut self,
+        tx: &mut NewLedger<'_>,
+        command: &Command,
+        rejection: &Rejection,
+    ) -> Result<(), StoreError> {
         let losses = &mut *self.losses;
         match command {
-            Command::Submit { id, .. } => losses.add_record(&keys::job(*id)),
-            Command::SubmitAll { jobs } | Command::SubmitCompiled { jobs } => {
-                for job in jobs {
-                    losses.add_record(&keys::job(job.id));
-                }
-            }
-            Command::Purge { job } => {
-                cancel::cancel(tx, *job)?;
-                if let Some(job) = tx.view().job(*job)? {
-                    losses.add_record(&keys::job(job.id));
-                    purge::remove(tx, &job)?;
-                }
-            }
+            Command::Purge { job } => self.discard(tx, *job)?,
             Command::StoreFile { owner, hash, .. } => losses.add_record(&keys::file(*hash, owner)),
             Command::RemoveFile { only, hash } => {
                 while let Some((owner, file)) = tx.view().find_file(only.as_deref(), *hash)? {
@@ -186,24 +271,52 @@ impl Replay<'_> {
             }
             Command::StoreProblem { owner, name, .. } => {
                 losses.add_record(&keys::problem(owner, name));
-                for pair in tx.view().pairs(keys::grades_of(owner, Some(name))) {
-                    losses.add_record(&pair?.0);
-                }
+                // A replacement keeps the grades, which the removal takes with it.
+                let kept = Vec::from_iter(tx.view().pairs(keys::grades_of(owner, Some(name))));
                 problems::remove(tx, owner, name)?;
+                for pair in kept {
+                    let (key, value) = pair?;
+                    put_grades(tx, &key, &decode(&key, &value)?)?;
+                }
             }
             Command::RemoveProblem { owner, name } => grades::remove(tx, owner, name)?,
             Command::SettleRejudging { id, apply: true } => {
-                losses.add(format!("application of rejudging {id}"))
+                losses.add(format!("application of rejudging {id}"));
             }
-            Command::SetLanguage { language, .. } => {
-                losses.add_record(&keys::language(&language.name))
+            Command::SetLanguage {
+                language, disabled, ..
+            } => {
+                losses.add_record(&keys::language(&language.name));
+                if *disabled {
+                    languages::disable(tx, &language.name, true, None)?;
+                }
             }
-            Command::DisableLanguage { name, .. } | Command::RemoveLanguage { name, .. } => {
+            Command::DisableLanguage { name, disabled, .. } => {
                 losses.add_record(&keys::language(name));
+                if *disabled {
+                    languages::disable(tx, name, true, None)?;
+                }
+            }
+            Command::RemoveLanguage { name, .. } => {
+                losses.add_record(&keys::language(name));
+                languages::remove(tx, name, None)?;
             }
             Command::SetEnvironment { environment, .. } => {
                 let Environment { owner, name, .. } = &**environment;
-                losses.add_record(&keys::environment(owner, name));
+                let key = keys::environment(owner, name);
+                if *rejection == Rejection::EnvironmentChanged
+                    && !is_removal(command)
+                    && !self.old.may_lack(&key)
+                {
+                    // If the cluster has rejected it too, the caller's retry follows.
+                    losses.add(format!(
+                        "possibly a change to environment {}",
+                        path(&key[1..])
+                    ));
+                    return Ok(());
+                }
+
+                losses.add_record(&key);
                 if let Some(mut old) = tx.view().environment(owner, name)? {
                     old.builds.clear();
                     let revision = std::mem::take(&mut old.revision);
