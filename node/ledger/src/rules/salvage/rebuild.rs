@@ -202,12 +202,21 @@ fn copy_problems(tx: &mut NewLedger<'_>, old: &Remains) -> Result<(), StoreError
         tx.put(key.to_vec(), &problem)?;
     }
 
-    old.each(keys::table(b'N'), |key, record: Grades| {
-        if let Some(end_user) = &record.end_user {
-            grades::add_to_index(tx, &record.owner, end_user, key)?;
-        }
-        tx.put(key.to_vec(), &record)
+    old.each(keys::table(b'N'), |key, record| {
+        put_grades(tx, key, &record)
     })
+}
+
+/// Writes a record of grades, and its entry in the index by end user.
+pub(super) fn put_grades(
+    tx: &mut NewLedger<'_>,
+    key: &[u8],
+    record: &Grades,
+) -> Result<(), StoreError> {
+    if let Some(end_user) = &record.end_user {
+        grades::add_to_index(tx, &record.owner, end_user, key)?;
+    }
+    tx.put(key.to_vec(), record)
 }
 
 fn copy_environments(tx: &mut NewLedger<'_>, old: &Remains) -> Result<(), StoreError> {
