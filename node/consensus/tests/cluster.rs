@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorun_consensus::{Error, Notice, ProposeError, ReadError, Secrets};
-use quorun_ledger::{Command, Event, JobState, RULES_RECORDS, Reply};
+use quorun_ledger::{Command, Event, JobState, RULES, RULES_HEALTH, Reply};
 use quorun_proto::v1;
 use quorun_storage::Error as StorageError;
 use tokio::time::{Instant, timeout};
@@ -64,24 +64,26 @@ async fn one_node_is_a_cluster() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn command_waits_for_its_rules() {
     let cluster = Cluster::formed(1).await;
-    cluster.propose(1, submit(1, 100)).await;
     let handle = &cluster.nodes[&1].handle;
     let command = Command::NodeSilent {
         node: 9,
         incarnation: 1,
     };
-    let rules = command.needed_rules();
+    let shortly = || Instant::now() + Duration::from_millis(200);
 
-    let applied = *handle.applied().borrow();
-    let deadline = Instant::now() + Duration::from_millis(200);
-    let refused = handle.propose(command.clone(), deadline).await;
-    assert_eq!(refused, Err(ProposeError::OlderNodes));
-    assert_eq!(*handle.applied().borrow(), applied);
-
+    // The first batch brings the rules of this command.
+    let refused = handle.propose(command.clone(), shortly()).await;
+    assert_eq!(refused, Err(ProposeError::Unavailable));
+    assert_eq!(handle.rules(), 0);
     let mut waiting = handle.propose(command, soon());
     assert!(futures::poll!(&mut waiting).is_pending());
-    cluster.propose(1, Command::Begin { rules }).await;
+    cluster.propose(1, submit(1, 100)).await;
     waiting.await.unwrap();
+
+    let refused = handle.wait_for_rules(RULES, shortly()).await;
+    assert_eq!(refused, Err(ProposeError::OlderNodes));
+    cluster.propose(1, Command::Begin { rules: RULES }).await;
+    handle.wait_for_rules(RULES, soon()).await.unwrap();
     cluster.end().await;
 }
 
@@ -91,7 +93,7 @@ async fn first_job_follows_newest_rules() {
     cluster.propose(1, submit(1, 100)).await;
     let view = cluster.nodes[&1].handle.view();
     let counters = view.counters().unwrap();
-    assert_eq!(counters.rules, RULES_RECORDS);
+    assert_eq!(counters.rules, RULES_HEALTH);
     // A job that was queued under older rules has no round.
     let job = view.job(job(1)).unwrap().unwrap();
     let queue = counters.fair_queue(job.priority);
