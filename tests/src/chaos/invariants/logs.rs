@@ -148,7 +148,11 @@ const ALLOWED: &[(&str, &str)] = &[
         "the cluster did not confirm in time",
         "there was no majority",
     ),
-    ("no leader was reached within", "there was no majority"),
+    ("no leader was reached", "there was no majority"),
+    (
+        "the tags that keep the images of sessions",
+        "a container engine has failed",
+    ),
     (
         "error=this node is shutting down",
         "a node ended while it worked on a rejudging",
