@@ -33,6 +33,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("No space left on device", "a disk was full"),
     ("repairing it from another member", "a ledger was damaged"),
     ("the ledger is repaired", "a ledger was damaged"),
+    ("the ledger is still damaged", "a ledger was damaged"),
     ("was not repaired from this member", "that member was down"),
     ("this member has no copy", "that member was down"),
     (
