@@ -198,9 +198,11 @@ impl Liveness {
     }
 
     /// Restarts the timeouts of all nodes unless this leader hears a majority. Their silence may be
-    /// the fault of its own network.
+    /// the fault of its own network. So does a stalled leader: it would have handed over if another
+    /// voter were well, so nobody could take the work.
     pub fn check_hearing(&self, leader: NodeId, voters: &BTreeSet<NodeId>) {
         let grace = match self.majority_heard_at(leader, voters) {
+            _ if self.health(leader).is_stalled() => RECONNECT,
             Some(at) if at.elapsed() <= self.timeout / 2 => return,
             // A node has to notice that its connection is broken before it can report again.
             Some(_) => RECONNECT,
@@ -552,6 +554,28 @@ mod tests {
         liveness.received(report(2, 1, true));
         liveness.check_hearing(1, &voters);
         assert_eq!(liveness.judge(&nodes).unwrap().lost, [(3, 1)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn nodes_that_stall_together_keep_their_work() {
+        let liveness = Liveness::new(Duration::from_secs(2));
+        let ailments = vec![crate::cluster::health::Ailment {
+            cause: Cause::Damaged,
+            message: String::new(),
+        }];
+        let health = Health { ailments }.to_proto(Duration::ZERO);
+        liveness.leading(true);
+        for _ in 0..10 {
+            tokio::time::advance(Duration::from_millis(400)).await;
+            for id in 1..=3 {
+                liveness.received_own(NodeReport {
+                    health: Some(health.clone()),
+                    ..report(id, 1, false)
+                });
+            }
+            liveness.check_hearing(1, &[1, 2, 3].into());
+            assert_eq!(liveness.judge(&[1, 2, 3].map(node)).unwrap().lost, []);
+        }
     }
 
     #[tokio::test(start_paused = true)]
