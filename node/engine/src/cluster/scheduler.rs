@@ -153,7 +153,15 @@ impl Scheduler {
                 other => debug!(node, ?other, "loss not committed"),
             }
         });
-        futures::future::join_all(declared).await;
+
+        // Without a majority the silence may be this node's own, and the proposer would pass the
+        // commands on to the next leader.
+        let mut status = self.consensus.status();
+        tokio::select! {
+            biased;
+            _ = status.wait_for(|now| !now.quorum) => {}
+            _ = futures::future::join_all(declared) => {}
+        }
         Ok(())
     }
 

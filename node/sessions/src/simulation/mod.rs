@@ -196,6 +196,14 @@ fn no_job_pays_for_pairs_of_faults() {
     check(vec![Scenario::Pairs], 0..4, 1);
 }
 
+/// In this seed, a leader misses the reports of its successor just before it is deposed.
+#[test]
+fn deposed_leader_declares_nobody_lost() {
+    if is_short() {
+        check(vec![Scenario::Pairs], 36..37, 1);
+    }
+}
+
 #[test]
 fn records_expire_on_time() {
     check(vec![Scenario::Retention], 0..1, 5);
