@@ -105,9 +105,14 @@ impl Liveness {
         self.lock().announced.insert(node, Instant::now());
     }
 
-    /// Takes the changed record of a node, to notice if the node keeps failing.
-    pub fn observe(&self, node: &Node) {
-        self.lock().flapping.observe(node);
+    /// Takes the changed record of a node, to notice if the node keeps failing. A change
+    /// that this node sees while it catches up may be old, and is only a starting point.
+    pub fn observe(&self, node: &Node, has_caught_up: bool) {
+        let flapping = &mut self.lock().flapping;
+        if !has_caught_up {
+            flapping.forget(node.id);
+        }
+        flapping.observe(node);
     }
 
     /// Records the leader's report about itself.
@@ -575,6 +580,24 @@ mod tests {
             }
             liveness.check_hearing(1, &[1, 2, 3].into());
             assert_eq!(liveness.judge(&[1, 2, 3].map(node)).unwrap().lost, []);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_recent_crashes_lead_to_a_probation() {
+        for (has_caught_up, eligible) in [(true, 2), (false, 3)] {
+            let liveness = Liveness::new(Duration::from_secs(2));
+            liveness.leading(true);
+            for id in 1..=3 {
+                liveness.received(report(id, 1, true));
+            }
+            for lost in [true, false, true, false] {
+                liveness.observe(&Node { lost, ..node(3) }, has_caught_up);
+            }
+            assert_eq!(
+                liveness.judge(&[1, 2, 3].map(node)).unwrap().eligible.len(),
+                eligible
+            );
         }
     }
 

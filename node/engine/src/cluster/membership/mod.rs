@@ -256,7 +256,7 @@ impl Membership {
         })
         .await?;
         if let Some(record) = &record {
-            self.inner.liveness.observe(record);
+            self.inner.liveness.observe(record, self.announced());
         }
         if node != self.inner.options.id {
             match record {
@@ -284,7 +284,7 @@ impl Membership {
     pub async fn all_changed(&self) -> Result<(), ledger::ReadFailed> {
         let nodes = ledger::read(&self.inner.consensus, |view| view.nodes()).await?;
         for node in &nodes {
-            self.inner.liveness.observe(node);
+            self.inner.liveness.observe(node, self.announced());
             if node.id != self.inner.options.id {
                 self.sweep_if_lost(node);
             }
