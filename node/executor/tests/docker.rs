@@ -371,6 +371,46 @@ fn unusable_image_leaves_the_executor_ready() {
 }
 
 #[test]
+fn lock_of_a_dead_node_delays_no_start() {
+    let (sender, volumes) = std::sync::mpsc::channel();
+    common::docker::with_labels(
+        |_| {},
+        |executor, labels| async move {
+            common::sandboxes(&executor, |counts| counts["warm"] == 1).await;
+            let id = containers(&labels).pop().unwrap();
+            sender
+                .send(docker(&[
+                    "inspect",
+                    "--format",
+                    "{{range .Mounts}}{{.Name}} {{end}}",
+                    &id,
+                ]))
+                .unwrap();
+        },
+    );
+    let volumes = volumes.recv().unwrap();
+    let hash = volumes
+        .split(' ')
+        .find_map(|name| name.strip_prefix("quorun-warden-"));
+    let lock = format!("quorun-warden-helper-{}", hash.unwrap());
+
+    // Another test may hold the lock for a moment.
+    let began = std::time::Instant::now();
+    let mut create = std::process::Command::new("docker");
+    create.args(["create", "--name", &lock, common::IMAGE, "true"]);
+    while !create.output().unwrap().status.success() {
+        assert!(began.elapsed() < common::TIMEOUT, "{lock} is taken");
+    }
+
+    with(|executor| async move {
+        let result = common::run(&executor, common::task(common::bash(), "echo on")).await;
+        // This fails if the executor has waited for the lock, and broken it.
+        docker(&["rm", &lock]);
+        common::assert_prints(&result, b"on\n");
+    });
+}
+
+#[test]
 fn missing_image_is_reported() {
     with(|executor| async move {
         let mut task = common::task(common::bash(), "echo on");

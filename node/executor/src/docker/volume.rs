@@ -32,8 +32,9 @@ impl Docker {
     /// Copies the warden into its volume unless it is already there.
     ///
     /// Several nodes may do this at the same time on one engine. The volume is accessed through a
-    /// helper container that is created but never started. Container names are unique, so the
-    /// helper's fixed name serves as a lock.
+    /// helper container that is created but never started. Container names are unique, so a fixed
+    /// name serves as the lock for writing. Reading needs none, so a node that has died with the
+    /// lock delays nobody once the volume is filled.
     pub(super) async fn fill_volume(
         &self,
         client: &bollard::Docker,
@@ -45,7 +46,17 @@ impl Docker {
         if *filled {
             return Ok(());
         }
-        let helper = self.create_helper(client, image, volume).await?;
+
+        let body = self.describe_helper(image, volume);
+        let created = client.create_container(None, body.clone());
+        let reader = self.creations.measure(created).await?.id;
+        *filled = holds_warden(client, &reader).await;
+        self.remove_surely(client, &reader).await;
+        if *filled {
+            return Ok(());
+        }
+
+        let helper = self.create_writer(client, body).await?;
         let result = async {
             if !holds_warden(client, &helper).await {
                 let options = UploadToContainerOptionsBuilder::default()
@@ -65,14 +76,8 @@ impl Docker {
         result
     }
 
-    async fn create_helper(
-        &self,
-        client: &bollard::Docker,
-        image: &str,
-        volume: Volume,
-    ) -> Result<String, DockerError> {
-        let name = format!("quorun-warden-helper-{}", *warden::HASH);
-        let body = ContainerCreateBody {
+    fn describe_helper(&self, image: &str, volume: Volume) -> ContainerCreateBody {
+        ContainerCreateBody {
             image: Some(image.to_owned()),
             entrypoint: Some(vec![format!("{WARDEN_FOLDER}/{WARDEN_NAME}")]),
             network_disabled: Some(true),
@@ -83,7 +88,15 @@ impl Docker {
                 ..HostConfig::default()
             }),
             ..ContainerCreateBody::default()
-        };
+        }
+    }
+
+    async fn create_writer(
+        &self,
+        client: &bollard::Docker,
+        body: ContainerCreateBody,
+    ) -> Result<String, DockerError> {
+        let name = format!("quorun-warden-helper-{}", *warden::HASH);
         let mut waited = Duration::ZERO;
         loop {
             let options = CreateContainerOptionsBuilder::default().name(&name).build();
