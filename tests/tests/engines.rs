@@ -159,8 +159,8 @@ impl Engine {
             "/images/create" => refused(404, &format!("pull access denied for {query}")),
             "/containers/json" => (200, json!([])),
             "/containers/create" if lock(&self.images).is_empty() => refused(404, "No such image"),
-            // The container that copies the warden into its volume is not a sandbox.
-            "/containers/create" if query.contains("helper") => {
+            // The containers that check and fill the warden's volume never run, and are no sandboxes.
+            "/containers/create" if !String::from_utf8_lossy(body).contains("CapDrop") => {
                 (201, json!({ "Id": "helper", "Warnings": [] }))
             }
             "/containers/create" => self.create(&serde_json::from_slice(body).expect("a body")),
