@@ -72,6 +72,14 @@ const ALLOWED: &[(&str, &str)] = &[
         "reason=\"its session was removed, rewound or moved",
         "a node that caught up began a run of a session that had left it",
     ),
+    (
+        "is not available: no answer within",
+        "a container engine has hung",
+    ),
+    (
+        "the container engine cannot be reached",
+        "a container engine has failed",
+    ),
     ("removal: not removed", "a container engine has failed"),
     (
         "the connection to the session's machine has ended",

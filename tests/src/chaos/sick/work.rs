@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::{Recovery, Role, SickNode};
 use crate::chaos::caller::{Caller, Request, job_of, new_key, path_of};
-use crate::chaos::cluster::ChaosCluster;
+use crate::chaos::cluster::{ChaosCluster, label_of};
 use crate::chaos::history::Invariant;
 use crate::chaos::plan::Sickness;
 use crate::chaos::workload::{PAUSE, is_overloaded, unexpected};
@@ -68,6 +68,12 @@ impl Session {
                 return Some(session);
             }
             others.push(session);
+
+            if others.len() == 3 {
+                // The node may be on probation after earlier faults. This job waits for the end of that.
+                let fields = json!({ "source": "true", "requires": [label_of(place)] });
+                caller.accepted(&caller.submit(fields).await?).await?;
+            }
         }
 
         let what = format!("node {place} has got none of {MAX_SESSIONS} sessions");
