@@ -17,6 +17,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
+/// Time limit of the pull of an image.
+pub const PULL_TIMEOUT: Duration = Duration::from_mins(30);
 /// Time that an attempt may spend beyond the limit of a step, or between two steps.
 const SLACK: Duration = Duration::from_secs(60);
 /// Time in which a cancelled attempt must end, in seconds.

@@ -15,9 +15,6 @@ use crate::files::JobFiles;
 use crate::health::Unavailable;
 use crate::task::Task;
 
-/// Time limit of one pull.
-pub const PULL_TIMEOUT: Duration = Duration::from_mins(30);
-
 /// Maximum length of a language's version text, in bytes.
 const VERSION: usize = 200;
 /// Time limit of a version command, in milliseconds. Some of them start a whole virtual machine.

@@ -50,11 +50,11 @@ mod warden_client;
 
 pub use backend_types::{Absence, Image, Location, Presence};
 pub use compiling::{Compilations, OtherNodes};
+pub use deadline::PULL_TIMEOUT;
 pub use docker::{ContainerEngine, StoreFolder};
 pub use executor::{Error, Executor, JobStreams, start};
 pub use files::{JobFiles, NewFile, OutputStore, StoredFile, StoredFiles};
 pub use health::{Health, Unavailable};
-pub use images::PULL_TIMEOUT;
 pub use input::Interaction;
 pub use options::{Kind, Labels, Options};
 pub use output_log::{CaseEnded, Chunk, LogChunk, OutputLog, OutputReader, Stream};

@@ -5,8 +5,8 @@
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
+use crate::deadline::PULL_TIMEOUT;
 use crate::docker::{Build, Docker, NotShown, Parts};
-use crate::images::PULL_TIMEOUT;
 use crate::own_images::is_own;
 
 #[derive(Debug)]
