@@ -27,7 +27,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(2);
 /// Time after which, and interval at which, a node says why it is not elected.
 const REPORT_EVERY: Duration = Duration::from_secs(5);
 
-/// What this node has seen of elections since the last commit.
+/// Elections that this node has seen since the last commit.
 #[derive(Debug, Default)]
 pub(crate) struct Elections(Mutex<State>);
 
@@ -38,7 +38,7 @@ struct State {
     rounds: u32,
     grants_from: Option<Instant>,
     asks_from: Option<Instant>,
-    /// Why each voter has not supported this node.
+    /// Reason why each voter has not supported this node.
     refusals: BTreeMap<NodeId, String>,
     /// Time of the first of these refusals.
     refused_since: Option<Instant>,

@@ -42,7 +42,7 @@ pub struct Overview {
     pub state_hash: StateHash,
 }
 
-/// What a node can be ready for.
+/// Purpose for which a node can be ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
     /// It has a leader, and does not drain.

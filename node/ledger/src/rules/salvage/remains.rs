@@ -44,7 +44,7 @@ impl fmt::Debug for Gap {
     }
 }
 
-/// What is left of a ledger. A read gives the same result as in the intact one, or an error.
+/// Readable part of a ledger. A read gives the same result as in the intact one, or an error.
 #[derive(Debug, Default)]
 pub struct Remains {
     /// Records that are known to be current.

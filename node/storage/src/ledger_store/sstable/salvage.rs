@@ -17,7 +17,7 @@ use crate::ledger_store::frames::{self, FrameReader};
 /// Upper bound of all keys.
 const END: [u8; 1] = [u8::MAX];
 
-/// What is left of an SSTable.
+/// Readable part of an SSTable.
 #[derive(Default)]
 pub(crate) struct Readable {
     pub(crate) pairs: Vec<RawPair>,
