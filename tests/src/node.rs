@@ -22,6 +22,8 @@ const SHOWN: usize = 300;
 pub enum Executor {
     /// Local processes.
     Process,
+    /// Local processes that the kernel confines.
+    Native,
     /// Containers.
     Docker,
     /// Executes nothing.
@@ -34,6 +36,7 @@ impl Executor {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Process => "process",
+            Self::Native => "native",
             Self::Docker => "docker",
             Self::Noop => "noop",
         }

@@ -19,6 +19,9 @@ use tokio::process::{Child, ChildStdin, Command};
 pub enum ExecutorKind {
     /// Isolated containers. The node needs access to the Docker socket.
     Docker,
+    /// Processes that the kernel confines, with this machine's toolchains. Needs neither Docker nor
+    /// root.
+    Native,
     /// Plain processes on this machine. They are NOT isolated: only for trusted programs and tests.
     Process,
     /// Executes nothing. Every job ends immediately, accepted and without output. Only for
@@ -33,6 +36,7 @@ impl ExecutorKind {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Docker => "docker",
+            Self::Native => "native",
             Self::Process => "process",
             Self::Noop => "noop",
         }

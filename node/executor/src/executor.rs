@@ -98,7 +98,7 @@ pub fn start(options: Options) -> Result<(Executor, BoxFuture<'static, ()>), Err
                 "the process executor has no runtimes".into(),
             ));
         }
-        Kind::Process => {
+        Kind::Process | Kind::Native => {
             tracing::warn!(
                 "the process executor does NOT isolate: programs run with all rights of this user, on this machine; use it \
                  for trusted code and tests only"

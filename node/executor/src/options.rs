@@ -7,6 +7,8 @@ use std::path::PathBuf;
 pub enum Kind {
     /// Containers of the local engine.
     Docker,
+    /// Child processes of the node, which the kernel confines.
+    Native,
     /// Child processes of the node, without isolation.
     Process,
     /// No execution: every attempt ends at once. This serves only to measure the system around the

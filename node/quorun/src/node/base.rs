@@ -209,6 +209,7 @@ fn known_members(config: &Config) -> BTreeMap<NodeId, Member> {
 const fn executor_kind(kind: ExecutorKind) -> Kind {
     match kind {
         ExecutorKind::Docker => Kind::Docker,
+        ExecutorKind::Native => Kind::Native,
         ExecutorKind::Process => Kind::Process,
         ExecutorKind::Noop => Kind::Noop,
     }
