@@ -44,6 +44,7 @@ mod slots;
 mod spare;
 mod task;
 mod text;
+mod toolchains;
 mod verdict;
 mod warden;
 mod warden_client;

@@ -67,6 +67,10 @@ pub struct Options {
     pub runtime: Option<String>,
     /// Maximum number of sandboxes that are created in advance at the same time.
     pub makers: usize,
+    /// Files and directories that native programs may read besides the toolchains that are found.
+    pub native_read: Vec<PathBuf>,
+    /// The node's secrets and settings. Native programs cannot read them, wherever they are.
+    pub private_paths: Vec<PathBuf>,
 }
 
 impl Options {
@@ -104,6 +108,8 @@ impl Options {
             artefact_bytes: Self::ARTEFACT_BYTES,
             runtime: None,
             makers: Self::MAKERS,
+            native_read: Vec::new(),
+            private_paths: Vec::new(),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Configuration of a node: the settings with their defaults, checked as a whole.
 
 pub mod access;
+mod executor;
 mod labels;
 mod limits;
 mod network;
@@ -22,6 +23,7 @@ use quorun_engine::languages;
 use quorun_engine::languages::images::Pulls;
 use quorun_engine::limits::{Ceilings, split_host_port};
 use quorun_engine::traces::Collector;
+use quorun_executor::Options;
 use quorun_http::access::config::Access;
 use quorun_http::federation::Federation;
 use quorun_ledger::{Labels, Language, NodeId};
@@ -129,11 +131,7 @@ impl Config {
             .map(|cores| cores.slots(settings.slots, settings.executor))
             .transpose()?;
         ensure!(
-            pinned.is_none()
-                || !settings
-                    .runtime
-                    .as_deref()
-                    .is_some_and(quorun_executor::Options::is_gvisor),
+            pinned.is_none() || !settings.runtime.as_deref().is_some_and(Options::is_gvisor),
             "--cores cannot be combined with gVisor, which does not move a running sandbox to another core"
         );
         let slots = pinned.or(settings.slots).unwrap_or_else(|| {
@@ -198,6 +196,38 @@ impl Config {
             dial: parse_dial(settings.dial_override.as_deref().unwrap_or_default())?,
             settings,
         })
+    }
+
+    /// Returns the options of this node's executor.
+    pub fn executor_options(&self, labels: quorun_executor::Labels) -> Options {
+        let settings = &self.settings;
+        let slots = self.slots as usize;
+        let mut options = Options::new(
+            executor::kind(settings.executor),
+            slots,
+            labels,
+            settings.data.clone(),
+        );
+        options.max_jobs_per_sandbox = settings.max_jobs_per_sandbox.map(|jobs| jobs.max(1));
+        options.zygotes = settings.zygotes || !settings.fresh_interpreters;
+        options.cores = settings.cores.clone().unwrap_or_default().0;
+        options.templates = !settings.fresh_interpreters;
+        options.session_image_bytes = sessions::image_cache_mb(settings) << 20;
+        options.session_layer_bytes = sessions::layer_cache_mb(settings) << 20;
+        options.artefact_bytes = settings.artefact_cache_mb.saturating_mul(1 << 20);
+        options.runtime.clone_from(&settings.runtime);
+        options.native_read.clone_from(&settings.native_read);
+        options.private_paths = executor::private_paths(settings);
+
+        // Languages with the same image and memory size share sandboxes. The first ones in the file
+        // get sandboxes first.
+        for language in &self.languages {
+            let sandbox = (language.image.clone(), language.limits.memory_kb);
+            if !options.images.contains(&sandbox) {
+                options.images.push(sandbox);
+            }
+        }
+        options
     }
 
     /// Applies the place that a cluster has given to a joining node. The node's list of peers no

@@ -75,6 +75,12 @@ pub struct Settings {
     /// How jobs are executed
     #[arg(long, value_enum, ignore_case = true, default_value_t = ExecutorKind::Docker)]
     pub executor: ExecutorKind,
+    /// Further file or directory that programs may read and execute with --executor native;
+    /// repeatable or comma-separated
+    ///
+    /// The system's directories and the usual toolchains on PATH are found without it.
+    #[arg(long, value_name = "PATH", value_delimiter = ',')]
+    pub native_read: Vec<PathBuf>,
     /// Number of jobs that this node executes at once, up to 1024 [default: number of cores, at
     /// least 2]
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=1024))]
@@ -446,6 +452,9 @@ pub struct Settings {
     /// Share of the submissions without a traceparent header that are traced, in percent
     #[arg(long, value_name = "PERCENT", value_parser = value_parser!(u8).range(..=100), default_value_t = 100)]
     pub trace_percent: u8,
+    /// The file of `--config`.
+    #[arg(skip)]
+    pub config_file: Option<PathBuf>,
 }
 
 impl Settings {
@@ -520,6 +529,7 @@ impl FromArgMatches for LayeredSettings {
             .map_err(|error| clap::Error::raw(ErrorKind::ValueValidation, format!("{error:#}")))?;
         let mut layered = Self(settings);
         layered.update_from_arg_matches(matches)?;
+        layered.0.config_file = file.config;
         Ok(layered)
     }
 

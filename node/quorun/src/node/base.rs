@@ -6,7 +6,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::Context;
-use quorun_cli::local::ExecutorKind;
 use quorun_consensus::{Handle, Member, Notice};
 use quorun_engine::admission::disk_space::{self, DiskSpace};
 use quorun_engine::cluster::liveness::Liveness;
@@ -18,14 +17,14 @@ use quorun_engine::peer_service::PeerService;
 use quorun_engine::session_host::SessionHost;
 use quorun_engine::streams::input_channel::InputChannels;
 use quorun_engine::streams::output_log::OutputLogs;
-use quorun_executor::{Executor, Kind, Labels, Options};
+use quorun_executor::{Executor, Labels};
 use quorun_files::FileStore;
 use quorun_ledger::NodeId;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::Tasks;
-use crate::config::{Config, sessions};
+use crate::config::Config;
 use crate::join;
 
 /// Time that a stopping node still waits for the start of the consensus, which includes the repair
@@ -206,15 +205,6 @@ fn known_members(config: &Config) -> BTreeMap<NodeId, Member> {
     BTreeMap::from([(config.id, own)])
 }
 
-const fn executor_kind(kind: ExecutorKind) -> Kind {
-    match kind {
-        ExecutorKind::Docker => Kind::Docker,
-        ExecutorKind::Native => Kind::Native,
-        ExecutorKind::Process => Kind::Process,
-        ExecutorKind::Noop => Kind::Noop,
-    }
-}
-
 fn start_executor(
     config: &Config,
     incarnation: u64,
@@ -225,29 +215,7 @@ fn start_executor(
         node: config.id,
         incarnation,
     };
-    let slots = config.slots as usize;
-    let mut options = Options::new(
-        executor_kind(config.settings.executor),
-        slots,
-        labels,
-        config.settings.data.clone(),
-    );
-    options.max_jobs_per_sandbox = config.settings.max_jobs_per_sandbox.map(|jobs| jobs.max(1));
-    options.zygotes = config.settings.zygotes || !config.settings.fresh_interpreters;
-    options.cores = config.settings.cores.clone().unwrap_or_default().0;
-    options.templates = !config.settings.fresh_interpreters;
-    options.session_image_bytes = sessions::image_cache_mb(&config.settings) << 20;
-    options.session_layer_bytes = sessions::layer_cache_mb(&config.settings) << 20;
-    options.artefact_bytes = config.settings.artefact_cache_mb.saturating_mul(1 << 20);
-    options.runtime.clone_from(&config.settings.runtime);
-    // Languages with the same image and memory size share sandboxes. The first ones in the file get
-    // sandboxes first.
-    for language in &config.languages {
-        let sandbox = (language.image.clone(), language.limits.memory_kb);
-        if !options.images.contains(&sandbox) {
-            options.images.push(sandbox);
-        }
-    }
+    let options = config.executor_options(labels);
     let (executor, upkeep) = quorun_executor::start(options).context("start the executor")?;
     tasks.spawn(upkeep);
     Ok(executor)

@@ -1,0 +1,42 @@
+//! Settings of the executor.
+
+use std::path::PathBuf;
+
+use quorun_cli::local::ExecutorKind;
+use quorun_executor::Kind;
+
+use crate::settings::Settings;
+
+pub(super) const fn kind(kind: ExecutorKind) -> Kind {
+    match kind {
+        ExecutorKind::Docker => Kind::Docker,
+        ExecutorKind::Native => Kind::Native,
+        ExecutorKind::Process => Kind::Process,
+        ExecutorKind::Noop => Kind::Noop,
+    }
+}
+
+/// Returns the node's files outside of its data folder that programs must not read.
+pub(super) fn private_paths(settings: &Settings) -> Vec<PathBuf> {
+    let files = [
+        &settings.audit_log,
+        &settings.cluster_secret_file,
+        &settings.config_file,
+        &settings.languages,
+        &settings.network_secrets,
+        &settings.otlp_headers_file,
+        &settings.peer_tls_cert,
+        &settings.peer_tls_key,
+        &settings.tls_cert,
+        &settings.tls_key,
+        &settings.tokens,
+    ];
+    let mut paths: Vec<PathBuf> = files.into_iter().flatten().cloned().collect();
+
+    if let Some(url) = &settings.file_store
+        && let Some(folder) = url.strip_prefix("file://")
+    {
+        paths.push(folder.into());
+    }
+    paths
+}
