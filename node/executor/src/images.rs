@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use quorun_ledger::job::{JobId, JobSpec};
-use quorun_ledger::{Content, Language, SourceFile};
+use quorun_ledger::{Content, Language, SourceFile, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use crate::backend::Backend;
@@ -13,12 +13,23 @@ use crate::backend_types::{Image, Location, Presence};
 use crate::executor::{Executor, JobStreams};
 use crate::files::JobFiles;
 use crate::health::Unavailable;
+use crate::own_images;
 use crate::task::Task;
+use crate::toolchains::Toolchains;
 
 /// Maximum length of a language's version text, in bytes.
 const VERSION: usize = 200;
 /// Time limit of a version command, in milliseconds. Some of them start a whole virtual machine.
 const VERSION_TIME_MS: u64 = 10_000;
+
+/// Result of running a language's example.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Trial {
+    /// The example has shown no fault of the toolchain.
+    Passed,
+    /// The toolchain cannot compile or run the example, for the given reason.
+    Failed(String),
+}
 
 impl Executor {
     /// Checks whether programs in this language can run here. With containers, the engine must have
@@ -27,14 +38,12 @@ impl Executor {
         Box::pin(async move {
             match self.sandboxes.pool.backend() {
                 Backend::Docker(docker) => docker.image(&language.image).await,
-                Backend::Process(processes) => match missing_command(language) {
+                Backend::Process(processes) => match obstacle(language, processes.toolchains()) {
                     None => Presence::Present(Image {
                         id: processes.image_id(),
                         ..Image::default()
                     }),
-                    Some(command) => Presence::Missing(format!(
-                        "{command} is not among this machine's commands (PATH); the process executor uses those"
-                    )),
+                    Some(reason) => Presence::Missing(reason),
                 },
                 Backend::Noop => Presence::Present(Image {
                     id: "noop".to_owned(),
@@ -68,6 +77,48 @@ impl Executor {
     #[must_use]
     pub fn has_images(&self) -> bool {
         matches!(self.sandboxes.pool.backend(), Backend::Docker(_))
+    }
+
+    /// Returns whether this is the native executor.
+    #[must_use]
+    pub fn is_native(&self) -> bool {
+        self.sandboxes.pool.backend().is_native()
+    }
+
+    /// Compiles and runs the language's example in a sandbox. A language without one passes.
+    ///
+    /// # Errors
+    /// Returns an error if this node cannot run jobs now.
+    pub fn try_example<'a>(
+        &'a self,
+        language: &'a Language,
+    ) -> BoxFuture<'a, Result<Trial, Unavailable>> {
+        Box::pin(async move {
+            let task = own_task(language.clone(), language.example.clone().into());
+            let Some(task) = task.filter(|_| !language.example.is_empty()) else {
+                return Ok(Trial::Passed);
+            };
+            let result = self
+                .execute(task, JobStreams::default(), CancellationToken::new())
+                .await?;
+
+            let output = result.output;
+            let message = result.outcome.message.unwrap_or_default();
+            let printed = match (result.outcome.verdict, output.compile) {
+                (Verdict::CompileError, Some(compile)) if compile.exit_code.is_some() => {
+                    [compile.stderr, compile.stdout]
+                }
+                (Verdict::RuntimeError, _) => [output.stderr, output.stdout],
+                (Verdict::InternalError, _) => return Err(Unavailable { reason: message }),
+                // A limit can be the effect of load.
+                _ => return Ok(Trial::Passed),
+            };
+            let cause = printed.iter().find_map(|text| first_line(text));
+            Ok(Trial::Failed(format!(
+                "its example fails with this machine's toolchain: {}",
+                cause.unwrap_or(message)
+            )))
+        })
     }
 
     /// Looks an image up in its registry and returns its name with the digest. Returns `None` if
@@ -157,27 +208,34 @@ fn version_task(language: &Language) -> Option<Task> {
     limits.output_kb = 1;
     limits.cpu_ms = VERSION_TIME_MS;
     limits.wall_ms = VERSION_TIME_MS;
+    let language = Language {
+        compile: None,
+        run: command,
+        limits,
+        ..language.clone()
+    };
+    own_task(language, Content::default())
+}
+
+/// Returns a task of the node itself, which runs one source file in a fresh interpreter.
+fn own_task(mut language: Language, content: Content) -> Option<Task> {
+    language.zygote.clear();
+    language.preload.clear();
     Some(Task {
         job: JobId::from_slice(&[0; 16])?,
         attempt: 0,
-        language: Language {
-            compile: None,
-            zygote: std::collections::BTreeMap::new(),
-            preload: Vec::new(),
-            run: command,
-            ..language.clone()
-        },
         spec: JobSpec {
             language: language.name.clone(),
             files: vec![SourceFile {
                 name: language.source.clone(),
-                content: Content::default(),
+                content,
             }],
             entrypoint: language.source.clone(),
-            limits,
+            limits: language.limits,
             max_attempts: 1,
             ..JobSpec::default()
         },
+        language,
         checker: None,
         grader: None,
         solution: None,
@@ -200,23 +258,53 @@ fn first_line(text: &[u8]) -> Option<String> {
     Some(kept).filter(|kept| !kept.is_empty())
 }
 
+/// Returns why a language cannot run without containers. Only the native executor has `toolchains`.
+fn obstacle(language: &Language, toolchains: Option<&Toolchains>) -> Option<String> {
+    let Some(toolchains) = toolchains else {
+        let command = missing_command(language)?;
+        return Some(format!(
+            "{command} is not among this machine's commands (PATH); the process executor uses those"
+        ));
+    };
+
+    // The machine stands in for the standard image only.
+    if !own_images::is_standard(&language.image) {
+        let image = &language.image;
+        return Some(format!("its image {image} needs --executor docker"));
+    }
+    if !language.network.is_empty() {
+        return Some("its network access needs --executor docker".to_owned());
+    }
+    let command = commands(language)
+        .find(|command| !is_of_job(command) && !toolchains.has_command(command))?;
+    Some(format!(
+        "{command} is not among this machine's toolchains; put it on the node's PATH, and if that is not enough, name its directory with --native-read"
+    ))
+}
+
+/// Returns the programs of a language's compile step and run step.
+fn commands(language: &Language) -> impl Iterator<Item = &str> {
+    let steps = language.compile.iter().chain([&language.run]);
+    steps.filter_map(|step| step.first()).map(String::as_str)
+}
+
+/// Returns whether a command is a file in the job's directory.
+fn is_of_job(command: &str) -> bool {
+    !command.starts_with('/') && command.contains(['/', '{'])
+}
+
 /// Returns the first command of a language that this machine lacks. Programs that the compile step
 /// produces are assumed to exist.
 fn missing_command(language: &Language) -> Option<&str> {
-    let commands = language.compile.iter().chain([&language.run]);
-    commands
-        .filter_map(|command| command.first())
-        .map(String::as_str)
-        .find(|command| !is_there(command))
+    commands(language).find(|command| !is_there(command))
 }
 
 fn is_there(command: &str) -> bool {
-    if command.contains('/') {
-        // A relative path refers to the box. An absolute path must exist on this machine.
-        return !command.starts_with('/') || Path::new(command).exists();
-    }
-    if command.contains('{') {
+    if is_of_job(command) {
         return true;
+    }
+    if command.starts_with('/') {
+        return Path::new(command).exists();
     }
     let Some(path) = std::env::var_os("PATH") else {
         return true;

@@ -62,6 +62,12 @@ pub fn standard() -> String {
     format!("quorun/sandbox:{VERSION}")
 }
 
+/// Returns whether a name is that of the standard image, in any version.
+#[must_use]
+pub fn is_standard(name: &str) -> bool {
+    own(name).is_some_and(|rest| rest.split([':', '@']).next() == Some("sandbox"))
+}
+
 /// Returns the base image of a standard image.
 #[must_use]
 pub fn base_of(name: &str) -> Option<String> {

@@ -61,6 +61,13 @@ impl Toolchains {
         Self::find_in(&surroundings, options)
     }
 
+    /// Returns whether programs find a command, by its name or its absolute path, and may read it.
+    pub(crate) fn has_command(&self, command: &str) -> bool {
+        std::env::split_paths(&self.path)
+            .filter_map(|directory| directory.join(command).canonicalize().ok())
+            .any(|real| real.is_file() && self.readable.iter().any(|path| real.starts_with(path)))
+    }
+
     fn find_in(surroundings: &Surroundings, options: &Options) -> Result<Self, String> {
         let home = surroundings.home.as_deref().map(grants::resolve);
         let home = home.as_deref();

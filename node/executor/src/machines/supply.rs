@@ -201,6 +201,12 @@ impl MachineSupply {
         }))
     }
 
+    /// Returns whether the machines are confined processes instead of containers.
+    #[must_use]
+    pub fn is_native(&self) -> bool {
+        self.0.pool.backend().is_native()
+    }
+
     /// Waits until the engine cannot create machines, and returns the reason.
     pub async fn failure(&self) -> Unavailable {
         self.0.health.failure().await

@@ -167,6 +167,7 @@ fn links_lead_to_installations() {
     let found = home.find("bin java/current/bin").unwrap();
     home.assert_access(&found, readable, private);
     home.assert_path(&found, "bin java/current/bin");
+    assert!(found.has_command("go") && !found.has_command("backup"));
     for spelling in home.paths("java/current/lib java/21/lib") {
         assert!(found.readable.contains(&spelling), "{found:?}");
     }
