@@ -7,6 +7,11 @@ use utoipa::ToSchema;
 
 use super::words::{Priority, Role, Scope, TokenRole};
 
+/// Label of the nodes with `--executor docker`.
+pub const DOCKER_LABEL: &str = "quorun/executor=docker";
+/// Label of the nodes with `--executor native`.
+pub const NATIVE_LABEL: &str = "quorun/executor=native";
+
 /// Maximum number of voters.
 pub const MAX_VOTERS: usize = 5;
 

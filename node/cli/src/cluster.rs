@@ -391,7 +391,8 @@ fn status(cluster: &Cluster) -> String {
             cell(node.version.as_ref()),
         ]);
     }
-    if cluster.nodes.iter().any(|node| !node.labels.is_empty()) {
+    let mut labels = cluster.nodes.iter().flat_map(|node| &node.labels);
+    if labels.any(|label| label != quorun_api::cluster::DOCKER_LABEL) {
         let labels = cluster.nodes.iter().map(|node| node.labels.join(" "));
         let column = std::iter::once("labels".to_owned()).chain(labels);
         for (row, labels) in rows.iter_mut().zip(column) {

@@ -165,7 +165,11 @@ impl Config {
                 .clone()
                 .unwrap_or_else(|| advertised(settings.http, &own_host)),
             slots,
-            labels: labels(&settings.label, settings.runtime.as_deref())?,
+            labels: labels(
+                &settings.label,
+                settings.executor,
+                settings.runtime.as_deref(),
+            )?,
             pulls: Pulls {
                 of_ledger: pulls,
                 of_file: pulls && settings.languages.is_some(),
@@ -363,6 +367,7 @@ mod tests {
         let config = Config::new(with("runsc", ExecutorKind::Docker)).unwrap();
         assert_eq!(config.settings.runtime.as_deref(), Some("runsc"));
         assert!(config.labels.contains_key("gvisor"));
+        assert_eq!(config.labels["quorun/executor"], "docker");
         let config = Config::new(with("", ExecutorKind::Process)).unwrap();
         assert_eq!(config.settings.runtime, None);
         assert!(error(with("runsc", ExecutorKind::Process)).contains("--executor docker"));

@@ -96,7 +96,11 @@ impl Runtime {
 async fn runtimes(catalogue: &Catalogue) -> Vec<Runtime> {
     let listing = catalogue.list().await;
     let current = &listing.languages;
-    let known = current.all().filter(|known| !known.disabled);
+    // An image may still arrive, but a machine's toolchain does not.
+    let has_images = !current.executors().are_all_native();
+    let known = current
+        .all()
+        .filter(|known| !known.disabled && (has_images || current.is_offered(known)));
     let runtimes = known.map(|known| {
         let language = render(listing.status(known));
         let names = LANGUAGES.iter();

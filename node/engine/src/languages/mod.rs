@@ -8,6 +8,7 @@ mod catalogue;
 mod change;
 mod definition;
 mod error;
+pub mod executors;
 mod image_name;
 pub mod images;
 mod limits;

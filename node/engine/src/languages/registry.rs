@@ -9,11 +9,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use quorun_api::cluster::DOCKER_LABEL;
 use quorun_consensus::Handle;
+use quorun_executor::own_images;
 use quorun_ledger::language::{Definition, LanguageEntry, needed};
 use quorun_ledger::{JobSpec, Language, Node, NodeId, Pinned};
 use tokio::sync::watch;
 
+use crate::languages::executors::{Executors, has_label, without_versions};
 use crate::languages::images::wording;
 use crate::ledger;
 
@@ -70,6 +73,9 @@ pub struct Snapshot {
     nodes: BTreeMap<NodeId, BTreeSet<String>>,
     /// Requirements met by nodes that are lost but not removed.
     lost: BTreeSet<String>,
+    executors: Executors,
+    /// Requirements met by Docker nodes, also by lost ones.
+    in_docker: BTreeSet<String>,
     /// Languages of the extra images, whether a node has them or not.
     extra: Arc<Vec<Language>>,
 }
@@ -116,9 +122,17 @@ impl Snapshot {
                 disabled: entry.disabled,
             });
         }
+
+        let executors = Executors::of(&nodes);
+        let docker_nodes = nodes.iter().filter(|node| has_label(node, DOCKER_LABEL));
+        let in_docker = docker_nodes
+            .flat_map(|node| node.languages.clone())
+            .collect();
         let (lost, nodes): (Vec<_>, Vec<_>) = nodes.into_iter().partition(|node| node.lost);
         Self {
             known,
+            executors,
+            in_docker,
             nodes: nodes
                 .into_iter()
                 .map(|node| (node.id, node.languages))
@@ -126,6 +140,27 @@ impl Snapshot {
             lost: lost.into_iter().flat_map(|node| node.languages).collect(),
             extra: Arc::default(),
         }
+    }
+
+    /// Notes that the cluster has a native node, whose tools are not those of the standard image.
+    fn note_native(&mut self) {
+        self.executors.has_native = true;
+        for known in &mut self.known {
+            if known.definition.is_none() && own_images::is_standard(&known.image) {
+                known.language.title = without_versions(&known.language.title);
+            }
+        }
+    }
+
+    /// Returns the kinds of nodes that the cluster has.
+    #[must_use]
+    pub const fn executors(&self) -> Executors {
+        self.executors
+    }
+
+    /// Returns whether a Docker node meets a requirement, now or when its image has arrived.
+    pub(crate) fn runs_in_docker(&self, needs: &str) -> bool {
+        self.in_docker.contains(needs) || self.in_docker.contains(&Mark::Coming.of(needs))
     }
 
     /// Returns all languages: those of the file in the file's order, then the others by name.
@@ -155,7 +190,12 @@ impl Snapshot {
             return None;
         }
         let image = &crate::languages::find(&self.extra, name)?.image;
-        let remedy = quorun_executor::own_images::remedy(image);
+        if self.executors.are_all_native() {
+            return Some(format!(
+                "its image, {image}, needs a node with --executor docker"
+            ));
+        }
+        let remedy = own_images::remedy(image);
         Some(format!(
             "no node has its image, {image}, which `{remedy}` provides"
         ))
@@ -259,6 +299,7 @@ pub fn pinned(known: &RegisteredLanguage) -> Option<Box<Pinned>> {
 pub struct LanguageRegistry {
     file: Arc<Vec<Language>>,
     extra: Arc<Vec<Language>>,
+    is_native: bool,
     now: watch::Sender<Arc<Snapshot>>,
 }
 
@@ -270,6 +311,7 @@ impl LanguageRegistry {
         Self {
             file: Arc::new(file),
             extra: Arc::default(),
+            is_native: false,
             now: watch::Sender::new(Arc::new(snapshot)),
         }
     }
@@ -279,6 +321,16 @@ impl LanguageRegistry {
     #[must_use]
     pub fn with_extra(mut self, extra: Vec<Language>) -> Self {
         self.extra = Arc::new(extra);
+        self
+    }
+
+    /// Sets whether this node is native. It takes requests before the ledger has its label.
+    #[must_use]
+    pub fn with_native(mut self, is_native: bool) -> Self {
+        self.is_native = is_native;
+        if is_native {
+            self.now.send_modify(|now| Arc::make_mut(now).note_native());
+        }
         self
     }
 
@@ -349,10 +401,13 @@ impl LanguageRegistry {
             };
             let extra: Vec<_> = self.extra.iter().filter(is_offered).collect();
             let file = self.file.iter().chain(extra);
-            let snapshot = Snapshot {
+            let mut snapshot = Snapshot {
                 extra: Arc::clone(&self.extra),
                 ..Snapshot::new(file, entries, nodes)
             };
+            if self.is_native || snapshot.executors.has_native {
+                snapshot.note_native();
+            }
             self.now.send_replace(Arc::new(snapshot));
             Ok(())
         })

@@ -6,6 +6,7 @@ use quorun_languages::frameworks::{self, replaces};
 use quorun_ledger::{Calls, Commands, Content, JobSpec, Language, Priority};
 
 use super::calls::check_judged;
+use super::containers::ContainerNeed;
 use super::draft::{Data, Draft};
 use super::end_user::check_end_user;
 use super::error::Invalid;
@@ -115,15 +116,16 @@ impl Rules<'_> {
         let grader = named
             .as_ref()
             .and_then(|(_, manifest)| manifest.judging.grader.as_deref());
-        let requires =
-            self.requirements(&draft.requires, language, [judged_by.program(), grader])?;
+        let judges = [judged_by.program(), grader];
+        let requires = self.requirements(&draft.requires, language, judges)?;
+        let need_of_judges = self.need_of_judges(judges)?;
         // A visible case without an expected value serves to show the result.
         check_judged(&tests, &checker, |case| case.hidden)?;
         if let (Some(custom), Some((_, manifest))) = (draft.custom_tests, &named) {
             tests = self.custom_tests(custom, manifest, &limits)?;
         }
         let network = self.network(&draft.network, language, is_problem)?;
-        Ok(JobSpec {
+        let mut spec = JobSpec {
             language: language.name.clone(),
             definition: registry::pinned(known),
             files,
@@ -172,7 +174,12 @@ impl Rules<'_> {
             checker_needs_expected: false,
             collects_answers: false,
             network,
-        })
+        };
+
+        if let Some(need) = ContainerNeed::of_job(&spec).or(need_of_judges) {
+            self.require_container(&mut spec, need)?;
+        }
+        Ok(spec)
     }
 
     /// Returns the maximum retention time of a finished job, in seconds.

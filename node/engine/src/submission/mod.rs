@@ -65,6 +65,7 @@
 mod callback;
 mod calls;
 mod checker;
+mod containers;
 mod custom_tests;
 mod draft;
 mod end_user;
@@ -93,6 +94,7 @@ mod storing;
 mod trial;
 mod unit_tests;
 
+pub use containers::ContainerNeed;
 pub use draft::{
     Data, Draft, DraftCalls, DraftChecker, DraftFile, DraftJudge, DraftJudging, DraftTest,
     DraftUnitTests, ProblemDraft,

@@ -20,6 +20,7 @@ use crate::languages::images::wording;
 use crate::ledger;
 use crate::metrics::Abort;
 use crate::streams::output_log::Attempt;
+use crate::submission::ContainerNeed;
 use crate::traces::Context;
 
 impl From<NotRun> for Report {
@@ -139,6 +140,20 @@ impl Inner {
         outcome.message.clone()
     }
 
+    /// Returns why this node cannot run a job, if it is a native node.
+    async fn native_obstacle(&self, spec: &JobSpec, needs: &str) -> Option<String> {
+        if !self.images.is_native() {
+            return None;
+        }
+        let node = self.node;
+        if let Some(need) = ContainerNeed::of_job(spec) {
+            return Some(need.explain(&format!("node {node} is native")));
+        }
+        let reason = self.images.native_failure(needs).await?;
+        let language = spec.provider();
+        Some(format!("{language} cannot run on node {node}: {reason}"))
+    }
+
     /// Returns the language of a checker, grader or solution, or why it cannot run on this node.
     async fn language_of(
         &self,
@@ -156,9 +171,13 @@ impl Inner {
             .ok_or_else(|| format!("node {node} does not know the {role}'s language {name}"))?;
         let mut language = known.language.clone();
         Box::pin(search.find(&mut language, |_, _| false)).await;
-        if !self.images.has(&known.needs())
-            && let Some(reason) = self.images.is_missing(&language).await
-        {
+
+        let needs = known.needs();
+        let mut obstacle = Box::pin(self.images.native_failure(&needs)).await;
+        if obstacle.is_none() && !self.images.has(&needs) {
+            obstacle = self.images.is_missing(&language).await;
+        }
+        if let Some(reason) = obstacle {
             return Err(format!(
                 "the {role}'s language {name} cannot run on node {node}: {reason}"
             ));
@@ -227,6 +246,9 @@ impl Inner {
             .as_ref()
             .map(|definition| definition.version);
         let needs = needed(spec.provider(), version).into_owned();
+        if let Some(reason) = Box::pin(self.native_obstacle(&spec, &needs)).await {
+            return Report::Release(reason);
+        }
         // The language may have been changed or removed since, and its image with it.
         if version.is_some()
             && !self.images.has(&needs)

@@ -1,11 +1,17 @@
 //! Labels of the node.
 
 use anyhow::{Context, ensure};
+use quorun_api::cluster::{DOCKER_LABEL, NATIVE_LABEL};
+use quorun_cli::local::ExecutorKind;
 use quorun_ledger::Labels;
 use quorun_ledger::requirement::parse_label;
 
-/// Parses the values of `--label`, and adds the label of the container runtime.
-pub(super) fn labels(given: &[String], runtime: Option<&str>) -> anyhow::Result<Labels> {
+/// Parses the values of `--label`, and adds the labels of the executor and the container runtime.
+pub(super) fn labels(
+    given: &[String],
+    executor: ExecutorKind,
+    runtime: Option<&str>,
+) -> anyhow::Result<Labels> {
     let mut labels = Labels::new();
     for text in given {
         let (name, value) = parse_label(text.trim()).with_context(|| {
@@ -17,6 +23,12 @@ pub(super) fn labels(given: &[String], runtime: Option<&str>) -> anyhow::Result<
             labels.insert(name.clone(), value).is_none(),
             "--label {name} is given twice; a label has one value"
         );
+    }
+
+    match executor {
+        ExecutorKind::Docker => labels.extend(parse_label(DOCKER_LABEL)),
+        ExecutorKind::Native => labels.extend(parse_label(NATIVE_LABEL)),
+        ExecutorKind::Process | ExecutorKind::Noop => {}
     }
     if runtime.is_some_and(quorun_executor::Options::is_gvisor) {
         labels.entry("gvisor".to_owned()).or_default();
@@ -32,7 +44,7 @@ mod tests {
     fn invalid_labels_are_named() {
         let parse = |texts: &[&str]| {
             let texts: Vec<String> = texts.iter().map(|text| (*text).to_owned()).collect();
-            labels(&texts, None)
+            labels(&texts, ExecutorKind::Process, None)
         };
         let parsed = parse(&["GPU", " memory=64g"]).unwrap();
         let expected = [("gpu", ""), ("memory", "64g")].map(|(n, v)| (n.to_owned(), v.to_owned()));

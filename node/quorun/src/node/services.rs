@@ -253,8 +253,9 @@ async fn start_languages(
     base: &Base,
     tasks: &mut Tasks,
 ) -> anyhow::Result<(LanguageRegistry, ImageManager)> {
-    let registry =
-        LanguageRegistry::new(config.languages.clone()).with_extra(config.extra_languages.clone());
+    let registry = LanguageRegistry::new(config.languages.clone())
+        .with_native(base.executor.is_native())
+        .with_extra(config.extra_languages.clone());
     read_at_start(&base.consensus, || registry.changed(&base.consensus)).await?;
     let images = ImageManager::new(
         config.id,

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use quorun_engine::languages::executors::requires_native;
 use quorun_engine::ledger;
 use quorun_engine::worker::NotRun;
 use quorun_executor::machines::MachineSpec;
@@ -102,6 +103,12 @@ impl Host {
         let node = &self.0.node;
         let Session { id, settings, .. } = session;
         let image = &task.language.image;
+        if node.supply.is_native() && !requires_native(&settings.requires) {
+            return Err(not_run(format!(
+                "the session needs a node with --executor docker, but node {} is native",
+                node.node
+            )));
+        }
         if settings.limits.processors() > node.processors {
             return Err(not_run(format!(
                 "the session needs {} processors, and node {} has {}",

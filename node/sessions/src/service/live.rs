@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use quorun_engine::streams::input_channel::InputEvent;
-use quorun_engine::submission::Invalid;
+use quorun_engine::submission::{ContainerNeed, Invalid};
 use quorun_executor::machines::channels::{Channel, PIECE};
 use quorun_executor::machines::protocol::{Call, Status};
 use quorun_ledger::action::Action;
@@ -14,6 +14,7 @@ use serde::de::DeserializeOwned;
 use tokio::io::DuplexStream;
 use tokio::time::{sleep, timeout};
 
+use super::native::check_container;
 use super::run::Run;
 use super::{BUSY_TIMEOUT, Sessions, User, deadline};
 use crate::error::Error;
@@ -265,6 +266,8 @@ impl Sessions {
         session: &Session,
         port: u16,
     ) -> Result<DuplexStream, Error> {
+        check_container(&session.settings, ContainerNeed::new("port", "a port"))?;
+
         let request = HostRequest::Warden(Call::Connect(port));
         let mut until = Instant::now();
         let mut can_start = !session.settings.start.is_empty();

@@ -6,6 +6,7 @@ mod checkpoint;
 mod files;
 mod folders;
 pub(crate) mod live;
+mod native;
 mod packing;
 pub(crate) mod reading;
 mod records;

@@ -35,12 +35,13 @@ impl Sessions {
         mut first: Step,
     ) -> BoxFuture<'a, Result<Session, Error>> {
         Box::pin(async move {
-            let settings = SessionSettings {
+            let mut settings = SessionSettings {
                 root: self.may_be_root(user),
                 ready: settings.ready.filter(|ready| !ready.is_empty()),
                 end_user: end_user_of(&user.principal, settings.end_user.as_deref())?,
                 ..settings
             };
+            self.choose_executor(user, &mut settings);
             self.check_settings(&settings, 0)?;
             if settings.ready.is_some() {
                 // Every command waits for it.
@@ -103,6 +104,7 @@ impl Sessions {
             });
 
             original.settings.root = self.may_be_root(user);
+            self.inherit_executor(&mut original.settings);
             if original.owner.as_deref().unwrap_or_default() != principal.owner_name() {
                 // The copy has another owner, whose end users are other people.
                 original.settings.end_user = None;

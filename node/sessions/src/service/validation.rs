@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorun_engine::submission::{Invalid, RunDraft};
+use quorun_engine::submission::{ContainerNeed, Invalid, RunDraft};
 use quorun_executor::machines::protocol::USER;
 use quorun_executor::own_images;
 use quorun_ledger::JobSpec;
@@ -10,6 +10,7 @@ use quorun_ledger::action::{Action, Code, Provider, Repeat};
 use quorun_ledger::session::SessionSettings;
 use uuid::Uuid;
 
+use super::native::check_container;
 use super::{LABEL, Sessions, User};
 use crate::error::Error;
 use crate::policy::{MAX_TEXTS, Policy};
@@ -32,7 +33,7 @@ impl Sessions {
     /// Returns whether the sessions that a client creates may be root.
     #[must_use]
     pub fn may_be_root(&self, user: &User) -> bool {
-        if user.principal.end_user().is_some() {
+        if user.principal.end_user().is_some() || self.creates_native(user) {
             return false;
         }
         self.node
@@ -50,6 +51,11 @@ impl Sessions {
         account: Option<&str>,
     ) -> Result<(), Invalid> {
         let account = account.or(settings.user.as_deref()).unwrap_or(USER);
+        if account != USER {
+            let need = ContainerNeed::new("user", "an account other than `user`");
+            check_container(settings, need)?;
+        }
+
         // An end user gets the account that the owner has chosen for the session, and no other.
         let is_granted =
             user.principal.end_user().is_some() && settings.user.as_deref() == Some(account);
@@ -149,18 +155,24 @@ impl Sessions {
         }
         check_language(run.language(&settings.language))?;
         check_language(&settings.language)?;
+        if settings.image.is_some() && settings.environment.is_none() {
+            // Otherwise the error would suggest other images.
+            check_container(settings, ContainerNeed::IMAGE)?;
+        }
         run.provider = self.provider(settings.image.as_deref())?;
 
         let mut labels = vec![LABEL.to_owned(), format!("{LABEL}:{session}")];
         labels.extend(settings.labels.iter().cloned());
-        Ok(self.node.submissions.rules().run(RunDraft {
+        let mut spec = self.node.submissions.rules().run(RunDraft {
             run,
             limits: &step.limits,
             labels,
             settings,
             max_memory_kb: self.node.policy.sizes.max_memory_kb,
             max_processes: self.node.policy.sizes.max_processes,
-        })?)
+        })?;
+        self.direct_run(user, settings, &mut spec)?;
+        Ok(spec)
     }
 
     /// Returns the language whose nodes can host a session with this image.

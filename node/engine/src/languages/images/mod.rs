@@ -19,6 +19,7 @@
 
 pub mod base;
 mod pull;
+mod trials;
 mod versions;
 pub mod wording;
 
@@ -29,7 +30,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use quorun_consensus::Handle;
-use quorun_executor::{Absence, Executor, Health, Image, Location, Presence, own_images};
+use quorun_executor::{Absence, Executor, Health, Image, Location, Presence, Trial, own_images};
 use quorun_ledger::job::MACHINE;
 use quorun_ledger::requirement::parts_of_needs;
 use quorun_ledger::{JobFilter, JobState, Language, NodeId};
@@ -39,6 +40,8 @@ use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
+use self::trials::Trials;
+use crate::languages::executors::NATIVE_MARK;
 use crate::languages::registry::{LanguageRegistry, Mark, RegisteredLanguage, Snapshot};
 use crate::ledger;
 
@@ -115,6 +118,7 @@ struct Inner {
     states: Mutex<BTreeMap<String, ImageState>>,
     runnable: watch::Sender<BTreeSet<String>>,
     versions: Mutex<Versions>,
+    trials: Trials,
     /// Wakes the loop because something has changed.
     wake: Notify,
     pulling: Arc<Semaphore>,
@@ -163,7 +167,8 @@ impl ImageManager {
         pulls: Pulls,
     ) -> Self {
         let file = registry.file().iter();
-        let runnable = file.map(|language| language.name.clone()).collect();
+        let mut runnable = marks_of(&executor);
+        runnable.extend(file.map(|language| language.name.clone()));
         Self {
             inner: OpaqueArc::new(Inner {
                 node,
@@ -174,6 +179,7 @@ impl ImageManager {
                 states: Mutex::default(),
                 runnable: watch::Sender::new(runnable),
                 versions: Mutex::default(),
+                trials: Trials::default(),
                 wake: Notify::new(),
                 pulling: Arc::new(Semaphore::new(MAX_PULLS)),
                 version_lock: tokio::sync::Mutex::new(()),
@@ -238,7 +244,9 @@ impl ImageManager {
             debug!(languages = ?inner.runnable.borrow(), "what this node can run has changed");
         }
         inner.keep_warm(&targets);
-        if ready {
+        if ready && self.is_native() {
+            self.try_all(targets);
+        } else if ready {
             // Determine the versions of the languages that an admin has set, because every client
             // wants to see them. Those of other languages are determined on request.
             self.determine_versions_of(|known| known.definition.is_some());
@@ -436,6 +444,21 @@ impl Inner {
     /// Checks whether what a language needs is present, unless a recent result exists.
     async fn check(&self, target: &Target) {
         let key = self.key(target);
+        if let Some(Trial::Failed(reason)) = self.trials.result(&target.needs) {
+            let failed = ImageState {
+                missing: Some(shortened(&reason)),
+                ..ImageState::default()
+            };
+            let before = self.states().insert(key, failed);
+            if before.is_none_or(|state| state.missing.is_none()) {
+                warn!(
+                    language = target.needs,
+                    reason, "a language cannot run here"
+                );
+            }
+            return;
+        }
+
         let is_pulled_first = {
             let states = self.states();
             let state = states.get(&key);
@@ -535,6 +558,7 @@ impl Inner {
     }
 
     fn forget_all_but(&self, targets: &[Target]) {
+        self.trials.forget_all_but(targets);
         let keys: BTreeSet<String> = targets.iter().map(|target| self.key(target)).collect();
         let mut states = self.states();
         states.retain(|key, state| state.pulling.is_some() || keys.contains(key));
@@ -561,7 +585,7 @@ impl Inner {
         waiting: Vec<String>,
     ) -> BTreeSet<String> {
         let states = self.states();
-        let mut runnable = BTreeSet::new();
+        let mut runnable = marks_of(&self.executor);
         let mut coming = BTreeSet::new();
         for target in targets {
             let state = states.get(&self.key(target));
@@ -642,7 +666,12 @@ impl Inner {
         let meanwhile = base_for(&target, &state)
             .map(|base| format!("; meanwhile {base} runs programs that need nothing else"))
             .unwrap_or_default();
+        let is_unproven =
+            self.executor.is_native() && self.trials.result(&target.needs) != Some(Trial::Passed);
         let (word, reason) = match (&state.pulling, &state.missing, &state.id) {
+            (_, None, Some(_)) if is_unproven => {
+                ("unknown", Some("its example has not run yet".to_owned()))
+            }
             (_, None, Some(_)) => (PRESENT, None),
             (Some(progress), _, _) => ("pulling", Some(progress.clone())),
             (None, Some(_), _) if self.pulls(&target) && state.failures == 0 => {
@@ -668,6 +697,15 @@ impl Inner {
             version: version.unwrap_or_default(),
         }
     }
+}
+
+/// Returns the entries that a node's record has whatever its languages are.
+fn marks_of(executor: &Executor) -> BTreeSet<String> {
+    let mut marks = BTreeSet::new();
+    if executor.is_native() {
+        marks.insert(NATIVE_MARK.to_owned());
+    }
+    marks
 }
 
 /// Returns the name of the base image that stands in for the missing image of a language.

@@ -67,7 +67,7 @@ impl Inner {
 
     /// Returns the version of a language whose image is present. Runs the version command if
     /// necessary.
-    async fn determine_version(&self, language: &Language) -> Option<String> {
+    pub(super) async fn determine_version(&self, language: &Language) -> Option<String> {
         let command = language.version_command.clone()?;
         let language = &self.as_here(language.clone());
         let Presence::Present(image) = self.executor.presence(language).await else {

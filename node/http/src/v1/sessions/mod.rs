@@ -167,6 +167,9 @@ pub async fn create(
         ..default
     };
     check_sudo(request.sudo, &settings)?;
+    if request.sudo == Some(true) {
+        client.sessions.check_sudo(&client.user, None)?;
+    }
     let first = Step {
         key,
         ..Step::of_calls(draft::added_files(request.files)?, None)
@@ -289,8 +292,12 @@ pub async fn change(
 ) -> Result<Json<Session>, ApiError> {
     let request: ChangeRequest = client.read(&headers, body).await?;
     let id = path(id)?;
-    if request.sudo.is_some() {
-        check_sudo(request.sudo, &client.session(&id).await?.settings)?;
+    if let Some(sudo) = request.sudo {
+        let settings = client.session(&id).await?.settings;
+        check_sudo(request.sudo, &settings)?;
+        if sudo {
+            client.sessions.check_sudo(&client.user, Some(&settings))?;
+        }
     }
     let edit = |settings: &mut SessionSettings| {
         if let Some(start) = &request.start {
