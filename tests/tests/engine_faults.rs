@@ -101,3 +101,44 @@ async fn dead_engine_disables_only_its_node() {
 async fn hanging_engine_disables_only_its_node() {
     an_engine_fails(EngineState::Hangs).await;
 }
+
+#[test]
+async fn cancelled_run_does_not_wait_for_a_hanging_engine() {
+    Engine::find().await;
+    let folder = tempfile::tempdir().expect("a folder");
+    let socket = EngineProxy::new(&folder.path().join("engine.sock"));
+    let (name, value) = socket.env();
+    let mut cluster = Cluster::start(Plan::new(Executor::Docker).nodes(1).env(&name, &value)).await;
+    let client = cluster.any().clone();
+    let session = client.post("/v1/sessions", "").await.expect(201);
+    let runs = format!("/v1/sessions/{}/runs", session["id"].as_str().unwrap());
+    let sleeper = json!({ "command": "touch kept; sleep 1000", "background": true });
+    let run = client.post_json(&runs, &sleeper).await.json();
+    let id = run["job"].as_str().unwrap_or_else(|| panic!("{run}"));
+    let wait = json!({ "command": "until [ -e kept ]; do sleep 0.1; done" });
+    client.post_json(&runs, &wait).await.expect(200);
+
+    socket.set(EngineState::Hangs);
+    client.delete(&format!("/v1/jobs/{id}")).await.expect(200);
+    let log = eventually("the attempt ends", async || {
+        let log = cluster.node(1).log();
+        match log
+            .lines()
+            .any(|line| line.contains(id) && line.contains("attempt ended"))
+        {
+            true => Ok(log),
+            false => Err(log),
+        }
+    })
+    .await;
+    assert!(!log.contains("attempt aborted"), "{log}");
+
+    socket.set(EngineState::Works);
+    cluster.ready().await;
+    let later = client
+        .post_json(&runs, &json!({ "command": "ls" }))
+        .await
+        .expect(200);
+    assert_eq!(later["stdout"], "kept\n", "{later}");
+    cluster.stop().await;
+}

@@ -128,6 +128,23 @@ pub(crate) fn is_cancelled() -> bool {
         .unwrap_or(false)
 }
 
+/// Runs work that reacts to `cancel` only if its machine or its engine responds. Drops it, and returns
+/// `None`, if it has not ended in the time that a sandbox gets to stop.
+pub async fn until_stop_timeout<T>(
+    work: impl Future<Output = T>,
+    cancel: &CancellationToken,
+) -> Option<T> {
+    let overdue = async {
+        cancel.cancelled().await;
+        sleep(STOP_TIMEOUT).await;
+    };
+    tokio::select! {
+        biased;
+        ended = work => Some(ended),
+        () = overdue => None,
+    }
+}
+
 /// Runs an attempt, and drops it if it passes its deadline or ignores `cancel`.
 ///
 /// # Errors

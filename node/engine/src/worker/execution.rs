@@ -173,11 +173,13 @@ impl Inner {
         Box::pin(search.find(&mut language, |_, _| false)).await;
 
         let needs = known.needs();
-        let mut obstacle = Box::pin(self.images.native_failure(&needs)).await;
-        if obstacle.is_none() && !self.images.has(&needs) {
-            obstacle = self.images.is_missing(&language).await;
-        }
-        if let Some(reason) = obstacle {
+        let obstacle = Box::pin(async {
+            match self.images.native_failure(&needs).await {
+                None if !self.images.has(&needs) => self.images.is_missing(&language).await,
+                failure => failure,
+            }
+        });
+        if let Some(Some(reason)) = search.cancel.run_until_cancelled(obstacle).await {
             return Err(format!(
                 "the {role}'s language {name} cannot run on node {node}: {reason}"
             ));
@@ -246,13 +248,16 @@ impl Inner {
             .as_ref()
             .map(|definition| definition.version);
         let needs = needed(spec.provider(), version).into_owned();
-        if let Some(reason) = Box::pin(self.native_obstacle(&spec, &needs)).await {
+        let obstacle = Box::pin(self.native_obstacle(&spec, &needs));
+        if let Some(Some(reason)) = cancel.run_until_cancelled(obstacle).await {
             return Report::Release(reason);
         }
         // The language may have been changed or removed since, and its image with it.
         if version.is_some()
             && !self.images.has(&needs)
-            && let Some(reason) = self.images.is_missing(&language).await
+            && let Some(Some(reason)) = cancel
+                .run_until_cancelled(self.images.is_missing(&language))
+                .await
         {
             return Report::Release(format!(
                 "what the language {} was when the job was accepted cannot run on node {}: {reason}",

@@ -44,7 +44,7 @@ impl Default for Vacated {
 pub(super) struct ImageSearch<'a> {
     worker: &'a Inner,
     attempt: Attempt,
-    cancel: &'a CancellationToken,
+    pub(super) cancel: &'a CancellationToken,
     /// Held once the attempt has vacated its slot.
     place: Option<SemaphorePermit<'a>>,
     /// The image that the job names and the one that it gets, if its result must name them.
@@ -75,7 +75,8 @@ impl<'a> ImageSearch<'a> {
     ) -> Option<Absence> {
         loop {
             let _step = Step::begin(PULL_TIMEOUT);
-            let absence = match self.worker.images.locate(language).await? {
+            let locating = self.worker.images.locate(language);
+            let absence = match self.cancel.run_until_cancelled(locating).await?? {
                 Location::Here { name, .. } => {
                     if own_images::successor(&language.image).as_ref() == Some(&name) {
                         self.replaced

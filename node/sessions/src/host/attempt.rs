@@ -115,10 +115,17 @@ impl Host {
             self.engine_failure(session).await;
             std::future::pending().await
         };
-        tokio::select! {
-            result = self.run_in(&in_use.0, (&assignment, &spec), task, streams, &cancel) => result,
+        let job = task.job;
+        let running = self.run_in(&in_use.0, (&assignment, &spec), task, streams, &cancel);
+        let ended = tokio::select! {
+            ended = deadline::until_stop_timeout(Box::pin(running), &cancel) => ended,
             never = watching => never,
-        }
+        };
+        // The machine stays. Its warden kills the run's process when it sees the closed channel.
+        ended.unwrap_or_else(|| {
+            in_use.0.activity().only_once.remove(&job);
+            Ok(cancelled)
+        })
     }
 
     /// Returns the machine of a session, which is started if necessary.

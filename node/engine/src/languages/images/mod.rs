@@ -317,7 +317,9 @@ impl ImageManager {
             .targets(&now)
             .into_iter()
             .find(|target| target.needs == needs)?;
-        let reason = self.is_missing(&target.language).await?;
+        let reason = cancel
+            .run_until_cancelled(self.is_missing(&target.language))
+            .await??;
         inner
             .states()
             .entry(inner.key(&target))
