@@ -21,6 +21,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::{Parser, ValueEnum};
+use quorun_tests::shim::Shim;
 use quorun_tests::{Cluster, Executor, Plan};
 use serde_json::{Value, json};
 
@@ -58,6 +59,9 @@ struct Args {
     /// Duration of the scenario `calm`, in seconds
     #[arg(long, default_value_t = 60)]
     calm_seconds: u64,
+    /// Time by which each sync of every node is delayed, in milliseconds
+    #[arg(long, default_value_t = 0)]
+    sync_ms: u64,
     /// Write all figures to this file, as JSON
     #[arg(long)]
     json: Option<PathBuf>,
@@ -209,6 +213,7 @@ async fn one(args: &Args, times: Times, what: What) -> Result<Vec<Figures>, Stri
         .arg(format!("--heartbeat-ms={}", times.heartbeat_ms))
         .arg(format!("--election-ms={}", times.election_ms));
     let mut cluster = Cluster::start(plan).await;
+    let _shims = delay_syncs(&mut cluster, Duration::from_millis(args.sync_ms)).await;
     cluster.all_work().await;
     if what == What::Worker {
         return rounds::worker(&mut cluster, args.rounds).await;
@@ -232,4 +237,23 @@ async fn one(args: &Args, times: Times, what: What) -> Result<Vec<Figures>, Stri
     cluster.agree().await;
     eprintln!("{jobs} jobs were accepted, and every one has its result once");
     Ok(figures)
+}
+
+/// Restarts all nodes with slow disks, unless the delay is zero.
+async fn delay_syncs(cluster: &mut Cluster, delay: Duration) -> Vec<Shim> {
+    let mut shims = Vec::new();
+    if delay.is_zero() {
+        return shims;
+    }
+    for node in cluster.nodes() {
+        let shim = Shim::new(&node.data().with_extension("shim"), node.data());
+        node.settings().env.extend(shim.env());
+        node.stop().await;
+        node.restart().await;
+        shims.push(shim);
+    }
+    for shim in &shims {
+        shim.sync_delay(delay);
+    }
+    shims
 }
