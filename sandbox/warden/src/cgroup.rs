@@ -1,9 +1,11 @@
 //! Counters that the kernel keeps for the container: CPU time of all its processes, memory in use,
-//! and kills for lack of memory.
+//! and kills for lack of memory. In a native sandbox, the supervisor keeps some of them instead.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+
+use crate::supervision::{self, Count};
 
 /// Mount point of the cgroup file system.
 const ROOT: &str = "/sys/fs/cgroup";
@@ -108,7 +110,7 @@ impl Cgroup {
 
     /// Returns the memory that cannot be reclaimed, in bytes.
     pub(crate) fn memory_bytes(&self) -> Option<u64> {
-        self.memory.as_ref()?.used()
+        supervision::count(Count::MemoryBytes).or_else(|| self.memory.as_ref()?.used())
     }
 
     /// Returns the memory that would be free if all processes ended, in bytes. Files in memory stay.
@@ -142,7 +144,9 @@ impl Cgroup {
 
     /// Returns the CPU time of everything that ever ran in the container, in microseconds.
     pub(crate) fn cpu_us(&self) -> Option<u64> {
-        let counter = self.cpu.as_ref()?;
+        let Some(counter) = &self.cpu else {
+            return supervision::count(Count::CpuUs);
+        };
         let value = counter.read()?;
         Some(match counter.format {
             // The value of version 1 is in nanoseconds.
@@ -154,12 +158,12 @@ impl Cgroup {
     /// Returns the number of processes and threads of the container. Those that have ended count
     /// until they are reaped.
     pub(crate) fn tasks(&self) -> Option<u64> {
-        self.tasks.as_ref()?.read()
+        supervision::count(Count::Tasks).or_else(|| self.tasks.as_ref()?.read())
     }
 
     /// Returns the number of processes of the container that were killed for lack of memory.
     pub(crate) fn oom_kills(&self) -> Option<u64> {
-        self.oom.as_ref()?.read()
+        supervision::count(Count::MemoryKills).or_else(|| self.oom.as_ref()?.read())
     }
 }
 

@@ -4,6 +4,9 @@ use std::os::unix::ffi::OsStringExt;
 
 use quorun_warden::protocol::{CPUS_VARIABLE, SOCKET_VARIABLE};
 
+/// User name that programs find in their environment.
+pub(crate) const USER_NAME: &str = "quorun";
+
 /// Name and value of a variable.
 pub(crate) type Variable = (String, Vec<u8>);
 
@@ -27,6 +30,20 @@ pub(crate) fn image_variables() -> Vec<Variable> {
         // A variable whose name is not UTF-8 is dropped.
         Some((name.into_string().ok()?, value.into_vec()))
     }))
+}
+
+/// Returns the variables of a native sandbox: those of the toolchains, which the node passes on, and
+/// the folders and the user under the names that they have in a container.
+pub(crate) fn native_variables() -> Vec<Variable> {
+    let own = [
+        ("HOME", "/box"),
+        ("TMPDIR", "/tmp"),
+        ("USER", USER_NAME),
+        ("LOGNAME", USER_NAME),
+    ];
+    let mut variables = image_variables();
+    variables.extend(own.map(|(name, value)| (name.to_owned(), value.into())));
+    variables
 }
 
 fn without_job_specific(variables: impl Iterator<Item = Variable>) -> Vec<Variable> {

@@ -10,6 +10,8 @@
 //! The warden installs the filter for itself once, at its start, and the programs that it starts
 //! inherit it. Otherwise the kernel would have to check and compile the filter again for each job.
 
+pub(crate) mod native;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::{FromRawFd, OwnedFd};
@@ -321,9 +323,12 @@ fn intercepted() -> Result<Rules, seccompiler::Error> {
 
 /// Makes some calls of this thread and its descendants wait for an answer on the returned descriptor.
 pub(crate) fn intercept() -> io::Result<OwnedFd> {
+    listen(intercepted().map_err(io::Error::other)?)
+}
+
+fn listen(rules: Rules) -> io::Result<OwnedFd> {
     // The library lacks this action.
-    let code = intercepted().and_then(|rules| program(rules, SeccompAction::Trace(0)));
-    let mut code = code.map_err(io::Error::other)?;
+    let mut code = program(rules, SeccompAction::Trace(0)).map_err(io::Error::other)?;
     for instruction in &mut code {
         if instruction.k == libc::SECCOMP_RET_TRACE {
             instruction.k = libc::SECCOMP_RET_USER_NOTIF;
@@ -448,8 +453,13 @@ fn program(rules: Rules, action: SeccompAction) -> Result<BpfProgram, seccompile
 /// so a list of numbers does not match them.
 #[cfg(target_arch = "x86_64")]
 fn no_x32() -> BpfProgram {
-    use seccompiler::sock_filter;
     const X32_BIT: u32 = 0x4000_0000;
+    missing_from(X32_BIT)
+}
+
+/// Returns a filter with which all calls from this number on are missing.
+fn missing_from(number: u32) -> BpfProgram {
+    use seccompiler::sock_filter;
     const ALLOW: u32 = 0x7fff_0000;
     const ERRNO: u32 = 0x0005_0000;
     let load = libc::BPF_LD | libc::BPF_W | libc::BPF_ABS;
@@ -464,7 +474,7 @@ fn no_x32() -> BpfProgram {
     vec![
         // The call's number is the first field of the filter's input.
         instruction(load, 0, 0, 0),
-        instruction(jump, 0, 1, X32_BIT),
+        instruction(jump, 0, 1, number),
         instruction(give, 0, 0, ERRNO | libc::ENOSYS.cast_unsigned()),
         instruction(give, 0, 0, ALLOW),
     ]

@@ -6,7 +6,8 @@
 //! process can: the job runs as the same user, and its processes are found by descent.
 //! [`quorun_warden::protocol`] describes its requests and events.
 //!
-//! The same program is the warden of a session, which works differently: see `machine`.
+//! The same program is the warden of a session, which works differently: see `machine`. It is
+//! also the `supervisor`, which stands in for the container of either (the `native` executor).
 
 mod archive;
 mod cgroup;
@@ -15,6 +16,7 @@ mod environment;
 mod files;
 mod filter;
 mod gvisor;
+mod intercepted;
 mod kernel_file;
 mod largest_process;
 mod machine;
@@ -32,8 +34,11 @@ mod spawn;
 mod stdin_buffer;
 mod stdin_file;
 mod step;
+mod supervision;
+mod supervisor;
 mod template;
 mod terminal;
+mod trace;
 mod user;
 mod warden;
 mod zygote;
@@ -41,7 +46,7 @@ mod zygote;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    if let Some(code) = machine::main() {
+    if let Some(code) = supervisor::main().or_else(machine::main) {
         return code;
     }
     memory::bound_free_blocks();

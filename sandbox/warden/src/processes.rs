@@ -7,6 +7,8 @@ use std::io::{self, Read as _};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitOptions};
 
+use crate::supervision;
+
 /// Resources that the job's living processes use at one moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Sample {
@@ -95,6 +97,34 @@ pub(crate) fn read_kernel_file(path: &str) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
+/// The file `status` of a thread in `/proc`. All its fields are empty once the thread is gone.
+pub(crate) struct Status(String);
+
+impl Status {
+    pub(crate) fn of(tid: i32) -> Self {
+        Self(read_kernel_file(&format!("/proc/{tid}/task/{tid}/status")))
+    }
+
+    pub(crate) fn exists(&self) -> bool {
+        !self.0.is_empty()
+    }
+
+    pub(crate) fn field(&self, name: &str) -> &str {
+        field_of(&self.0, name)
+    }
+
+    /// Returns a field as a number, or 0. Sizes are in KiB.
+    pub(crate) fn number(&self, name: &str) -> u64 {
+        self.field(name).parse().unwrap_or(0)
+    }
+}
+
+/// Returns the value in the line of a file of `/proc` that begins with `name`, without its unit.
+pub(crate) fn field_of<'a>(text: &'a str, name: &str) -> &'a str {
+    let value = text.lines().find_map(|line| line.strip_prefix(name));
+    value.unwrap_or_default().trim_end_matches(" kB").trim()
+}
+
 /// Returns the resident memory of a process without file pages, in bytes, or 0 if it cannot be read.
 /// `None` stands for the warden itself.
 pub(crate) fn memory_bytes(pid: Option<Pid>) -> u64 {
@@ -163,6 +193,9 @@ pub(crate) fn kill_all(contained: bool) {
         }
         return;
     }
+    if supervision::is_on() {
+        return supervision::kill_all();
+    }
     let own_group = rustix::process::getpgrp();
     for pid in descendants() {
         let Some(target) = Pid::from_raw(pid) else {
@@ -229,11 +262,11 @@ pub(crate) fn setting(name: libc::c_int) -> u64 {
     u64::try_from(value).unwrap_or(1).max(1)
 }
 
-/// Returns the process ids that /proc lists, except those of the warden and its templates. In a
-/// container there should be none between two jobs.
+/// Returns the processes of the sandbox, except the warden and its templates. There should be none
+/// between two jobs.
 pub(crate) fn others(templates: &[Pid]) -> io::Result<Vec<i32>> {
     let own = std::process::id().cast_signed();
-    let mut pids = all_pids()?;
+    let mut pids = if own == 1 { all_pids()? } else { descendants() };
     pids.retain(|pid| *pid != own && !is_among(*pid, templates));
     Ok(pids)
 }
@@ -251,6 +284,9 @@ fn all_pids() -> io::Result<Vec<i32>> {
 
 /// Returns all living processes that descend from this one.
 pub(crate) fn descendants() -> Vec<i32> {
+    if supervision::is_on() {
+        return supervision::processes();
+    }
     let own = std::process::id().cast_signed();
     let mut found = Vec::new();
     let mut waiting = vec![own];

@@ -45,6 +45,7 @@ pub mod channels;
 mod frame;
 pub mod handover;
 pub mod machine;
+pub mod native;
 pub mod network;
 
 use std::fmt;
@@ -55,7 +56,7 @@ pub use frame::{Decoder, FrameError, HEADER, MAX_FRAME, encode};
 use network::Traffic;
 
 /// Version of the protocol. It changes whenever one of its types changes.
-pub const VERSION: u32 = 16;
+pub const VERSION: u32 = 17;
 
 /// Environment variable with a token and the path of a socket, separated by a blank. The warden sends
 /// the token there, and receives a connection ([`handover`]) that it uses in place of its stdin and
@@ -440,7 +441,8 @@ pub struct Ready {
     pub version: u32,
     /// Process id of the warden in its own PID namespace.
     pub pid: u32,
-    /// `true` if the warden is PID 1 of a container and gives every job a user of its own.
+    /// `true` if the warden is PID 1 of a container and gives every job a user of its own, or has a
+    /// supervisor.
     pub contained: bool,
     /// `true` if CPU time is measured by the cgroup.
     pub cgroup_cpu: bool,
@@ -530,8 +532,7 @@ pub enum LimitHit {
     Memory,
     /// More output than [`Limits::printed_bytes`].
     Output,
-    /// Number of processes. Reported only outside a container, where the kernel does not enforce
-    /// the limit.
+    /// Number of processes. Reported only by the process executor, where nothing refuses a fork.
     Processes,
     /// More than [`network::most_sockets`].
     Sockets,
@@ -539,6 +540,8 @@ pub enum LimitHit {
     Cancelled,
     /// Not a limit of the job: the step has waited for a processor for more than [`most_delay_us`].
     Delay,
+    /// Size or number of files. Reported only in a [`native`] sandbox, whose folders cannot be full.
+    Disk,
 }
 
 /// Reason why a program could not be started.

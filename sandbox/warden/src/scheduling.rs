@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use rustix::process::Pid;
 
 use crate::processes::{descendants, is_among, read_kernel_file};
+use crate::supervision::{self, Count};
 
 fn of_step(templates: &[Pid]) -> impl Iterator<Item = i32> {
     descendants()
@@ -14,7 +15,12 @@ fn of_step(templates: &[Pid]) -> impl Iterator<Item = i32> {
 
 /// Returns whether a thread of the step runs or waits for a processor.
 pub(crate) fn is_runnable(templates: &[Pid]) -> bool {
-    of_step(templates).any(has_runnable_thread)
+    of_step(templates).any(has_runnable_thread) || waits_for_supervisor()
+}
+
+/// Returns whether a thread waits until the supervisor has looked at its call.
+fn waits_for_supervisor() -> bool {
+    supervision::count(Count::Waiting) > Some(0)
 }
 
 pub(crate) fn has_runnable_thread(pid: i32) -> bool {
@@ -92,7 +98,7 @@ pub(crate) fn is_busy(templates: &[Pid]) -> bool {
         }
         waits += &read_kernel_file(&format!("/proc/{pid}/wchan"));
     }
-    waits.contains("nanosleep") && !waits.contains("pipe_")
+    waits.contains("nanosleep") && !waits.contains("pipe_") || waits_for_supervisor()
 }
 
 #[cfg(test)]

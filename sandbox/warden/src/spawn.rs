@@ -15,7 +15,8 @@ use quorun_warden::protocol::{StartError, Step, WindowSize};
 use rustix::process::Pid;
 
 use crate::confinement::Confinement;
-use crate::environment::Variable;
+use crate::environment::{USER_NAME, Variable};
+use crate::filter::native::Restriction;
 use crate::memory::{self, ForkExclusion};
 use crate::user::User;
 
@@ -26,9 +27,6 @@ pub(crate) use streams::{high, high_pipe};
 
 /// Limit that no program reaches, in microseconds.
 pub(crate) const UNLIMITED_CPU_US: u64 = u64::MAX / 4;
-
-/// User name that programs find in their environment.
-const USER_NAME: &[u8] = b"quorun";
 
 /// Environment in which a program runs, in addition to what its step defines.
 #[derive(Clone, Copy, Debug)]
@@ -49,6 +47,7 @@ pub(crate) struct SpawnContext<'a> {
     pub(crate) user: Option<User>,
     pub(crate) contained: bool,
     pub(crate) confinement: Option<&'a Confinement>,
+    pub(crate) restriction: Option<&'a Restriction>,
 }
 
 /// A program that has been started, and the warden's ends of its stdin, stdout and stderr.
@@ -103,6 +102,7 @@ pub(crate) fn spawn(
         user: context.user,
         contained: context.contained,
         confinement: context.confinement,
+        restriction: context.restriction,
         ignored_signals: &IGNORED_SIGNALS,
         parent: rustix::process::getpid(),
         limits: rlimits(&step.limits, context.user.is_some()),
@@ -255,7 +255,7 @@ impl ExecArguments {
         ]);
         if context.user.is_some() {
             // The image's user database does not contain this user.
-            environment.extend([("USER", USER_NAME), ("LOGNAME", USER_NAME)]);
+            environment.extend(["USER", "LOGNAME"].map(|name| (name, USER_NAME.as_bytes())));
         }
         for (name, value) in context.image {
             environment.insert(name, value.as_slice());

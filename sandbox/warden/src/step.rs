@@ -15,6 +15,7 @@ use crate::processes::{self, Reaped};
 use crate::scheduling::Delay;
 use crate::spawn::Started;
 use crate::stdin_buffer::StdinBuffer;
+use crate::supervision::{self, Count};
 use crate::user::User;
 use crate::{gvisor, scheduling, socket_count, terminal};
 
@@ -345,12 +346,12 @@ impl RunningStep {
             return self.stop(LimitHit::Memory, meters);
         }
         // Nothing has grown yet at the start, and most programs end before the second check.
-        if meters.contained && now > self.started {
+        if (meters.contained || supervision::is_on()) && now > self.started {
             let is_limited_here = self.kind == StepKind::Run || gvisor::is_kernel();
             if is_limited_here && self.largest.sample(&meters.templates) {
                 return self.stop(LimitHit::Memory, meters);
             }
-            if socket_count::exceeds(most_sockets(self.limits.memory_kb)) {
+            if meters.contained && socket_count::exceeds(most_sockets(self.limits.memory_kb)) {
                 return self.stop(LimitHit::Sockets, meters);
             }
         }
@@ -437,6 +438,11 @@ impl RunningStep {
             Some(LimitHit::Cancelled) => Some(LimitHit::Cancelled),
             _ if self.killed_for_memory(meters) => Some(LimitHit::Memory),
             Some(limit) => Some(limit),
+            None if signal == Some(libc::SIGKILL)
+                && supervision::count(Count::DiskKills) > Some(0) =>
+            {
+                Some(LimitHit::Disk)
+            }
             None if self.largest.was_exceeded(self.peak_kb) => Some(LimitHit::Memory),
             None if self.has_printed_too_much() => Some(LimitHit::Output),
             None if cpu_us > self.limits.cpu_us => Some(LimitHit::Cpu),
@@ -476,14 +482,9 @@ pub(crate) struct StartCounters {
 
 impl StartCounters {
     pub(crate) fn now(meters: &Meters) -> Self {
-        let (cpu, oom) = if meters.contained {
-            (meters.cgroup.cpu_us(), meters.cgroup.oom_kills())
-        } else {
-            (None, None)
-        };
         Self {
-            cgroup_cpu_us: cpu,
-            oom_kills: oom,
+            cgroup_cpu_us: meters.cgroup.cpu_us(),
+            oom_kills: meters.cgroup.oom_kills(),
             gvisor_kb: gvisor::memory_kb(),
             own_cpu_us: meters.own_cpu_us(),
             started: Instant::now(),

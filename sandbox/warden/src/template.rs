@@ -6,7 +6,8 @@
 //! - It is started in an empty box, and never receives anything of a job but the command and the
 //!   environment of a program that it forks. It deletes them at once.
 //! - It runs as a user that no job has. It is not dumpable, so no job can read its memory or its
-//!   descriptors. Its only capabilities let a program's process change to the job's user.
+//!   descriptors. Its only capabilities let a program's process change to the job's user. In a native
+//!   sandbox all have one user, and the supervisor keeps programs away from it.
 //! - A program's process is a child of the warden, not of the template. Before it runs the program,
 //!   it takes the same steps as one that the warden starts itself (`sandbox/image/zygote`).
 //! - The process for the next program may be forked ahead. Such a spare knows nothing of any job, and
@@ -301,7 +302,7 @@ impl Template {
         let text = [folder, arguments, environment].concat();
         let user = context.user.map_or(0, |User(uid)| uid.into());
         let mut numbers = vec![user, launch.has_terminal().into()];
-        for limit in rlimits(&step.limits, true) {
+        for limit in rlimits(&step.limits, context.user.is_some()) {
             let value = |value: Option<u64>| value.unwrap_or(u64::MAX);
             numbers.extend(limit.map_or([u64::MAX; 3], |(resource, limit)| {
                 [resource as u64, value(limit.current), value(limit.maximum)]

@@ -30,6 +30,7 @@ use crate::confinement::Confinement;
 use crate::environment::{self, Variable};
 use crate::files;
 use crate::filter::Filter;
+use crate::filter::native::Restriction;
 use crate::gvisor;
 use crate::options::Options;
 use crate::pattern;
@@ -38,6 +39,7 @@ use crate::remains::InitialResources;
 use crate::stdin_buffer::StdinBuffer;
 use crate::stdin_file::StdinFile;
 use crate::step::{Meters, RunningStep};
+use crate::supervision;
 use crate::template::Template;
 use crate::terminal;
 use crate::user::User;
@@ -65,6 +67,7 @@ pub(crate) struct Warden {
     image: Vec<Variable>,
     next_uid: Option<u32>,
     confinement: Option<Confinement>,
+    restriction: Option<Restriction>,
     signals: OwnedFd,
     decoder: Decoder,
     /// Descriptors that have come with [`Request::Pipes`].
@@ -156,17 +159,9 @@ impl Warden {
             // Make orphaned processes children of the warden instead of the machine's init.
             rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
         }
-        // Protect the warden's memory and descriptors, even from processes of the same user.
-        rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)?;
-        let filtered = Filter::new()
-            .map_err(io::Error::other)
-            .and_then(|filter| Ok(filter.install()?));
-        match filtered {
-            Err(error) if options.contained => return Err(error),
-            // Without a container nothing is isolated in any case, and emulators do not support
-            // filters.
-            Err(error) => eprintln!("quorun-warden: no filter of system calls: {error}"),
-            Ok(()) => {}
+        // A supervisor has done both in its own way.
+        if !supervision::is_on() {
+            protect_and_filter(options.contained)?;
         }
         if options.contained {
             terminal::forbid_new_terminals();
@@ -189,6 +184,11 @@ impl Warden {
                 }
             }
             initial = InitialResources::now(&folders, &cgroup)?;
+        }
+        let restriction = Restriction::of_sandbox()?;
+        if restriction.is_some() {
+            image = environment::native_variables();
+            folders.push(options.tmp.with_file_name(protocol::native::SHARED_MEMORY));
         }
         if let Some(network) = &network {
             image.extend(network.variables()?);
@@ -219,6 +219,7 @@ impl Warden {
             image,
             next_uid,
             confinement,
+            restriction,
             signals,
             decoder: Decoder::default(),
             pipes: Vec::new(),
@@ -240,7 +241,7 @@ impl Warden {
         warden.send(&Event::Ready(Ready {
             version: protocol::VERSION,
             pid: std::process::id(),
-            contained: warden.options.uids.is_some(),
+            contained: warden.options.uids.is_some() || warden.restriction.is_some(),
             cgroup_cpu: warden.meters.cgroup.cpu_us().is_some(),
             cgroup_memory: warden.meters.cgroup.oom_kills().is_some(),
             gvisor: gvisor::is_kernel(),
@@ -616,6 +617,23 @@ impl Job {
             Some(active) if active.kind == StepKind::Run => &mut active.stdin,
             _ => &mut self.stdin,
         }
+    }
+}
+
+/// Protects the warden's memory and descriptors, even from processes of the same user, and installs
+/// the filter that its programs inherit.
+fn protect_and_filter(is_contained: bool) -> io::Result<()> {
+    rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)?;
+    let filtered = Filter::new()
+        .map_err(io::Error::other)
+        .and_then(|filter| Ok(filter.install()?));
+    match filtered {
+        // Without a container nothing is isolated in any case, and emulators do not support filters.
+        Err(error) if !is_contained => {
+            eprintln!("quorun-warden: no filter of system calls: {error}");
+            Ok(())
+        }
+        filtered => filtered,
     }
 }
 

@@ -148,9 +148,10 @@ static void prepare(void) {
     for (int i = 0; i < REPORT; i++)
         if (dup2(descriptors[i], i) < 0) fail(REDIRECT);
     if (request.has_terminal && ioctl(0, TIOCSCTTY, 0)) fail(REDIRECT);
-    if (prctl(PR_SET_DUMPABLE, 1) || write_oom_score()) fail(OOM_SCORE);
+    /* In a native sandbox there is one user, and the score is inherited. */
+    if (request.user && (prctl(PR_SET_DUMPABLE, 1) || write_oom_score())) fail(OOM_SCORE);
     if (set_limits()) fail(LIMITS);
-    if (change_user()) fail(USER);
+    if (request.user && change_user()) fail(USER);
     if (prctl(PR_SET_PDEATHSIG, SIGKILL)) fail(PARENT);
     if (chdir(request.text)) fail(FOLDER);
     if (close_others()) fail(DESCRIPTORS);

@@ -13,17 +13,16 @@
 //! A program can change its memory and its descriptors while a call waits. So no limit depends on these,
 //! and the warden does nothing for a program that the program could not do.
 
-use std::fs::File;
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::sync::Arc;
 
-use rustix::io::Errno;
 use tokio::sync::{mpsc, oneshot};
 
 use super::set_id;
 use crate::filter::{self, Filter};
 use crate::gvisor;
+use crate::intercepted::Intercepted;
 use crate::processes::read_kernel_file;
 
 /// Number of received calls from which further ones stay with the kernel.
@@ -33,13 +32,6 @@ const SYNC_WAKE_UP: libc::c_ulong = 1;
 
 /// Source of the calls.
 pub(super) struct Listener(mpsc::Receiver<Intercepted>);
-
-/// A call whose thread waits. Dropping it lets the kernel carry it out, unless it has got a result.
-pub(super) struct Intercepted {
-    listener: Arc<OwnedFd>,
-    call: libc::seccomp_notif,
-    result: Option<Result<i64, Errno>>,
-}
 
 impl Listener {
     /// Installs the filter for this thread and the processes that it starts. Returns `None` if the kernel
@@ -91,94 +83,13 @@ fn receive(
             SYNC_WAKE_UP,
         )
     };
-    loop {
-        // SAFETY: the structure consists of integers, and is the one that this request fills.
-        let call = unsafe {
-            let mut call: libc::seccomp_notif = std::mem::zeroed();
-            let result = libc::ioctl(descriptor, libc::SECCOMP_IOCTL_NOTIF_RECV, &raw mut call);
-            (result == 0).then_some(call)
-        };
-        let Some(call) = call else {
-            match Errno::from_io_error(&io::Error::last_os_error()) {
-                // A signal has withdrawn the call, or was for the warden.
-                Some(Errno::NOENT | Errno::INTR) => continue,
-                _ => return,
-            }
-        };
-        let call = Intercepted {
-            listener: Arc::clone(listener),
-            call,
-            result: None,
-        };
+    while let Some(call) = Intercepted::receive(listener) {
         if filter::LINKS.contains(&call.number()) {
             note_link(&call);
         } else if received.blocking_send(call).is_err() {
             return;
         }
     }
-}
-
-impl Intercepted {
-    pub(super) fn number(&self) -> libc::c_long {
-        self.call.data.nr.into()
-    }
-
-    pub(super) const fn arguments(&self) -> [u64; 6] {
-        self.call.data.args
-    }
-
-    pub(super) const fn tid(&self) -> u32 {
-        self.call.pid
-    }
-
-    /// Opens the memory of its process.
-    pub(super) fn memory(&self) -> io::Result<File> {
-        let path = format!("/proc/{}/mem", self.tid());
-        let memory = File::options().read(true).write(true).open(path)?;
-        self.check_waiting().map(|()| memory)
-    }
-
-    /// Returns an error if the thread no longer waits. Its ID may be that of another one then.
-    pub(super) fn check_waiting(&self) -> io::Result<()> {
-        let listener = self.listener.as_raw_fd();
-        let request = libc::SECCOMP_IOCTL_NOTIF_ID_VALID;
-        // SAFETY: the pointer is to a live value of the type that this request reads.
-        match unsafe { libc::ioctl(listener, request, &raw const self.call.id) } {
-            0 => Ok(()),
-            _ => Err(io::Error::last_os_error()),
-        }
-    }
-
-    /// Ends the call with a result, without the kernel.
-    pub(super) fn finish(mut self, result: Result<i64, Errno>) {
-        self.result = Some(result);
-    }
-}
-
-impl Drop for Intercepted {
-    fn drop(&mut self) {
-        let mut answer = libc::seccomp_notif_resp {
-            id: self.call.id,
-            val: 0,
-            error: 0,
-            flags: 0,
-        };
-        match self.result {
-            None => answer.flags = libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32,
-            Some(Ok(value)) => answer.val = value,
-            Some(Err(errno)) => answer.error = -errno.raw_os_error(),
-        }
-        let listener = self.listener.as_raw_fd();
-        // SAFETY: the pointer is to a live value of the type that this request reads.
-        unsafe { libc::ioctl(listener, libc::SECCOMP_IOCTL_NOTIF_SEND, &raw mut answer) };
-    }
-}
-
-/// Returns a field of a thread's `status` in `/proc`, or nothing if the thread has ended.
-pub(super) fn status_field(tid: u32, name: &str) -> String {
-    let status = read_kernel_file(&format!("/proc/{tid}/status"));
-    let value = status.lines().find_map(|line| line.strip_prefix(name));
-    value.unwrap_or_default().trim().to_owned()
 }
 
 pub(super) fn linux_version() -> Option<(u32, u32)> {

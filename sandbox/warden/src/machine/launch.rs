@@ -23,6 +23,7 @@ use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process_group};
 use super::accounts::Account;
 use super::{build, file_calls};
 use crate::filter::Filter;
+use crate::filter::native::Restriction;
 use crate::options::DEFAULT_PATH;
 
 /// Size up to which a command is an argument of the shell, in bytes. Linux allows 128 KiB.
@@ -67,6 +68,7 @@ pub(super) fn main(mode: Mode, root: &Path) -> io::Result<u8> {
     socket.read_exact(&mut bytes)?;
     let launch: Launch = postcard::from_bytes(&bytes).map_err(io::Error::other)?;
     let entered = enter(&launch, mode, root);
+    let root = restrict(root)?;
     if let (Program::File(call), Ok(_)) = (&launch.program, &entered) {
         socket.write_all(b"\n")?;
         return Ok(file_calls::main(root, call));
@@ -87,6 +89,16 @@ pub(super) fn main(mode: Mode, root: &Path) -> io::Result<u8> {
     let error = command.exec();
     eprintln!("{}: {error}", command.get_program().display());
     Ok(126)
+}
+
+/// Restricts this process if its sandbox is native. Returns the session's root as it sees it then.
+fn restrict(root: &Path) -> io::Result<&Path> {
+    let Some(restriction) = Restriction::of_sandbox()? else {
+        return Ok(root);
+    };
+    fs::write("/proc/self/oom_score_adj", "1000")?;
+    restriction.enter()?;
+    Ok(Path::new("/"))
 }
 
 /// Takes on the terminal, the limits and the user of the process.
@@ -121,12 +133,18 @@ fn enter(launch: &Launch, mode: Mode, root: &Path) -> io::Result<Account> {
     limit_core_files(root)?;
     let name = &launch.user;
     if root != Path::new("/") {
+        let (executor, home) = match crate::supervision::is_on() {
+            true => ("native", HOME.to_owned()),
+            false => (
+                "process",
+                file_calls::resolve(root, HOME).display().to_string(),
+            ),
+        };
         if name != USER {
             return Err(io::Error::other(format!(
-                "user: the process executor cannot run anything as {name:?}"
+                "user: the {executor} executor cannot run anything as {name:?}"
             )));
         }
-        let home = file_calls::resolve(root, HOME).display().to_string();
         return Ok(Account {
             name: name.clone(),
             uid: 0,

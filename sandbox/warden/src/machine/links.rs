@@ -18,8 +18,8 @@ use std::time::{Duration, Instant};
 use quorun_warden::checkpoint::MAX_PATH;
 use rustix::fs::{Mode, OFlags, ResolveFlags, openat2};
 
-use super::intercept::Intercepted;
 use crate::filter;
+use crate::intercepted::Intercepted;
 use crate::processes::read_kernel_file;
 
 /// Number of calls whose sources are looked up between two searches for changes. Beyond it, any file

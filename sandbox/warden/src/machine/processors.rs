@@ -11,7 +11,8 @@ use std::sync::LazyLock;
 
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 
-use super::intercept::{Intercepted, status_field};
+use crate::intercepted::Intercepted;
+use crate::processes::Status;
 
 /// Returns `count` of these processors. Machines choose differently, because a program may bind its
 /// threads to those that it sees.
@@ -28,7 +29,8 @@ pub(super) fn show(call: Intercepted, count: usize) -> io::Result<()> {
         0 => call.tid(),
         other => other,
     };
-    let text = status_field(tid, "Cpus_allowed:");
+    let status = Status::of(tid.cast_signed());
+    let text = status.field("Cpus_allowed:");
     let digits = Vec::from_iter(text.chars().rev().filter_map(|digit| digit.to_digit(16)));
     let is_allowed = |cpu: &usize| (digits[cpu / 4] >> (cpu % 4)) & 1 == 1;
     let allowed = Vec::from_iter((0..4 * digits.len()).filter(is_allowed));

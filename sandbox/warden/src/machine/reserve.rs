@@ -12,8 +12,8 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until};
 
 use super::disk::DiskThread;
-use super::intercept::Intercepted;
 use super::state::Machine;
+use crate::intercepted::Intercepted;
 
 /// Space that is granted without a new measurement of the disk, in bytes.
 const UNMEASURED: u64 = 16 << 20;

@@ -29,7 +29,7 @@ use super::state::Machine;
 use super::{prepare, process, processors, set_id, size, sockets, sudo, table};
 use crate::cgroup::Cgroup;
 use crate::filter::Filter;
-use crate::{gvisor, processes};
+use crate::{gvisor, processes, supervision};
 
 /// Interval at which limits are checked while programs work, and while they do not.
 const CHECK_EVERY: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(1)];
@@ -115,12 +115,12 @@ fn protect_threads() -> io::Result<()> {
 }
 
 async fn serve(mut machine: Machine, wire: Option<io::Result<Wire>>) -> io::Result<()> {
-    let proxy = TcpListener::bind((
-        Ipv4Addr::LOCALHOST,
-        if machine.is_contained { PROXY_PORT } else { 0 },
-    ))
-    .await?;
-    machine.proxy_port = proxy.local_addr()?.port();
+    let mut proxy = None;
+    if !supervision::is_on() {
+        let port = if machine.is_contained { PROXY_PORT } else { 0 };
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
+        machine.proxy_port = proxy.insert(listener).local_addr()?.port();
+    }
     let mut ended = signal(SignalKind::child())?;
     let (stdin, stdout) = (
         Descriptor::new(io::stdin().as_fd().try_clone_to_owned()?)?,
@@ -150,7 +150,7 @@ async fn serve(mut machine: Machine, wire: Option<io::Result<Wire>>) -> io::Resu
     let ready = Ready {
         version: VERSION,
         pid: std::process::id(),
-        contained: machine.is_contained,
+        contained: machine.is_contained || supervision::is_on(),
         cgroup_cpu: machine.cgroup.cpu_us().is_some(),
         cgroup_memory: machine.cgroup.oom_kills().is_some(),
         gvisor: gvisor::is_kernel(),
@@ -163,7 +163,9 @@ async fn serve(mut machine: Machine, wire: Option<io::Result<Wire>>) -> io::Resu
     let machine = Rc::new(machine);
     let network = Rc::new(Network::new(node, wire));
     let reservations = Rc::new(Reservations::new(Rc::clone(&machine), disk.clone()));
-    spawn_local(Rc::clone(&network).serve_proxy(proxy, machine.is_contained));
+    if let Some(proxy) = proxy {
+        spawn_local(Rc::clone(&network).serve_proxy(proxy, machine.is_contained));
+    }
     let answering = async {
         loop {
             tokio::select! {
@@ -215,6 +217,10 @@ async fn answer(
                 .sender
                 .send(&known.map(|signal| table::signal(pid, signal, with_children)))
                 .await
+        }
+        Call::Connect(_) if supervision::is_on() => {
+            let refusal = "a session of the native executor has no ports";
+            channel.sender.send(&Err::<(), _>(refusal)).await
         }
         Call::Connect(port) => {
             let addresses = [
@@ -361,7 +367,7 @@ async fn guard(machine: &Machine, disk: &DiskThread) -> io::Result<()> {
             seen = used;
             was_working = true;
             has_worked.notify_one();
-            if !machine.is_contained {
+            if used.is_none() && !machine.is_contained {
                 sleep(CHECK_EVERY[1]).await;
             }
         }

@@ -1,4 +1,5 @@
-//! Limits on the memory and the processes of a machine in [gVisor](crate::gvisor).
+//! Limits on the memory and the processes of a machine in [gVisor](crate::gvisor), or under a
+//! supervisor.
 
 use std::io;
 use std::time::Duration;
@@ -9,6 +10,7 @@ use tokio::time::{sleep, timeout};
 use super::state::Machine;
 use super::table;
 use crate::gvisor;
+use crate::supervision::{self, Size};
 
 /// Shortest and longest interval between two measurements, in microseconds.
 const MEASURE_EVERY: [u64; 2] = [20_000, 1_000_000];
@@ -16,6 +18,16 @@ const MEASURE_EVERY: [u64; 2] = [20_000, 1_000_000];
 const KILL_GRACE: Duration = Duration::from_millis(250);
 
 pub(super) fn set(machine: &Machine, memory_kb: u64, tasks: u32) -> io::Result<()> {
+    if supervision::is_on() {
+        // The thread of the disk measures the files.
+        supervision::limit(Some(Size {
+            memory_kb,
+            tasks: tasks.into(),
+            disk_kb: None,
+        }));
+        return Ok(());
+    }
+
     machine.memory_limit_kb.set(Some(memory_kb));
     machine.resized.notify_one();
     std::fs::write("/sys/fs/cgroup/pids/pids.max", tasks.to_string())

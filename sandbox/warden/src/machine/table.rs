@@ -17,10 +17,7 @@ const COMMAND: usize = 200;
 const DELETED: &[u8] = b" (deleted)";
 
 fn pids() -> Vec<i32> {
-    match std::process::id() {
-        1 => processes::others(&[]).unwrap_or_default(),
-        _ => processes::descendants(),
-    }
+    processes::others(&[]).unwrap_or_default()
 }
 
 /// Returns the IDs of all threads of programs.

@@ -13,6 +13,7 @@ use rustix::thread::{CapabilitySet, CapabilitySets};
 
 use super::{ExecArguments, ExtraDescriptor, User};
 use crate::confinement::Confinement;
+use crate::filter::native::Restriction;
 use crate::gvisor;
 
 /// Stages between fork and exec that can fail.
@@ -113,6 +114,7 @@ pub(super) struct ChildSetup<'a> {
     pub(super) user: Option<User>,
     pub(super) contained: bool,
     pub(super) confinement: Option<&'a Confinement>,
+    pub(super) restriction: Option<&'a Restriction>,
     pub(super) ignored_signals: &'a [libc::c_int],
     pub(super) parent: Pid,
     pub(super) limits: Rlimits,
@@ -177,6 +179,9 @@ impl ChildSetup<'_> {
         }
         rustix::process::chdir(self.exec.work.as_c_str()).map_err(at(Stage::Folder))?;
         rustix::thread::set_no_new_privs(true).map_err(at(Stage::Privileges))?;
+        if let Some(restriction) = self.restriction {
+            restriction.enter().map_err(at(Stage::Privileges))?;
+        }
         close_descriptors().map_err(at(Stage::Descriptors))?;
         for extra in self.extra {
             // SAFETY: a descriptor with the target's number is a copy of one of the warden's, which

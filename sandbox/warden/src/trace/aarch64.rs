@@ -10,18 +10,18 @@
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 
+use super::Registers;
 use super::calls::Call;
-use super::trace::Registers;
 
 /// The kernel has decided about a restart before the stop, so no result causes one.
-pub(super) const RESTARTS_AFTER_STOP: bool = false;
+pub(crate) const RESTARTS_AFTER_STOP: bool = false;
 /// The instruction `svc #0`.
 const SVC: [u8; 4] = 0xd400_0001_u32.to_le_bytes();
 /// Sizes that the frame of a signal stays within, with and without large vector registers, in bytes.
 const FRAME_SIZES: [usize; 3] = [16 << 10, 8 << 10, 4688];
 
 /// Returns the call from which a thread is returning, if it is one that a pause can disturb.
-pub(super) fn call(tid: i32, registers: &Registers) -> Option<Call> {
+pub(crate) fn call(tid: i32, registers: &Registers) -> Option<Call> {
     let number = registers.regs[8].cast_signed();
     let kinds = descriptor_kinds(number)?;
     let memory = File::open(format!("/proc/{tid}/mem")).ok()?;
@@ -125,18 +125,59 @@ fn has_left_handler(memory: &File, registers: &Registers) -> bool {
     })
 }
 
-pub(super) const fn result(registers: &Registers) -> i64 {
+pub(crate) const fn result(registers: &Registers) -> i64 {
     registers.regs[0].cast_signed()
 }
 
-pub(super) const fn with_result(mut registers: Registers, result: i64) -> Registers {
+pub(crate) const fn with_result(mut registers: Registers, result: i64) -> Registers {
     registers.regs[0] = result.cast_unsigned();
     registers
 }
 
 /// Returns registers with which the thread makes its call again.
-pub(super) fn repeating(mut registers: Registers, arguments: [u64; 4]) -> Registers {
+pub(crate) fn repeating(mut registers: Registers, arguments: [u64; 4]) -> Registers {
     registers.regs[..arguments.len()].copy_from_slice(&arguments);
+    registers.pc -= SVC.len() as u64;
+    registers
+}
+
+/// Returns the number and the arguments of the call that a thread is entering.
+pub(crate) fn entered(registers: &Registers) -> (libc::c_long, [u64; 6]) {
+    // The kernel ignores the upper half of the number.
+    let number = registers.regs[8] as i32;
+    (
+        number.into(),
+        std::array::from_fn(|index| registers.regs[index]),
+    )
+}
+
+pub(crate) fn with_arguments(mut registers: Registers, arguments: [u64; 6]) -> Registers {
+    registers.regs[..arguments.len()].copy_from_slice(&arguments);
+    registers
+}
+
+/// Makes a thread enter another call with these registers, or with the number -1 none.
+pub(crate) fn enter(tid: i32, number: libc::c_long, registers: Registers) {
+    const NT_ARM_SYSTEM_CALL: usize = 0x404;
+    let mut number = number as libc::c_int;
+    let mut place = libc::iovec {
+        iov_base: (&raw mut number).cast(),
+        iov_len: size_of_val(&number),
+    };
+    super::set_registers(tid, &registers);
+    // SAFETY: the request only reads the number.
+    unsafe {
+        libc::ptrace(
+            libc::PTRACE_SETREGSET,
+            tid,
+            NT_ARM_SYSTEM_CALL,
+            &raw mut place,
+        )
+    };
+}
+
+/// Returns the registers that a thread had just before it entered its call.
+pub(crate) const fn before_call(mut registers: Registers) -> Registers {
     registers.pc -= SVC.len() as u64;
     registers
 }

@@ -1,4 +1,4 @@
-//! Hides a pause from the system call that it has interrupted.
+//! Hides a stop for the tracer from the system call that it has interrupted.
 //!
 //! Linux restarts most calls by itself. But some fail with `EINTR` although no handler has run, such
 //! as `epoll_wait` and `semop`; these are restarted here. Others return after a part of their bytes;
@@ -6,9 +6,9 @@
 
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 
-use super::trace::{self, Registers, Stop};
-use super::{is_handled, processor};
 use crate::gvisor;
+use crate::processes::Status;
+use crate::trace::{self, Registers, Stop, processor};
 
 /// Result that makes the kernel restart a call, unless a handler runs first.
 const RESTART_UNLESS_HANDLED: i64 = -514;
@@ -17,15 +17,15 @@ const RESTART_UNLESS_HANDLED: i64 = -514;
 const GVISOR_TIMEOUT_MS: i32 = 1000;
 
 /// A call from which a thread is returning.
-pub(super) struct Call {
-    pub(super) number: libc::c_long,
-    pub(super) arguments: [u64; 4],
-    pub(super) result: i64,
+pub(crate) struct Call {
+    pub(crate) number: libc::c_long,
+    pub(crate) arguments: [u64; 4],
+    pub(crate) result: i64,
 }
 
 /// A call that a thread makes again while the warden traces it.
 #[derive(Debug)]
-pub(super) struct Repetition {
+pub(crate) struct Repetition {
     /// Registers with which the first call would have returned.
     interrupted: Registers,
     stage: Stage,
@@ -43,7 +43,7 @@ enum Stage {
 }
 
 /// Prepares a thread that has stopped for going on. If a repetition is returned, the thread runs already.
-pub(super) fn mend(tid: i32, stop: Stop) -> Option<Repetition> {
+pub(crate) fn mend(tid: i32, stop: Stop) -> Option<Repetition> {
     if stop == Stop::Call {
         return None;
     }
@@ -92,6 +92,12 @@ pub(super) fn mend(tid: i32, stop: Stop) -> Option<Repetition> {
     Some(Repetition { interrupted, stage })
 }
 
+/// Returns whether a thread's process has a handler for a signal.
+fn is_handled(tid: i32, signal: libc::c_int) -> bool {
+    let handled = u64::from_str_radix(Status::of(tid).field("SigCgt:"), 16).unwrap_or(0);
+    handled & (1 << (signal - 1)) != 0
+}
+
 /// Returns whether a call has failed with `EINTR`, and can begin anew.
 fn is_interrupted_wait(call: &Call) -> bool {
     const POLLS: &[libc::c_long] = &[
@@ -121,7 +127,7 @@ fn is_endless(tid: i32, descriptor: i32) -> bool {
 impl Repetition {
     /// Handles the next stop of the thread. Either the thread runs on with its call, or it stays stopped
     /// and needs the warden no longer.
-    pub(super) fn follow(self, tid: i32, stop: Stop) -> Option<Self> {
+    pub(crate) fn follow(self, tid: i32, stop: Stop) -> Option<Self> {
         match (self.stage, stop) {
             (Stage::BeforeWait, Stop::Call) => {
                 trace::interrupt(tid);

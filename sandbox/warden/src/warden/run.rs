@@ -18,6 +18,7 @@ use crate::spawn::{self, SpawnContext, SpawnError};
 use crate::stdin_buffer::StdinBuffer;
 use crate::stdin_file::{self, StdinFile};
 use crate::step::{RunningStep, StartCounters};
+use crate::supervision;
 use crate::template::Template;
 use crate::user::User;
 use crate::zygote::WaitingZygote;
@@ -206,6 +207,7 @@ impl Warden {
             (Some(job), StepKind::Run) => job.zygote.take(),
             _ => None,
         };
+        self.limit_programs(step);
         let claimed = waiting.is_some();
         let mut before = StartCounters::now(&self.meters);
         let released = waiting.and_then(WaitingZygote::release);
@@ -279,6 +281,17 @@ impl Warden {
                 submission: false,
             }),
         }
+    }
+
+    /// Gives a supervisor the limits that a container would have for a step.
+    fn limit_programs(&self, step: &Step) {
+        // A fork begins with the memory of its template.
+        let inherited_kb = self.templates.last().map_or(0, Template::memory_bytes) >> 10;
+        supervision::limit(Some(supervision::Size {
+            memory_kb: step.limits.memory_kb + inherited_kb,
+            tasks: step.limits.processes.into(),
+            disk_kb: Some(step.limits.memory_kb),
+        }));
     }
 
     /// Reaps ended processes, checks the limits, and starts the next step.
@@ -364,6 +377,8 @@ impl Warden {
         let Some(job) = self.job.take() else {
             return Ok(());
         };
+        // Interpreters that start ahead belong to the next job.
+        supervision::limit(None);
         let has_succeeded = matches!(
             end,
             End::Ran(Report {
@@ -418,6 +433,7 @@ impl Warden {
             user,
             contained: self.options.contained,
             confinement: self.confinement.as_ref(),
+            restriction: self.restriction.as_ref(),
         }
     }
 }

@@ -14,6 +14,7 @@ use crate::files::{self, ActingAs};
 use crate::processes;
 use crate::spawn::Started;
 use crate::step::Meters;
+use crate::supervision;
 use crate::template::Template;
 use crate::user::User;
 
@@ -42,7 +43,7 @@ impl Warden {
         };
         let cgroup = &self.meters.cgroup;
         if self.no_templates
-            || self.options.uids.is_none()
+            || self.options.uids.is_none() && self.restriction.is_none()
             || cgroup.cpu_us().is_none()
             || cgroup.oom_kills().is_none()
             || step.limits.memory_kb < protocol::TEMPLATE_LEAST_KB
@@ -72,9 +73,10 @@ impl Warden {
         if let Some(index) = self.templates.iter().position(Template::is_used_up) {
             self.end_template(index)?;
         }
-        let context = self.spawn_context(Some(self.template_user()), &[None, None], &[], None);
+        let context = self.spawn_context(self.template_user(), &[None, None], &[], None);
         match Template::start(&context, description, limit_kb) {
             Ok(template) => {
+                supervision::protect(template.pid());
                 self.meters.templates.push(template.pid());
                 self.templates.push(template);
                 self.check_template()
@@ -174,17 +176,17 @@ impl Warden {
         }
         for folder in &self.folders {
             if !files::is_empty(folder)? {
-                let _acting = ActingAs::new(Some(self.template_user()))?;
+                let _acting = ActingAs::new(self.template_user())?;
                 files::wipe(folder)?;
             }
         }
         Ok(())
     }
 
-    fn template_user(&self) -> User {
-        self.confinement
-            .as_ref()
-            .map_or(User::TEMPLATE, |own| own.template_user)
+    fn template_user(&self) -> Option<User> {
+        self.options.uids.as_ref()?;
+        let confinement = self.confinement.as_ref();
+        Some(confinement.map_or(User::TEMPLATE, |own| own.template_user))
     }
 
     fn templates_take_too_much(&self) -> bool {

@@ -34,10 +34,10 @@ struct OwnRequest {
     head: Option<String>,
 }
 
-/// Returns the proxy variables of a session with these hosts. A machine without a container always has
+/// Returns the proxy variables of a session with these hosts. One of the process executor always has
 /// them, because nothing else keeps its programs from the host's network.
 pub(in crate::machine) fn variables(machine: &Machine, hosts: &[String]) -> Vec<(String, String)> {
-    if machine.is_contained && hosts.is_empty() {
+    if machine.is_contained && hosts.is_empty() || crate::supervision::is_on() {
         return Vec::new();
     }
     let address = format!("http://127.0.0.1:{}", machine.proxy_port);

@@ -8,16 +8,13 @@
 //! are not touched, so their calls and timeouts go on. If one of them wakes up during the pause, the
 //! next survey shows it. gVisor does not count context switches, so there a pause stops all threads.
 //!
+//! In a native sandbox, the supervisor is the tracer of all threads, and stops them on request.
+//!
 //! The warden's first thread does all this, because it never waits for the disk or the node. It ends a
 //! pause after [`MAX_PAUSE`], whatever the thread of the disk is doing.
 
-mod calls;
-#[cfg_attr(target_arch = "aarch64", path = "aarch64.rs")]
-#[cfg_attr(target_arch = "x86_64", path = "x86_64.rs")]
-mod processor;
 #[cfg(test)]
 mod tests;
-mod trace;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -27,11 +24,12 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use self::calls::Repetition;
-use super::intercept::Intercepted;
 use super::table;
 use crate::gvisor;
-use crate::processes::read_kernel_file;
+use crate::intercepted::Intercepted;
+use crate::processes::{Status, read_kernel_file};
+use crate::supervision;
+use crate::trace::{self, calls, calls::Repetition};
 
 /// Time after which a pause ends by itself.
 pub(super) const MAX_PAUSE: Duration = Duration::from_secs(10);
@@ -193,7 +191,7 @@ impl Threads {
         let is_still = !self.is_disturbed && moved.is_empty() && looks == self.looks;
         // A thread that calls `exec` takes the ID of its process.
         self.seized
-            .retain(|tid, _| looks.contains_key(tid) || !status(*tid).is_empty());
+            .retain(|tid, _| looks.contains_key(tid) || Status::of(*tid).exists());
         self.looks = looks;
         self.is_disturbed = false;
         (!is_still).then_some(moved)
@@ -204,11 +202,13 @@ impl Threads {
         if seized.is_some_and(|repetition| repetition.is_some() || trace::stop_of(tid).is_some()) {
             return Look::Held;
         }
-        let status = status(tid);
-        let switches = number(&status, "voluntary_ctxt_switches:")
-            + number(&status, "nonvoluntary_ctxt_switches:");
-        match field(&status, "State:").chars().next() {
+        let status = Status::of(tid);
+        let switches = status.number("voluntary_ctxt_switches:")
+            + status.number("nonvoluntary_ctxt_switches:");
+        match status.field("State:").chars().next() {
             Some('Z' | 'X') => Look::Held,
+            // Unless it is told to hold the thread, the supervisor lets it go on soon.
+            Some('t') if supervision::is_on() => Look::Asleep(switches),
             Some('T' | 't') => Look::Stopped(switches),
             Some('S' | 'D' | 'I') if !gvisor::is_kernel() => {
                 // A thread has these states also on its way to a sleep that it then finds unnecessary.
@@ -233,14 +233,17 @@ impl Threads {
 
     /// Makes a thread stop soon, for which the pause has `waited` already.
     fn seize(&mut self, tid: i32, waited: Duration) {
+        if supervision::is_on() {
+            return supervision::hold(tid);
+        }
         if trace::seize(tid) {
             self.seized.insert(tid, None);
             return;
         }
         // A thread has only one tracer. If that stands still, the thread stops at its next signal.
-        let status = status(tid);
-        let debugger = number(&status, "TracerPid:") as i32;
-        let blocked = u64::from_str_radix(field(&status, "SigBlk:"), 16).unwrap_or(0);
+        let status = Status::of(tid);
+        let debugger = status.number("TracerPid:") as i32;
+        let blocked = u64::from_str_radix(status.field("SigBlk:"), 16).unwrap_or(0);
         let is_deaf = blocked & (1 << (libc::SIGURG - 1)) != 0 && waited >= BLOCKING_TIMEOUT;
         match self.looks.get(&debugger) {
             Some(Look::Held | Look::Stopped(_)) if is_deaf => {
@@ -259,6 +262,7 @@ impl Threads {
     fn resume(&mut self) {
         self.until = None;
         self.is_disturbed = true;
+        supervision::release();
         // After this, `SIGSTOP` has no effect even if the debugger passes it on.
         for tid in std::mem::take(&mut self.signalled) {
             trace::signal(tid, libc::SIGCONT);
@@ -289,32 +293,13 @@ impl Threads {
 /// Answers `PTRACE_TRACEME` of a child of the warden without carrying it out, because a pause cannot
 /// interrupt a thread that is traced in this way. Programs make that call to detect a debugger.
 pub(super) fn answer_traceme(call: Intercepted) {
-    let status = status(call.tid().cast_signed());
-    let has_debugger = number(&status, "TracerPid:") != 0 && !is_traced_by_warden(&status);
-    if number(&status, "PPid:") == u64::from(std::process::id()) && !has_debugger {
+    let status = Status::of(call.tid().cast_signed());
+    let has_debugger = status.number("TracerPid:") != 0 && !is_traced_by_warden(&status);
+    if status.number("PPid:") == u64::from(std::process::id()) && !has_debugger {
         call.finish(Ok(0));
     }
 }
 
-fn status(tid: i32) -> String {
-    read_kernel_file(&format!("/proc/{tid}/task/{tid}/status"))
-}
-
-/// Returns whether a thread's process has a handler for a signal.
-fn is_handled(tid: i32, signal: libc::c_int) -> bool {
-    let handled = u64::from_str_radix(field(&status(tid), "SigCgt:"), 16).unwrap_or(0);
-    handled & (1 << (signal - 1)) != 0
-}
-
-fn is_traced_by_warden(status: &str) -> bool {
-    number(status, "TracerPid:") == u64::from(std::process::id())
-}
-
-fn field<'a>(status: &'a str, name: &str) -> &'a str {
-    let value = status.lines().find_map(|line| line.strip_prefix(name));
-    value.unwrap_or_default().trim()
-}
-
-fn number(status: &str, name: &str) -> u64 {
-    field(status, name).parse().unwrap_or(0)
+fn is_traced_by_warden(status: &Status) -> bool {
+    status.number("TracerPid:") == u64::from(std::process::id())
 }

@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use std::os::fd::AsRawFd;
 use std::time::{Duration, Instant};
 
-use super::{Threads, field, status, trace};
+use super::{Status, Threads, trace};
 
 const SIZE: usize = 1 << 20;
 
@@ -55,7 +55,7 @@ impl Child {
     }
 
     fn until_asleep(&mut self) {
-        self.until(|pid| field(&status(pid), "State:").starts_with('S'));
+        self.until(|pid| Status::of(pid).field("State:").starts_with('S'));
     }
 
     /// Pauses it, and sends it a signal meanwhile, unless that is 0.
@@ -146,7 +146,7 @@ fn random_bytes_are_whole() {
         std::thread::sleep(Duration::from_millis(2));
         if child.has_passed.is_none() {
             child.pause(0);
-            child.until(|pid| field(&status(pid), "TracerPid:") == "0");
+            child.until(|pid| Status::of(pid).field("TracerPid:") == "0");
         }
     }
     assert!(child.passes());

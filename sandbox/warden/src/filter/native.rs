@@ -1,0 +1,332 @@
+//! System call filters of a native sandbox. Its programs have the node's user, its network and its
+//! process IDs, and no engine's profile precedes these filters.
+//!
+//! The warden gets all refusals once. Each program adds the calls that stop for the supervisor.
+
+use std::io;
+use std::os::fd::{OwnedFd, RawFd};
+
+use libc::{c_int, c_long};
+use rustix::io::Errno;
+use seccompiler::SeccompCmpOp::{Eq, MaskedEq, Ne};
+use seccompiler::{BpfProgram, Error, SeccompAction, SeccompCmpOp, SeccompRule};
+
+use super::{
+    Filter, Rules, SOCKET_TYPE, always, argument, errno, listen, load, missing_from, program, rule,
+};
+use crate::supervision;
+
+/// Last argument of an `openat` that goes to the listener. The kernel ignores that argument.
+pub(crate) const FOR_BROKER: u32 = 0x5155_4f52;
+
+/// Number of the first call that came after Linux 5.16. Such calls are missing, because these filters
+/// cannot know what future ones do.
+const FIRST_UNKNOWN: u32 = 450;
+
+/// Further calls that are missing. Programs use older ones instead, which the supervisor checks.
+#[rustfmt::skip]
+const MISSING: &[c_long] = &[
+    libc::SYS_openat2, libc::SYS_pidfd_open, libc::SYS_pidfd_send_signal, libc::SYS_process_madvise,
+    libc::SYS_process_mrelease, libc::SYS_memfd_secret, libc::SYS_quotactl_fd, libc::SYS_migrate_pages,
+    libc::SYS_move_pages, libc::SYS_vmsplice, libc::SYS_io_setup,
+    #[cfg(target_arch = "x86_64")] libc::SYS_uselib,
+    #[cfg(target_arch = "x86_64")] libc::SYS_ustat,
+    #[cfg(target_arch = "x86_64")] libc::SYS_sysfs,
+];
+
+/// Place of a path among the arguments of a call.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum PathArgument {
+    /// A relative path begins at the working directory.
+    Plain(usize),
+    /// It begins at the descriptor in the argument before.
+    At(usize),
+}
+
+/// Kind of a call that stops for the supervisor.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Traced {
+    /// It opens a path. The flags follow that argument.
+    Open(PathArgument),
+    /// It uses paths in a way that Landlock checks, or that is harmless.
+    Paths(&'static [PathArgument]),
+    /// It makes a symbolic link at this path.
+    Symlink(PathArgument),
+    WorkingDirectory,
+    /// It changes a file in a way that Landlock does not check, or not in all versions.
+    Metadata,
+    /// It acts on the process in this argument.
+    Process(usize),
+    Kill,
+    Fork,
+    /// It fails, although the warden itself may make it.
+    Refused(Errno),
+}
+
+/// Returns the kind of a call that stops for the supervisor.
+#[rustfmt::skip]
+#[allow(non_upper_case_globals, reason = "the names are those of the C library")]
+pub(crate) const fn traced(number: c_long) -> Option<Traced> {
+    use libc::*;
+    use PathArgument::{At, Plain};
+
+    Some(match number {
+        SYS_openat => Traced::Open(At(1)),
+        SYS_chdir | SYS_execve | SYS_statfs => Traced::Paths(&[Plain(0)]),
+        SYS_newfstatat | SYS_statx | SYS_faccessat | SYS_faccessat2 | SYS_readlinkat | SYS_mkdirat
+        | SYS_mknodat | SYS_unlinkat | SYS_execveat => Traced::Paths(&[At(1)]),
+        RENAMEAT | SYS_renameat2 | SYS_linkat => Traced::Paths(&[At(1), At(3)]),
+        SYS_symlinkat => Traced::Symlink(At(2)),
+        SYS_getcwd => Traced::WorkingDirectory,
+        SYS_fchmod | SYS_fchmodat | SYS_fchown | SYS_fchownat | SYS_utimensat | SYS_truncate => Traced::Metadata,
+
+        SYS_tkill | SYS_tgkill | SYS_rt_sigqueueinfo | SYS_rt_tgsigqueueinfo | SYS_prlimit64
+        | SYS_sched_setaffinity | SYS_sched_setscheduler | SYS_sched_setparam | SYS_sched_setattr => Traced::Process(0),
+        SYS_setpriority | SYS_ioprio_set => Traced::Process(1),
+        SYS_fcntl => Traced::Process(2),
+        SYS_kill => Traced::Kill,
+        SYS_clone => Traced::Fork,
+
+        SYS_setxattr | SYS_lsetxattr | SYS_fsetxattr | SYS_removexattr | SYS_lremovexattr | SYS_fremovexattr
+        | SYS_getxattr | SYS_lgetxattr | SYS_listxattr | SYS_llistxattr => Traced::Refused(Errno::OPNOTSUPP),
+        // It would tell the names of files in any directory.
+        SYS_inotify_init1 => Traced::Refused(Errno::NOSYS),
+
+        #[cfg(target_arch = "x86_64")]
+        older => match older {
+            SYS_open => Traced::Open(Plain(0)),
+            SYS_creat | SYS_stat | SYS_lstat | SYS_access | SYS_readlink | SYS_mkdir | SYS_mknod
+            | SYS_rmdir | SYS_unlink => Traced::Paths(&[Plain(0)]),
+            SYS_rename | SYS_link => Traced::Paths(&[Plain(0), Plain(1)]),
+            SYS_symlink => Traced::Symlink(Plain(1)),
+            SYS_chmod | SYS_chown | SYS_lchown | SYS_utime | SYS_utimes | SYS_futimesat => Traced::Metadata,
+            SYS_fork | SYS_vfork => Traced::Fork,
+            SYS_inotify_init => Traced::Refused(Errno::NOSYS),
+            _ => return None,
+        },
+        #[cfg(not(target_arch = "x86_64"))]
+        _ => return None,
+    })
+}
+
+/// Number of `renameat`, which the crate `libc` lacks for arm64.
+const RENAMEAT: c_long = if cfg!(target_arch = "x86_64") {
+    264
+} else {
+    38
+};
+
+/// The steps with which a process of a native sandbox becomes a program.
+#[derive(Debug)]
+pub(crate) struct Restriction {
+    ruleset: RawFd,
+    filter: BpfProgram,
+}
+
+impl Restriction {
+    /// Lowers the priority of programs, so that they cannot keep the supervisor from measuring them.
+    const NICE: i32 = 10;
+
+    /// Returns `None` if the sandbox is not native.
+    pub(crate) fn of_sandbox() -> io::Result<Option<Self>> {
+        let Some(ruleset) = supervision::ruleset() else {
+            return Ok(None);
+        };
+        let filter = stopping().map_err(io::Error::other)?;
+        Ok(Some(Self { ruleset, filter }))
+    }
+
+    /// Restricts this process for good. It must have one thread, and lead its own session. Does not
+    /// allocate.
+    pub(crate) fn enter(&self) -> Result<(), Errno> {
+        rustix::process::nice(Self::NICE)?;
+        enter_ruleset(self.ruleset)?;
+        // SAFETY: nothing owns this inherited descriptor. With it, a program could add rules.
+        unsafe { libc::close(self.ruleset) };
+        load(&self.filter, 0)
+            .map(drop)
+            .map_err(|error| errno_of(&error))
+    }
+}
+
+/// Subjects this thread to Landlock rules.
+pub(crate) fn enter_ruleset(ruleset: RawFd) -> Result<(), Errno> {
+    // SAFETY: the call takes only numbers.
+    match unsafe { libc::syscall(libc::SYS_landlock_restrict_self, ruleset, 0) } {
+        0 => Ok(()),
+        _ => Err(errno_of(&io::Error::last_os_error())),
+    }
+}
+
+pub(crate) fn errno_of(error: &io::Error) -> Errno {
+    Errno::from_io_error(error).unwrap_or(Errno::IO)
+}
+
+/// Builds the filters of the warden, which its programs inherit.
+pub(crate) fn of_warden() -> Result<Filter, Error> {
+    let of_prctl = |option| {
+        Ok::<_, Error>(Rules::from([(
+            libc::SYS_prctl,
+            vec![when(&[(0, Eq, option)])?],
+        )]))
+    };
+
+    let mut stopping = of_prctl(supervision::OPTION)?;
+    stopping.insert(libc::SYS_clone, Vec::new());
+
+    let mut filter = Filter::new()?;
+    filter
+        .programs
+        .extend(Filter::without_reserving()?.programs);
+    filter.programs.extend([
+        missing_from(FIRST_UNKNOWN),
+        program(always(MISSING), errno(Errno::NOSYS))?,
+        program(forbidden()?, errno(Errno::PERM))?,
+        program(other_sockets()?, errno(Errno::ACCESS))?,
+        program(other_ioctls()?, errno(Errno::NOTTY))?,
+        // The supervisor could not measure a process that is not dumpable.
+        program(of_prctl(libc::PR_SET_DUMPABLE)?, SeccompAction::Errno(0))?,
+        program(stopping, SeccompAction::Trace(0))?,
+    ]);
+    Ok(filter)
+}
+
+/// Makes the broker's calls of this thread and its descendants wait on the returned descriptor.
+pub(crate) fn listen_for_broker() -> io::Result<OwnedFd> {
+    let marked = when(&[(5, Eq, FOR_BROKER.cast_signed())]).map_err(io::Error::other)?;
+    let mut rules = always(&[libc::SYS_bind, libc::SYS_connect]);
+    rules.insert(libc::SYS_openat, vec![marked]);
+    listen(rules)
+}
+
+/// Builds the filter with which the calls of [`traced`] stop, unless their arguments show that there
+/// is no need.
+fn stopping() -> Result<BpfProgram, Error> {
+    let numbers = (0..FIRST_UNKNOWN.into()).filter(|number| traced(*number).is_some());
+    let mut rules = always(&Vec::from_iter(numbers));
+    rules.extend([
+        (
+            libc::SYS_newfstatat,
+            vec![when(&[flags(3, libc::AT_EMPTY_PATH, 0)])?],
+        ),
+        (
+            libc::SYS_statx,
+            vec![when(&[flags(2, libc::AT_EMPTY_PATH, 0)])?],
+        ),
+        (libc::SYS_prlimit64, vec![when(&[(0, Ne, 0)])?]),
+        (libc::SYS_fcntl, vec![when(&[(1, Eq, libc::F_SETOWN)])?]),
+    ]);
+    program(rules, SeccompAction::Trace(0))
+}
+
+/// Returns rules that match the ways around Landlock and the supervisor.
+fn forbidden() -> Result<Rules, Error> {
+    const F_SETOWN_EX: c_int = 15;
+    const F_SET_RW_HINT: c_int = 1036;
+    const IOPRIO_WHO_PROCESS: c_int = 1;
+    let with_flag = |index, flag| when(&[flags(index, flag, flag)]);
+
+    // Before its third version, Landlock lets a file be emptied that is opened for reading. No version
+    // checks one that is opened for neither reading nor writing.
+    let unchecked_opens = |index| {
+        Ok::<_, Error>(vec![
+            when(&[flags(index, libc::O_ACCMODE | libc::O_TRUNC, libc::O_TRUNC)])?,
+            with_flag(index, libc::O_ACCMODE)?,
+        ])
+    };
+    // The supervisor looks at one table of descriptors for each process.
+    let own_table = flags(
+        0,
+        libc::CLONE_THREAD | libc::CLONE_FILES,
+        libc::CLONE_THREAD,
+    );
+    // These name another process behind a pointer, or affect others who use a file.
+    let controls =
+        [F_SETOWN_EX, libc::F_SETLEASE, F_SET_RW_HINT].map(|command| when(&[(1, Eq, command)]));
+
+    Ok(Rules::from([
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_open, unchecked_opens(1)?),
+        (libc::SYS_openat, unchecked_opens(2)?),
+        (
+            libc::SYS_clone,
+            vec![with_flag(0, libc::CLONE_UNTRACED)?, when(&[own_table])?],
+        ),
+        (
+            libc::SYS_close_range,
+            vec![with_flag(2, libc::CLOSE_RANGE_UNSHARE.cast_signed())?],
+        ),
+        (
+            libc::SYS_fcntl,
+            controls.into_iter().collect::<Result<_, _>>()?,
+        ),
+        // A listener is asked before the tracer, and can let a call pass.
+        (
+            libc::SYS_seccomp,
+            vec![with_flag(
+                1,
+                libc::SECCOMP_FILTER_FLAG_NEW_LISTENER as c_int,
+            )?],
+        ),
+        // The other forms reach all processes of the user.
+        (
+            libc::SYS_setpriority,
+            vec![when(&[(0, Ne, libc::PRIO_PROCESS as c_int)])?],
+        ),
+        (
+            libc::SYS_ioprio_set,
+            vec![when(&[(0, Ne, IOPRIO_WHO_PROCESS)])?],
+        ),
+    ]))
+}
+
+/// Returns rules that match all sockets but local ones that need a connection. A datagram can name
+/// any receiver.
+fn other_sockets() -> Result<Rules, Error> {
+    let of_kind = |kind| when(&[(0, Eq, libc::AF_UNIX), flags(1, SOCKET_TYPE as c_int, kind)]);
+    let pairs = vec![of_kind(libc::SOCK_DGRAM)?, of_kind(libc::SOCK_RAW)?];
+    let mut singles = pairs.clone();
+    singles.extend([
+        of_kind(libc::SOCK_SEQPACKET)?,
+        when(&[(0, Eq, libc::AF_INET)])?,
+    ]);
+    Ok(Rules::from([
+        (libc::SYS_socket, singles),
+        (libc::SYS_socketpair, pairs),
+    ]))
+}
+
+/// Returns rules that match all requests but the harmless ones of terminals and descriptors. Those of
+/// file systems can change a file that is open only for reading.
+fn other_ioctls() -> Result<Rules, Error> {
+    const GROUP: u64 = 0xff00;
+    const OF_TERMINALS: u64 = 0x5400;
+    // Conditions cannot negate a mask, so there is a rule for each bit that can differ.
+    let bits = (0..16).map(|bit| 1 << bit).filter(|bit| GROUP & bit != 0);
+    let mut rules = Vec::new();
+    for bit in bits {
+        rules.push(rule(vec![argument(
+            1,
+            MaskedEq(bit),
+            !OF_TERMINALS & bit,
+        )?])?);
+    }
+    for request in [libc::TIOCSTI, libc::TIOCSETD, libc::TIOCLINUX] {
+        rules.push(when(&[(1, Eq, request as c_int)])?);
+    }
+    Ok(Rules::from([(libc::SYS_ioctl, rules)]))
+}
+
+/// Index of an argument, a comparison, and the value to compare it with.
+type Condition = (u8, SeccompCmpOp, c_int);
+
+fn flags(index: u8, mask: c_int, value: c_int) -> Condition {
+    (index, MaskedEq(mask.cast_unsigned().into()), value)
+}
+
+fn when(conditions: &[Condition]) -> Result<SeccompRule, Error> {
+    let conditions = conditions.iter().map(|(index, operator, value)| {
+        argument(*index, operator.clone(), value.cast_unsigned().into())
+    });
+    rule(conditions.collect::<Result<_, _>>()?)
+}

@@ -1,0 +1,200 @@
+//! Decides what becomes of a program's call that has stopped for the supervisor.
+
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use rustix::io::{Errno, Result};
+use rustix::process::{Pid, getpgid, getpgrp};
+
+use super::tasks::{self, SharedTasks, Tasks};
+use super::thread::Thread;
+use super::{broker, metadata};
+use crate::filter::native::{FOR_BROKER, PathArgument, Traced, traced};
+
+pub(super) enum Decision {
+    /// The kernel carries out the call.
+    Allow,
+    /// The call ends with this result, without the kernel.
+    Answer(Result<u64>),
+    /// The kernel gets other paths in these arguments.
+    Redirect(Vec<(usize, PathBuf)>),
+    /// The kernel gets `openat` with these arguments, and passes it to the broker.
+    Broker([u64; 6]),
+}
+
+pub(super) fn decide(
+    thread: Thread,
+    tasks: &SharedTasks,
+    number: libc::c_long,
+    arguments: [u64; 6],
+) -> Decision {
+    let refuse = |errno| Decision::Answer(Err(errno));
+    let [first, second, ..] = arguments;
+    match traced(number) {
+        // If a path cannot be read, the kernel finds that too.
+        Some(Traced::Open(place)) => open(thread, place, arguments).unwrap_or(Decision::Allow),
+        Some(Traced::Paths(places)) => {
+            let paths = places
+                .iter()
+                .filter_map(|place| NamedPath::read(thread, *place, arguments));
+            redirect(paths.filter_map(|path| path.locate(thread)))
+        }
+        Some(Traced::Symlink(place)) => {
+            symlink(thread, place, arguments).unwrap_or(Decision::Allow)
+        }
+        Some(Traced::WorkingDirectory) => {
+            name_directory(thread, first, second).unwrap_or(Decision::Allow)
+        }
+        Some(Traced::Metadata) => {
+            Decision::Answer(metadata::change(thread, number, arguments).map(|()| 0))
+        }
+        Some(Traced::Process(index)) => {
+            check_target(&tasks.lock(), thread.tid, arguments[index] as i32)
+        }
+        Some(Traced::Kill) => kill(&mut tasks.lock(), thread.tid, first as i32, second as i32),
+        Some(Traced::Fork) if tasks.lock().begin_fork(thread.tid) => Decision::Allow,
+        Some(Traced::Fork) => refuse(Errno::AGAIN),
+        Some(Traced::Refused(errno)) => refuse(errno),
+        // A filter of the program itself has stopped the call.
+        None => refuse(Errno::NOSYS),
+    }
+}
+
+/// A path that a call names.
+struct NamedPath {
+    /// Index of its argument.
+    index: usize,
+    /// Descriptor at which it begins if it is relative.
+    base: i32,
+    path: PathBuf,
+}
+
+impl NamedPath {
+    fn read(thread: Thread, place: PathArgument, arguments: [u64; 6]) -> Option<Self> {
+        let (index, base) = match place {
+            PathArgument::Plain(index) => (index, libc::AT_FDCWD),
+            PathArgument::At(index) => (index, arguments[index - 1] as i32),
+        };
+        let path = thread.read_path(arguments[index]).ok()?;
+        Some(Self { index, base, path })
+    }
+
+    fn locate(&self, thread: Thread) -> Option<(usize, PathBuf)> {
+        Some((self.index, thread.locate(self.base, &self.path)?))
+    }
+}
+
+fn redirect(paths: impl IntoIterator<Item = (usize, PathBuf)>) -> Decision {
+    match Vec::from_iter(paths) {
+        paths if paths.is_empty() => Decision::Allow,
+        paths => Decision::Redirect(paths),
+    }
+}
+
+fn open(thread: Thread, place: PathArgument, arguments: [u64; 6]) -> Option<Decision> {
+    let named = NamedPath::read(thread, place, arguments)?;
+    let NamedPath {
+        index,
+        base,
+        ref path,
+    } = named;
+    if broker::is_in_proc(path)
+        || broker::may_be_in_proc(path) && broker::is_in_proc(&thread.absolute(base, path)?)
+    {
+        return Some(Decision::Broker([
+            base as u64,
+            arguments[index],
+            arguments[index + 1],
+            0,
+            0,
+            FOR_BROKER.into(),
+        ]));
+    }
+
+    // Landlock allows a terminal only under this name, because `/dev/pts` has those of the user too.
+    let streams = ["/dev/stdin", "/dev/stdout", "/dev/stderr"];
+    if let Some(stream) = streams.iter().position(|name| path.as_os_str() == *name)
+        && thread
+            .link_to(stream as i32)
+            .read_link()
+            .ok()?
+            .starts_with("/dev/pts")
+    {
+        return Some(redirect([(index, "/dev/tty".into())]));
+    }
+    Some(redirect(named.locate(thread)))
+}
+
+/// Makes a link into a named folder relative, because the kernel follows it without the supervisor.
+/// It then also holds in the next sandbox.
+fn symlink(thread: Thread, place: PathArgument, arguments: [u64; 6]) -> Option<Decision> {
+    let link = NamedPath::read(thread, place, arguments)?;
+    let mut paths = Vec::from_iter(link.locate(thread));
+    if let Some(target) = thread.layout.locate(&thread.read_path(arguments[0]).ok()?) {
+        let folder = thread
+            .reach(link.base, &link.path)
+            .parent()?
+            .canonicalize()
+            .ok()?;
+        let common = folder
+            .iter()
+            .zip(&target)
+            .take_while(|(one, other)| one == other)
+            .count();
+        let up = folder.iter().skip(common).map(|_| "..".as_ref());
+        let relative: PathBuf = up.chain(target.iter().skip(common)).collect();
+        paths.push((0, Path::new(".").join(relative)));
+    }
+    Some(redirect(paths))
+}
+
+/// Answers `getcwd` within a named folder.
+fn name_directory(thread: Thread, address: u64, room: u64) -> Option<Decision> {
+    let path = thread
+        .link_to(libc::AT_FDCWD)
+        .read_link()
+        .ok()
+        .filter(|path| path.exists())?;
+    let name = [thread.layout.name_of(&path)?.as_os_str().as_bytes(), b"\0"].concat();
+    Some(Decision::Answer(match name.len() as u64 {
+        length if length > room => Err(Errno::RANGE),
+        length => thread.write(address, &name).map(|()| length),
+    }))
+}
+
+/// Allows a call for the caller itself, and for other programs. No further process seems to exist.
+fn check_target(tasks: &Tasks, caller: i32, target: i32) -> Decision {
+    if target == 0 || tasks.may_reach(caller, target) {
+        Decision::Allow
+    } else {
+        Decision::Answer(Err(Errno::SRCH))
+    }
+}
+
+fn kill(tasks: &mut Tasks, caller: i32, target: i32, signal: i32) -> Decision {
+    match target {
+        -1 => {
+            let mut others = tasks.programs();
+            others.retain(|_, threads| !threads.contains(&caller));
+            others.keys().for_each(|pid| tasks::signal(*pid, signal));
+            Decision::Answer(Ok(0))
+        }
+        ..-1 if is_group_of_programs(tasks, target.wrapping_neg()) => Decision::Allow,
+        _ if !tasks.may_reach(caller, target) && tasks.is_zombie(target.wrapping_abs()) => {
+            Decision::Answer(Ok(0))
+        }
+        _ => check_target(tasks, caller, target),
+    }
+}
+
+/// Returns whether a process group consists of programs. One that is just starting is still in the
+/// group of the warden or of its template.
+fn is_group_of_programs(tasks: &Tasks, group: i32) -> bool {
+    let is_member =
+        |pid: &i32| getpgid(Pid::from_raw(*pid)).is_ok_and(|found| found.as_raw_pid() == group);
+    let programs = tasks.programs();
+    let members = Vec::from_iter(tasks.processes().filter(is_member));
+    group != getpgrp().as_raw_pid()
+        && !members.is_empty()
+        && members.iter().all(|pid| programs.contains_key(pid))
+}

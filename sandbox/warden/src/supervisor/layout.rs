@@ -1,0 +1,155 @@
+//! Folders of a native sandbox, and the names under which its programs know them.
+//!
+//! Programs and libraries have `/tmp` and `/dev/shm` built in, and a session must find its home
+//! folder under the same name after a restore.
+
+use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use quorun_warden::protocol::machine::{HOME, STATE};
+use quorun_warden::protocol::native::SHARED_MEMORY;
+
+/// Names of a job's folders, and their places in the sandbox. The first name of each is the one shown.
+const OF_JOB: &[(&str, &str)] = &[
+    ("/box", "box"),
+    (HOME, "box"),
+    ("/tmp", "tmp"),
+    ("/dev/shm", SHARED_MEMORY),
+];
+
+/// The same for a session, whose disk is `box`.
+const OF_SESSION: &[(&str, &str)] = &[
+    (HOME, "box/home/user"),
+    ("/box", "box/home/user"),
+    ("/tmp", "box/tmp"),
+    ("/workspace", "box/workspace"),
+    (STATE, "box/.session"),
+    ("/dev/shm", SHARED_MEMORY),
+];
+
+#[derive(Debug)]
+pub(super) struct Layout {
+    pub(super) folder: PathBuf,
+    pub(super) is_session: bool,
+    pub(super) readable: Vec<PathBuf>,
+    pub(super) writable: Vec<PathBuf>,
+    names: &'static [(&'static str, &'static str)],
+    /// Paths that programs need, and that one of the names would hide.
+    covered: Vec<PathBuf>,
+}
+
+impl Layout {
+    /// Creates the folders. The path of `folder` must contain no link.
+    pub(super) fn create(
+        folder: &Path,
+        is_session: bool,
+        readable: Vec<PathBuf>,
+    ) -> io::Result<Self> {
+        let names = if is_session { OF_SESSION } else { OF_JOB };
+        let mut writable = Vec::new();
+        for (_, place) in names {
+            std::fs::create_dir_all(folder.join(place))?;
+            writable.extend(place.split('/').next().map(|top| folder.join(top)));
+        }
+        writable.dedup();
+
+        let mut covered = readable.clone();
+        covered.push(folder.to_owned());
+        covered.retain(|path| names.iter().any(|(name, _)| path.starts_with(name)));
+        Ok(Self {
+            folder: folder.to_owned(),
+            is_session,
+            readable,
+            writable,
+            names,
+            covered,
+        })
+    }
+
+    /// Returns where an absolute path of a program is, if it begins with one of the names.
+    pub(super) fn locate(&self, path: &Path) -> Option<PathBuf> {
+        let (place, rest) = self
+            .names
+            .iter()
+            .find_map(|(name, place)| Some((place, path.strip_prefix(name).ok()?)))?;
+        let place = self.folder.join(place);
+        if rest.as_os_str().is_empty() {
+            return Some(place);
+        }
+        if self
+            .covered
+            .iter()
+            .any(|needed| path.starts_with(needed) || needed.starts_with(path))
+        {
+            return None;
+        }
+
+        // These endings ask for a folder, and `strip_prefix` drops them.
+        let mut located = place.join(rest);
+        match path.as_os_str().as_bytes() {
+            [.., b'/'] => located.push(""),
+            [.., b'/', b'.'] => located.push("."),
+            _ => {}
+        }
+        Some(located)
+    }
+
+    /// Returns whether a relative path can lead into a named folder from above, as `mkdir -p` does.
+    pub(super) fn may_enter(&self, path: &Path) -> bool {
+        let first = path.iter().find(|part| *part != ".");
+        let mut parts = self
+            .names
+            .iter()
+            .flat_map(|(name, _)| Path::new(name).iter());
+        parts.any(|part| Some(part) == first)
+    }
+
+    /// Returns the name under which programs know a path of the sandbox.
+    pub(super) fn name_of(&self, path: &Path) -> Option<PathBuf> {
+        let within = path.strip_prefix(&self.folder).ok()?;
+        self.names.iter().find_map(|(name, place)| {
+            let rest = within.strip_prefix(place).ok()?;
+            Some(Path::new(name).iter().chain(rest).collect())
+        })
+    }
+
+    /// Returns whether a path without links is one that programs can have made.
+    pub(super) fn is_own(&self, path: &Path) -> bool {
+        self.writable
+            .iter()
+            .any(|folder| path.starts_with(folder) && path != folder)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_lead_into_the_sandbox_and_hide_no_toolchain() {
+        let folder = tempfile::tempdir().unwrap();
+        let layout =
+            Layout::create(folder.path(), true, vec!["/home/user/.pyenv/3".into()]).unwrap();
+        for (path, place) in [
+            ("/tmp", Some("box/tmp")),
+            ("//tmp/a/", Some("box/tmp/a/")),
+            ("/box/a", Some("box/home/user/a")),
+            ("/home/user/.ssh", Some("box/home/user/.ssh")),
+            ("/tmpfile", None),
+            ("/home/user/.pyenv", None),
+            ("/home/user/.pyenv/3/bin", None),
+        ] {
+            let located = layout.locate(Path::new(path)).map(PathBuf::into_os_string);
+            assert_eq!(
+                located,
+                place.map(|place| folder.path().join(place).into()),
+                "{path}"
+            );
+        }
+        let home = layout
+            .name_of(&folder.path().join("box/home/user"))
+            .unwrap();
+        assert_eq!(home.as_os_str(), HOME);
+    }
+}

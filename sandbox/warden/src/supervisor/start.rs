@@ -1,0 +1,146 @@
+//! Start of the supervisor's threads and of its warden.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
+use std::process::{Command, ExitCode};
+use std::thread::Builder;
+
+use quorun_warden::protocol::handover;
+use rustix::io::FdFlags;
+use rustix::process::{Resource, Rlimit};
+use rustix::thread::{CapabilitySet, CapabilitySets};
+
+use super::broker::Broker;
+use super::layout::Layout;
+use super::tasks::SharedTasks;
+use super::tracer::Tracer;
+use super::{meter, rules};
+use crate::filter::native;
+
+/// Runs a warden with these arguments. Returns when it and all its programs have ended.
+pub(super) fn supervise(
+    layout: Layout,
+    version: i32,
+    arguments: &[OsString],
+) -> io::Result<ExitCode> {
+    give_up_rights()?;
+    rules::keep_signals_within(version).map_err(io::Error::other)?;
+    let ruleset = crate::spawn::high(&rules::of_programs(&layout, version)?)?;
+
+    let (mut socket, wardens_socket) = UnixStream::pair()?;
+    // SAFETY: this process has one thread, so the child may go on from here.
+    let warden = match unsafe { libc::fork() } {
+        -1 => return Err(io::Error::last_os_error()),
+        0 => {
+            drop(socket);
+            if let Err(error) = become_warden(wardens_socket, &ruleset, arguments) {
+                eprintln!("{error}");
+            }
+            std::process::exit(1)
+        }
+        pid => pid,
+    };
+    drop(wardens_socket);
+    let Ok(listener) = handover::receive(&socket) else {
+        // The child has printed why.
+        return Ok(ExitCode::FAILURE);
+    };
+
+    // The threads use both until the process ends.
+    let layout: &Layout = Box::leak(Box::new(layout));
+    let tasks: &SharedTasks = Box::leak(Box::default());
+    let tracer = Tracer::attach(warden, ruleset.as_raw_fd(), layout, tasks)?;
+    let broker = Broker {
+        layout,
+        tasks,
+        ruleset,
+    };
+    Builder::new().spawn(move || broker.serve(listener))?;
+    Builder::new().spawn(|| meter::watch_memory(tasks))?;
+    Builder::new().spawn(|| meter::watch_files(tasks, layout))?;
+
+    // The node must see the end of the warden's streams.
+    let null = File::options().read(true).write(true).open("/dev/null")?;
+    rustix::stdio::dup2_stdin(&null)?;
+    rustix::stdio::dup2_stdout(&null)?;
+    // The meter needs one for each level of folders.
+    let maximum = rustix::process::getrlimit(Resource::Nofile).maximum;
+    rustix::process::setrlimit(
+        Resource::Nofile,
+        Rlimit {
+            current: maximum,
+            maximum,
+        },
+    )?;
+
+    socket.write_all(b"!")?;
+    tracer.serve()
+}
+
+/// Drops what the node has passed on: its terminal, its descriptors, and the rights of root.
+fn give_up_rights() -> io::Result<()> {
+    rustix::process::setsid()?;
+    // If the warden is killed, its programs are reaped here.
+    rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
+    // SAFETY: the call marks descriptors, and closes none.
+    if unsafe {
+        libc::syscall(
+            libc::SYS_close_range,
+            3,
+            u32::MAX,
+            libc::CLOSE_RANGE_CLOEXEC,
+        )
+    } != 0
+    {
+        return Err(io::Error::last_os_error());
+    }
+
+    // With these, a program could take a processor from the meter.
+    for resource in [Resource::Rtprio, Resource::Nice] {
+        rustix::process::setrlimit(
+            resource,
+            Rlimit {
+                current: Some(0),
+                maximum: Some(0),
+            },
+        )?;
+    }
+    // Without this flag, root would get all capabilities back with the next program.
+    rustix::thread::set_no_new_privs(true)?;
+    let none = CapabilitySet::empty();
+    let sets = CapabilitySets {
+        effective: none,
+        permitted: none,
+        inheritable: none,
+    };
+    Ok(rustix::thread::set_capabilities(None, sets)?)
+}
+
+/// Installs the filters, waits for the tracer, and executes the warden. Returns only if that fails.
+fn become_warden(
+    mut socket: UnixStream,
+    ruleset: &OwnedFd,
+    arguments: &[OsString],
+) -> io::Result<()> {
+    let listener = native::listen_for_broker().map_err(|error| {
+        io::Error::other(format!(
+            "sockets cannot be guarded, because seccomp gives no listener: {error}. Run the node outside \
+             of a sandbox that intercepts system calls"
+        ))
+    })?;
+    native::of_warden().map_err(io::Error::other)?.load()?;
+    handover::send(&socket, &listener)?;
+    if socket.read(&mut [0])? == 0 {
+        // The parent prints why.
+        return Ok(());
+    }
+
+    rustix::io::fcntl_setfd(ruleset, FdFlags::empty())?;
+    Err(Command::new(std::env::current_exe()?)
+        .args(arguments)
+        .exec())
+}

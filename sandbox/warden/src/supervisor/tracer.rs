@@ -1,0 +1,473 @@
+//! The loop that follows all threads of a native sandbox, and answers the warden's requests.
+
+use std::cell::RefCell;
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::io;
+use std::os::fd::RawFd;
+use std::os::unix::ffi::OsStrExt;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::rc::Rc;
+
+use libc::c_int;
+use rustix::io::{Errno, Result};
+use rustix::process::Pid;
+
+use super::calls::{self, Decision};
+use super::layout::Layout;
+use super::tasks::{self, SharedTasks};
+use super::thread::{MAX_PATH, Thread};
+use crate::filter::native::errno_of;
+use crate::processes::{Status, cpu_us_of};
+use crate::supervision::{self, Count, Size};
+use crate::trace::calls::{Repetition, mend};
+use crate::trace::{self, AT_CALL, Registers, Stop, processor};
+
+const OPTIONS: c_int = libc::PTRACE_O_EXITKILL
+    | libc::PTRACE_O_TRACESECCOMP
+    | libc::PTRACE_O_TRACESYSGOOD
+    | libc::PTRACE_O_TRACEFORK
+    | libc::PTRACE_O_TRACEVFORK
+    | libc::PTRACE_O_TRACECLONE
+    | libc::PTRACE_O_TRACEEXEC;
+
+/// `ERESTARTSYS`: the result that a tracer sees if a signal has interrupted a call.
+const INTERRUPTED: i64 = -512;
+
+/// Size of a buffer for the other paths of one call, in bytes.
+const BUFFER: usize = 2 * MAX_PATH;
+
+/// Addresses of the unused buffers in one address space. The stack is no place for paths, because
+/// that of a goroutine has no room.
+type Buffers = Rc<RefCell<Vec<u64>>>;
+
+/// State of a traced thread.
+#[derive(Default)]
+struct Tracee {
+    is_warden: bool,
+    has_executed: bool,
+    buffers: Buffers,
+    unfinished: Option<Unfinished>,
+    repetition: Option<Repetition>,
+}
+
+/// A call that the tracer has changed, with the registers that the program had given it.
+enum Unfinished {
+    /// It maps a buffer. The program's call follows.
+    Mapping(Registers),
+    /// It has other arguments, which can point into a buffer.
+    Redirected(Registers, Option<u64>),
+}
+
+/// A thread that has stopped, and the status that `wait` has given for it.
+type Stopped = (i32, c_int);
+
+pub(super) struct Tracer {
+    warden: i32,
+    ruleset: RawFd,
+    layout: &'static Layout,
+    tasks: &'static SharedTasks,
+    tracees: HashMap<i32, Tracee>,
+    /// Stops to attend to. `wait` alone would always prefer the same threads.
+    queue: VecDeque<Stopped>,
+    /// Number of stops of programs since the warden's last request.
+    recent_stops: u64,
+    /// Threads that must not go on, and their stops.
+    held: HashSet<i32>,
+    postponed: Vec<Stopped>,
+    exit_code: Option<ExitCode>,
+}
+
+impl Tracer {
+    pub(super) fn attach(
+        warden: i32,
+        ruleset: RawFd,
+        layout: &'static Layout,
+        tasks: &'static SharedTasks,
+    ) -> io::Result<Self> {
+        // The warden is still a copy of this process.
+        let thread = Thread {
+            tid: warden,
+            layout,
+        };
+        let address = "any text".as_ptr().addr() as u64;
+        if !trace::request(libc::PTRACE_SEIZE, warden, OPTIONS)
+            || thread.read(address, &mut [0]).is_err()
+        {
+            return Err(io::Error::other(format!(
+                "processes cannot be guarded, because a child cannot be traced: {}. Set kernel.yama.ptrace_scope \
+                 to 0 or 1, allow ptrace and process_vm_readv in the seccomp profile, and use no debugger",
+                io::Error::last_os_error()
+            )));
+        }
+        Ok(Self {
+            warden,
+            ruleset,
+            layout,
+            tasks,
+            tracees: HashMap::new(),
+            queue: VecDeque::new(),
+            recent_stops: 0,
+            held: HashSet::new(),
+            postponed: Vec::new(),
+            exit_code: None,
+        })
+    }
+
+    /// Returns the warden's exit code when no process is left.
+    pub(super) fn serve(mut self) -> io::Result<ExitCode> {
+        loop {
+            match self.collect() {
+                Ok(()) | Err(Errno::INTR) => {}
+                Err(Errno::CHILD) => return Ok(self.exit_code.unwrap_or(ExitCode::FAILURE)),
+                Err(error) => return Err(error.into()),
+            }
+            while let Some((tid, status)) = self.queue.pop_front() {
+                if self.held.contains(&tid) {
+                    self.postponed.push((tid, status));
+                } else {
+                    self.attend(tid, status);
+                }
+            }
+        }
+    }
+
+    /// Waits for a stop or an end, and takes all others that have come.
+    fn collect(&mut self) -> Result<()> {
+        let mut flags = libc::WNOWAIT;
+        while let Some(event) = wait(None, flags | libc::WEXITED | libc::WSTOPPED)? {
+            flags |= libc::WNOHANG;
+            let tid = event.tid;
+            if event.is_stop {
+                // If it was killed meanwhile, the next turn finds that.
+                if let Ok(Some(stop)) = wait(Some(tid), libc::WSTOPPED | libc::WNOHANG) {
+                    self.forget_stops(tid);
+                    self.queue.push_back((tid, stop.status));
+                }
+                continue;
+            }
+
+            // Its CPU time is known only until it is reaped.
+            self.forget(tid);
+            wait(Some(tid), libc::WEXITED | libc::WNOHANG)?;
+            if tid == self.warden && self.exit_code.is_none() {
+                self.exit_code = Some(ExitCode::from(event.status as u8));
+                self.tasks.lock().kill_all();
+            }
+        }
+        Ok(())
+    }
+
+    fn forget(&mut self, tid: i32) {
+        self.tasks.lock().remove(tid);
+        self.tracees.remove(&tid);
+        self.held.remove(&tid);
+        self.forget_stops(tid);
+    }
+
+    fn forget_stops(&mut self, tid: i32) {
+        self.queue.retain(|(stopped, _)| *stopped != tid);
+        self.postponed.retain(|(stopped, _)| *stopped != tid);
+    }
+
+    /// Returns the state of a thread, and enters a new one. Its first stop and the report of its
+    /// parent come in any order. Returns `None` if it has ended before both.
+    fn meet(&mut self, tid: i32) -> Option<&mut Tracee> {
+        if !self.tracees.contains_key(&tid) {
+            wait(Some(tid), libc::WEXITED | libc::WNOHANG | libc::WNOWAIT).ok()?;
+            let pid = match Status::of(tid).number("Tgid:") {
+                0 => tid,
+                pid => pid as i32,
+            };
+            let is_warden = pid == self.warden;
+            if !is_warden {
+                self.tasks.lock().add(tid, pid);
+            }
+            self.tracees.insert(
+                tid,
+                Tracee {
+                    is_warden,
+                    ..Tracee::default()
+                },
+            );
+        }
+        self.tracees.get_mut(&tid)
+    }
+
+    fn attend(&mut self, tid: i32, status: c_int) {
+        let Some(&mut Tracee { is_warden, .. }) = self.meet(tid) else {
+            return;
+        };
+        self.recent_stops += u64::from(!is_warden);
+
+        match (status >> 8, status & 0xff) {
+            (libc::PTRACE_EVENT_SECCOMP, _) => self.begin_call(tid, is_warden),
+            (libc::PTRACE_EVENT_EXEC, _) => self.note_exec(tid),
+            (libc::PTRACE_EVENT_STOP, libc::SIGTRAP) => self.go_on(tid, Stop::Interrupt),
+            (libc::PTRACE_EVENT_STOP, _) => self.go_on(tid, Stop::Group),
+            (0, AT_CALL) => self.go_on(tid, Stop::Call),
+            (0, signal) => self.go_on(tid, Stop::Signal(signal)),
+            (event, _) => self.note_fork(tid, event),
+        };
+    }
+
+    // The following functions return `None` if their thread has been killed.
+
+    fn note_fork(&mut self, tid: i32, event: c_int) -> Option<()> {
+        let child = trace::thread_of_event(tid)?;
+        let (number, [flags, ..]) = processor::entered(&trace::registers(tid)?);
+        let shares_memory = match number {
+            libc::SYS_clone => flags & libc::CLONE_VM as u64 != 0,
+            _ => event == libc::PTRACE_EVENT_VFORK,
+        };
+
+        let buffers = Rc::clone(&self.tracees.get(&tid)?.buffers);
+        if let Some(child) = self.meet(child)
+            && shares_memory
+            && !child.has_executed
+        {
+            child.buffers = buffers;
+        }
+        self.tasks.lock().end_fork(tid);
+        trace::resume(tid, Stop::Call);
+        Some(())
+    }
+
+    fn note_exec(&mut self, tid: i32) -> Option<()> {
+        // A thread that calls `exec` takes the ID of its process.
+        let former = trace::thread_of_event(tid)?;
+        let before = self.tracees.remove(&former).unwrap_or_default();
+        if former != tid {
+            self.forget(former);
+        }
+        if let Some(Unfinished::Redirected(_, buffer)) = before.unfinished {
+            before.buffers.borrow_mut().extend(buffer);
+        }
+        self.tracees.insert(
+            tid,
+            Tracee {
+                is_warden: before.is_warden,
+                has_executed: true,
+                ..Tracee::default()
+            },
+        );
+
+        // A process whose program may be executed but not read is closed to the meter.
+        let thread = Thread {
+            tid,
+            layout: self.layout,
+        };
+        if thread
+            .link_to(libc::AT_FDCWD)
+            .read_link()
+            .is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied)
+        {
+            tasks::signal(tid, libc::SIGKILL);
+        }
+        trace::resume(tid, Stop::Call);
+        Some(())
+    }
+
+    /// Lets a thread go on as if it had not stopped.
+    fn go_on(&mut self, tid: i32, stop: Stop) -> Option<()> {
+        self.tasks.lock().end_fork(tid);
+        let tracee = self.tracees.get_mut(&tid)?;
+        if stop == Stop::Call
+            && let Some(unfinished) = tracee.unfinished.take()
+        {
+            tracee.finish_call(tid, &unfinished)?;
+        }
+
+        tracee.repetition = tracee
+            .repetition
+            .take()
+            .and_then(|call| call.follow(tid, stop));
+        if tracee.repetition.is_none() && stop != Stop::Group {
+            tracee.repetition = mend(tid, stop);
+        }
+        if tracee.repetition.is_none() {
+            trace::resume(tid, stop);
+        }
+        Some(())
+    }
+
+    fn begin_call(&mut self, tid: i32, is_warden: bool) -> Option<()> {
+        self.tasks.lock().end_fork(tid);
+        let thread = Thread {
+            tid,
+            layout: self.layout,
+        };
+        let registers = trace::registers(tid)?;
+        let decision = match processor::entered(&registers) {
+            // The launchers of a session ask too.
+            (libc::SYS_prctl, [_, supervision::RULESET, ..]) => {
+                Decision::Answer(Ok(self.ruleset as u64))
+            }
+            (libc::SYS_prctl, arguments) if is_warden => {
+                Decision::Answer(self.answer(thread, arguments))
+            }
+            // It is about to start a program.
+            _ if is_warden => {
+                self.tasks.lock().stop_killing();
+                Decision::Allow
+            }
+            (number, arguments) => calls::decide(thread, self.tasks, number, arguments),
+        };
+
+        let tracee = self.tracees.get_mut(&tid)?;
+        tracee.repetition = None;
+        match decision {
+            Decision::Allow => {}
+            Decision::Answer(result) => skip_call(tid, &registers, result),
+            Decision::Redirect(paths) => tracee.redirect(thread, &registers, &paths),
+            Decision::Broker(arguments) => {
+                processor::enter(
+                    tid,
+                    libc::SYS_openat,
+                    processor::with_arguments(registers, arguments),
+                );
+                tracee.unfinished = Some(Unfinished::Redirected(registers, None));
+            }
+        }
+        match tracee.unfinished {
+            Some(_) => trace::run_to_call(tid, Stop::Call),
+            None => trace::resume(tid, Stop::Call),
+        }
+        Some(())
+    }
+
+    /// Answers a request of the warden.
+    fn answer(
+        &mut self,
+        warden: Thread,
+        [_, request, first, second, third, _]: [u64; 6],
+    ) -> Result<u64> {
+        let recent_stops = std::mem::take(&mut self.recent_stops);
+        match request {
+            supervision::COUNT => {
+                let mut tasks = self.tasks.lock();
+                return Ok(match Count::ALL.get(first as usize).ok_or(Errno::INVAL)? {
+                    Count::CpuUs => {
+                        tasks.cpu_us() + Pid::from_raw(self.warden).map_or(0, cpu_us_of)
+                    }
+                    Count::Tasks => 1 + tasks.count(),
+                    Count::MemoryBytes => tasks.memory_kb << 10,
+                    Count::MemoryKills => tasks.memory_kills,
+                    Count::DiskKills => tasks.disk_kills,
+                    Count::Waiting => recent_stops + self.queue.len() as u64,
+                });
+            }
+            supervision::PROCESSES => {
+                let pids = Vec::from_iter(self.tasks.lock().processes().map(i32::to_ne_bytes));
+                warden.write(
+                    first,
+                    pids[..pids.len().min(second as usize)].as_flattened(),
+                )?;
+                return Ok(pids.len() as u64);
+            }
+            supervision::LIMIT => self.tasks.limit(Size::of_request([first, second, third])),
+            supervision::KILL_ALL => self.tasks.lock().kill_all(),
+            supervision::PROTECT => self.tasks.lock().protect(first as i32),
+            supervision::HOLD => {
+                if trace::interrupt(first as i32) {
+                    self.held.insert(first as i32);
+                }
+            }
+            supervision::RELEASE => {
+                self.held.clear();
+                self.queue.extend(self.postponed.drain(..));
+            }
+            _ => return Err(Errno::INVAL),
+        }
+        Ok(0)
+    }
+}
+
+impl Tracee {
+    /// Gives a call other paths. If the process has no free buffer, the thread maps one first.
+    fn redirect(&mut self, thread: Thread, registers: &Registers, paths: &[(usize, PathBuf)]) {
+        if paths
+            .iter()
+            .any(|(_, path)| path.as_os_str().len() >= MAX_PATH)
+        {
+            return skip_call(thread.tid, registers, Err(Errno::NAMETOOLONG));
+        }
+        let Some(buffer) = self.buffers.borrow_mut().pop() else {
+            let access = (libc::PROT_READ | libc::PROT_WRITE) as u64;
+            let kind = (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS) as u64;
+            let arguments = [0, BUFFER as u64, access, kind, u64::MAX, 0];
+            processor::enter(
+                thread.tid,
+                libc::SYS_mmap,
+                processor::with_arguments(*registers, arguments),
+            );
+            self.unfinished = Some(Unfinished::Mapping(*registers));
+            return;
+        };
+
+        let (_, mut arguments) = processor::entered(registers);
+        let mut text = Vec::new();
+        for (index, path) in paths {
+            arguments[*index] = buffer + text.len() as u64;
+            text.extend(path.as_os_str().as_bytes());
+            text.push(0);
+        }
+        if let Err(errno) = thread.write(buffer, &text) {
+            return skip_call(thread.tid, registers, Err(errno));
+        }
+        trace::set_registers(
+            thread.tid,
+            &processor::with_arguments(*registers, arguments),
+        );
+        self.unfinished = Some(Unfinished::Redirected(*registers, Some(buffer)));
+    }
+
+    /// Gives the program its registers back, on which it relies after a call.
+    fn finish_call(&self, tid: i32, unfinished: &Unfinished) -> Option<()> {
+        let result = processor::result(&trace::registers(tid)?);
+        let (registers, buffer) = match *unfinished {
+            Unfinished::Mapping(registers) if result > 0 => {
+                (processor::before_call(registers), Some(result as u64))
+            }
+            Unfinished::Mapping(registers) => (processor::with_result(registers, result), None),
+            // A signal has come before the broker. Programs expect no `EINTR` from a file.
+            Unfinished::Redirected(registers, None) if result == INTERRUPTED => {
+                (processor::before_call(registers), None)
+            }
+            Unfinished::Redirected(registers, buffer) => {
+                (processor::with_result(registers, result), buffer)
+            }
+        };
+        self.buffers.borrow_mut().extend(buffer);
+        trace::set_registers(tid, &registers);
+        Some(())
+    }
+}
+
+fn skip_call(tid: i32, registers: &Registers, result: Result<u64>) {
+    let result = result.map_or_else(|errno| -i64::from(errno.raw_os_error()), u64::cast_signed);
+    processor::enter(tid, -1, processor::with_result(*registers, result));
+}
+
+/// A stop or the end of a thread.
+struct Event {
+    tid: i32,
+    is_stop: bool,
+    status: c_int,
+}
+
+fn wait(tid: Option<i32>, flags: c_int) -> Result<Option<Event>> {
+    let (kind, id) = tid.map_or((libc::P_ALL, 0), |tid| (libc::P_PID, tid.cast_unsigned()));
+    // SAFETY: the structure consists of integers, and the call fills the fields of a child.
+    unsafe {
+        let mut info: libc::siginfo_t = std::mem::zeroed();
+        if libc::waitid(kind, id, &raw mut info, flags | libc::__WALL) != 0 {
+            return Err(errno_of(&io::Error::last_os_error()));
+        }
+        Ok((info.si_pid() != 0).then(|| Event {
+            tid: info.si_pid(),
+            is_stop: matches!(info.si_code, libc::CLD_TRAPPED | libc::CLD_STOPPED),
+            status: info.si_status(),
+        }))
+    }
+}
