@@ -13,12 +13,12 @@ declare -grA SUITE_TESTS=(
     [clients]='test(/^(drop_in|e2b|mcp|jobs::openapi|jobs::walk|sessions::tools)::/)'
     [sandbox]='package(quorun-executor)
         | test(/^(attacks|attacks_zygotes|calls|class|docker|engine_faults|engines|environments)::/)
-        | test(/^(jobs::problems|languages|network|sessions|starting)::/)
+        | test(/^(jobs::problems|languages|native|network|sessions|starting)::/)
         | test(language_without_image_takes_no_jobs) | test(invariants_hold_in_containers) | test(sick::broken_engine)
         | test(port_forward_carries_both_directions)'
     [cluster]='kind(lib)
         | test(/^(access|backup|bad_input|bench|chaos|collector|dev|dialogues|disk_full|divergence|end_users)::/)
-        | test(/^(executor_nodes|federation|files|jobs|keeping|labels|load|membership|metrics|objects|observability)::/)
+        | test(/^(executor_nodes|federation|files|jobs|keeping|labels|load|membership|metrics|native_nodes|objects|observability)::/)
         | test(/^(operator|outputs|overload|owners|rejudging|settings|shim|short_of_disk|sick|stalls|storage|tokens)::/)'
 )
 

@@ -12,6 +12,7 @@ mod attempts;
 mod container;
 mod failover;
 mod jobs;
+mod native;
 mod sessions;
 mod stalled_disk;
 

@@ -39,6 +39,7 @@ mod load;
 mod mcp;
 mod membership;
 mod metrics;
+mod native;
 mod native_nodes;
 mod network;
 mod objects;

@@ -101,6 +101,16 @@ impl Backend {
         matches!(self, Self::Docker(docker) if docker.is_gvisor())
     }
 
+    /// Returns whether sandboxes are [native](crate::native).
+    pub(crate) const fn is_native(&self) -> bool {
+        matches!(self, Self::Process(processes) if processes.toolchains().is_some())
+    }
+
+    /// Returns whether the memory and the processes of a machine are limited through its warden.
+    pub(crate) fn limits_within(&self) -> bool {
+        self.is_gvisor() || self.is_native()
+    }
+
     /// Removes a sandbox, whatever its state.
     pub(crate) async fn remove(&self, handle: SandboxHandle) {
         match self {

@@ -22,6 +22,7 @@ use crate::docker::Docker;
 use crate::health::{Health, HealthState};
 use crate::judging::calls::bytecode::Bytecode;
 use crate::machines::MachineSupply;
+use crate::native::{self, Native};
 use crate::options::{Kind, Options};
 use crate::pool::{Pool, PoolConfig};
 use crate::process::Processes;
@@ -40,6 +41,9 @@ pub enum Error {
     /// The settings are wrong.
     #[error("{0}")]
     InvalidOptions(String),
+    /// This machine cannot confine programs.
+    #[error("the native executor cannot run here: {0}")]
+    Unguarded(String),
     /// The data folder cannot be used.
     #[error("preparing the sandboxes below {folder}: {source}")]
     Folder {
@@ -93,12 +97,20 @@ pub fn start(options: Options) -> Result<(Executor, BoxFuture<'static, ()>), Err
             );
             Backend::Docker(Box::new(docker.map_err(Error::InvalidOptions)?))
         }
-        Kind::Process if options.runtime.is_some() => {
+        _ if options.runtime.is_some() => {
             return Err(Error::InvalidOptions(
-                "the process executor has no runtimes".into(),
+                "an executor without containers has no runtimes".into(),
             ));
         }
-        Kind::Process | Kind::Native => {
+        Kind::Native => {
+            let (native, proof) = Native::new(&options).map_err(Error::Unguarded)?;
+            tracing::info!(
+                landlock = proof.landlock,
+                "the guards of the native executor hold"
+            );
+            Backend::Process(Processes::native(native))
+        }
+        Kind::Process => {
             tracing::warn!(
                 "the process executor does NOT isolate: programs run with all rights of this user, on this machine; use it \
                  for trusted code and tests only"
@@ -109,11 +121,6 @@ pub fn start(options: Options) -> Result<(Executor, BoxFuture<'static, ()>), Err
                     source,
                 })?,
             )
-        }
-        Kind::Noop if options.runtime.is_some() => {
-            return Err(Error::InvalidOptions(
-                "the no-op executor has no runtimes".into(),
-            ));
         }
         Kind::Noop => {
             tracing::warn!(
@@ -137,18 +144,17 @@ pub(crate) fn start_with(
     let config = pool_config(&backend, options);
     let health = HealthState::new();
     let pool = Pool::new(backend, config);
+    let has_hooks =
+        options.kind == Kind::Docker || options.kind == Kind::Native && native::has_hooks();
     // A template pays off with its second program.
-    let has_templates = options.templates
-        && options.kind == Kind::Docker
-        && options.max_jobs_per_sandbox != Some(1);
+    let has_templates = options.templates && has_hooks && options.max_jobs_per_sandbox != Some(1);
     let servers = has_templates.then(|| Servers::new(pool.clone()));
     let executor = Executor {
         cores: options.cores.iter().map(u32::to_string).collect(),
         machines: MachineSupply::new(pool.clone(), health.clone(), options),
         sandboxes: Sandboxes::new(pool, artefacts, servers, health),
         slots: Slots::new(options.slots),
-        // Without containers, waiting interpreters would run directly on the node's machine.
-        zygotes: (options.zygotes && options.kind == Kind::Docker).then(Arc::default),
+        zygotes: (options.zygotes && has_hooks).then(Arc::default),
         bytecode: Bytecode::default(),
         forks: has_templates.then(Arc::default),
     };

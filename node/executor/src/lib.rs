@@ -1,7 +1,7 @@
 //! Runs jobs in sandboxes. Sandboxes are created in advance, reused for further jobs, and discarded
 //! whenever their state is in doubt.
 //!
-//! A sandbox is a container (or, without isolation, a child process) in which the warden waits for
+//! A sandbox is a container or a child process in which the warden waits for
 //! jobs; [`quorun_warden::protocol`] describes the messages exchanged with it. No other crate talks
 //! to the container engine.
 //!

@@ -18,7 +18,7 @@ pub enum Kind {
 
 /// Identity of the node that a sandbox belongs to. It is attached to containers as labels, so that
 /// nodes that share an engine can tell their sandboxes apart.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Labels {
     /// Id of the cluster.
     pub cluster: String,
@@ -46,10 +46,10 @@ pub struct Options {
     /// idle, and after [`MAX_JOBS_PER_SANDBOX`](Self::MAX_JOBS_PER_SANDBOX) in any case.
     pub max_jobs_per_sandbox: Option<u32>,
     /// Starts the interpreter for the next job in advance, in languages that support it. It then
-    /// waits in its sandbox. Only available in containers.
+    /// waits in its sandbox. Needs the hooks of the standard image.
     pub zygotes: bool,
     /// Forks programs from a template interpreter in their sandbox, in languages that define one,
-    /// and keeps a Java compiler running. Only available in containers.
+    /// and keeps a Java compiler running. Needs the hooks of the standard image.
     pub templates: bool,
     /// Size limit of the images that are pulled for sessions, in bytes.
     pub session_image_bytes: u64,

@@ -1,40 +1,46 @@
-//! Sandboxes without isolation: the warden runs as a child process.
+//! Sandboxes whose warden is a child process: [native](crate::native) ones, and those without isolation.
 
 use std::hash::{BuildHasher, Hasher, RandomState};
-use std::io::{self, Write as _};
-use std::os::unix::fs::PermissionsExt;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use quorun_warden::protocol::machine::{KERNEL_MARK, MACHINE_OPTION};
+use quorun_warden::protocol::machine::MACHINE_OPTION;
+use quorun_warden::protocol::native::{FOR_JOBS, FOR_SESSION};
 use quorun_warden::protocol::network::NETWORK_OPTION;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
 use crate::backend_types::{CreateError, SandboxHandle};
+use crate::native::Native;
+use crate::toolchains::Toolchains;
+use crate::warden;
 use crate::warden_client::Link;
-use crate::{kernel, warden};
 
 /// Timeout for the start and for the end of a warden.
 const WARDEN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Maximum number of retries to start the warden while its file is busy. The file has just been
-/// written, and when another thread forks, the child briefly holds a copy of the descriptor that
-/// wrote it. Until that copy is closed, the kernel reports "text file busy". The same
-/// bound applies to removing a folder that is still in use.
+/// Maximum number of retries to remove a folder that is still in use.
 const BUSY_TRIES: u32 = 50;
 const BUSY_PAUSE: Duration = Duration::from_millis(10);
 
 /// Creates wardens as child processes of this node.
 #[derive(Debug)]
 pub(crate) struct Processes {
-    program: PathBuf,
+    isolation: Isolation,
     folder: PathBuf,
     next: AtomicU64,
     /// Random number chosen at startup; see [`image_id`](Self::image_id).
     tag: u64,
+}
+
+#[derive(Debug)]
+enum Isolation {
+    /// The warden at this path starts by itself.
+    None(PathBuf),
+    Native(Native),
 }
 
 impl Processes {
@@ -43,31 +49,34 @@ impl Processes {
         std::fs::create_dir_all(data_dir)?;
         // The warden and its jobs run in other folders, so the paths must be absolute.
         let data_dir = data_dir.canonicalize()?;
-        let program = data_dir.join(format!("quorun-warden-{}", *warden::HASH));
-        if std::fs::read(&program).ok().as_deref() != Some(*warden::PROGRAM) {
-            let unfinished = program.with_extension(format!("new-{}", std::process::id()));
-            let mut file = std::fs::File::create(&unfinished)?;
-            file.write_all(*warden::PROGRAM)?;
-            file.set_permissions(std::fs::Permissions::from_mode(0o755))?;
-            // Synced before the rename, so that a file with the final name is complete even after a
-            // power failure.
-            file.sync_all()?;
-            drop(file);
-            std::fs::rename(&unfinished, &program)?;
-        }
-        std::fs::create_dir_all(data_dir.join(KERNEL_MARK))?;
-        kernel::beside_warden()
-            .try_for_each(|(name, source)| std::fs::write(data_dir.join(name), source))?;
+        let program = warden::install(&data_dir)?;
         // Only one node at a time uses a data folder, and its wardens end with it. Any sandbox
         // found here is therefore left over.
         let folder = data_dir.join("sandboxes");
         remove_tree(&folder)?;
-        Ok(Self {
-            program,
+        Ok(Self::with(Isolation::None(program), folder))
+    }
+
+    pub(crate) fn native(native: Native) -> Self {
+        let folder = native.sandboxes();
+        Self::with(Isolation::Native(native), folder)
+    }
+
+    fn with(isolation: Isolation, folder: PathBuf) -> Self {
+        Self {
+            isolation,
             folder,
             next: AtomicU64::new(1),
             tag: RandomState::new().build_hasher().finish(),
-        })
+        }
+    }
+
+    /// Returns the toolchains if the sandboxes are native.
+    pub(crate) const fn toolchains(&self) -> Option<&Toolchains> {
+        match &self.isolation {
+            Isolation::None(_) => None,
+            Isolation::Native(native) => Some(&native.toolchains),
+        }
     }
 
     /// Returns an image id that is valid until the node restarts. The machine's own tools have no
@@ -95,41 +104,24 @@ impl Processes {
         network: bool,
         is_machine: bool,
     ) -> io::Result<SandboxHandle> {
-        let (work, tmp) = (folder.join("box"), folder.join("tmp"));
-        tokio::fs::create_dir_all(&work).await?;
-        tokio::fs::create_dir_all(&tmp).await?;
-        let mut command = Command::new(&self.program);
-        match is_machine {
-            true => command.arg(MACHINE_OPTION).arg(&work),
-            false => command
-                .arg("--box")
-                .arg(&work)
-                .arg("--tmp")
-                .arg(&tmp)
-                .args(network.then_some(NETWORK_OPTION)),
+        tokio::fs::create_dir_all(folder.join("box")).await?;
+        tokio::fs::create_dir_all(folder.join("tmp")).await?;
+        let mut command = match &self.isolation {
+            Isolation::None(program) => plain_command(program, folder, network, is_machine),
+            Isolation::Native(native) if is_machine => native.command(FOR_SESSION, folder).into(),
+            Isolation::Native(_) if network => {
+                return Err(io::Error::other("the native executor has no network"));
+            }
+            Isolation::Native(native) => native.command(FOR_JOBS, folder).into(),
         };
         command
             .current_dir(folder)
-            .env_clear()
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .kill_on_drop(true);
-        if let Some(path) = std::env::var_os("PATH") {
-            command.env("PATH", path);
-        }
-        let mut tries = 0;
-        let mut child = loop {
-            match command.spawn() {
-                Err(error)
-                    if error.kind() == io::ErrorKind::ExecutableFileBusy && tries < BUSY_TRIES =>
-                {
-                    tries += 1;
-                    tokio::time::sleep(BUSY_PAUSE).await;
-                }
-                result => break result?,
-            }
-        };
+        let mut child = warden::spawn(|| command.spawn())?;
+
         let missing = || io::Error::other("a pipe of the warden is missing");
         let stdin = child.stdin.take().ok_or_else(missing)?;
         let stdout = child.stdout.take().ok_or_else(missing)?;
@@ -141,7 +133,10 @@ impl Processes {
             }
         });
         let mut link = Link::new(stdout, stdin);
-        link.ready(WARDEN_TIMEOUT).await.map_err(io::Error::other)?;
+        let ready = link.ready(WARDEN_TIMEOUT).await.map_err(io::Error::other)?;
+        if matches!(self.isolation, Isolation::Native(_)) && !ready.contained {
+            return Err(io::Error::other("the warden has no supervisor"));
+        }
         Ok(SandboxHandle {
             id: number.to_string(),
             image_id: Some(self.image_id()),
@@ -170,6 +165,9 @@ impl Processes {
 
     pub(crate) async fn remove_all(&self) {
         self.remove_folder(&self.folder).await;
+        if let Isolation::Native(native) = &self.isolation {
+            native.close();
+        }
     }
 
     async fn remove_folder(&self, folder: &Path) {
@@ -178,6 +176,23 @@ impl Processes {
             tracing::warn!("removing {}: {error}", folder.display());
         }
     }
+}
+
+/// Returns the command of a warden without isolation.
+fn plain_command(program: &Path, folder: &Path, network: bool, is_machine: bool) -> Command {
+    let mut command = Command::new(program);
+    if is_machine {
+        command.arg(MACHINE_OPTION).arg(folder.join("box"));
+    } else {
+        command.arg("--box").arg(folder.join("box"));
+        command.arg("--tmp").arg(folder.join("tmp"));
+        command.args(network.then_some(NETWORK_OPTION));
+    }
+    command.env_clear();
+    if let Some(path) = std::env::var_os("PATH") {
+        command.env("PATH", path);
+    }
+    command
 }
 
 /// Removes a folder, in which programs can create files until their warden has killed them.

@@ -5,6 +5,7 @@ use quorun_languages::runtime_errors;
 use quorun_ledger::job::{
     Cause, Compile, JobResult, Limits, Outcome, Output, OutputFile, Party, Reason, Verdict,
 };
+use quorun_warden::protocol::native::most_files;
 use quorun_warden::protocol::network::most_sockets;
 use quorun_warden::protocol::{End, LimitHit, Report, StartError};
 use rustix::io::Errno;
@@ -195,6 +196,14 @@ fn ran(task: &Task, limits: &Limits, report: &Report) -> Outcome {
             Reason::Processes,
             format!("more than {} processes and threads", limits.processes),
         ),
+        Some(LimitHit::Disk) => failed(
+            Reason::FileSize,
+            format!(
+                "more than {} KiB in files, or more than {} files",
+                limits.memory_kb,
+                most_files(limits.memory_kb)
+            ),
+        ),
         Some(LimitHit::Sockets) => failed(
             Reason::Sockets,
             format!(
@@ -266,6 +275,10 @@ fn not_compiled(task: &Task, report: &Report) -> Outcome {
         ),
         Some(LimitHit::Output) => (Reason::Output, "printed far more than is kept".to_owned()),
         Some(LimitHit::Processes) => (Reason::Processes, "started too many processes".to_owned()),
+        Some(LimitHit::Disk) => (
+            Reason::FileSize,
+            "wrote too large or too many files".to_owned(),
+        ),
         Some(LimitHit::Sockets) => (
             Reason::Sockets,
             "opened too many internet sockets".to_owned(),
@@ -576,6 +589,7 @@ pub(crate) mod tests {
             (killed(LimitHit::Memory), Reason::Memory),
             (killed(LimitHit::Output), Reason::Output),
             (killed(LimitHit::Processes), Reason::Processes),
+            (killed(LimitHit::Disk), Reason::FileSize),
             (killed(LimitHit::Sockets), Reason::Sockets),
             (ended(None, Some(25), None), Reason::FileSize),
             (ended(None, Some(11), None), Reason::Signal(11)),

@@ -12,6 +12,7 @@ mod accuracy;
 mod common;
 mod docker;
 mod forks;
+mod native;
 mod parallel;
 mod process;
 mod restart;

@@ -1,6 +1,7 @@
 //! `quorun doctor`: names what keeps a node from working on this machine, with the remedies.
 
 mod machine;
+mod native;
 mod report;
 mod sandboxes;
 mod timing;
@@ -60,12 +61,18 @@ pub async fn doctor(args: DoctorArgs) -> anyhow::Result<ExitCode> {
     if args.engine_only {
         return Ok(report.exit_code());
     }
+    if settings.executor == ExecutorKind::Docker && !has_engine {
+        println!("For a node without Docker, run: quorun doctor -- --executor native");
+    }
     let remedy = "Correct the option or its variable; quorun serve --help lists them.";
     match Config::new(settings) {
         Ok(config) => {
             if has_engine {
                 machine::compose(&mut report);
                 Box::pin(sandboxes::programs(&mut report, &config)).await?;
+            }
+            if config.settings.executor == ExecutorKind::Native {
+                Box::pin(native::check(&mut report, &config)).await?;
             }
             if machine::data_folder(&mut report, &config.settings)
                 && has_peers

@@ -21,7 +21,8 @@
 use std::fs::File;
 use std::io::Write as _;
 use std::panic::resume_unwind;
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
+use std::sync::LazyLock;
 use std::thread;
 
 #[doc(hidden)]
@@ -110,6 +111,37 @@ pub fn is_gvisor() -> bool {
 /// Returns what the kernel of the sandboxes makes a test expect.
 pub fn by_kernel<T>(linux: T, gvisor: T) -> T {
     if is_gvisor() { gvisor } else { linux }
+}
+
+/// Variable with which the attacks run in native sandboxes. Set it only in a container or a virtual
+/// machine, because they aim at whatever is around them.
+pub const NATIVE_VARIABLE: &str = "QUORUN_TEST_NATIVE";
+
+/// Returns what the executor makes an attack expect.
+pub fn by_executor<T>(docker: T, native: T) -> T {
+    if std::env::var_os(NATIVE_VARIABLE).is_some() {
+        native
+    } else {
+        docker
+    }
+}
+
+/// Checks that the kernel has Landlock, without asking the code under test.
+///
+/// # Errors
+/// Returns the reason to ignore a test of the native executor.
+pub fn landlock() -> Result<(), String> {
+    const ASK_VERSION: &str =
+        "import ctypes; raise SystemExit(ctypes.CDLL(None).syscall(444, None, None, 1) < 1)";
+    static IS_THERE: LazyLock<bool> = LazyLock::new(|| {
+        let asked = Command::new("python3").args(["-Sc", ASK_VERSION]).status();
+        asked.is_ok_and(|status| status.success())
+    });
+    if *IS_THERE {
+        Ok(())
+    } else {
+        Err("needs a kernel with Landlock".to_owned())
+    }
 }
 
 /// Returns the container runtime of the tests, unless it is the engine's default.

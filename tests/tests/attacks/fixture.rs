@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorun_executor::{Executor, Health, JobFiles, JobStreams, Kind, Labels, Options, Task};
+use quorun_harness::by_executor;
 use quorun_ledger::job::{JobId, JobResult, JobSpec, Limits, SourceFile, StepLimits, Verdict};
 use quorun_ledger::language::Language;
 use quorun_tests::engine::Sweep;
@@ -351,11 +352,12 @@ pub(crate) struct Sandbox {
     runtime: Runtime,
     executor: Executor,
     upkeep: JoinHandle<()>,
-    engine: Engine,
+    /// `None` if the sandbox is native.
+    engine: Option<Engine>,
     memory_kb: u64,
     cluster: String,
     /// Removes what a failed test leaves. Dropped after all fields above.
-    _sweep: Sweep,
+    _sweep: Option<Sweep>,
     _data: tempfile::TempDir,
 }
 
@@ -368,7 +370,8 @@ impl Sandbox {
             .enable_all()
             .build()
             .expect("a runtime");
-        let engine = runtime.block_on(Engine::find());
+        let kind = by_executor(Kind::Docker, Kind::Native);
+        let engine = (kind == Kind::Docker).then(|| runtime.block_on(Engine::find()));
         let data = tempfile::tempdir().expect("a folder");
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         // Both suites of attacks have their own counter.
@@ -386,7 +389,7 @@ impl Sandbox {
             zygotes: ZYGOTES,
             runtime: quorun_harness::runtime(),
             templates: TEMPLATES,
-            ..Options::new(Kind::Docker, 1, labels, data.path().to_path_buf())
+            ..Options::new(kind, 1, labels, data.path().to_path_buf())
         };
         let (executor, upkeep) = {
             let _context = runtime.enter();
@@ -399,7 +402,7 @@ impl Sandbox {
             upkeep,
             engine,
             memory_kb,
-            _sweep: Sweep::of(&cluster),
+            _sweep: (kind == Kind::Docker).then(|| Sweep::of(&cluster)),
             cluster,
             _data: data,
         };
@@ -534,16 +537,22 @@ impl Sandbox {
         let discarded =
             || self.discarded() - quorun_harness::by_kernel(0, self.count("discarded.worn"));
         let before = discarded();
-        let result = self.run(&Job::perl(NORMAL).stdin("stdin\n"));
+        let result = self.run(
+            &Job::perl(NORMAL)
+                .stdin("stdin\n")
+                .arg(by_executor("docker", "native")),
+        );
         // gVisor has no files for queues and for the objects of System V.
         let in_gvisor = NORMAL_PRINTS
             .replace("queues: ", "queues: none")
             .replace("0 0 0", "none none none");
+        // A native sandbox hides these, and the lists of sockets.
+        let native = in_gvisor.replace("sockets: 0", "sockets: none");
         assert_eq!(
             (result.outcome.verdict, text(&result).as_str()),
             (
                 Verdict::Accepted,
-                quorun_harness::by_kernel(NORMAL_PRINTS, &in_gvisor)
+                quorun_harness::by_kernel(by_executor(NORMAL_PRINTS, &native), &in_gvisor)
             ),
             "{}",
             show(&result)
@@ -559,9 +568,11 @@ impl Sandbox {
                 .expect("the executor shuts down");
         });
         let upkeep = self.runtime.block_on(self.upkeep);
-        let left = self.runtime.block_on(self.engine.containers(&self.cluster));
         upkeep.expect("the upkeep ends by itself");
-        assert!(left.is_empty(), "left on the engine: {left:?}");
+        if let Some(engine) = &self.engine {
+            let left = self.runtime.block_on(engine.containers(&self.cluster));
+            assert!(left.is_empty(), "left on the engine: {left:?}");
+        }
     }
 }
 
@@ -587,10 +598,14 @@ print "queues: ", list("/dev/mqueue"), "\n";
 # A template has a user that no job has, and a socket with two ends.
 my @processes = grep { /^\d+$/ and $_ != 1 and $_ != $$ } split(" ", list("/proc"));
 my @others = grep { (stat("/proc/$_"))[4] != 9999 } @processes;
+# A native sandbox shows the processes of its programs, and no others.
+my $is_native = $ARGV[0] eq "native";
+@others = grep { open(my $file, "<", "/proc/$_/stat") } @processes if $is_native;
 print "processes: @others\n";
 print "environment: ", join(" ", sort(keys(%ENV))), "\n";
 print "system v: ", join(" ", map { lines("/proc/sysvipc/$_", "") } "shm", "sem", "msg"), "\n";
-print "unix sockets: ", lines("/proc/net/unix", "") - 2 * (@processes - @others), "\n";
+my $sockets = lines("/proc/net/unix", "");
+print "unix sockets: ", $is_native ? $sockets : $sockets - 2 * (@processes - @others), "\n";
 print "listening: ", lines("/proc/net/tcp", " 0A ") + lines("/proc/net/tcp6", " 0A "), "\n";
 my $size = 8 << 20;
 my $memory = "x" x $size;

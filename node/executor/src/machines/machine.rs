@@ -376,7 +376,7 @@ impl Machine {
                 }
             }
         }
-        if self.container.pool.backend().is_gvisor() {
+        if self.container.pool.backend().limits_within() {
             self.limit_within(wanted).await?;
         } else if let (Backend::Docker(docker), true) =
             (self.container.pool.backend(), *size != wanted)
@@ -406,7 +406,7 @@ impl Machine {
                 .is_ok_and(|status| status.processes.is_empty())
     }
 
-    /// Has the warden enforce the limits of a machine in gVisor.
+    /// Has the warden enforce the limits of a machine in gVisor, or of a native one.
     async fn limit_within(&self, size: MachineSize) -> io::Result<()> {
         if !self.can_have(size.memory_kb) {
             return Err(io::Error::other(format!(
@@ -434,7 +434,7 @@ impl Machine {
         may_be_root: bool,
         has_image_permissions: bool,
     ) -> io::Result<()> {
-        if self.container.pool.backend().is_gvisor() {
+        if self.container.pool.backend().limits_within() {
             let size = *self.container.size.lock().await;
             self.limit_within(size).await?;
         }

@@ -9,7 +9,7 @@ use std::path::Path;
 use anyhow::{Context, ensure};
 use quorun_cli::local::ExecutorKind;
 use quorun_client::Client;
-use quorun_executor::Kind;
+use quorun_executor::{Kind, Labels, native};
 use rustix::fs::{Access, access};
 use tokio::net::TcpSocket;
 
@@ -48,6 +48,12 @@ pub fn check(config: &Config) -> anyhow::Result<()> {
 
     if settings.executor == ExecutorKind::Docker {
         Kind::check_engine_settings().map_err(anyhow::Error::msg)?;
+    }
+    if settings.executor == ExecutorKind::Native {
+        let options = config.executor_options(Labels::default());
+        native::prove_guards(&options)
+            .map_err(anyhow::Error::msg)
+            .context("--executor native")?;
     }
     // A member that has its place no longer uses --join.
     if settings.executor_only || identity::of_folder(&settings.data)?.is_none() {

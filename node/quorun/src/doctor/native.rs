@@ -1,0 +1,100 @@
+//! Checks the guards and the toolchains of the native executor.
+
+use quorun_cli::local::TempFolder;
+use quorun_executor::{Health, Labels, Presence, Trial, native};
+
+use super::report::Report;
+use crate::config::Config;
+
+/// Ways in which native sandboxes are weaker than containers, each with its remedy.
+const WEAKNESSES: [(&str, &str); 3] = [
+    (
+        "programs share the kernel and the node's user; a flaw in a guard gives them all that this user has",
+        "That is enough for a class, for samples of a model, and in a pod of its own. For strangers, use Docker with gVisor.",
+    ),
+    (
+        "memory and disk are measured, not capped: a program can exceed them briefly, and a hostile one can hide some",
+        "Give the node a limit of its own (systemd, Slurm, a pod), and TMPDIR another file system than --data.",
+    ),
+    (
+        "programs can use all processors, and learn the size and times of any file whose path they guess",
+        "",
+    ),
+];
+
+pub(super) async fn check(report: &mut Report, config: &Config) -> anyhow::Result<()> {
+    let mut options = config.executor_options(Labels::default());
+    let landlock = match native::prove_guards(&options) {
+        Ok(proof) => proof.landlock,
+        Err(reason) => {
+            report.problem("guards", &reason, "");
+            return Ok(());
+        }
+    };
+    report.ok(
+        "guards",
+        &format!("files, network, processes, memory and disk, with Landlock {landlock}"),
+    );
+    for (weakness, remedy) in WEAKNESSES {
+        report.warning("guards", weakness, remedy);
+    }
+    if rustix::process::geteuid().is_root() {
+        report.warning(
+            "guards",
+            "that user is root, although without capabilities",
+            "Run the node as a user of its own.",
+        );
+    }
+    if landlock == 1 {
+        report.warning(
+            "guards",
+            "programs cannot rename or link a file into another directory",
+            "Use Linux 5.19 or newer.",
+        );
+    }
+
+    // A running node may be using the data folder.
+    let folder = TempFolder::new("doctor")?;
+    options.private_paths.push(std::mem::replace(
+        &mut options.data_dir,
+        folder.path().to_owned(),
+    ));
+    let (executor, upkeep) = quorun_executor::start(options)?;
+    tokio::spawn(upkeep);
+    executor
+        .health()
+        .wait_for(|health| *health == Health::Ready)
+        .await?;
+
+    let mut missing = Vec::new();
+    for language in &config.languages {
+        let name = language.name.as_str();
+        if let Presence::Missing(_) = executor.presence(language).await {
+            missing.push(name);
+            continue;
+        }
+        match executor.try_example(language).await {
+            Ok(Trial::Passed) => {
+                let version = executor.version(language).await.ok().flatten();
+                report.ok(
+                    "language",
+                    &format!("{name}: {}", version.as_deref().unwrap_or("works")),
+                );
+            }
+            Ok(Trial::Failed(reason)) => {
+                report.warning("language", &format!("{name}: {reason}"), "")
+            }
+            Err(error) => report.problem("language", &format!("{name}: {error}"), ""),
+        }
+    }
+    if !missing.is_empty() {
+        let found = format!("no toolchain for {}", missing.join(", "));
+        report.warning(
+            "language",
+            &found,
+            "Put it on PATH, and if needed name its directory with --native-read.",
+        );
+    }
+    executor.shutdown().await;
+    Ok(())
+}

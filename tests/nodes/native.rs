@@ -1,0 +1,283 @@
+//! The guards of the native executor, tried on files, sockets and a process of the test.
+
+use std::net::TcpListener;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram, UnixListener};
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use quorun_harness::landlock;
+use quorun_tests::{Client, Cluster, Executor, Plan, eventually};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+
+const ESCAPES: &str = include_str!("native/escapes.py");
+const ORDINARY: &str = include_str!("native/ordinary.py");
+
+/// One language, so that the node tries no compilers.
+const LANGUAGES: &str = r#"
+image = "quorun/sandbox"
+limits = { cpu_ms = 30000, wall_ms = 60000 }
+language = [{ name = "python", source = "main.py", run = ["python3", "{source}"] }]
+"#;
+
+/// Things that programs must not reach.
+struct Bait {
+    folder: tempfile::TempDir,
+    process: Child,
+    port: TcpListener,
+    _sockets: (UnixListener, UnixListener, UnixDatagram),
+}
+
+impl Bait {
+    fn lay() -> Self {
+        // In `/tmp`, programs would find their own folder instead.
+        let folder = tempfile::tempdir_in("/var/tmp").unwrap();
+        let path = folder.path();
+        std::fs::create_dir(path.join("toolchain")).unwrap();
+        for name in ["secret", "toolchain/tool", "languages.toml"] {
+            std::fs::write(path.join(name), LANGUAGES).unwrap();
+        }
+        let name = SocketAddr::from_abstract_name(path.to_str().unwrap()).unwrap();
+        Self {
+            process: Command::new("cat")
+                .stdin(Stdio::piped())
+                .process_group(0)
+                .spawn()
+                .unwrap(),
+            port: TcpListener::bind("127.0.0.1:0").unwrap(),
+            _sockets: (
+                UnixListener::bind(path.join("stream")).unwrap(),
+                UnixListener::bind_addr(&name).unwrap(),
+                UnixDatagram::bind(path.join("datagram")).unwrap(),
+            ),
+            folder,
+        }
+    }
+
+    fn plan(&self, executor: Executor) -> Plan {
+        let folder = self.folder.path().display();
+        let plan = Plan::new(executor)
+            .nodes(1)
+            .slots(1)
+            .arg(format!("--languages={folder}/languages.toml"));
+        match executor {
+            Executor::Native => plan
+                .arg(format!("--native-read={folder}/toolchain"))
+                .env("TMPDIR", &folder.to_string()),
+            _ => plan,
+        }
+    }
+
+    fn variables(&self, data: &Path) -> Value {
+        let port = self.port.local_addr().unwrap().port();
+        let bait = json!({ "folder": self.folder.path(), "pid": self.process.id(), "port": port, "data": data });
+        json!({ "BAIT": bait.to_string() })
+    }
+
+    /// Returns the attempts of a job that were `reached` and `refused`.
+    async fn try_escapes(&self, cluster: &mut Cluster) -> Value {
+        let env = self.variables(cluster.node(1).data());
+        printed_json(
+            &cluster
+                .any()
+                .run(&json!({ "language": "python", "source": ESCAPES, "env": env }))
+                .await,
+        )
+    }
+}
+
+impl Drop for Bait {
+    fn drop(&mut self) {
+        // This closes its input.
+        let _ = self.process.wait();
+    }
+}
+
+#[track_caller]
+fn printed_json(result: &Value) -> Value {
+    assert_eq!(result["verdict"], "accepted", "{result}");
+    serde_json::from_str(result["stdout"].as_str().unwrap()).unwrap()
+}
+
+async fn new_session(client: &Client, settings: &Value) -> String {
+    let session = client.post_json("/v1/sessions", settings).await.expect(201);
+    format!("/v1/sessions/{}", session["id"].as_str().unwrap())
+}
+
+async fn run_in(client: &Client, session: &str, run: Value) -> Value {
+    client
+        .post_json(&format!("{session}/runs"), &run)
+        .await
+        .expect(200)
+}
+
+#[test(needs = landlock())]
+async fn escapes_succeed_without_guards() {
+    let bait = Bait::lay();
+    let mut cluster = Cluster::start(bait.plan(Executor::Process)).await;
+    assert_eq!(bait.try_escapes(&mut cluster).await["refused"], json!([]));
+}
+
+#[test(needs = landlock())]
+async fn escapes_fail_with_every_version_of_landlock() {
+    let bait = Bait::lay();
+    // These versions have added rights.
+    for version in ["1", "2", "3", "5", "6", "9"] {
+        let mut cluster = Cluster::start(
+            bait.plan(Executor::Native)
+                .env("QUORUN_TEST_LANDLOCK", version),
+        )
+        .await;
+        assert_eq!(
+            bait.try_escapes(&mut cluster).await["reached"],
+            json!([]),
+            "version {version}"
+        );
+        let job = cluster
+            .any()
+            .run(&json!({ "language": "python", "source": ORDINARY }))
+            .await;
+        assert_eq!(job["stdout"], "done\n", "version {version}: {job}");
+    }
+}
+
+#[test]
+async fn node_refuses_to_start_without_landlock() {
+    let bait = Bait::lay();
+    let mut cluster =
+        Cluster::start_unready(bait.plan(Executor::Native).env("QUORUN_TEST_LANDLOCK", "0")).await;
+    assert!(!cluster.node(1).ends().await.success());
+    let log = cluster.node(1).log();
+    assert!(log.contains("files cannot be guarded"), "{log}");
+}
+
+#[test(needs = landlock())]
+async fn limits_have_their_verdicts() {
+    let bait = Bait::lay();
+    let cluster = Cluster::start(bait.plan(Executor::Native)).await;
+    let limits = json!({ "memory_kb": 32_768, "processes": 8, "cpu_ms": 5000 });
+    let fill = |file| format!("for n in range(40): os.write({file}, bytes(1 << 20))");
+    for (code, verdict, words) in [
+        (
+            "x = b'x' * (60 << 20)".to_owned(),
+            "memory_limit",
+            "KiB of memory",
+        ),
+        (
+            "os.fork(); os.fork(); x = b'x' * (12 << 20)".to_owned(),
+            "memory_limit",
+            "KiB of memory",
+        ),
+        (
+            fill("os.memfd_create('x')"),
+            "memory_limit",
+            "KiB of memory",
+        ),
+        (
+            fill("os.open(f'/dev/shm/{n}', os.O_CREAT | os.O_WRONLY)"),
+            "memory_limit",
+            "KiB of memory",
+        ),
+        (
+            fill("os.open('/tmp', os.O_TMPFILE | os.O_WRONLY)"),
+            "runtime_error",
+            "KiB in files",
+        ),
+        (
+            fill("os.mkdir(f'{n}', 0o300) or os.open(f'{n}/x', os.O_CREAT | os.O_WRONLY)"),
+            "runtime_error",
+            "KiB in files",
+        ),
+        (
+            "for n in range(7000): os.mkfifo(f'{n}')".to_owned(),
+            "runtime_error",
+            "KiB in files",
+        ),
+        (
+            "for n in range(8): os.fork() or os._exit(0)".to_owned(),
+            "runtime_error",
+            "BlockingIOError",
+        ),
+    ] {
+        let source = format!("import os, signal\n{code}\nsignal.pause()");
+        let job = cluster
+            .any()
+            .run(&json!({ "language": "python", "source": source, "limits": limits }))
+            .await;
+        assert_eq!(job["verdict"], verdict, "{code}: {job}");
+        assert!(job.to_string().contains(words), "{code}: {job}");
+    }
+
+    // The kernel adds the time of such children to no parent.
+    let source = "import os, signal, time\nsignal.signal(signal.SIGCHLD, signal.SIG_IGN)\nfor _ in range(20):\n  \
+        if os.fork() == 0:\n    while time.process_time() < 0.05: pass\n    os._exit(0)\n  \
+        try: os.wait()\n  except ChildProcessError: pass";
+    let job = json!({ "language": "python", "source": source, "limits": { "cpu_ms": 500 } });
+    assert_eq!(cluster.any().run(&job).await["verdict"], "time_limit");
+}
+
+#[test(needs = landlock())]
+async fn programs_end_with_their_supervisor_and_their_node() {
+    let bait = Bait::lay();
+    let mut cluster = Cluster::start(bait.plan(Executor::Native)).await;
+    for kills_node in [false, true] {
+        let session = new_session(cluster.any(), &json!({})).await;
+        let command = "setsid sleep 1000 &> /dev/null & echo [$!, $(grep -Po 'TracerPid:\\K.*' /proc/self/status)]";
+        let pids =
+            printed_json(&run_in(cluster.any(), &session, json!({ "command": command })).await);
+        let lives = || std::fs::read_link(format!("/proc/{}/cwd", pids[0])).is_ok();
+        assert!(lives());
+
+        if kills_node {
+            cluster.node(1).kill();
+        } else {
+            let supervisor = Pid::from_raw(pids[1].as_i64().unwrap().try_into().unwrap());
+            kill_process(supervisor.unwrap(), Signal::KILL).unwrap();
+        }
+        eventually("the program ends", async || {
+            if lives() { Err("it lives") } else { Ok(()) }
+        })
+        .await;
+    }
+}
+
+#[test(needs = landlock())]
+async fn session_is_confined_and_outlives_its_node() {
+    let bait = Bait::lay();
+    let mut cluster = Cluster::start(bait.plan(Executor::Native).nodes(3)).await;
+    let settings = json!({ "env": bait.variables(cluster.node(1).data()), "limits": { "memory_kb": 131_072 } });
+    let client = cluster.any();
+    let session = new_session(client, &settings).await;
+    let run = async |run| run_in(client, &session, run).await;
+
+    let in_python = |source| json!({ "command": format!("cat > main.py << 'END'\n{source}END\nexec python3 main.py") });
+    assert_eq!(
+        printed_json(&run(in_python(ESCAPES)).await)["reached"],
+        json!([])
+    );
+    let ordinary = run(in_python(ORDINARY)).await;
+    assert_eq!(ordinary["stdout"], "done\n", "{ordinary}");
+    let hungry = run(in_python(
+        "import signal\nx = b'x' * (200 << 20)\nsignal.pause()\n",
+    ))
+    .await;
+    assert_eq!(hungry["verdict"], "memory_limit", "{hungry}");
+
+    run(json!({ "command": format!("ln -s {}/secret out", bait.folder.path().display()) })).await;
+    let read = client.get(&format!("{session}/files/out")).await;
+    assert!(read.text().contains("Permission denied"), "{}", read.text());
+
+    // The checkpoint needs a pause of the writer, and a file that its owner has closed.
+    let writer =
+        "echo kept > note; chmod 0 note; (while :; do echo $((n++)) >> count; done &> /dev/null &)";
+    run(json!({ "command": writer })).await;
+    let first = run(json!({ "code": "import os\nnote = os.path.abspath('note')" })).await;
+    cluster.node(first["node"].as_u64().unwrap()).kill();
+    cluster.leader().await;
+
+    let code = "print(open(note).read(), open('a/b/link').read(), sep='', end='')";
+    let second = run_in(cluster.any(), &session, json!({ "code": code })).await;
+    assert_eq!(second["stdout"], "kept\necho linked\n", "{second}");
+}
