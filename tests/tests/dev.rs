@@ -2,6 +2,7 @@
 
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use quorun_tests::{Client, Tokens, eventually, node, ports, program};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
@@ -266,4 +267,20 @@ async fn invalid_option_starts_no_node() {
         let left = std::fs::read_dir(folder.path()).expect("its folder");
         assert_eq!(left.count(), 0, "{wrong:?}");
     }
+}
+
+#[test]
+async fn missing_engine_points_to_native_executor() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let host = format!("unix://{}/none.sock", folder.path().display());
+    let mut command = Command::from(program::command());
+    command.arg("dev").env("DOCKER_HOST", host);
+
+    let output = command.kill_on_drop(true).output();
+    let output = tokio::time::timeout(Duration::from_secs(60), output).await;
+    let output = output.expect("it ends").expect("run quorun");
+
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    let message = String::from_utf8_lossy(&output.stderr);
+    assert!(message.contains("--executor native"), "{message}");
 }

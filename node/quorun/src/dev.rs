@@ -30,8 +30,8 @@ pub struct DevArgs {
     /// HTTP port of the first node; the other nodes use the following ports
     #[arg(long, default_value_t = 8080, value_name = "PORT")]
     http: u16,
-    /// How jobs are executed; `process` needs no Docker, and does NOT isolate programs from this
-    /// machine
+    /// How jobs are executed; `native` needs no Docker, and `process` does NOT isolate programs from
+    /// this machine
     #[arg(long, value_enum, default_value = "docker")]
     executor: ExecutorKind,
     /// Directory that keeps the cluster's data for the next start [default: a temporary directory]
@@ -123,6 +123,7 @@ pub async fn dev(args: DevArgs) -> anyhow::Result<ExitCode> {
     let node_config = Config::new(settings)?;
     let _build = match node_config.languages.first() {
         Some(first) if config.executor == ExecutorKind::Docker => {
+            require_engine().await?;
             images::provide(&first.image).await?
         }
         _ => None,
@@ -143,6 +144,15 @@ pub async fn dev(args: DevArgs) -> anyhow::Result<ExitCode> {
     }
     drop(temporary);
     result.map(|()| ExitCode::SUCCESS)
+}
+
+/// Fails unless a container engine answers. Without one, the nodes would never become ready.
+async fn require_engine() -> anyhow::Result<()> {
+    if let Err((cause, remedy)) = Box::pin(Kind::container_engine()).await {
+        let remedy = remedy.trim_end_matches('.');
+        bail!("{cause}. {remedy}. To run without containers: quorun dev --executor native");
+    }
+    Ok(())
 }
 
 async fn supervise(
