@@ -9,12 +9,15 @@ Usage: ./deploy.sh [COMMAND] [OPTION]...
 
 Commands:
   up          (the default) start three nodes, run a first job, print the URLs, and wait until all standard languages work.
-              Downloads missing parts from this version's release, or builds them if there is none
+              Downloads missing parts from this version's release, or builds them if there is none.
+              Without a container engine, the nodes are native: they confine programs themselves, and use this machine's toolchains
   rebuild     like up, but rebuild the program and all images; data is kept
   upgrade     update a running cluster to this version and these settings: drain and replace one node at a time,
               the leader last, and stop at the first problem
   down        stop and remove the nodes and their sandboxes; data is kept
   images      only download or build the images; --extra adds more languages (docs/reference/languages.md)
+  kill N      end node N (1, 2 or 3) at once, as a crash would
+  start N     start a killed node again, with its data and settings
   replace N   restart node N (1, 2 or 3) with an empty data folder, after it was removed from the cluster or lost its disk.
               The other two nodes must be running. Waits until the node is a voter
   test        run the quick tests, those of `cargo test`: units, the simulation, and real nodes that take jobs and are killed.
@@ -26,6 +29,7 @@ Options:
                      to the group docker (Debian and Ubuntu; as root, or with sudo)
   --rebuild          with up, images: build the images even if their definitions are unchanged
   --extra[=NAMES]    with images: build the extra images too, all or those named: --extra=light,jvm
+  --native           with images: also the image of a node with the standard languages, for an unprivileged container
   --suite NAMES      with test: run these suites instead, separated by commas:
                      lint, cluster, sandbox, clients, deploy, containerd, upgrade
   --long             with test: all tests, or the named ones, at their full size; adds the extra images, packaging, publishing
@@ -35,11 +39,12 @@ Options:
   --volumes          with down: remove the nodes' data as well
   --help             show this help
 
-Requires Linux or macOS, and a Docker engine with compose (or --install-engine). The program is compiled by cargo with a C compiler,
-or else in a container. test needs Linux, and names the missing tools at its start; CHROMIUM can name its browser. Debian's image is
-pulled from the registry; if none is reachable, it is built from Debian's packages.
+Requires a Docker engine with compose (or --install-engine) on Linux or macOS, or else Linux 5.13 with Landlock. The program is
+compiled by cargo with a C compiler, or else in a container. test needs Linux, and names the missing tools at its start; CHROMIUM can
+name its browser. Debian's image is pulled from the registry; if none is reachable, it is built from Debian's packages.
 
 Optional settings, from the environment or a .env file in this directory (defaults in parentheses):
+  QUORUN_EXECUTOR              docker or native (the one that has this cluster's data; else docker, if an engine answers or is named)
   QUORUN_HTTP_PORT_1, _2, _3   ports of the nodes (8080, 8081, 8082)
   QUORUN_PUBLISH               listen address: 127.0.0.1, or 0.0.0.0 to allow other machines, which requires tokens
   QUORUN_CLUSTER               name of the cluster (quorun); must be unique on the container engine
@@ -68,6 +73,9 @@ cd "$(dirname "${BASH_SOURCE[0]}")"
 . deploy/lib/program.sh
 . deploy/lib/published.sh
 . deploy/lib/settings.sh
+. deploy/lib/executor.sh
+. deploy/lib/compose.sh
+. deploy/lib/native.sh
 . deploy/lib/cluster.sh
 . deploy/lib/upgrade.sh
 
@@ -75,26 +83,16 @@ INSTALL=0
 FORCE=0
 VOLUMES=0
 EXTRA=
+WITH_NATIVE=0
 WORK=
 # set while a cluster works and its standard image is not there yet
 INCOMPLETE=
-
-# Reads and checks the settings of the user's cluster.
-prepare_settings() {
-    check_names
-    require_engine
-    check_engine
-    find_socket
-    read_settings
-    QUORUN_NODE_IMAGE=$(setting QUORUN_NODE_IMAGE)
-    export QUORUN_NODE_IMAGE=${QUORUN_NODE_IMAGE:-$NODE_IMAGE}
-    check_host
-    find_token
-}
+# set while the engine is checked: what else the user can do
+ALTERNATIVE=
 
 # Provides all that a first job needs. Whatever can be refused is refused before anything is built.
 prepare_deployment() {
-    prepare_settings
+    docker_prepare_settings
     find_release
     begin_program
     probe_if_building
@@ -102,6 +100,7 @@ prepare_deployment() {
     # on fewer cores, this would delay the first result
     is_published || (($(getconf _NPROCESSORS_ONLN) < 4)) || begin sandbox prepare_sandbox
     provide_node_image
+    mark_engine
 }
 
 complete_sandbox() {
@@ -113,7 +112,7 @@ complete_sandbox() {
     name_missing_parts
 }
 
-upgrade() {
+docker_upgrade() {
     prepare_deployment
     complete_sandbox
     start_cluster --rolling
@@ -121,7 +120,7 @@ upgrade() {
     say "all nodes run $QUORUN_NODE_IMAGE"
 }
 
-up() {
+docker_up() {
     prepare_deployment
     # a cluster that works must not lose its languages meanwhile
     if image_exists "$SANDBOX_IMAGE" || has_ready_node; then
@@ -150,9 +149,37 @@ up() {
     fi
 }
 
+native_upgrade() {
+    [[ -d $NATIVE ]] || die "$WHY_NATIVE. There are no native nodes to upgrade; $DEPLOY up starts them"
+    native_prepare_settings
+    provide_native_program
+    start_cluster --rolling
+    first_job node1
+    say "all nodes run $NATIVE_PROGRAM"
+}
+
+native_up() {
+    native_prepare_settings
+    check_kernel
+    say "$WHY_NATIVE: the nodes will be native"
+    provide_native_program
+    [[ -d $NATIVE ]] || create_native_cluster
+    start_cluster
+    UNFORMED=
+    first_job node1
+    show_cluster
+    cat << END
+Data and logs are in $NATIVE.
+
+The nodes are native: the kernel confines programs, which use this machine's toolchains and get no network, images or root.
+For a new cluster in containers, with all languages: $TO_CONTAINERS
+END
+}
+
 show_cluster() {
-    local node urls=() name client=docker header=
-    ! is_podman || client=podman
+    local node urls=() header='' kill="$DEPLOY kill" start="$DEPLOY start" example='print(6 * 7)'
+    [[ -z ${INSTALLED_QUORUN-} ]] || kill="quorun down --kill" start="quorun up --start"
+    [[ $FIRST_LANGUAGE == python ]] || example=$FIRST_SOURCE
     for node in node1 node2 node3; do
         urls+=("http://$(address_of "$node")")
     done
@@ -160,7 +187,6 @@ show_cluster() {
         # shellcheck disable=SC2016
         header='-H "Authorization: Bearer $QUORUN_TOKEN" '
     fi
-    name=$(docker inspect --format '{{.Name}}' "$(compose ps -q node2)")
     cat << END
 
 Quorun is up: three nodes, one cluster, after $SECONDS s.
@@ -171,16 +197,18 @@ Quorun is up: three nodes, one cluster, after $SECONDS s.
 
 Next, for example:
 
-    curl ${header}--data-binary 'print(6 * 7)' ${urls[1]}/lang/python
+    curl ${header}--data-binary '$example' ${urls[1]}/lang/$FIRST_LANGUAGE
     curl ${header}${urls[2]}/v1/cluster
-    $client kill ${name#/}     and later     $client start ${name#/}
+    $kill 2     and later     $start 2
     $DEPLOY down
 
 Settings go into $PWD/.env.
 END
-    [[ "$(compose port node1 8080)" != 0.0.0.0:* ]] \
-        || printf '\nOther machines reach the nodes at %s instead of 127.0.0.1, past the firewall of this machine.\n' \
-            "$(hostname -I 2> /dev/null | cut -d ' ' -f 1 || hostname)"
+    local firewall=
+    [[ $EXECUTOR == native ]] || firewall=', past the firewall of this machine'
+    [[ "$(nodes listen_address node1)" != 0.0.0.0:* ]] \
+        || printf '\nOther machines reach the nodes at %s instead of 127.0.0.1%s.\n' \
+            "$(hostname -I 2> /dev/null | cut -d ' ' -f 1 || hostname)" "$firewall"
 }
 
 extra_images() {
@@ -190,6 +218,15 @@ extra_images() {
         IFS=,
         echo "${folders[*]##*/}"
     )
+}
+
+provide_native_image() {
+    if [[ $(setting QUORUN_PROGRAM) ]] || ! pull_released native "$NATIVE_IMAGE"; then
+        name_node_image
+        provide_node_image
+        prepare_native_image "$NATIVE_IMAGE" "$QUORUN_NODE_IMAGE"
+    fi
+    say "the image for an unprivileged container is $NATIVE_IMAGE"
 }
 
 images() {
@@ -205,6 +242,7 @@ images() {
     prepare_python_image
     complete_sandbox
     prepare_extra "${names[@]}"
+    ((! WITH_NATIVE)) || provide_native_image
     say "the images are ready"
 }
 
@@ -214,24 +252,44 @@ replace() { # SERVICE
     for other in node1 node2 node3; do
         [[ $other != "$1" ]] || continue
         is_ready "$other" || die "$other is not ready, and $1 can join only a working cluster"
-        urls+=("http://$other:8080")
+        urls+=("$(nodes join_url "$other")")
         [[ $TOKEN || "$(http 10 GET "$(address_of "$other")" /v1/languages)" != 401* ]] \
             || die "the nodes require an admin token; set QUORUN_TOKEN or QUORUN_TOKEN_FILE"
     done
     say "starting $1 with an empty data folder"
-    compose stop "$1" || die "compose could not stop $1"
-    compose run --rm --no-deps -T --entrypoint find "$1" /data -mindepth 1 -delete < /dev/null \
-        || die "the data folder of $1 could not be emptied"
-    QUORUN_JOIN=$(IFS=, && printf '%s' "${urls[*]}") QUORUN_JOIN_TOKEN=$TOKEN start_nodes --no-deps "$1"
+    nodes erase "$1"
+    QUORUN_JOIN=$(IFS=, && printf '%s' "${urls[*]}") QUORUN_JOIN_TOKEN=$TOKEN recreate_node "$1"
     wait_for_vote "$1"
     first_job "$1"
 }
 
+kill_node() { # SERVICE
+    nodes open
+    nodes kill "$1"
+    say "$1 is killed"
+}
+
+# Waits only for an answer, because no node is ready while the other two are down.
+start_node() { # SERVICE
+    local end=$((SECONDS + READY_SECONDS)) address
+    nodes open
+    nodes start "$1"
+    until address=$(address_of "$1") && [[ $(http 5 GET "$address" /healthz) == 200* ]]; do
+        check_waiting "$end" "$1"
+        sleep 0.2
+    done
+    say "$1 runs at http://$address"
+}
+
 down() {
-    require_engine
+    if [[ $EXECUTOR == native && ! -d $NATIVE ]]; then
+        say "$WHY_NATIVE. There are no native nodes to stop"
+        return
+    fi
+    nodes open
     local options=()
     ((! VOLUMES)) || options+=(--volumes)
-    stop_cluster "${options[@]}"
+    nodes down "${options[@]}"
     if ((VOLUMES)); then
         say "the nodes, their sandboxes and their data are gone"
     else
@@ -247,6 +305,8 @@ clean_up() {
     set +e
     [[ -z $DRAINED ]] || set_draining "$DRAINED" false > /dev/null
     stop_background
+    [[ -z $UNFORMED ]] || (native_down --volumes)
+    [[ -z $ALTERNATIVE ]] || printf '%s\n' "$ALTERNATIVE" >&2
     ! declare -F clean_up_tests > /dev/null || clean_up_tests
     [[ -z $INCOMPLETE ]] || say "the cluster runs, with Python and Bash only. To add their libraries and the other languages: $DEPLOY images"
     remove_work
@@ -270,12 +330,12 @@ main() {
             continue
         fi
         case $argument in
-            up | rebuild | upgrade | down | images | replace | test)
+            up | rebuild | upgrade | down | images | kill | start | replace | test)
                 [[ -z $command ]] || misuse "one command at a time: $command or $argument"
                 command=$argument
                 ;;
             [123] | node[123])
-                [[ $command == replace && -z $node ]] || misuse "a node goes with replace only"
+                [[ $command == @(kill|start|replace) && -z $node ]] || misuse "one node goes with kill, start and replace only"
                 node=node${argument#node}
                 ;;
             --install-engine) INSTALL=1 ;;
@@ -289,6 +349,7 @@ main() {
             --strict) strict=1 ;;
             --upgrade) upgrade=1 ;;
             --volumes) VOLUMES=1 ;;
+            --native) WITH_NATIVE=1 ;;
             --extra) EXTRA=$(extra_images) ;;
             --extra=?*) EXTRA=${argument#*=} ;;
             -h | --help | help)
@@ -304,8 +365,9 @@ main() {
         || misuse "--suite, --long, --strict and --upgrade go with test only"
     [[ $command == @(up|images) ]] || ((! FORCE)) || misuse "--rebuild goes with up and images only"
     [[ $command == images || -z $EXTRA ]] || misuse "--extra goes with images only"
-    [[ $command != @(upgrade|down|replace) ]] || ((! INSTALL)) || misuse "--install-engine does not go with $command"
-    [[ $command != replace || $node ]] || misuse "replace which node: 1, 2 or 3?"
+    [[ $command == images ]] || ((! WITH_NATIVE)) || misuse "--native goes with images only; QUORUN_EXECUTOR=native chooses native nodes"
+    [[ $command != @(upgrade|down|kill|start|replace) ]] || ((! INSTALL)) || misuse "--install-engine does not go with $command"
+    [[ $command != @(kill|start|replace) || $node ]] || misuse "$command which node: 1, 2 or 3?"
 
     if [[ $command == test ]]; then
         is_linux || die "the tests need Linux"
@@ -324,17 +386,20 @@ main() {
     trap 'exit 130' INT
     trap 'exit 143' TERM
     find_proxies
+    [[ $command == @(images|test) ]] || choose_executor
     case $command in
-        up) up ;;
+        up) nodes up ;;
         rebuild)
             FORCE=1
-            up
+            nodes up
             ;;
-        upgrade) upgrade ;;
+        upgrade) nodes upgrade ;;
         down) down ;;
         images) images ;;
+        kill) kill_node "$node" ;;
+        start) start_node "$node" ;;
         replace)
-            prepare_settings
+            nodes prepare_settings
             replace "$node"
             ;;
         test)

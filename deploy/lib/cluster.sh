@@ -1,7 +1,8 @@
-# Starts, queries and stops the nodes of the compose deployment.
+# Starts and queries the nodes of the local cluster, in containers or native.
 
 readonly READY_SECONDS=120
-readonly PYTHON_JOB='print(sum(range(10)))'
+FIRST_LANGUAGE=python
+FIRST_SOURCE='print(sum(range(10)))'
 
 # One HTTP exchange with a node: the status on the first line, then the body. bash is enough, curl may be missing. A token
 # is in AUTHORIZATION: the environment of a process is its user's alone, its arguments are not.
@@ -21,7 +22,7 @@ http() { # SECONDS METHOD HOST:PORT PATH [BODY]
 # Where this machine reaches a node.
 address_of() { # SERVICE
     local address
-    address=$(compose port "$1" 8080 2> /dev/null) && [[ $address ]] || return 1
+    address=$(nodes listen_address "$1" 2> /dev/null) && [[ $address ]] || return 1
     case ${address%:*} in
         0.0.0.0 | '[::]' | ::) address=127.0.0.1:${address##*:} ;;
     esac
@@ -33,13 +34,8 @@ is_ready() { # SERVICE
     address=$(address_of "$1") && [[ "$(http 5 GET "$address" /readyz)" == 200* ]]
 }
 
-start_nodes() { # OPTION|SERVICE...
-    if ! compose up -d --no-build "$@" 2>&1 | tee "$WORK/up.log"; then
-        if grep -q -e 'already allocated' -e 'already in use' "$WORK/up.log"; then
-            die "a port of the nodes is taken by something else; set QUORUN_HTTP_PORT_1, _2, _3 to free ones"
-        fi
-        die "compose could not start the nodes; what it said is above"
-    fi
+recreate_node() { # SERVICE
+    nodes recreate "$1"
     wait_for_nodes
 }
 
@@ -51,28 +47,39 @@ unready_nodes() { # [SERVICE to leave out]
     done
 }
 
+# Ends the script with their logs if awaited nodes have exited, or the time is up.
+check_waiting() { # END SERVICE...
+    local node
+    for node in "${@:2}"; do
+        if nodes has_exited "$node"; then
+            nodes logs "$node" >&2 || true
+            die "$node has exited; its log is above"
+        fi
+    done
+    if ((SECONDS >= $1)); then
+        nodes logs "${@:2}" >&2 || true
+        die "not ready after $READY_SECONDS s: ${*:2}; the logs are above"
+    fi
+}
+
 wait_for_nodes() { # [SERVICE to leave out]
     local end=$((SECONDS + READY_SECONDS)) missing
     while :; do
         read -ra missing <<< "$(unready_nodes "${1-}")"
         ((${#missing[@]} > 0)) || return 0
-        if ((SECONDS >= end)); then
-            compose ps >&2 || true
-            compose logs --tail=30 "${missing[@]}" >&2 || true
-            die "not ready after $READY_SECONDS s: ${missing[*]}; the logs are above"
-        fi
+        check_waiting "$end" "${missing[@]}"
         sleep 0.5
     done
 }
 
-# Waits until all three nodes vote. The container of a node that has joined has the token with which it did.
+# Waits until all three nodes vote. A node that has joined has the token with which it did.
 wait_for_vote() { # SERVICE
-    if ! compose exec -T "$1" quorun cluster help wait < /dev/null > /dev/null 2>&1; then
+    if ! nodes quorun "$1" cluster help wait > /dev/null 2>&1; then
         say "the program of $1 cannot wait for its vote; stop no other node until quorun cluster status shows three voters"
         return
     fi
     say "waiting until $1 votes"
-    compose exec -T "$1" quorun cluster wait --voters 3 < /dev/null \
+    nodes quorun "$1" cluster wait --voters 3 \
         || die "$1 does not vote yet; stop no other node until this succeeds: quorun cluster wait --voters 3"
 }
 
@@ -89,7 +96,8 @@ start_cluster() { # [--rolling]: fail unless it works
         die "not ready: ${missing[*]}. An upgrade needs two ready nodes; $DEPLOY up starts all at once"
     else
         say "starting three nodes"
-        start_nodes --remove-orphans node1 node2 node3
+        nodes start_all
+        wait_for_nodes
     fi
 }
 
@@ -97,9 +105,9 @@ first_job() { # SERVICE
     local address answer='' end=$((SECONDS + 60))
     address=$(address_of "$1") || die "$1 has no port"
     while ((SECONDS < end)); do
-        answer=$(AUTHORIZATION=$TOKEN http 60 POST "$address" /lang/python "$PYTHON_JOB") || true
+        answer=$(AUTHORIZATION=$TOKEN http 60 POST "$address" "/lang/$FIRST_LANGUAGE" "$FIRST_SOURCE") || true
         if [[ $answer == $'200\n45' ]]; then
-            say "$PYTHON_JOB, posted to $1: 45"
+            say "$FIRST_SOURCE, posted to $1: 45"
             return
         fi
         if [[ $answer == 401* && -z $TOKEN ]]; then
@@ -110,43 +118,6 @@ first_job() { # SERVICE
         [[ -z $answer || $answer == 429* || $answer == 503* ]] || break
         sleep 1
     done
-    compose logs --tail=30 >&2 || true
+    nodes logs node1 node2 node3 >&2 || true
     die "the first job, posted to $1 at $address, should give 45 and gave: ${answer:-nothing}"
-}
-
-# The ids of the clusters whose nodes are, or were, in this project's containers; the sandboxes carry them.
-cluster_ids() {
-    local container
-    for container in $(compose ps -a -q 2> /dev/null); do
-        docker cp "$container:/data/identity.json" - 2> /dev/null | tar -xOf - 2> /dev/null \
-            | sed -n 's/.*"cluster": *"\([^"]*\)".*/\1/p' || true
-    done | sort -u
-}
-
-sandboxes_of() { docker ps -a -q --filter "label=quorun.cluster=$1"; }
-
-# Removes the tags that keep images for the sessions of a cluster.
-release_images() { # CLUSTER
-    docker images --format '{{.Repository}}:{{.Tag}}' "quorun.invalid/kept:$1-*" | xargs -n 1 docker rmi > /dev/null 2>&1 || true
-}
-
-# The sandboxes' own program lies in a volume that all clusters of one version share; a node fills it again when needed.
-remove_warden() {
-    [[ -z "$(docker ps -q --filter label=quorun.cluster)" ]] || return 0
-    docker volume ls -q --filter name=quorun-warden- | xargs -n 1 docker volume rm > /dev/null 2>&1 || true
-}
-
-stop_cluster() { # [--volumes]
-    local id ids
-    ids=$(cluster_ids)
-    # the sandboxes go before the volume that they share with the nodes
-    compose stop || die "compose could not stop the nodes"
-    for id in $ids; do
-        # -v: also what an image's own VOLUME lines have made; one that has gone by itself meanwhile is no failure
-        sandboxes_of "$id" | xargs docker rm -f -v > /dev/null 2>&1 || true
-        [[ ${1-} != --volumes ]] || release_images "$id"
-    done
-    # compose forgets the volume that QUORUN_FILES has taken the place of
-    QUORUN_FILES='' compose down --remove-orphans "$@" || die "compose could not remove the nodes"
-    remove_warden
 }

@@ -17,6 +17,7 @@ SANDBOX_IMAGE=$(sed -n 's/^image = "\(.*\)"/\1/p' sandbox/image/languages.toml |
 PYTHON_IMAGE=${SANDBOX_IMAGE/sandbox/base}
 # This image gets the engine's socket. No registry can ever have a name below .invalid.
 NODE_IMAGE=quorun.invalid/node:$VERSION
+NATIVE_IMAGE=quorun.invalid/native:$VERSION
 
 # The name of the script in messages, and its command. INSTALLED_QUORUN is the path of a program that runs its own copy of
 # deploy.sh (node/quorun/src/up.rs).

@@ -16,9 +16,9 @@ rustc_version() { rustc --version 2> /dev/null | cut -d ' ' -f 2; }
 
 links_statically() { echo 'int main(void) { return 0; }' | cc -static -x c -o "$WORK/static" - 2> /dev/null; }
 
-# Empty if the host can build a program that runs in the base image, else the reason why not.
-why_not_on_host() {
-    local rust glibc
+# Empty if the host can build the program, else the reason why not.
+why_not_compile() {
+    local rust
     if ! is_linux; then
         echo "this is not Linux"
     elif ! find_cargo; then
@@ -29,14 +29,21 @@ why_not_on_host() {
         echo "cc cannot link statically; Fedora and RHEL need the package glibc-static for that"
     else
         rust=$(rustc_version) || true
-        glibc=$(getconf GNU_LIBC_VERSION 2> /dev/null | cut -d ' ' -f 2) || true
-        if ! at_most "$RUST_VERSION" "${rust:-0}"; then
-            echo "Rust $RUST_VERSION is needed, and rustc is ${rust:-missing}"
-        elif [[ -z $glibc ]]; then
-            echo "the C library is not glibc"
-        elif ! at_most "$glibc" "$BASE_GLIBC"; then
-            echo "glibc $glibc is newer than the $BASE_GLIBC of the image"
-        fi
+        at_most "$RUST_VERSION" "${rust:-0}" || echo "Rust $RUST_VERSION is needed, and rustc is ${rust:-missing}"
+    fi
+}
+
+# Empty if the host can build a program that runs in the base image, else the reason why not.
+why_not_on_host() {
+    local reason glibc
+    reason=$(why_not_compile)
+    glibc=$(getconf GNU_LIBC_VERSION 2> /dev/null | cut -d ' ' -f 2) || true
+    if [[ $reason ]]; then
+        echo "$reason"
+    elif [[ -z $glibc ]]; then
+        echo "the C library is not glibc"
+    elif ! at_most "$glibc" "$BASE_GLIBC"; then
+        echo "glibc $glibc is newer than the $BASE_GLIBC of the image"
     fi
 }
 
@@ -74,15 +81,24 @@ check_engine_memory() {
     fi
 }
 
+prepare_cargo() {
+    check_host_memory
+    say "building the program with cargo"
+    find_cargo
+    logged "$WORK/fetch.log" cargo fetch --locked --target host-tuple || die "cargo cannot get its packages; what it said is above"
+}
+
+run_cargo() {
+    find_cargo
+    cargo build --release --locked -p quorun || die "cargo could not build the program"
+}
+
 # Gets what the compilation downloads, so that a source that is missing shows at once.
 prepare_compiler() {
     local reason
     reason=$(why_not_on_host)
     if [[ -z $reason ]]; then
-        check_host_memory
-        say "building the program with cargo"
-        find_cargo
-        logged "$WORK/fetch.log" cargo fetch --locked --target host-tuple || die "cargo cannot get its packages; what it said is above"
+        prepare_cargo
         return
     fi
     check_engine_memory
@@ -98,8 +114,7 @@ compile_program() {
     local path
     path=$(program_path)
     if [[ -z $(why_not_on_host) ]]; then
-        find_cargo
-        cargo build --release --locked -p quorun || die "cargo could not build the program"
+        run_cargo
     else
         is_linux || path=$WORK/quorun
         build_in_container "$RUST_IMAGE" release "$path"
@@ -142,6 +157,14 @@ prepare_node() { # PROGRAM
     build_image "$QUORUN_NODE_IMAGE" "$WORK/node" "$BASE"
 }
 
+# Builds node/native.Dockerfile: the standard image with the program of the nodes' image.
+prepare_native_image() { # NAME NODE_IMAGE
+    copy_out "$2" /usr/local/bin/quorun "$WORK/native/quorun" || die "the program could not be copied from the image $2"
+    cp node/native.Dockerfile "$WORK/native/Dockerfile"
+    find_mirrors
+    build_image "$1" "$WORK/native" "$SANDBOX_IMAGE" --build-arg "DEBIAN_MIRROR=$DEBIAN_MIRROR"
+}
+
 # Begins to compile unless there is a program to take. The images are prepared meanwhile: they mostly wait for downloads and the disk.
 begin_program() {
     [[ ${INSTALLED_QUORUN-} || $(setting QUORUN_PROGRAM) ]] || is_published || {
@@ -174,5 +197,5 @@ provide_node_image() {
 # On macOS, the program of the nodes is of no use as the command line.
 provide_client() {
     ! is_linux && [[ -z ${INSTALLED_QUORUN-} ]] || return 0
-    get_released_client "$(program_path)" || say "for the command line on this machine, run: cargo build --release -p quorun"
+    get_released_program macos "$(program_path)" || say "for the command line on this machine, run: cargo build --release -p quorun"
 }

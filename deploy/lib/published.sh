@@ -62,7 +62,7 @@ find_release() {
 is_published() { [[ $RELEASE || $(setting QUORUN_REGISTRY) ]] && ((! FORCE)); }
 
 # Pulls a published image and gives it a local name. The engine checks it against its digest. Fails if it has to be built instead.
-pull_released() { # node|base|sandbox LOCAL_NAME
+pull_released() { # node|base|sandbox|native LOCAL_NAME
     is_published || return 1
     local image
     if [[ $RELEASE ]]; then
@@ -91,10 +91,10 @@ pull_released() { # node|base|sandbox LOCAL_NAME
 # The second try keeps the layers of the first.
 pull_image() { timeout --foreground 3600 docker pull "$1" || timeout --foreground 3600 docker pull "$1"; }
 
-# Downloads the command line of macOS to a path.
-get_released_client() { # PATH
+# Downloads the program for a system to a path.
+get_released_program() { # linux|macos PATH
     local name
-    name=quorun-$VERSION-macos-$(architecture)
+    name=quorun-$VERSION-$1-$(architecture)
     [[ $RELEASE ]] && get_verified "$RELEASE" "$name.tar.gz" && tar -C "$WORK" -xzf "$WORK/$name.tar.gz" "$name/quorun" \
-        && place_program "$WORK/$name/quorun" "$1"
+        && place_program "$WORK/$name/quorun" "$2"
 }

@@ -1,4 +1,4 @@
-# Reads and checks the settings of the compose deployment.
+# Reads and checks the settings of the local cluster.
 
 # Prints a setting that read_settings has read.
 setting() { # NAME
@@ -9,6 +9,12 @@ setting() { # NAME
 # Names that a file of settings sets.
 names_in() { # FILE
     LC_ALL=C sed -nE $'1s/^\xef\xbb\xbf//; s/^[ \t]*(export[ \t]+)?([A-Za-z0-9_.-]+)[ \t\r]*([=:].*)?$/\\2/p' "$1"
+}
+
+# Prints the names in .env and in the environment.
+given_names() {
+    [[ ! -f .env ]] || names_in .env
+    awk 'BEGIN { for (name in ENVIRON) print name }'
 }
 
 # Succeeds if the environment or .env has a setting. Unlike read_settings, it needs no engine.
@@ -38,25 +44,27 @@ nearest() { # NAME KNOWN_NAMES
         END { print meant }'
 }
 
+# Prints the names of the variables that the nodes get unchanged.
+passed_settings() { sed -nE 's/^ *([A-Z][A-Z0-9_]+): *$/\1/p' ./*.y*ml; }
+
+known_settings() {
+    passed_settings
+    grep -ohE '\$\{QUORUN_[A-Z0-9_]+' ./*.y*ml | cut -c 3-
+    printf '%s\n' QUORUN_TOKEN QUORUN_TOKEN_FILE QUORUN_REGISTRY QUORUN_RELEASES QUORUN_PROGRAM QUORUN_EXECUTOR
+}
+
 # Compose ignores a variable that no compose file mentions.
 check_names() {
     local name known
     [[ ! -f .env || "$(head -c 2 .env | od -An -tx1 | tr -d ' ')" != @(fffe|feff) ]] || die ".env is UTF-16; save it as UTF-8"
-    known=$(
-        sed -nE 's/^ *(QUORUN_[A-Z0-9_]+): *$/\1/p' ./*.y*ml
-        grep -ohE '\$\{QUORUN_[A-Z0-9_]+' ./*.y*ml | cut -c 3-
-        printf '%s\n' QUORUN_TOKEN QUORUN_TOKEN_FILE QUORUN_REGISTRY QUORUN_RELEASES QUORUN_PROGRAM
-    )
+    known=$(known_settings | grep ^QUORUN_)
     while IFS= read -r name; do
         # the variables of the command line `quorun` and of builds may be set for all programs
         if [[ $name == [Qq][Uu][Oo][Rr][Uu][Nn]_* ]] && ! grep -qxF -e "$name" <<< "$known" \
             && [[ ! $name =~ ^QUORUN_(URL|CA_FILE|CLIENT_CONFIG|WARDEN|OLD_BIN)$ ]]; then
             die "$name is not a setting of this deployment; did you mean $(nearest "$name" "$(sort -u <<< "$known")")?"
         fi
-    done < <(
-        [[ ! -f .env ]] || names_in .env
-        awk 'BEGIN { for (name in ENVIRON) print name }'
-    )
+    done < <(given_names)
 }
 
 has_settings_file() { [[ -f .env || ${COMPOSE_ENV_FILES-} ]]; }
@@ -89,6 +97,43 @@ read_settings() {
     done < "$WORK/settings"
 }
 
+# Prints a setting of the environment or of .env, without compose. Fails for a value that only compose can read: one with
+# variables, escapes or several lines.
+plain_setting() { # NAME
+    if [[ ${!1+set} || ! -f .env ]]; then
+        printf '%s' "${!1-}"
+        return
+    fi
+    local value single="^'([^']*)'[[:space:]]*(#.*)?\$" double='^"([^"$\]*)"[[:space:]]*(#.*)?$'
+    value=$(LC_ALL=C sed -nE $'1s/^\xef\xbb\xbf//; s/^[ \t]*(export[ \t]+)?'"$1"$'[ \t]*[=:][ \t]*//p' .env | tail -n 1)
+    if [[ $value =~ $single || $value =~ $double ]]; then
+        printf '%s' "${BASH_REMATCH[1]}"
+        return
+    fi
+    value=${value%%[[:space:]]#*}
+    printf '%s' "${value%%+([[:space:]])}"
+    [[ $value != [\"\']* && $value != *\$* ]]
+}
+
+# Reads settings for native nodes.
+read_plain_settings() {
+    local name value file
+    [[ -z ${COMPOSE_ENV_FILES-} ]] || die "native nodes do not read COMPOSE_ENV_FILES; put their settings into .env"
+    for file in *compose.override.y*ml; do
+        [[ ! -e $file ]] || say "$file does not apply to native nodes"
+    done
+    if [[ -f .env ]] && LC_ALL=C grep -qvE $'^(\xef\xbb\xbf)?[ \t]*(#|\r?$|(export[ \t]+)?[A-Za-z0-9_.-]+[ \t\r]*([=:]|$))' .env; then
+        die "a line of .env is not NAME=VALUE"
+    fi
+
+    unset "${!SETTING_QUORUN_@}"
+    for name in $(known_settings | grep -xFf <(given_names)); do
+        value=$(plain_setting "$name") \
+            || die "$name in .env has a variable, an escape or an open quote, which native nodes do not read; write the value in single quotes"
+        printf -v "SETTING_$name" %s "$value"
+    done
+}
+
 # Gives the nodes the socket of Podman or of a rootless Docker. Other engines have theirs in the usual place, even if the
 # client reaches it through another path, as with Docker Desktop.
 find_socket() {
@@ -101,11 +146,9 @@ find_socket() {
 }
 
 # What the nodes are told to read has to be where they will find it; compose would make an empty folder, or a volume.
-check_host() {
-    local folder socket runtime program
+check_files() {
+    local folder program
     folder=$(setting QUORUN_FILES)
-    socket=$(setting QUORUN_DOCKER_SOCKET)
-    runtime=$(setting QUORUN_RUNTIME)
     program=$(setting QUORUN_PROGRAM)
     if [[ $folder ]]; then
         [[ $folder == /* || $folder == ./* || $folder == ../* ]] \
@@ -113,15 +156,28 @@ check_host() {
         [[ -d $folder ]] || die "QUORUN_FILES is \"$folder\", and there is no such folder"
     fi
     [[ -z $program || -f $program ]] || die "QUORUN_PROGRAM is \"$program\", and there is no such file"
+}
+
+check_engine_settings() {
+    local socket runtime
+    socket=$(setting QUORUN_DOCKER_SOCKET)
+    runtime=$(setting QUORUN_RUNTIME)
     [[ -z $socket || -S $socket || ${DOCKER_HOST-} ]] \
         || die "QUORUN_DOCKER_SOCKET is \"$socket\", and there is no such socket"
     [[ -z $runtime ]] || docker info --format '{{range $name, $_ := .Runtimes}}{{println $name}}{{end}}' | grep -qxF -e "$runtime" \
         || die "QUORUN_RUNTIME is \"$runtime\", which the Docker engine does not know (docker info lists its runtimes)"
+}
 
+http_port() { # NUMBER
+    local port
+    port=$(setting "QUORUN_HTTP_PORT_$1")
+    echo "${port:-$((8079 + $1))}"
+}
+
+check_ports() {
     local number port taken=' '
     for number in 1 2 3; do
-        port=$(setting "QUORUN_HTTP_PORT_$number")
-        port=${port:-$((8079 + number))}
+        port=$(http_port "$number")
         if [[ $taken == *" $port "* ]] \
             || { [[ "$(address_of "node$number")" != *":$port" ]] && (exec 3<> "/dev/tcp/127.0.0.1/$port") 2> /dev/null; }; then
             ! systemctl -q is-active quorun 2> /dev/null \
@@ -137,10 +193,10 @@ check_nodes() {
     local node
     say "checking the settings"
     for node in node1 node2 node3; do
-        if ! compose run --rm --no-deps -T "$node" serve --check < /dev/null > "$WORK/check.log" 2>&1; then
+        if ! nodes check "$node" > "$WORK/check.log" 2>&1; then
             grep -v -e '^Creating ' -e '^$' "$WORK/check.log" >&2
-            ! grep -q 'GLIBC_.*not found' "$WORK/check.log" \
-                || die "the program needs a newer C library than $BASE has; use that of a release, or run nodes without containers: quorun dev"
+            [[ $EXECUTOR == native ]] || ! grep -q 'GLIBC_.*not found' "$WORK/check.log" \
+                || die "the program needs a newer C library than $BASE has; use that of a release, or run nodes without containers: QUORUN_EXECUTOR=native"
             die "$node would not start with these settings, so nothing was changed; --max-queue, for example, is QUORUN_MAX_QUEUE here"
         fi
     done

@@ -1,4 +1,4 @@
-# Replaces the nodes of the compose deployment one after the other.
+# Replaces the nodes of the local cluster one after the other.
 
 # Time for which a drained node still serves, so that a proxy sees its /readyz fail first.
 readonly NOTICE_SECONDS=5
@@ -48,15 +48,6 @@ drain() { # SERVICE
     done
 }
 
-# Succeeds if the container of a node has the image and the settings that a new one would get.
-is_current() { # SERVICE
-    local found image settings
-    found=$(docker inspect --format '{{.Image}} {{index .Config.Labels "com.docker.compose.config-hash"}}' "$(compose ps -q "$1")")
-    image=$(docker image inspect --format '{{.Id}}' "$QUORUN_NODE_IMAGE")
-    settings=$(compose config --hash "$1")
-    [[ $found == "$image ${settings##* }" ]]
-}
-
 # Replaces the outdated nodes, the leader last, and ends the script at the first problem. A node
 # that is not ready goes first: the cluster can spare no other one.
 upgrade_nodes() { # [SERVICE that is not ready]
@@ -64,8 +55,8 @@ upgrade_nodes() { # [SERVICE that is not ready]
     for node in node1 node2 node3; do
         if [[ $node == "${1-}" ]]; then
             say "replacing $node, which is not ready"
-            start_nodes --no-deps --force-recreate "$node"
-        elif is_current "$node"; then
+            recreate_node "$node"
+        elif nodes is_current "$node"; then
             say "$node is up to date"
         else
             pending+=("$node")
@@ -81,7 +72,7 @@ upgrade_nodes() { # [SERVICE that is not ready]
         drain "$node"
         # another node may have failed meanwhile
         wait_for_nodes "$node"
-        start_nodes --no-deps --force-recreate "$node"
+        recreate_node "$node"
         DRAINED=
     done
 }

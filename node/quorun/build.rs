@@ -8,12 +8,13 @@ use std::path::Path;
 use std::{env, fs};
 
 /// Files and folders, from the top of the tree. `.dockerignore` must admit them.
-const CARRIED: [&str; 7] = [
+const CARRIED: [&str; 8] = [
     "Cargo.toml",
     "deploy.sh",
     "deploy/lib",
     "docker-compose.yaml",
     "node/Dockerfile",
+    "node/native.Dockerfile",
     "sandbox/extra",
     "sandbox/image",
 ];

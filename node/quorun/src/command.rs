@@ -38,10 +38,13 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Start a local cluster of three nodes in containers, and run a first job
+    /// Start a local cluster of three nodes, and run a first job
     ///
     /// Checks the machine, and builds or pulls missing images. If the cluster is already running,
     /// its nodes are updated to this version and these settings, one at a time.
+    ///
+    /// The nodes run in containers. On Linux without a container engine, or with
+    /// QUORUN_EXECUTOR=native, they are processes that use this machine's toolchains.
     ///
     /// To configure the cluster, set variables in the environment or in
     /// ~/.local/share/quorun-local/.env. You can use the variables of `quorun serve`,

@@ -49,6 +49,9 @@ pub struct UpArgs {
     /// Start only this node, with an empty data folder, after it was removed or has lost its disk
     #[arg(long, value_name = "N", value_parser = ["1", "2", "3"], exclusive = true)]
     replace: Option<String>,
+    /// Start only this node, with its data and settings, after it was killed
+    #[arg(long, value_name = "N", value_parser = ["1", "2", "3"], exclusive = true)]
+    start: Option<String>,
 }
 
 /// Options of `quorun down`.
@@ -57,6 +60,9 @@ pub struct DownArgs {
     /// Delete the nodes' data as well
     #[arg(long)]
     volumes: bool,
+    /// End only this node, at once, as a crash would
+    #[arg(long, value_name = "N", value_parser = ["1", "2", "3"], exclusive = true)]
+    kill: Option<String>,
 }
 
 /// Options of `quorun images`.
@@ -67,19 +73,28 @@ pub struct ImagesArgs {
     /// Also build the images of additional languages: all of them, or a list such as light,jvm
     #[arg(long, value_name = "NAMES", num_args = 0..=1, default_missing_value = "")]
     extra: Option<String>,
+    /// Also provide the image of a node with the standard languages, for an unprivileged container
+    #[arg(long)]
+    native: bool,
 }
 
 /// Starts the local cluster, or brings it to this version.
 pub fn up(args: &UpArgs) -> anyhow::Result<ExitCode> {
-    match &args.replace {
-        Some(node) => exec(script("replace")?.arg(node)),
-        None => exec(script("up")?.args(args.build.options())),
+    if let Some(node) = &args.replace {
+        exec(script("replace")?.arg(node))
+    } else if let Some(node) = &args.start {
+        exec(script("start")?.arg(node))
+    } else {
+        exec(script("up")?.args(args.build.options()))
     }
 }
 
-/// Stops the local cluster.
+/// Stops the local cluster, or kills one of its nodes.
 pub fn down(args: &DownArgs) -> anyhow::Result<ExitCode> {
-    exec(script("down")?.args(args.volumes.then_some("--volumes")))
+    match &args.kill {
+        Some(node) => exec(script("kill")?.arg(node)),
+        None => exec(script("down")?.args(args.volumes.then_some("--volumes"))),
+    }
 }
 
 /// Builds or pulls the images of sandboxes.
@@ -88,7 +103,9 @@ pub fn images(args: &ImagesArgs) -> anyhow::Result<ExitCode> {
         "" => "--extra".to_owned(),
         names => format!("--extra={names}"),
     });
-    exec(script("images")?.args(args.build.options()).args(extra))
+    let native = args.native.then_some("--native");
+    let options = args.build.options().chain(native);
+    exec(script("images")?.args(options).args(extra))
 }
 
 /// Replaces this process, so that signals and the exit code are the script's.
