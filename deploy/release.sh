@@ -12,8 +12,9 @@ Before the tag:
 On Linux of each architecture:
   version [TAG]         check that the tag, the program, the images, the chart and the clients have one version
   program               build target/portable/quorun for glibc 2.31, in a container
-  images [PROGRAM]      build the images node, base and sandbox
-  jobs                  start three nodes from these images, and run a job in every standard language, and a session
+  images [PROGRAM]      build the images node, base, sandbox and native
+  jobs                  start three nodes from these images, and run a job in every standard language, and a session;
+                        then the same jobs in a container of the image native
   packages [PROGRAM]    write the archive and the Debian package to target/assets
   push                  push the images as VERSION-ARCHITECTURE
 
@@ -103,16 +104,27 @@ release_images() { # [PROGRAM]
     prepare_images
     [[ -z $(missing_parts) ]] || die "the image is incomplete: $(missing_parts)"
     QUORUN_NODE_IMAGE=$NODE_IMAGE prepare_node "$WORK/quorun"
+    prepare_native_image "$NATIVE_IMAGE" "$NODE_IMAGE"
 }
 
 release_jobs() {
-    local language port
+    local port
     require_engine
     unset "${!QUORUN_@}"
     read -r port QUORUN_HTTP_PORT_2 QUORUN_HTTP_PORT_3 < <(free_ports 3 | xargs)
     export QUORUN_HTTP_PORT_1=$port QUORUN_HTTP_PORT_2 QUORUN_HTTP_PORT_3 COMPOSE_PROJECT_NAME=release-$$ QUORUN_CLUSTER=release-$$
-    trap './deploy.sh down --volumes; remove_work' EXIT
+    trap 'docker rm -f -v release-native-$$ || true; ./deploy.sh down --volumes; remove_work' EXIT
     compose up -d --no-build node1 node2 node3
+    try_languages "$port"
+    try_session "http://127.0.0.1:$port/v1/sessions"
+
+    port=$(free_ports 1)
+    docker run -d --name "release-native-$$" --cap-drop ALL -p "127.0.0.1:$port:8080" -e QUORUN_PUBLISH=127.0.0.1 "$NATIVE_IMAGE"
+    try_languages "$port"
+}
+
+try_languages() { # PORT
+    local language port=$1
     local request=(curl -sS --fail-with-body --retry 60 --retry-delay 1 --retry-all-errors -m 120)
     "${request[@]}" -o /dev/null "http://127.0.0.1:$port/readyz"
     while read -r language; do
@@ -121,7 +133,6 @@ release_jobs() {
         jq -e '.verdict == "accepted" and .stdout == "hello\n"' "$WORK/job" > /dev/null || die "$language does not work: $(cat "$WORK/job")"
         say "$language works"
     done < <(sed -n 's/^name = "\(.*\)"/\1/p' sandbox/image/languages.toml)
-    try_session "http://127.0.0.1:$port/v1/sessions"
 }
 
 # Posts a request, and ends the script unless the response meets a condition in jq's language. Prints the response's id.
@@ -145,7 +156,7 @@ release_push() {
     local registry tag image name
     registry=$(registry)
     tag=$VERSION-$(docker version --format '{{.Server.Arch}}')
-    for image in "$NODE_IMAGE" "$PYTHON_IMAGE" "$SANDBOX_IMAGE"; do
+    for image in "$NODE_IMAGE" "$PYTHON_IMAGE" "$SANDBOX_IMAGE" "$NATIVE_IMAGE"; do
         name=${image##*/}
         name=$registry/${name%:*}:$tag
         docker tag "$image" "$name"
@@ -178,7 +189,7 @@ release_manifests() { # [ARCHITECTURE]...
     [[ $registry != @(localhost|127.0.0.1):* ]] || options=(--insecure)
     mkdir -p "$DIST"
     echo "commit $(git rev-parse HEAD)" > "$DIST/release.txt"
-    for name in node base sandbox; do
+    for name in node base sandbox native; do
         image=$registry/$name:$VERSION
         docker manifest create "${options[@]}" --amend "$image" "${@/#/$image-}"
         digest=$(docker manifest push "${options[@]}" --purge "$image" | tail -n 1)

@@ -44,6 +44,7 @@ build "$NODE_IMAGE" node
 expect_content quorun.invalid/former former
 build "$PYTHON_IMAGE" base
 build "$SANDBOX_IMAGE" sandbox
+build "$NATIVE_IMAGE" native
 
 # Nodes must not find an image while the builder still unpacks it.
 mkdir bin
@@ -63,7 +64,7 @@ logged release.log deploy/release.sh push
 other=arm64
 [[ $(architecture) != arm64 ]] || other=amd64
 build quorun.invalid/other:0.0.0 "$other" --platform "linux/$other"
-for name in node base sandbox; do
+for name in node base sandbox native; do
     docker tag quorun.invalid/other:0.0.0 "$QUORUN_REGISTRY/$name:0.0.0-$other"
     logged release.log docker push "$QUORUN_REGISTRY/$name:0.0.0-$other"
 done
@@ -72,7 +73,7 @@ docker images --format '{{.Repository}}:{{.Tag}}' | grep -E ':0\.0\.0(-|$)' | xa
 
 cp target/assets/release.txt "$RELEASE_NOTE"
 RELEASE=rehearsed
-for name in node base sandbox; do
+for name in node base sandbox native; do
     pull_released "$name" "quorun.invalid/pulled:$name" || die "the image $name could not be pulled"
     expect_content "quorun.invalid/pulled:$name" "$name"
 done

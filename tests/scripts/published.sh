@@ -76,6 +76,7 @@ END
 # The program's built-in languages name the images of its own version.
 export QUORUN_FILES=./sandbox/image QUORUN_LANGUAGES=/etc/quorun/languages.toml
 bash -c '. ./deploy.sh; WORK=$1; require_builder; QUORUN_NODE_IMAGE=$NODE_IMAGE prepare_node "$2"' deploy.sh "$WORK" "$program"
+docker tag "quorun.invalid/node:$version" "quorun.invalid/native:$version"
 name=quorun-$version-linux-$(architecture)
 install -D "$program" "$WORK/$name/quorun"
 mkdir -p target/assets
@@ -96,6 +97,13 @@ cmp "$program" target/release/quorun
     "$(docker ps -aq --filter "label=quorun.coming=quorun/sandbox:$version")" > /dev/null 2>&1 || (($? != 124)) \
     || die "the image is still announced"
 ./deploy.sh down --volumes > /dev/null 2>&1
+
+expect "getting the image $registry/native" ./deploy.sh images --native
+
+rm target/release/quorun
+expect 'The nodes are native' env QUORUN_EXECUTOR=native ./deploy.sh
+cmp "$program" target/release/quorun
+./deploy.sh down --volumes > /dev/null
 
 installer() { curl -fsS "$repository/releases/download/v$version/install.sh" | PATH=/usr/bin:/bin QUORUN_INSTALL_DIR=$WORK/bin sh; }
 expect "Installed $WORK/bin/quorun" installer
