@@ -52,6 +52,11 @@ ALTERNATIVES: Values = {
     "autoscaling": {"kind": "hpa"},
     "networkPolicy": {"clients": [{"podSelector": {}}], "egress": []},
 }
+NATIVE: Values = yaml.safe_load((HERE / "quorun/values-native.yaml").read_text())
+NATIVE["image"] = ALTERNATIVES["image"]
+NATIVE["settings"] |= {"election-ms": 1000, "node-timeout-ms": 5000}
+NATIVE["executors"] |= RUNNING["executors"]
+NATIVE_RECIPE = (HERE.parents[1] / "node/native.Dockerfile").read_text()
 # A word of the error message, and the values that cause it.
 INVALID: dict[str, Values] = {
     "image.registry": {"image": {}},
@@ -76,7 +81,7 @@ def render(values: Values, release: str = "quorun") -> Objects:
 
 
 def validate() -> None:
-    for values in ({}, RUNNING, ALTERNATIVES):
+    for values in ({}, RUNNING, ALTERNATIVES, NATIVE):
         for item in render(values).values():
             if item["kind"] not in CUSTOM_KINDS:
                 for version in KUBERNETES_VERSIONS:
@@ -86,6 +91,36 @@ def validate() -> None:
     for word, values in INVALID.items():
         result = helm(values)
         assert result.returncode != 0 and word in result.stderr, f"{values} is not rejected: {result.stderr}"
+
+
+def pod_spec(objects: Objects, role: str) -> Any:
+    return objects[f"StatefulSet/quorun-{role}"]["spec"]["template"]["spec"]
+
+
+def assert_restricted(pod: Values) -> None:
+    """Checks the rules of the Pod Security Standard "restricted" that concern the fields of this chart."""
+    assert not pod.keys() & {"hostNetwork", "hostPID", "hostIPC"}, pod
+    assert all(volume.keys() <= {"name", "secret", "emptyDir"} for volume in pod["volumes"]), pod["volumes"]
+    for container in pod["containers"] + pod.get("initContainers", []):
+        context = pod["securityContext"] | container["securityContext"]
+        assert context["runAsNonRoot"] and context["runAsUser"] != 0, context
+        assert not context.get("privileged") and not context["allowPrivilegeEscalation"], context
+        assert context["capabilities"] == {"drop": ["ALL"]} and context["seccompProfile"] == {"type": "RuntimeDefault"}, context
+
+
+def validate_native() -> None:
+    objects = render(NATIVE)
+    for role in ("voter", "executor"):
+        pod = pod_spec(objects, role)
+        assert_restricted(pod)
+        assert "USER {runAsUser}:{fsGroup}\n".format_map(pod["securityContext"]) in NATIVE_RECIPE, "the image has another user"
+        (container,) = pod["containers"]
+        assert container["image"].startswith("registry.example/native:"), container["image"]
+        assert {mount["name"] for mount in container["volumeMounts"]} == {"data"} | {volume["name"] for volume in pod["volumes"]}
+
+    mixed = render({"voters": {"settings": {"executor": "native"}}})
+    assert_restricted(pod_spec(mixed, "voter"))
+    assert pod_spec(mixed, "executor") == pod_spec(render({}), "executor"), "native voters change the executors"
 
 
 def wait(what: str, condition: Callable[[], Any]) -> Any:
@@ -101,8 +136,8 @@ def wait(what: str, condition: Callable[[], Any]) -> Any:
 class Release:
     """The rendered chart, with this machine in the role of the kubelet."""
 
-    def __init__(self, program: Path, ports: list[str], folder: Path, cleanup: ExitStack) -> None:
-        self.objects = render(RUNNING)
+    def __init__(self, values: Values, program: Path, ports: list[str], folder: Path, cleanup: ExitStack) -> None:
+        self.objects = render(values)
         self.http_port, self.peer_port, self.prometheus_port = ports
         self.folder = folder
         self.cleanup = cleanup
@@ -123,9 +158,11 @@ class Pod:
         self.release = release
         self.name = f"quorun-{role}-{index}"
         self.address = self.localize("127.0.0.1:8080")
-        self.container = release.objects[f"StatefulSet/quorun-{role}"]["spec"]["template"]["spec"]["containers"][0]
+        self.container = pod_spec(release.objects, role)["containers"][0]
         fields = {"metadata.name": self.name, "metadata.labels['apps.kubernetes.io/pod-index']": str(index)}
-        self.env: dict[str, str] = {}
+        self.env = {"TMPDIR": str(release.folder)}
+        if "/native:" in self.container["image"]:
+            self.env |= {name: self.localize(value) for name, value in re.findall(r"(QUORUN_\w+)=(\S+)", NATIVE_RECIPE)}
         for variable in self.container["env"]:
             match variable.get("valueFrom"):
                 case {"fieldRef": {"fieldPath": path}}:
@@ -250,18 +287,32 @@ def scale(release: Release) -> None:
     wait("the queue is empty again", lambda: evaluate(unfinished_jobs) == evaluate(queue_wait) == [0])
 
 
+def run_native(release: Release) -> None:
+    """Runs a job on a native executor, which has to join despite the defaults of its image."""
+    voters = [Pod(release, "voter", index) for index in (1, 2, 3)]
+    for voter in voters:
+        voter.wait_until_ready()
+    Pod(release, "executor", 1).wait_until_ready()
+
+    request = {"language": "bash", "source": "echo $((6 * 7))", "requires": ["executor"], "limits": {"wall_ms": 60000}}
+    job = voters[0].ask("/v1/jobs?wait=50", request)
+    assert job.get("stdout") == "42\n", job
+
+
 def main() -> None:
     if len(sys.argv) != 5:
         sys.exit(__doc__)
     validate()
-    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder, ExitStack() as cleanup:
-        try:
-            scale(Release(Path(sys.argv[1]).resolve(), sys.argv[2:], Path(folder), cleanup))
-        except Exception:
-            for log in sorted(Path(folder).glob("*.log")):
-                print(log.stem, *log.read_text().splitlines()[-6:], sep="\n  ", file=sys.stderr)
-            raise
-    print("the chart is valid, its pods form a cluster, the autoscalers see the queue, and a scale-in drains first")
+    validate_native()
+    for values, scenario in ((RUNNING, scale), (NATIVE, run_native)):
+        with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder, ExitStack() as cleanup:
+            try:
+                scenario(Release(values, Path(sys.argv[1]).resolve(), sys.argv[2:], Path(folder), cleanup))
+            except Exception:
+                for log in sorted(Path(folder).glob("*.log")):
+                    print(log.stem, *log.read_text().splitlines()[-6:], sep="\n  ", file=sys.stderr)
+                raise
+    print("the chart is valid, its pods form a cluster, the autoscalers see the queue, a scale-in drains first, and native pods run jobs")
 
 
 if __name__ == "__main__":

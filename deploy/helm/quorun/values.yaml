@@ -1,10 +1,11 @@
 # These values need three machines with 4 cores, 4 GiB of memory and 20 GiB of free disk, and one more
-# for each executor. values-small.yaml fits one machine with 2 cores.
+# for each executor. values-small.yaml fits one machine with 2 cores. values-native.yaml needs no
+# privileged container.
 
 image:
-  # Required: HOST/PATH below which the images `node` and `sandbox` are.
+  # Required: HOST/PATH below which the images `node`, `sandbox` and `native` are.
   registry: ""
-  # Version of Quorun, which is the tag of both images. Default: the chart's appVersion.
+  # Version of Quorun, which is the tag of the images. Default: the chart's appVersion.
   tag: ""
   # Secret of the type kubernetes.io/dockerconfigjson, for Quorun's images and those of languages and sessions.
   pullSecret: ""
@@ -54,6 +55,7 @@ executors:
   nodeSelector: {}
   tolerations: []
 
+# Does not apply to pods with the setting {executor: native}.
 engine:
   # Socket of an engine on each machine, which may be rootless. Default: each pod has its own
   # daemon, in a privileged container.

@@ -6,6 +6,8 @@
 {{- $socket := print "unix:///run/engine/" ($engine.hostSocket | default "docker.sock" | base) -}}
 {{- $voter := eq .role "voter" -}}
 {{- $probe := .Values.probeTimeoutSeconds | default 5 -}}
+{{- $settings := mergeOverwrite (deepCopy .Values.settings) .group.settings -}}
+{{- $native := eq (get $settings "executor" | toString) "native" -}}
 automountServiceAccountToken: false
 # A Service named quorun would add variables that look like settings.
 enableServiceLinks: false
@@ -37,7 +39,16 @@ topologySpreadConstraints:
     whenUnsatisfiable: ScheduleAnyway
     labelSelector:
       matchLabels: {{ toJson $labels }}
-{{- if not $engine.hostSocket }}
+{{- if $native }}
+# With this, the pod's pause container reaps orphans.
+shareProcessNamespace: true
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+{{- else if not $engine.hostSocket }}
 initContainers:
   # A sidecar stops after the node has finished its jobs. The node waits for it by itself.
   - name: engine
@@ -55,7 +66,7 @@ initContainers:
 {{- end }}
 containers:
   - name: node
-    image: {{ $registry }}/node:{{ $tag }}
+    image: {{ $registry }}/{{ $native | ternary "native" "node" }}:{{ $tag }}
     {{- if $voter }}
     command: [quorun, serve]
     lifecycle:
@@ -86,6 +97,11 @@ containers:
           configMapKeyRef: { name: {{ include "quorun.name" . }}, key: join }
       {{- else }}
       - { name: QUORUN_JOIN, value: {{ include "quorun.url" . | quote }} }
+      {{- if $native }}
+      # The image's defaults are those of a single node.
+      - { name: QUORUN_ID, value: "" }
+      - { name: QUORUN_PEERS, value: "" }
+      {{- end }}
       - { name: QUORUN_EXECUTOR_ONLY, value: "true" }
       - { name: QUORUN_ADVERTISE_PEER, value: "$(POD).{{ include "quorun.domain" . }}:7000" }
       {{- end }}
@@ -96,9 +112,11 @@ containers:
       - { name: QUORUN_CLUSTER_SECRET_FILE, value: /etc/quorun/cluster-secret }
       - { name: QUORUN_TOKENS, value: /etc/quorun/tokens.toml }
       - { name: QUORUN_TOKEN_FILE, value: /etc/quorun/admin-token }
+      {{- if not $native }}
       - { name: DOCKER_HOST, value: {{ quote $socket }} }
       - { name: DOCKER_CONFIG, value: /etc/registry }
-      {{- range $option, $value := mergeOverwrite (deepCopy .Values.settings) .group.settings }}
+      {{- end }}
+      {{- range $option, $value := $settings }}
       - name: QUORUN_{{ $option | upper | replace "-" "_" }}
         {{- /* Without toJson, a million would be written as 1e+06. */}}
         value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
@@ -121,11 +139,14 @@ containers:
       httpGet: { path: "/readyz?for=requests&image=true", port: http }
       periodSeconds: 2
       timeoutSeconds: {{ $probe }}
-    securityContext: {{- include "quorun.securityContext" . | nindent 6 }}
+    securityContext: {{- include "quorun.securityContext" $native | nindent 6 }}
     resources: {{ toJson .group.resources }}
     volumeMounts:
       - { name: data, mountPath: /data }
       - { name: secret, mountPath: /etc/quorun, readOnly: true }
+  {{- if $native }}
+      - { name: sandboxes, mountPath: /tmp }
+  {{- else }}
       {{- if .Values.image.pullSecret }}
       - { name: registry, mountPath: /etc/registry, readOnly: true }
       {{- end }}
@@ -143,20 +164,23 @@ containers:
       - { name: LOCAL, value: "quorun/sandbox:{{ $tag }}" }
       - { name: DOCKER_HOST, value: {{ quote $socket }} }
       - { name: DOCKER_CONFIG, value: /etc/registry }
-    securityContext: {{- include "quorun.securityContext" . | nindent 6 }}
+    securityContext: {{- include "quorun.securityContext" $native | nindent 6 }}
     resources: {{ toJson $engine.pullResources }}
     volumeMounts:
       - { name: engine-socket, mountPath: /run/engine }
       {{- if .Values.image.pullSecret }}
       - { name: registry, mountPath: /etc/registry, readOnly: true }
       {{- end }}
+  {{- end }}
 volumes:
   - name: secret
     secret: { secretName: {{ include "quorun.secret" . }}, defaultMode: 256 }
   {{- if not $voter }}
   - { name: data, emptyDir: {} }
   {{- end }}
-  {{- if $engine.hostSocket }}
+  {{- if $native }}
+  - { name: sandboxes, emptyDir: {} }
+  {{- else if $engine.hostSocket }}
   # The folder, because a restarted engine has a new socket.
   - name: engine-socket
     hostPath: { path: {{ dir $engine.hostSocket | quote }}, type: Directory }
@@ -164,7 +188,7 @@ volumes:
   - { name: engine-socket, emptyDir: {} }
   - { name: engine-data, emptyDir: {} }
   {{- end }}
-  {{- with .Values.image.pullSecret }}
+  {{- with and (not $native) .Values.image.pullSecret }}
   - name: registry
     secret:
       secretName: {{ . }}
@@ -172,10 +196,10 @@ volumes:
   {{- end }}
 {{- end }}
 
-{{/* The socket of a rootless engine, or a volume, may belong to another user than root. */}}
+{{/* Takes whether the pod is native. Others run as root, and the socket of a rootless engine, or a volume, may belong to another user. */}}
 {{- define "quorun.securityContext" -}}
 allowPrivilegeEscalation: false
 readOnlyRootFilesystem: true
-capabilities: { drop: [ALL], add: [DAC_OVERRIDE] }
+capabilities: { drop: [ALL]{{ if not . }}, add: [DAC_OVERRIDE]{{ end }} }
 seccompProfile: { type: RuntimeDefault }
 {{- end }}
