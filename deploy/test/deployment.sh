@@ -1,6 +1,7 @@
-# Tests the compose deployment from start to end.
+# Tests the deployments on one machine from start to end.
 
 . deploy/test/guards.sh
+. deploy/test/unprivileged.sh
 
 TEST_PROJECT=quorun-test-$$
 TEST_IMAGE=quorun.invalid/node:test-$$
@@ -10,6 +11,13 @@ first_jobs() {
     for node in node1 node2 node3; do
         first_job "$node"
     done
+}
+
+restart_killed_node() {
+    kill_node node3
+    ! is_ready node3 || die "node 3 was killed and is still ready"
+    start_node node3
+    wait_for_nodes
 }
 
 replace_removed_node() {
@@ -52,8 +60,8 @@ separate_deployment() {
     COMPOSE_OPTIONS=(--env-file "$WORK/empty.env" -p "$TEST_PROJECT" -f docker-compose.yaml)
 }
 
-# Deploys three nodes, has each run a job, lets a removed one come back, upgrades them, and removes them.
-try_deployment() {
+# Deploys three nodes, has each run a job, lets a killed and a removed one come back, upgrades them, and removes them.
+try_compose() {
     local id ids left
     read_settings
     separate_deployment
@@ -62,6 +70,7 @@ try_deployment() {
     start_cluster
     first_jobs
     check_guards
+    restart_killed_node
     replace_removed_node
     upgrade_all_nodes
     ids=$(cluster_ids)
@@ -77,9 +86,16 @@ try_deployment() {
     [[ -z $left ]] || die "the deployment left something behind: $left"
 }
 
+try_deployment() {
+    try_compose
+    try_unprivileged_container "$TEST_IMAGE"
+    tests/scripts/native_start.sh "$(cat "$WORK/program")"
+}
+
 # Removes the deployment, however far its test came.
 remove_deployment() {
     [[ -e $WORK/deployed ]] || return 0
     (read_settings && separate_deployment && stop_cluster --volumes)
+    remove_unprivileged_container
     docker rmi -f "$TEST_IMAGE"
 } > /dev/null 2>&1

@@ -9,7 +9,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 WORK=$(mktemp -d -p "$1")
 cp "$1/program" "$WORK"
 require_engine
-(try_deployment)
+(try_compose)
 tests/platforms/release_images.sh
 
 ln -s "$1"/{test-programs,test-report,skipped-tests,warden} "$WORK"

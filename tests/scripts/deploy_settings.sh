@@ -29,6 +29,8 @@ while IFS='|' read -r text expected; do
     printf '%b' "$text" > .env
     read_settings
     equal "$text" "$(setting QUORUN_FILES)" "$expected"
+    read_plain_settings
+    equal "$text, without compose" "$(setting QUORUN_FILES)" "$expected"
 done << 'END'
 QUORUN_FILES=./conf   # tokens\n|./conf
 QUORUN_FILES="./my conf" # tokens\n|./my conf
@@ -37,6 +39,18 @@ export QUORUN_FILES = ./conf\r\nQUORUN_SLOTS=2\r\n|./conf
 \xef\xbb\xbfQUORUN_FILES=./conf\n|./conf
 QUORUN_FILES=\n|
 # QUORUN_FILES=./conf\n|
+END
+
+# what only compose can read, and a word of the refusal
+while IFS='|' read -r text expected; do
+    printf '%s\n' "$text" > .env
+    message=$(read_plain_settings 2>&1) && die "$text was accepted without compose"
+    [[ $message == *"$expected"* ]] || die "$text was refused with: $message"
+done << 'END'
+QUORUN_FILES=${HOME}/conf|QUORUN_FILES
+QUORUN_TOKENS="a\tb"|QUORUN_TOKENS
+AWS_REGION='open|AWS_REGION
+QUORUN_TOKENS /etc/quorun/tokens.toml|NAME=VALUE
 END
 
 # a name and the one that it is taken for

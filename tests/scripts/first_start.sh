@@ -59,6 +59,7 @@ expect 'conda-forge does not answer' CONDA_FORGE="$mirror/none"
 printf '#!/bin/sh\n[ "$1" != -static ]\n' | install /dev/stdin bin/cc
 expect 'colima start --memory 4' QUORUN_PROGRAM= MEMORY=$((2 << 30))
 expect 'Fedora and RHEL need the package glibc-static' QUORUN_PROGRAM= MEMORY=$((3 << 30))
+expect 'cannot be compiled without a container: cc cannot link' QUORUN_PROGRAM= ENGINE=
 
 # The tests name all that is missing at once, and no snap counts as a browser.
 for name in chromium chromium-browser google-chrome; do

@@ -1,0 +1,141 @@
+#!/usr/bin/env bash
+# Tests deploy.sh and `quorun up` without an engine: native_start.sh PROGRAM. A script stands in for the engine's client.
+# Under root, the checkout belongs to the user nobody, and only `quorun up` runs as root.
+set -euo pipefail
+program=$(realpath "$1")
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+. deploy/lib/common.sh
+unset "${!QUORUN_@}" "${!DOCKER_@}" "${!COMPOSE_@}" CONTAINER_HOST
+
+WORK=$(mktemp -d /tmp/qn.XXXX)
+clone="$WORK/a clone"
+mkdir "$clone" "$WORK"/{bin,home}
+cp -R --parents Cargo.toml README.md deploy.sh deploy/lib docker-compose.yaml sandbox/image/languages.toml "$clone"
+install "$program" "$WORK/bin/quorun"
+install /dev/stdin "$WORK/bin/docker" << 'END'
+#!/bin/sh
+[ "$ENGINE" = answers ] && [ "$*" = version ]
+END
+# a node that cannot prove its guards
+install /dev/stdin "$WORK/bin/unguarded" << 'END'
+#!/bin/sh
+[ "$*" = 'serve --check' ] || { echo 'the remedy of the node' >&2 && exit 1; }
+END
+cd "$clone"
+
+user=(env)
+if ((EUID == 0)); then
+    chown -R 65534:65534 "$WORK"
+    user=(setpriv --reuid 65534 --regid 65534 --clear-groups env "HOME=$WORK/home" "PATH=$WORK/bin:/usr/local/bin:/usr/bin:/bin")
+fi
+
+mapfile -t ports < <(free_ports 3)
+export PATH=$WORK/bin:$PATH TMPDIR=$WORK XDG_DATA_HOME=$WORK/installed no_proxy=127.0.0.1 QUORUN_PROGRAM=$WORK/bin/quorun
+export QUORUN_HTTP_PORT_1=${ports[0]} QUORUN_HTTP_PORT_2=${ports[1]} QUORUN_HTTP_PORT_3=${ports[2]}
+# timeouts that suit a busy machine
+export QUORUN_ELECTION_MS=500 QUORUN_NODE_TIMEOUT_MS=4000
+state=.clusters/default
+bystander=
+
+deploy() { timeout 300 "${user[@]}" ./deploy.sh "$@"; }
+
+clean_up() {
+    set +e
+    export QUORUN_EXECUTOR=native
+    deploy down --volumes
+    quorun down --volumes
+    [[ -z $bystander ]] || kill "$bystander"
+    rm -rf "$WORK"
+} > /dev/null 2>&1
+trap clean_up EXIT
+trap 'exit 143' INT TERM
+
+expect() { # CODE PATTERN COMMAND...
+    local output code=0
+    output=$("${@:3}" 2>&1) || code=$?
+    [[ $code == "$1" && $output == *$2* ]] || die "${*:3} should end with $1 and \"$2\", not with $code and: $output"
+}
+
+get() { curl -sS -m 60 "http://127.0.0.1:${ports[$1 - 1]}$2" "${@:3}"; } # NODE PATH [OPTION]...
+
+expect_stopped() { # NODE...
+    local node
+    for node; do
+        expect 7 'connect' get "$node" /healthz
+    done
+}
+
+# Runs the commands of a section, with the ports of this cluster.
+run_readme() { # HEADING
+    local commands
+    commands=$(sed -n "/^## $1/,/^## /p" README.md | awk '/^```/ { inside = /sh$/; next } inside' \
+        | sed -E "s#'(http://[^']*)'#\"\\1\"#; s/:808([012])/:\${ports[\\1]}/; s/8080 \\+ ([^)]*)/ports[\\1]/")
+    [[ $commands != *808* ]] || die "a port of the README is not replaced: $commands"
+    timeout 300 "${user[@]}" bash -ec "ports=(${ports[*]}); $commands"
+}
+
+say "an engine that is named, or has the data, is not replaced"
+DOCKER_HOST=unix://$WORK/none expect 1 'no Docker engine answers at DOCKER_HOST*QUORUN_EXECUTOR=native' deploy
+QUORUN_EXECUTOR=docker expect 1 'Docker engine' deploy
+QUORUN_EXECUTOR=process expect 1 'choose docker or native' deploy
+"${user[@]}" install -D /dev/null "$state.in-engine"
+expect 1 'The engine has the data of this cluster' deploy
+rm "$state.in-engine"
+
+say "a start that fails shows why, and leaves no cluster"
+QUORUN_PROGRAM=$WORK/bin/unguarded expect 1 'the remedy of the node*has exited' deploy
+expect 1 'there is no cluster yet' deploy kill 1
+
+say "the README works"
+expect 0 'posted to node1: 45*The nodes are native*--install-engine' deploy
+expect 0 '45*hello world*"stdout":"hello' run_readme 'A first job'
+expect 0 'is killed*"attempts":2,"stdout":"still here*runs at' run_readme 'Lose a node'
+expect 0 'accepted*{"text/plain":"42"}' run_readme 'A first session'
+job=$(get 1 '/v1/jobs?wait=50' -d '{"language": "bash", "source": "echo kept"}' | jq -r .id)
+
+say "neither an engine, a wrong setting nor another cluster's command changes the nodes"
+processes=$(cat "$state"/*.process)
+ENGINE=answers expect 0 'created without containers*node3 is up to date' deploy
+ENGINE=answers expect 1 'native nodes have the data' deploy --install-engine
+QUORUN_SLOTS=0 expect 1 'nothing was changed' deploy
+COMPOSE_PROJECT_NAME=other expect 0 'no native nodes to stop' deploy down --volumes
+expect 1 'another command is changing' flock "$state/lock" "${user[@]}" ./deploy.sh down
+[[ $(cat "$state"/*.process) == "$processes" ]] || die "nodes were restarted"
+
+say "a process with the id of a dead node gets no signal"
+expect 0 'is killed' deploy kill 2
+"${user[@]}" sleep 600 &
+bystander=$!
+read -r _ identity < "$state/node2.process"
+echo "$bystander $identity" > "$state/node2.process"
+expect 0 'their data is kept' deploy down
+kill -0 "$bystander" || die "down has ended another process"
+expect_stopped 1 2 3
+
+say "data is kept, and a restarted node keeps its tokens"
+"${user[@]}" mkdir conf
+token=$("${user[@]}" quorun token new --name me --role admin --file conf/tokens.toml 2> /dev/null)
+printf 'QUORUN_FILES=./conf # tokens\nQUORUN_TOKEN="%s"\n' "$token" | "${user[@]}" tee .env > /dev/null
+tokens=/etc/quorun/tokens.toml
+QUORUN_TOKENS=$tokens expect 0 'posted to node1: 45' deploy
+expect 0 '"stdout":"kept' get 2 "/v1/jobs/$job" -H "Authorization: Bearer $token"
+expect 0 'is killed' deploy kill 3
+expect 0 'runs at' deploy start 3
+expect 0 '"status":401' get 3 "/v1/jobs/$job"
+
+say "a node is replaced, and an upgrade restarts only what has changed"
+expect 0 'is killed' deploy kill 3
+QUORUN_TOKENS=$tokens expect 0 'posted to node3: 45' deploy replace 3
+QUORUN_TOKENS=$tokens expect 0 'node2 is up to date*replacing node3*all nodes run' deploy upgrade
+expect 0 'their data are gone' deploy down --volumes
+[[ ! -e $state ]] || die "down --volumes has left $state"
+
+say "the installed program does the same"
+unset QUORUN_PROGRAM
+expect 0 'posted to node1: 45*quorun down --kill 2' quorun up
+expect 0 'is killed' quorun down --kill 2
+expect_stopped 2
+expect 0 'runs at' quorun up --start 2
+expect 0 'their data are gone' quorun down --volumes
+expect_stopped 1 2 3
+say "a cluster starts, loses a node and stops without an engine"
