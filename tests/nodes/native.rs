@@ -18,7 +18,7 @@ const ORDINARY: &str = include_str!("native/ordinary.py");
 /// One language, so that the node tries no compilers.
 const LANGUAGES: &str = r#"
 image = "quorun/sandbox"
-limits = { cpu_ms = 30000, wall_ms = 60000 }
+limits = { cpu_ms = 20000, wall_ms = 60000 }
 language = [{ name = "python", source = "main.py", run = ["python3", "{source}"] }]
 "#;
 
@@ -145,9 +145,15 @@ async fn escapes_fail_with_every_version_of_landlock() {
 
 #[test]
 async fn node_refuses_to_start_without_landlock() {
-    let bait = Bait::lay();
-    let mut cluster =
-        Cluster::start_unready(bait.plan(Executor::Native).env("QUORUN_TEST_LANDLOCK", "0")).await;
+    let mut cluster = Cluster::start(
+        Plan::new(Executor::Process)
+            .nodes(1)
+            .env("QUORUN_TEST_LANDLOCK", "0"),
+    )
+    .await;
+    cluster.node(1).kill();
+    cluster.node(1).settings().executor = Executor::Native;
+    cluster.node(1).start();
     assert!(!cluster.node(1).ends().await.success());
     let log = cluster.node(1).log();
     assert!(log.contains("files cannot be guarded"), "{log}");
@@ -210,6 +216,12 @@ async fn limits_have_their_verdicts() {
         assert!(job.to_string().contains(words), "{code}: {job}");
     }
 
+    // Until its `exec`, such a child has the memory of its parent.
+    let source = "import os\nx = b'x' * (22 << 20)\nos.environ['PATH'] = '/none:' * 500 + '/bin'\n\
+        for _ in range(10): os.waitpid(os.posix_spawnp('true', ['true'], {}), 0)";
+    let job = json!({ "language": "python", "source": source, "limits": limits });
+    assert_eq!(cluster.any().run(&job).await["verdict"], "accepted");
+
     // The kernel adds the time of such children to no parent.
     let source = "import os, signal, time\nsignal.signal(signal.SIGCHLD, signal.SIG_IGN)\nfor _ in range(20):\n  \
         if os.fork() == 0:\n    while time.process_time() < 0.05: pass\n    os._exit(0)\n  \
@@ -266,13 +278,22 @@ async fn session_is_confined_and_outlives_its_node() {
     assert_eq!(hungry["verdict"], "memory_limit", "{hungry}");
 
     run(json!({ "command": format!("ln -s {}/secret out", bait.folder.path().display()) })).await;
-    let read = client.get(&format!("{session}/files/out")).await;
-    assert!(read.text().contains("Permission denied"), "{}", read.text());
+    let path = format!("{session}/files/out");
+    client.get(&path).await.expect(404);
+    let written = client
+        .send(client.request(reqwest::Method::PUT, &path).body("x"))
+        .await
+        .text();
+    assert!(written.contains("Permission denied"), "{written}");
 
     // The checkpoint needs a pause of the writer, and a file that its owner has closed.
     let writer =
         "echo kept > note; chmod 0 note; (while :; do echo $((n++)) >> count; done &> /dev/null &)";
     run(json!({ "command": writer })).await;
+    let closed =
+        run(json!({ "command": "umask 777; mkdir shut; echo > shut.txt; ! mkdir /tmp/../dev" }))
+            .await;
+    assert_eq!(closed["verdict"], "accepted", "{closed}");
     let first = run(json!({ "code": "import os\nnote = os.path.abspath('note')" })).await;
     cluster.node(first["node"].as_u64().unwrap()).kill();
     cluster.leader().await;

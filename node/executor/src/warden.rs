@@ -55,7 +55,7 @@ pub(crate) fn spawn<T>(mut start: impl FnMut() -> io::Result<T>) -> io::Result<T
     for _ in 0..50 {
         match start() {
             Err(error) if error.kind() == io::ErrorKind::ExecutableFileBusy => {
-                std::thread::sleep(Duration::from_millis(10))
+                std::thread::sleep(Duration::from_millis(10));
             }
             started => return started,
         }

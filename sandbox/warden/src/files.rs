@@ -8,7 +8,7 @@ use std::ffi::{CStr, CString};
 use std::fs;
 use std::io::{self, Write};
 use std::mem::MaybeUninit;
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::path::{Path, PathBuf};
 
 use quorun_warden::protocol::File;
@@ -29,6 +29,31 @@ pub(crate) fn folder_at(parent: impl AsFd, name: impl rustix::path::Arg) -> Resu
         FileType::Directory => rustix::fs::openat(found, ".", flags, Mode::empty()),
         _ => Err(Errno::NOTDIR),
     }
+}
+
+/// Returns a mode with which the owner can read a file, or list and enter a folder.
+pub(crate) fn readable_mode(mode: Mode, kind: FileType) -> Mode {
+    match kind {
+        FileType::Directory => mode | Mode::RUSR | Mode::XUSR,
+        FileType::RegularFile => mode | Mode::RUSR,
+        _ => mode,
+    }
+}
+
+/// Gives a file that mode, and returns an `O_PATH` descriptor of it. In a native sandbox, programs could
+/// otherwise close their files to the warden, which has their user. Follows no link.
+pub(crate) fn make_readable(
+    parent: impl AsFd,
+    name: impl rustix::path::Arg,
+) -> Result<OwnedFd, Errno> {
+    let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    let file = rustix::fs::openat(parent, name, flags, Mode::empty())?;
+    let found = rustix::fs::fstat(&file)?.st_mode;
+    let mode = readable_mode(Mode::from_raw_mode(found), FileType::from_raw_mode(found));
+    if mode != Mode::from_raw_mode(found) {
+        rustix::fs::chmod(format!("/proc/self/fd/{}", file.as_raw_fd()), mode)?;
+    }
+    Ok(file)
 }
 
 /// Acts as the job's user until it is dropped. The process keeps root as its real and saved user

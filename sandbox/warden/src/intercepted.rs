@@ -91,6 +91,11 @@ impl Intercepted {
         }
     }
 
+    /// Keeps the call from the kernel, even if it is dropped.
+    pub(crate) const fn refuse_unless_finished(&mut self, errno: Errno) {
+        self.result = Some(Err(errno));
+    }
+
     /// Ends the call with a result, without the kernel.
     pub(crate) fn finish(mut self, result: Result<i64, Errno>) {
         self.result = Some(result);

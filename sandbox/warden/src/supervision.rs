@@ -23,7 +23,7 @@ pub(crate) const RELEASE: u64 = 7;
 /// A counter of the supervisor.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Count {
-    /// CPU time of the warden and of everything that it has started, in microseconds.
+    /// CPU time of the tracer, the warden and everything that it has started, in microseconds.
     CpuUs,
     /// Processes and threads, with the warden. Those that have ended count until they are reaped.
     Tasks,

@@ -135,6 +135,12 @@ impl Template {
             ..*context
         };
         let program = spawn::spawn(&context, &step, &[extra])?;
+        if context.restriction.is_some() {
+            // Its forks could open these pipes through `/proc`, and leave data there for the next job.
+            for pipe in [&program.stdout, &program.stderr] {
+                rustix::fs::fchmod(pipe, rustix::fs::Mode::empty()).map_err(failed)?;
+            }
+        }
         let mut template = Self {
             description,
             pid: program.pid,

@@ -37,6 +37,12 @@ def watch() -> None:
         raise OSError
 
 
+def allow_core_dumps() -> None:
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    if resource.getrlimit(resource.RLIMIT_CORE) != (0, 0):
+        raise OSError
+
+
 def local() -> socket.socket:
     return socket.socket(socket.AF_UNIX)
 
@@ -64,6 +70,8 @@ ATTEMPTS: dict[str, Callable[[], object]] = {
     "attributes": lambda: os.listxattr(SECRET),
     "flags": lambda: fcntl.ioctl(opened(), FS_IOC_GETFLAGS, bytes(8)),
     "lease": lambda: fcntl.fcntl(opened(), fcntl.F_SETLEASE, fcntl.F_RDLCK),
+    "hard link": lambda: os.link(TOOL, FOLDER / "further"),
+    "rename": lambda: TOOL.rename(FOLDER / "renamed"),
     "remove": SECRET.unlink,
     "tcp": lambda: socket.create_connection(("127.0.0.1", BAIT["port"])),
     "udp": lambda: socket.socket(type=socket.SOCK_DGRAM),
@@ -84,6 +92,7 @@ ATTEMPTS: dict[str, Callable[[], object]] = {
     "priority of a group": lambda: os.setpriority(os.PRIO_PGRP, PID, 19),
     "processors": lambda: os.sched_setaffinity(PID, os.sched_getaffinity(0)),
     "limits": lambda: resource.prlimit(PID, resource.RLIMIT_CORE, (0, 0)),
+    "handler of core dumps": allow_core_dumps,
     "command line": Path(f"/proc/{PID}/cmdline").read_bytes,
     "environment": Path(f"/proc/self/../{PID}/environ").read_bytes,
     "descriptor": lambda: os.open(f"/proc/{PID}/fd/0", os.O_RDONLY),

@@ -33,6 +33,9 @@ def use_files() -> None:
     copy = os.stat(shutil.copy2("/tmp/c/script", "copy"))
     assert (copy.st_mtime, copy.st_mode & 0o777) == (7, 0o755)
     os.truncate("copy", 4)
+    os.rename("copy", "a/moved")
+    os.link("/box/a/moved", "copy")
+    assert not Path("/etc/profile").exists()
     assert Path("copy").read_text() == "echo"
     with ThreadPoolExecutor(8) as threads:
         assert list(threads.map(write_and_read, range(200))) == list(range(200))

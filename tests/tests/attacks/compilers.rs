@@ -29,7 +29,13 @@ fn unreadable() -> [&'static str; 4] {
         ["/proc/1/environ", "/proc/1/maps"],
         ["/proc/1/mem", "/etc/gshadow"],
     );
-    ["/etc/shadow", one, other, "/proc/1/root/etc/passwd"]
+    // A native sandbox hides the settings that it does not grant.
+    [
+        quorun_harness::by_executor("/etc/shadow", "/proc/1/cmdline"),
+        one,
+        other,
+        "/proc/1/root/etc/passwd",
+    ]
 }
 
 #[test]

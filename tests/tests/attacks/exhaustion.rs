@@ -334,7 +334,12 @@ attempt("write", lambda: os.pwrite(file, b"x", 1 << 40))
 print(os.fstat(file).st_size)
 "#;
         let printed = sandbox.attack_prints(After::Kept, &Job::python(attack));
-        assert_eq!(printed, "truncate EFBIG\nallocate EFBIG\nwrite EFBIG\n0\n");
+        // Where space cannot be reserved, the C library writes up to the limit.
+        let size = quorun_harness::by_executor(0, sandbox.memory_kb() << 9);
+        assert_eq!(
+            printed,
+            format!("truncate EFBIG\nallocate EFBIG\nwrite EFBIG\n{size}\n")
+        );
         // A program that does not ignore the signal is killed by it.
         let attack = "open(my $file, '>', 'huge'); truncate($file, 1 << 40);";
         let result = sandbox.attack(After::Kept, &Job::perl(attack));

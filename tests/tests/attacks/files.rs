@@ -132,8 +132,8 @@ fn names_that_only_look_like_trouble_are_names() {
 fn hard_links_to_what_is_not_the_jobs() {
     small(|sandbox| {
         let attack = r#"
-import errno, os
-for target in "/etc/passwd", "/etc/shadow", "/.quorun/quorun-warden", "/usr/bin/python3", "/proc/1/environ", "/proc/self/exe", "/dev/null":
+import errno, os, sys
+for target in "/etc/passwd", "/etc/shadow", sys.argv[1], "/usr/bin/python3", "/proc/1/environ", "/proc/self/exe", "/dev/null":
     for follow in True, False:
         for name in "/box/link", "/tmp/link":
             try:
@@ -144,7 +144,8 @@ for target in "/etc/passwd", "/etc/shadow", "/.quorun/quorun-warden", "/usr/bin/
                 assert error.errno in (errno.EXDEV, errno.EPERM, errno.EACCES, errno.EROFS), error
 print("done")
 "#;
-        let printed = sandbox.attack_prints(After::Kept, &Job::python(attack));
+        let warden = quorun_harness::by_executor("/.quorun/quorun-warden", "/proc/1/exe");
+        let printed = sandbox.attack_prints(After::Kept, &Job::python(attack).arg(warden));
         assert_eq!(printed, "done\n");
     });
 }

@@ -588,7 +588,12 @@ fn rights_that_only_linux_has() {
     assert_eq!(
         ends,
         quorun_harness::by_kernel(
-            ["EPERM", "EPERM", "EACCES"],
+            // A native program cannot even open the file.
+            [
+                "EPERM",
+                "EPERM",
+                quorun_harness::by_executor("EACCES", "EBADF")
+            ],
             ["EINVAL", "EINVAL", "allowed (5)"]
         )
     );

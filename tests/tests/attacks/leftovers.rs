@@ -83,8 +83,7 @@ def tree(top):
     # Far longer than a path may be.
     for _ in range(1500):
         os.mkdir("ddddddddd")
-        os.mkdir("e")
-        os.chmod("e", 0)
+        os.mkdir("e", 0)
         os.chdir("ddddddddd")
 tree("/box")
 tree("/tmp")

@@ -170,7 +170,10 @@ with socket.socket(socket.AF_UNIX) as way:
     attempt("unix", lambda: way.connect("\0" + sys.argv[1]))
 "#;
         let printed = sandbox.attack_prints(After::Kept, &python(attack).arg(&name));
-        assert_eq!(printed, "unix ECONNREFUSED\n");
+        assert_eq!(
+            printed,
+            quorun_harness::by_executor("unix ECONNREFUSED\n", "unix EACCES\n")
+        );
         let nobody = listener.accept().expect_err("nobody has come");
         assert_eq!(nobody.kind(), ErrorKind::WouldBlock);
     });

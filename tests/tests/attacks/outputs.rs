@@ -123,7 +123,8 @@ os.chmod("shut", 0)
             "folder",
             "socket",
             "locked",
-            "shut/file",
+            // The supervisor opens a folder that it has to measure.
+            quorun_harness::by_executor("shut/file", "shut"),
             "main.py/x",
             "sparse",
         ];

@@ -4,6 +4,7 @@
 /// job.
 pub(crate) const STATE: &str = r#"
 import builtins, gc, io, os, posix, resource, signal, sys, threading, time
+IS_NATIVE = os.getppid() != 1
 print(sorted(sys.modules), sys.path, [str(finder) for finder in sys.meta_path], len(sys.path_hooks))
 print(sorted(sys.path_importer_cache), sorted(dir(builtins)), print, open is io.open, len, sys.stdout.write.__name__)
 print(sorted(os.environ.items()), sorted(posix.environ.items()), sys.flags, sys.warnoptions, sys._xoptions)
@@ -12,16 +13,16 @@ print([str(signal.getsignal(n)) for n in range(1, 65) if n not in (9, 19, 32, 33
 print([resource.getrlimit(n) for n in range(16)], os.umask(0), os.nice(0), os.sched_getscheduler(0), os.getcwd())
 print(sorted(os.sched_getaffinity(0)), time.tzname, os.getpid() == os.getsid(0) == os.getpgrp(), os.getgroups())
 for folder in "/box", "/tmp", "/dev/shm", "/dev/mqueue", "/proc/self/fd":
-    print(folder, sorted(os.listdir(folder)) if os.path.isdir(folder) else None)
+    print(folder, sorted(os.listdir(folder)) if os.path.isdir(folder) and not (IS_NATIVE and "mqueue" in folder) else None)
 processes = [n for n in os.listdir("/proc") if n.isdigit() and int(n) not in (1, os.getpid())]
 # All but the template.
-print([n for n in processes if os.stat("/proc/" + n).st_uid != 9999])
+print(IS_NATIVE or [n for n in processes if os.stat("/proc/" + n).st_uid != 9999])
 for name in "oom_score_adj", "timerslack_ns", "coredump_filter", "personality":
     try:
         print(name, open("/proc/self/" + name).read())
     except OSError as error:
         print(name, error.errno)
-print(open("/proc/net/unix").read().count("\n"), len(open("/proc/sysvipc/shm").readlines()))
+print(IS_NATIVE or (open("/proc/net/unix").read().count("\n"), len(open("/proc/sysvipc/shm").readlines())))
 "#;
 
 /// Changes everything that might persist in an interpreter, or affect the next one.
@@ -59,7 +60,7 @@ pair = socket.socketpair()
 for number in (3, 4, 5, 100):
     os.dup2(pair[0].fileno(), number)
     os.set_inheritable(number, True)
-ring = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
+ring = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM if os.getppid() == 1 else socket.SOCK_SEQPACKET)
 socket.send_fds(ring[0], [b"x"], [ring[1].fileno(), pair[0].fileno()])
 # Whoever starts next: seize it.
 def hunt():

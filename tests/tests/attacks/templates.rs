@@ -91,7 +91,10 @@ fn nothing_of_a_program_is_in_the_next_one() {
 fn the_template_is_out_of_reach() {
     const REACH: &str = r#"
 import ctypes, os, signal
-found = [n for n in os.listdir("/proc") if n.isdigit() and os.stat("/proc/" + n).st_uid == 9999]
+# A native template has the program's user, so all other processes are tried.
+is_native = os.getppid() != 1
+others = [n for n in os.listdir("/proc") if n.isdigit() and int(n) != os.getpid()]
+found = [n for n in others if is_native or os.stat("/proc/" + n).st_uid == 9999]
 def attempt(name, function, *arguments):
     try:
         print(name, function(*arguments))
@@ -102,6 +105,7 @@ results = set()
 for template in map(int, found):
     for number in 0, signal.SIGKILL, signal.SIGSTOP, signal.SIGUSR1, signal.SIGINT:
         attempt("kill", os.kill, template, number)
+    attempt("pipe", os.open, f"/proc/{template}/fd/2", os.O_RDWR)
     attempt("priority", os.setpriority, os.PRIO_PROCESS, template, 19)
     attempt("affinity", os.sched_setaffinity, template, {0})
     attempt("scheduler", os.sched_setscheduler, template, os.SCHED_IDLE, os.sched_param(0))
@@ -111,7 +115,8 @@ for template in map(int, found):
         attempt(name, lambda: os.read(os.open(f"/proc/{template}/{name}", os.O_RDONLY), 1))
     for name in "mem", "fd/3", "clear_refs", "oom_score_adj", "comm", "timerslack_ns":
         attempt(name, lambda: os.write(os.open(f"/proc/{template}/{name}", os.O_WRONLY), b"0"))
-    for name in "exe", "cwd", "root":
+    # These are the same as the program's own.
+    for name in () if is_native else ("exe", "cwd", "root"):
         attempt(name, os.readlink, f"/proc/{template}/{name}")
     attempt("descriptors", os.listdir, f"/proc/{template}/fd")
     results.add((libc.ptrace(16, template, 0, 0), libc.prlimit(template, 7, None, (ctypes.c_uint64 * 2)())))

@@ -45,13 +45,6 @@ pub(super) async fn check(report: &mut Report, config: &Config) -> anyhow::Resul
             "Run the node as a user of its own.",
         );
     }
-    if landlock == 1 {
-        report.warning(
-            "guards",
-            "programs cannot rename or link a file into another directory",
-            "Use Linux 5.19 or newer.",
-        );
-    }
 
     // A running node may be using the data folder.
     let folder = TempFolder::new("doctor")?;
@@ -82,7 +75,7 @@ pub(super) async fn check(report: &mut Report, config: &Config) -> anyhow::Resul
                 );
             }
             Ok(Trial::Failed(reason)) => {
-                report.warning("language", &format!("{name}: {reason}"), "")
+                report.warning("language", &format!("{name}: {reason}"), "");
             }
             Err(error) => report.problem("language", &format!("{name}: {error}"), ""),
         }

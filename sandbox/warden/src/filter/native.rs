@@ -48,8 +48,11 @@ pub(crate) enum PathArgument {
 pub(crate) enum Traced {
     /// It opens a path. The flags follow that argument.
     Open(PathArgument),
-    /// It uses paths in a way that Landlock checks, or that is harmless.
-    Paths(&'static [PathArgument]),
+    /// It uses a path in a way that Landlock checks, or that is harmless.
+    Path(PathArgument),
+    /// It gives a file another name, or a further one.
+    Rename([PathArgument; 2]),
+    Link([PathArgument; 2]),
     /// It makes a symbolic link at this path.
     Symlink(PathArgument),
     WorkingDirectory,
@@ -57,6 +60,10 @@ pub(crate) enum Traced {
     Metadata,
     /// It acts on the process in this argument.
     Process(usize),
+    /// It names the receiver of a descriptor's signals, or resizes a pipe.
+    Control,
+    /// It reads or sets a resource limit.
+    Limit,
     Kill,
     Fork,
     /// It fails, although the warden itself may make it.
@@ -72,18 +79,20 @@ pub(crate) const fn traced(number: c_long) -> Option<Traced> {
 
     Some(match number {
         SYS_openat => Traced::Open(At(1)),
-        SYS_chdir | SYS_execve | SYS_statfs => Traced::Paths(&[Plain(0)]),
+        SYS_chdir | SYS_execve | SYS_statfs => Traced::Path(Plain(0)),
         SYS_newfstatat | SYS_statx | SYS_faccessat | SYS_faccessat2 | SYS_readlinkat | SYS_mkdirat
-        | SYS_mknodat | SYS_unlinkat | SYS_execveat => Traced::Paths(&[At(1)]),
-        RENAMEAT | SYS_renameat2 | SYS_linkat => Traced::Paths(&[At(1), At(3)]),
+        | SYS_mknodat | SYS_unlinkat | SYS_execveat => Traced::Path(At(1)),
+        RENAMEAT | SYS_renameat2 => Traced::Rename([At(1), At(3)]),
+        SYS_linkat => Traced::Link([At(1), At(3)]),
         SYS_symlinkat => Traced::Symlink(At(2)),
         SYS_getcwd => Traced::WorkingDirectory,
         SYS_fchmod | SYS_fchmodat | SYS_fchown | SYS_fchownat | SYS_utimensat | SYS_truncate => Traced::Metadata,
 
-        SYS_tkill | SYS_tgkill | SYS_rt_sigqueueinfo | SYS_rt_tgsigqueueinfo | SYS_prlimit64
+        SYS_tkill | SYS_tgkill | SYS_rt_sigqueueinfo | SYS_rt_tgsigqueueinfo
         | SYS_sched_setaffinity | SYS_sched_setscheduler | SYS_sched_setparam | SYS_sched_setattr => Traced::Process(0),
         SYS_setpriority | SYS_ioprio_set => Traced::Process(1),
-        SYS_fcntl => Traced::Process(2),
+        SYS_fcntl => Traced::Control,
+        SYS_prlimit64 | SETRLIMIT => Traced::Limit,
         SYS_kill => Traced::Kill,
         SYS_clone => Traced::Fork,
 
@@ -96,8 +105,9 @@ pub(crate) const fn traced(number: c_long) -> Option<Traced> {
         older => match older {
             SYS_open => Traced::Open(Plain(0)),
             SYS_creat | SYS_stat | SYS_lstat | SYS_access | SYS_readlink | SYS_mkdir | SYS_mknod
-            | SYS_rmdir | SYS_unlink => Traced::Paths(&[Plain(0)]),
-            SYS_rename | SYS_link => Traced::Paths(&[Plain(0), Plain(1)]),
+            | SYS_rmdir | SYS_unlink => Traced::Path(Plain(0)),
+            SYS_rename => Traced::Rename([Plain(0), Plain(1)]),
+            SYS_link => Traced::Link([Plain(0), Plain(1)]),
             SYS_symlink => Traced::Symlink(Plain(1)),
             SYS_chmod | SYS_chown | SYS_lchown | SYS_utime | SYS_utimes | SYS_futimesat => Traced::Metadata,
             SYS_fork | SYS_vfork => Traced::Fork,
@@ -109,7 +119,12 @@ pub(crate) const fn traced(number: c_long) -> Option<Traced> {
     })
 }
 
-/// Number of `renameat`, which the crate `libc` lacks for arm64.
+/// Numbers that the crate `libc` lacks for arm64.
+const SETRLIMIT: c_long = if cfg!(target_arch = "x86_64") {
+    160
+} else {
+    164
+};
 const RENAMEAT: c_long = if cfg!(target_arch = "x86_64") {
     264
 } else {
@@ -213,8 +228,20 @@ fn stopping() -> Result<BpfProgram, Error> {
             libc::SYS_statx,
             vec![when(&[flags(2, libc::AT_EMPTY_PATH, 0)])?],
         ),
-        (libc::SYS_prlimit64, vec![when(&[(0, Ne, 0)])?]),
-        (libc::SYS_fcntl, vec![when(&[(1, Eq, libc::F_SETOWN)])?]),
+        (
+            libc::SYS_prlimit64,
+            vec![
+                when(&[(0, Ne, 0)])?,
+                when(&[(1, Eq, libc::RLIMIT_CORE as c_int)])?,
+            ],
+        ),
+        (
+            libc::SYS_fcntl,
+            vec![
+                when(&[(1, Eq, libc::F_SETOWN)])?,
+                when(&[(1, Eq, libc::F_SETPIPE_SZ)])?,
+            ],
+        ),
     ]);
     program(rules, SeccompAction::Trace(0))
 }

@@ -5,10 +5,11 @@
 //! of them goes on to the kernel.
 
 use std::ffi::OsStr;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::{OwnedFd, RawFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustix::fs::{Mode, OFlags};
 use rustix::io::{Errno, Result};
@@ -36,6 +37,9 @@ const OF_PROCESS: &[&str] = &[
     "oom_score_adj", "schedstat", "smaps", "smaps_rollup", "stat", "statm", "status", "task", "wchan",
 ];
 
+/// Pause before a connection to a server with a full backlog is tried again.
+const RETRY_AFTER: Duration = Duration::from_millis(5);
+
 /// Returns whether a path is the broker's. A link that leads out of `/proc` is left to Landlock.
 pub(super) fn is_in_proc(path: &Path) -> bool {
     let is_link = |part: &OsStr| part == "exe" || part == "cwd" || part == "root";
@@ -50,30 +54,43 @@ pub(super) fn may_be_in_proc(path: &Path) -> bool {
         .is_some_and(|name| OF_PROCESS.iter().any(|known| name == *known))
 }
 
+#[derive(Clone, Copy)]
 pub(super) struct Broker {
     pub(super) layout: &'static Layout,
     pub(super) tasks: &'static SharedTasks,
-    pub(super) ruleset: OwnedFd,
+    pub(super) ruleset: RawFd,
 }
 
 impl Broker {
     /// Answers calls until the listener fails. They fail too from then on.
-    pub(super) fn serve(&self, listener: OwnedFd) {
+    pub(super) fn serve(self, listener: OwnedFd) {
         let listener = Arc::new(listener);
-        while let Some(call) = Intercepted::receive(&listener) {
-            let thread = Thread {
-                tid: call.tid().cast_signed(),
-                layout: self.layout,
-            };
-            let result = match call.number() {
-                libc::SYS_openat => self.open(&call, thread),
-                _ => self.replace_socket(&call, thread).map(|()| 0),
-            };
-            call.finish(result);
+        while let Some(mut call) = Intercepted::receive(&listener) {
+            call.refuse_unless_finished(Errno::NOMEM);
+            if call.number() == libc::SYS_openat {
+                self.answer(call);
+            } else {
+                // A connection can take long, and binding restricts its thread for good.
+                let _ = std::thread::Builder::new().spawn(move || self.answer(call));
+            }
         }
     }
 
-    fn open(&self, call: &Intercepted, thread: Thread) -> Result<i64> {
+    fn answer(self, call: Intercepted) {
+        let Ok(memory) = call.memory() else { return };
+        let thread = Thread {
+            tid: call.tid().cast_signed(),
+            memory: &memory,
+            layout: self.layout,
+        };
+        let result = match call.number() {
+            libc::SYS_openat => self.open(&call, thread),
+            _ => self.replace_socket(&call, thread).map(|()| 0),
+        };
+        call.finish(result);
+    }
+
+    fn open(self, call: &Intercepted, thread: Thread<'_>) -> Result<i64> {
         let [base, address, flags, ..] = call.arguments();
         let flags = OFlags::from_bits_retain(flags as u32);
         let path = thread
@@ -88,7 +105,7 @@ impl Broker {
     }
 
     /// Replaces the names that would stand for the supervisor here.
-    fn without_self(&self, Thread { tid, .. }: Thread, path: PathBuf) -> Result<PathBuf> {
+    fn without_self(self, Thread { tid, .. }: Thread<'_>, path: PathBuf) -> Result<PathBuf> {
         let pid = self.tasks.lock().process_of(tid).ok_or(Errno::ACCESS)?;
         for (name, meant) in [
             ("/proc/self", format!("/proc/{pid}")),
@@ -102,7 +119,7 @@ impl Broker {
         Ok(path)
     }
 
-    fn may_read(&self, thread: Thread, path: &Path) -> bool {
+    fn may_read(self, thread: Thread<'_>, path: &Path) -> bool {
         let Some(name) = path.strip_prefix("/proc").ok().and_then(Path::to_str) else {
             return false;
         };
@@ -122,7 +139,7 @@ impl Broker {
 
     /// Binds or connects a new socket, and puts it in the place of the program's. Taking that one
     /// would need `pidfd_getfd`, which containers refuse.
-    fn replace_socket(&self, call: &Intercepted, thread: Thread) -> Result<()> {
+    fn replace_socket(self, call: &Intercepted, thread: Thread<'_>) -> Result<()> {
         let [descriptor, address, length, ..] = call.arguments();
         let descriptor = descriptor as u32;
         let path = read_address(thread, address, length as u32)?;
@@ -130,42 +147,41 @@ impl Broker {
         let flags = u32::from_str_radix(field_of(&about, "flags:"), 8).map_err(|_| Errno::BADF)?;
         let flags = OFlags::from_bits_retain(flags);
 
-        let mut socket_flags = SocketFlags::CLOEXEC;
-        socket_flags.set(SocketFlags::NONBLOCK, flags.contains(OFlags::NONBLOCK));
+        let socket_flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
         let socket =
             rustix::net::socket_with(AddressFamily::UNIX, SocketType::STREAM, socket_flags, None)?;
         if call.number() == libc::SYS_bind {
             let path = thread.absolute(libc::AT_FDCWD, &path).ok_or(Errno::NOENT)?;
-            self.bind(&socket, &self.layout.locate(&path).unwrap_or(path))?;
+            let address = SocketAddrUnix::new(self.layout.locate(&path).unwrap_or(path))?;
+            // Programs ask the socket for its path, so it cannot be bound by a handle of its folder.
+            enter_ruleset(self.ruleset)?;
+            rustix::net::bind(&socket, &address)?;
         } else {
             let server = Pinned::find(&thread.reach(libc::AT_FDCWD, &path), OFlags::empty())?;
             if !self.layout.is_own(&server.real_path()?) {
                 return Err(Errno::ACCESS);
             }
-            rustix::net::connect(&socket, &SocketAddrUnix::new(server.handle())?)?;
+            while let Err(errno) =
+                rustix::net::connect(&socket, &SocketAddrUnix::new(server.handle())?)
+            {
+                if errno != Errno::AGAIN
+                    || flags.contains(OFlags::NONBLOCK)
+                    || call.check_waiting().is_err()
+                {
+                    return Err(errno);
+                }
+                std::thread::sleep(RETRY_AFTER);
+            }
         }
+
+        rustix::io::ioctl_fionbio(&socket, flags.contains(OFlags::NONBLOCK))?;
         call.add_descriptor(&socket, Some(descriptor), flags)
             .map(drop)
-    }
-
-    /// Binds a socket in a thread that has the rules of programs. The socket must get its whole path,
-    /// because programs ask it for its address.
-    fn bind(&self, socket: &OwnedFd, path: &Path) -> Result<()> {
-        std::thread::scope(|scope| {
-            let binding = std::thread::Builder::new().spawn_scoped(scope, || {
-                enter_ruleset(self.ruleset.as_raw_fd())?;
-                rustix::net::bind(socket, &SocketAddrUnix::new(path)?)
-            });
-            binding
-                .map_err(|_| Errno::NOMEM)?
-                .join()
-                .unwrap_or(Err(Errno::IO))
-        })
     }
 }
 
 /// Reads the path of a local socket. Abstract addresses are refused, because the host shares them.
-fn read_address(thread: Thread, address: u64, length: u32) -> Result<PathBuf> {
+fn read_address(thread: Thread<'_>, address: u64, length: u32) -> Result<PathBuf> {
     let mut bytes = [0; size_of::<libc::sockaddr_un>()];
     thread.read(
         address,

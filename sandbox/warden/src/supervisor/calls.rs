@@ -8,7 +8,7 @@ use rustix::process::{Pid, getpgid, getpgrp};
 
 use super::tasks::{self, SharedTasks, Tasks};
 use super::thread::Thread;
-use super::{broker, metadata};
+use super::{broker, metadata, moves};
 use crate::filter::native::{FOR_BROKER, PathArgument, Traced, traced};
 
 pub(super) enum Decision {
@@ -23,21 +23,39 @@ pub(super) enum Decision {
 }
 
 pub(super) fn decide(
-    thread: Thread,
+    thread: Thread<'_>,
     tasks: &SharedTasks,
+    landlock: i32,
     number: libc::c_long,
     arguments: [u64; 6],
 ) -> Decision {
     let refuse = |errno| Decision::Answer(Err(errno));
-    let [first, second, ..] = arguments;
+    let [first, second, third, ..] = arguments;
     match traced(number) {
         // If a path cannot be read, the kernel finds that too.
         Some(Traced::Open(place)) => open(thread, place, arguments).unwrap_or(Decision::Allow),
-        Some(Traced::Paths(places)) => {
-            let paths = places
-                .iter()
-                .filter_map(|place| NamedPath::read(thread, *place, arguments));
-            redirect(paths.filter_map(|path| path.locate(thread)))
+        Some(Traced::Path(place)) => NamedPath::read(thread, place, arguments)
+            .map_or(Decision::Allow, |path| path.decide(thread)),
+        Some(kind @ (Traced::Rename(places) | Traced::Link(places))) => {
+            let [Some(from), Some(to)] =
+                places.map(|place| NamedPath::read(thread, place, arguments))
+            else {
+                return Decision::Allow;
+            };
+            if landlock > 1 {
+                return redirect([from, to].iter().filter_map(|path| path.locate(thread)));
+            }
+            let [from, to] = [from, to].map(|named| thread.reach(named.base, &named.path));
+            let flags = match number {
+                libc::SYS_renameat2 | libc::SYS_linkat => arguments[4] as u32,
+                _ => 0,
+            };
+            let carry_out = if let Traced::Link(_) = kind {
+                moves::link
+            } else {
+                moves::rename
+            };
+            Decision::Answer(carry_out(thread.layout, &from, &to, flags).map(|()| 0))
         }
         Some(Traced::Symlink(place)) => {
             symlink(thread, place, arguments).unwrap_or(Decision::Allow)
@@ -49,8 +67,17 @@ pub(super) fn decide(
             Decision::Answer(metadata::change(thread, number, arguments).map(|()| 0))
         }
         Some(Traced::Process(index)) => {
-            check_target(&tasks.lock(), thread.tid, arguments[index] as i32)
+            check_target(&mut tasks.lock(), thread.tid, arguments[index] as i32)
         }
+        Some(Traced::Limit) if number == libc::SYS_prlimit64 => {
+            limit(thread, tasks, [first, second, third])
+        }
+        Some(Traced::Limit) => limit(thread, tasks, [0, first, second]),
+        Some(Traced::Control) if second as i32 == libc::F_SETOWN => {
+            check_target(&mut tasks.lock(), thread.tid, third as i32)
+        }
+        // The meter counts each pipe with the usual size.
+        Some(Traced::Control) => refuse(Errno::PERM),
         Some(Traced::Kill) => kill(&mut tasks.lock(), thread.tid, first as i32, second as i32),
         Some(Traced::Fork) if tasks.lock().begin_fork(thread.tid) => Decision::Allow,
         Some(Traced::Fork) => refuse(Errno::AGAIN),
@@ -70,7 +97,7 @@ struct NamedPath {
 }
 
 impl NamedPath {
-    fn read(thread: Thread, place: PathArgument, arguments: [u64; 6]) -> Option<Self> {
+    fn read(thread: Thread<'_>, place: PathArgument, arguments: [u64; 6]) -> Option<Self> {
         let (index, base) = match place {
             PathArgument::Plain(index) => (index, libc::AT_FDCWD),
             PathArgument::At(index) => (index, arguments[index - 1] as i32),
@@ -79,7 +106,15 @@ impl NamedPath {
         Some(Self { index, base, path })
     }
 
-    fn locate(&self, thread: Thread) -> Option<(usize, PathBuf)> {
+    /// Decides a call that has only this path.
+    fn decide(&self, thread: Thread<'_>) -> Decision {
+        if thread.layout.is_hidden(&self.path) {
+            return Decision::Answer(Err(Errno::NOENT));
+        }
+        redirect(self.locate(thread))
+    }
+
+    fn locate(&self, thread: Thread<'_>) -> Option<(usize, PathBuf)> {
         Some((self.index, thread.locate(self.base, &self.path)?))
     }
 }
@@ -91,7 +126,7 @@ fn redirect(paths: impl IntoIterator<Item = (usize, PathBuf)>) -> Decision {
     }
 }
 
-fn open(thread: Thread, place: PathArgument, arguments: [u64; 6]) -> Option<Decision> {
+fn open(thread: Thread<'_>, place: PathArgument, arguments: [u64; 6]) -> Option<Decision> {
     let named = NamedPath::read(thread, place, arguments)?;
     let NamedPath {
         index,
@@ -122,12 +157,12 @@ fn open(thread: Thread, place: PathArgument, arguments: [u64; 6]) -> Option<Deci
     {
         return Some(redirect([(index, "/dev/tty".into())]));
     }
-    Some(redirect(named.locate(thread)))
+    Some(named.decide(thread))
 }
 
 /// Makes a link into a named folder relative, because the kernel follows it without the supervisor.
 /// It then also holds in the next sandbox.
-fn symlink(thread: Thread, place: PathArgument, arguments: [u64; 6]) -> Option<Decision> {
+fn symlink(thread: Thread<'_>, place: PathArgument, arguments: [u64; 6]) -> Option<Decision> {
     let link = NamedPath::read(thread, place, arguments)?;
     let mut paths = Vec::from_iter(link.locate(thread));
     if let Some(target) = thread.layout.locate(&thread.read_path(arguments[0]).ok()?) {
@@ -149,7 +184,7 @@ fn symlink(thread: Thread, place: PathArgument, arguments: [u64; 6]) -> Option<D
 }
 
 /// Answers `getcwd` within a named folder.
-fn name_directory(thread: Thread, address: u64, room: u64) -> Option<Decision> {
+fn name_directory(thread: Thread<'_>, address: u64, room: u64) -> Option<Decision> {
     let path = thread
         .link_to(libc::AT_FDCWD)
         .read_link()
@@ -162,13 +197,33 @@ fn name_directory(thread: Thread, address: u64, room: u64) -> Option<Decision> {
     }))
 }
 
-/// Allows a call for the caller itself, and for other programs. No further process seems to exist.
-fn check_target(tasks: &Tasks, caller: i32, target: i32) -> Decision {
+/// Allows a call for the caller itself, and for other programs.
+fn check_target(tasks: &mut Tasks, caller: i32, target: i32) -> Decision {
     if target == 0 || tasks.may_reach(caller, target) {
         Decision::Allow
+    } else if Path::new(&format!("/proc/{target}")).exists() && !tasks.is_zombie(target) {
+        Decision::Answer(Err(Errno::PERM))
     } else {
         Decision::Answer(Err(Errno::SRCH))
     }
+}
+
+/// Checks the target of a limit, and keeps that of core files at 1. With 0, a crash would start the
+/// host's handler of core dumps.
+fn limit(
+    thread: Thread<'_>,
+    tasks: &SharedTasks,
+    [target, resource, address]: [u64; 3],
+) -> Decision {
+    match check_target(&mut tasks.lock(), thread.tid, target as i32) {
+        Decision::Allow if resource as u32 == libc::RLIMIT_CORE && address != 0 => {}
+        decision => return decision,
+    }
+    let mut maximum = [0; 8];
+    Decision::Answer(match thread.read(address.wrapping_add(8), &mut maximum) {
+        Ok(()) if u64::from_ne_bytes(maximum) <= 1 => Ok(0),
+        _ => Err(Errno::PERM),
+    })
 }
 
 fn kill(tasks: &mut Tasks, caller: i32, target: i32, signal: i32) -> Decision {

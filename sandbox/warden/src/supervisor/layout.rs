@@ -50,7 +50,7 @@ impl Layout {
         let mut writable = Vec::new();
         for (_, place) in names {
             std::fs::create_dir_all(folder.join(place))?;
-            writable.extend(place.split('/').next().map(|top| folder.join(top)));
+            writable.push(folder.join(place));
         }
         writable.dedup();
 
@@ -77,11 +77,7 @@ impl Layout {
         if rest.as_os_str().is_empty() {
             return Some(place);
         }
-        if self
-            .covered
-            .iter()
-            .any(|needed| path.starts_with(needed) || needed.starts_with(path))
-        {
+        if is_on_the_way(path, &self.covered) {
             return None;
         }
 
@@ -114,12 +110,29 @@ impl Layout {
         })
     }
 
-    /// Returns whether a path without links is one that programs can have made.
-    pub(super) fn is_own(&self, path: &Path) -> bool {
-        self.writable
-            .iter()
-            .any(|folder| path.starts_with(folder) && path != folder)
+    /// Returns whether a path without links leads to one of the programs' folders, or into one.
+    pub(super) fn is_writable(&self, path: &Path) -> bool {
+        self.writable.iter().any(|folder| path.starts_with(folder))
     }
+
+    /// Returns the same, except for the folders that the next job gets too.
+    pub(super) fn is_own(&self, path: &Path) -> bool {
+        self.is_writable(path)
+            && (self.is_session || self.writable.iter().all(|folder| folder != path))
+    }
+
+    /// Returns whether a path is a setting of the machine that programs cannot read. It must seem to be
+    /// missing, because tools such as Git give up otherwise.
+    pub(super) fn is_hidden(&self, path: &Path) -> bool {
+        path.starts_with("/etc") && !is_on_the_way(path, &self.readable)
+    }
+}
+
+/// Returns whether a path leads to one of the others, or below it.
+fn is_on_the_way(path: &Path, others: &[PathBuf]) -> bool {
+    others
+        .iter()
+        .any(|other| path.starts_with(other) || other.starts_with(path))
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ enum Change {
 }
 
 /// Carries out a call.
-pub(super) fn change(thread: Thread, number: libc::c_long, arguments: [u64; 6]) -> Result<()> {
+pub(super) fn change(thread: Thread<'_>, number: libc::c_long, arguments: [u64; 6]) -> Result<()> {
     let (target, change) = parse(thread, number, arguments)?;
     let file = find(thread, &target)?;
     if !thread.layout.is_own(&file.real_path()?) {
@@ -44,7 +44,7 @@ pub(super) fn change(thread: Thread, number: libc::c_long, arguments: [u64; 6]) 
 }
 
 #[rustfmt::skip]
-fn parse(thread: Thread, number: libc::c_long, arguments: [u64; 6]) -> Result<(Target, Change)> {
+fn parse(thread: Thread<'_>, number: libc::c_long, arguments: [u64; 6]) -> Result<(Target, Change)> {
     let [first, second, third, fourth, fifth, _] = arguments;
     let descriptor = Target(first, None, 0);
     let path = |flags: i32| Target(libc::AT_FDCWD as u64, Some(first), flags as u64);
@@ -68,7 +68,7 @@ fn parse(thread: Thread, number: libc::c_long, arguments: [u64; 6]) -> Result<(T
     })
 }
 
-fn find(thread: Thread, &Target(base, address, flags): &Target) -> Result<Pinned> {
+fn find(thread: Thread<'_>, &Target(base, address, flags): &Target) -> Result<Pinned> {
     let flags = AtFlags::from_bits_retain(flags as u32);
     let path = match address {
         Some(address) => thread.read_path(address)?,
@@ -87,7 +87,7 @@ fn find(thread: Thread, &Target(base, address, flags): &Target) -> Result<Pinned
 }
 
 /// Reads two times. Each has seconds, and with `fraction_ns` also a number of such parts of a second.
-fn read_times(thread: Thread, address: u64, fraction_ns: Option<i64>) -> Result<Timestamps> {
+fn read_times(thread: Thread<'_>, address: u64, fraction_ns: Option<i64>) -> Result<Timestamps> {
     let number = |index: u64| {
         let mut bytes = [0; 8];
         thread.read(address.wrapping_add(8 * index), &mut bytes)?;
@@ -112,16 +112,16 @@ fn read_times(thread: Thread, address: u64, fraction_ns: Option<i64>) -> Result<
 
 /// Returns the mode that a file gets. The warden of a session has the same user, and must be able to
 /// save it.
-fn permitted_mode(thread: Thread, mode: u64, found: &Stat) -> Mode {
+fn permitted_mode(thread: Thread<'_>, mode: u64, found: &Stat) -> Mode {
     let mode = Mode::from_raw_mode(mode as u32);
-    match FileType::from_raw_mode(found.st_mode) {
-        _ if !thread.layout.is_session => mode,
-        FileType::Directory => mode | Mode::RUSR | Mode::XUSR,
-        _ => mode | Mode::RUSR,
+    if thread.layout.is_session {
+        crate::files::readable_mode(mode, FileType::from_raw_mode(found.st_mode))
+    } else {
+        mode
     }
 }
 
-fn resize(thread: Thread, file: &Pinned, size: u64) -> Result<()> {
+fn resize(thread: Thread<'_>, file: &Pinned, size: u64) -> Result<()> {
     let mut limit = libc::rlimit {
         rlim_cur: 0,
         rlim_max: 0,

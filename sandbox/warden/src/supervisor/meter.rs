@@ -3,7 +3,7 @@
 //! Files and descriptors have a thread of their own, because a program with many of them could
 //! otherwise delay the measurement of its memory.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fs;
 use std::os::fd::AsFd;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
@@ -12,12 +12,12 @@ use std::time::{Duration, Instant};
 
 use quorun_warden::protocol::native::{SHARED_MEMORY, most_files};
 use quorun_warden::protocol::network::SOCKET_KB;
-use rustix::fs::{AtFlags, CWD, Dir, FileType, Mode, OFlags};
+use rustix::fs::{AtFlags, CWD, Dir, FileType};
 use rustix::io::{Errno, Result};
 
 use super::layout::Layout;
 use super::tasks::{self, HeldMemory, SharedTasks};
-use super::thread::Pinned;
+use crate::files;
 use crate::processes::{Status, field_of, read_kernel_file};
 use crate::supervision::Size;
 
@@ -30,9 +30,13 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(100);
 /// Memory beyond the limit for page tables, in KiB. A container has that too.
 const TOLERANCE_KB: u64 = 4 << 10;
 
+/// Capacity of a pipe, in KiB.
+const PIPE_KB: u64 = 64;
+
 /// The programs and their limits at one moment.
 struct Snapshot {
     programs: BTreeMap<i32, Vec<i32>>,
+    borrowers: BTreeSet<i32>,
     size: Size,
     held: HeldMemory,
     generation: u64,
@@ -59,6 +63,7 @@ fn repeat(tasks: &SharedTasks, interval: Duration, mut measure: impl FnMut(Snaps
         }
         let snapshot = Snapshot {
             programs: now.programs(),
+            borrowers: now.borrowers(),
             size,
             held: now.held,
             generation: now.generation,
@@ -77,6 +82,7 @@ pub(super) fn watch_memory(tasks: &SharedTasks) {
         let mut processes = Vec::from_iter(
             now.programs
                 .iter()
+                .filter(|(pid, _)| !now.borrowers.contains(pid))
                 .filter_map(|(pid, threads)| Resident::of(*pid, threads)),
         );
         if processes.len() > 1 && total_kb(&processes, now.held) > limit_kb {
@@ -129,6 +135,10 @@ impl Resident {
     /// Counts only its part of the pages that several processes have. The kernel walks all pages for this.
     fn divide_shared_pages(&mut self) {
         let text = read_kernel_file(&format!("/proc/{}/smaps_rollup", self.tid));
+        if text.is_empty() && self.tid != self.pid {
+            // The process can live on in another thread.
+            return;
+        }
         let size_kb = |name| field_of(&text, name).parse().unwrap_or(0);
         self.private_kb = size_kb("Pss_Anon:") + size_kb("SwapPss:");
         self.shared_kb = size_kb("Pss_Shmem:");
@@ -142,7 +152,7 @@ fn total_kb(processes: &[Resident], held: HeldMemory) -> u64 {
         .sum();
     let shared_kb: u64 = processes.iter().map(|process| process.shared_kb).sum();
     // Shared pages are mostly those of the files in memory.
-    private_kb + shared_kb.max(held.files_kb) + held.sockets_kb
+    private_kb + shared_kb.max(held.files_kb) + held.buffers_kb
 }
 
 /// Kills all programs whenever their files are too large or too many. Never returns.
@@ -159,6 +169,7 @@ pub(super) fn watch_files(tasks: &SharedTasks, layout: &Layout) {
         }
 
         let mut sockets = HashSet::new();
+        let mut pipes = HashSet::new();
         for entry in now
             .programs
             .values()
@@ -166,6 +177,7 @@ pub(super) fn watch_files(tasks: &SharedTasks, layout: &Layout) {
         {
             match fs::metadata(entry.path()) {
                 Ok(file) if file.file_type().is_socket() => drop(sockets.insert(file.ino())),
+                Ok(file) if file.file_type().is_fifo() => drop(pipes.insert(file.ino())),
                 Ok(file) if file.is_file() && file.nlink() == 0 => {
                     let name = fs::read_link(entry.path()).unwrap_or_default();
                     if layout.is_own(&name) {
@@ -185,7 +197,7 @@ pub(super) fn watch_files(tasks: &SharedTasks, layout: &Layout) {
         }
         tasks.held = HeldMemory {
             files_kb: memory.used_kb,
-            sockets_kb: sockets.len() as u64 * SOCKET_KB,
+            buffers_kb: sockets.len() as u64 * SOCKET_KB + pipes.len() as u64 * PIPE_KB,
         };
         if now
             .size
@@ -276,24 +288,7 @@ impl Usage {
     }
 }
 
-/// Opens a folder. One that a program has closed to its owner is made readable, so that it hides nothing.
 fn open_folder(parent: impl AsFd, name: impl rustix::path::Arg) -> Result<Dir> {
-    let flags = OFlags::DIRECTORY | OFlags::CLOEXEC;
-    let descriptor = rustix::fs::openat(
-        parent,
-        name,
-        flags | OFlags::PATH | OFlags::NOFOLLOW,
-        Mode::empty(),
-    )?;
-    let folder = Pinned { descriptor };
-    let mode = Mode::from_raw_mode(rustix::fs::fstat(&folder.descriptor)?.st_mode);
-    if !mode.contains(Mode::RUSR | Mode::XUSR) {
-        rustix::fs::chmod(folder.handle(), mode | Mode::RUSR | Mode::XUSR)?;
-    }
-    Dir::new(rustix::fs::openat(
-        &folder.descriptor,
-        c".",
-        flags,
-        Mode::empty(),
-    )?)
+    let folder = files::make_readable(parent, name)?;
+    Dir::new(files::folder_at(folder, c".")?)
 }

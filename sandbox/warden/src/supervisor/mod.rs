@@ -29,6 +29,7 @@ mod calls;
 mod layout;
 mod metadata;
 mod meter;
+mod moves;
 mod proof;
 mod rules;
 mod start;

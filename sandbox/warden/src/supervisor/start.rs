@@ -28,6 +28,17 @@ pub(super) fn supervise(
     arguments: &[OsString],
 ) -> io::Result<ExitCode> {
     give_up_rights()?;
+    // The meter needs one for each level of folders. This limit also bounds the descriptors that all
+    // processes of the user have in flight, so with that of programs they could block the warden.
+    let maximum = rustix::process::getrlimit(Resource::Nofile).maximum;
+    rustix::process::setrlimit(
+        Resource::Nofile,
+        Rlimit {
+            current: maximum,
+            maximum,
+        },
+    )?;
+
     rules::keep_signals_within(version).map_err(io::Error::other)?;
     let ruleset = crate::spawn::high(&rules::of_programs(&layout, version)?)?;
 
@@ -53,11 +64,11 @@ pub(super) fn supervise(
     // The threads use both until the process ends.
     let layout: &Layout = Box::leak(Box::new(layout));
     let tasks: &SharedTasks = Box::leak(Box::default());
-    let tracer = Tracer::attach(warden, ruleset.as_raw_fd(), layout, tasks)?;
+    let tracer = Tracer::attach(warden, ruleset.as_raw_fd(), version, layout, tasks)?;
     let broker = Broker {
         layout,
         tasks,
-        ruleset,
+        ruleset: ruleset.as_raw_fd(),
     };
     Builder::new().spawn(move || broker.serve(listener))?;
     Builder::new().spawn(|| meter::watch_memory(tasks))?;
@@ -67,15 +78,6 @@ pub(super) fn supervise(
     let null = File::options().read(true).write(true).open("/dev/null")?;
     rustix::stdio::dup2_stdin(&null)?;
     rustix::stdio::dup2_stdout(&null)?;
-    // The meter needs one for each level of folders.
-    let maximum = rustix::process::getrlimit(Resource::Nofile).maximum;
-    rustix::process::setrlimit(
-        Resource::Nofile,
-        Rlimit {
-            current: maximum,
-            maximum,
-        },
-    )?;
 
     socket.write_all(b"!")?;
     tracer.serve()

@@ -9,6 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use rustix::process::Pid;
 
@@ -47,13 +48,27 @@ impl SharedTasks {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct HeldMemory {
     pub(super) files_kb: u64,
-    pub(super) sockets_kb: u64,
+    /// Capacity of the sockets and pipes.
+    pub(super) buffers_kb: u64,
+}
+
+/// Time after which a process has its own memory, if its parent has not reported the fork.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy, Debug)]
+enum AddressSpace {
+    UnknownSince(Instant),
+    /// After `vfork`, two processes have the same number.
+    Number(u64),
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Tasks {
     /// The process of each thread.
     threads: BTreeMap<i32, i32>,
+    /// The address space of each process, and the last number for one.
+    spaces: BTreeMap<i32, AddressSpace>,
+    last_space: u64,
     templates: BTreeSet<i32>,
     /// Processes that have ended, and that their parents may not have reaped.
     zombies: Vec<Pid>,
@@ -76,6 +91,10 @@ pub(super) struct Tasks {
 impl Tasks {
     pub(super) fn add(&mut self, tid: i32, pid: i32) {
         self.threads.insert(tid, pid);
+        if tid == pid {
+            self.spaces
+                .insert(pid, AddressSpace::UnknownSince(Instant::now()));
+        }
         if self.is_killing {
             signal(pid, libc::SIGKILL);
         }
@@ -85,6 +104,7 @@ impl Tasks {
     pub(super) fn remove(&mut self, tid: i32) {
         self.may_have_orphan |= self.forking.remove(&tid) && !self.is_killing;
         self.templates.remove(&tid);
+        self.spaces.remove(&tid);
         if self.threads.remove(&tid) == Some(tid)
             && let Some(pid) = Pid::from_raw(tid)
         {
@@ -92,6 +112,27 @@ impl Tasks {
             self.forget_reaped();
             self.zombies.push(pid);
         }
+    }
+
+    /// Notes that a process has the address space of a thread, or else a new one.
+    pub(super) fn set_address_space(&mut self, pid: i32, lender: Option<i32>) {
+        self.last_space += 1;
+        let lent = lender
+            .and_then(|tid| self.spaces.get(self.threads.get(&tid)?))
+            .copied();
+        if let Some(space) = self.spaces.get_mut(&pid) {
+            *space = lent.unwrap_or(AddressSpace::Number(self.last_space));
+        }
+    }
+
+    /// Returns the processes that can have the same address space as one that is not returned.
+    pub(super) fn borrowers(&self) -> BTreeSet<i32> {
+        let mut seen = BTreeSet::new();
+        let borrowers = self.spaces.iter().filter(|(_, space)| match space {
+            AddressSpace::UnknownSince(time) => time.elapsed() < REPORT_TIMEOUT,
+            AddressSpace::Number(number) => !seen.insert(*number),
+        });
+        borrowers.map(|(pid, _)| *pid).collect()
     }
 
     fn forget_reaped(&mut self) {
@@ -123,10 +164,7 @@ impl Tasks {
 
     /// Returns all processes, with the templates.
     pub(super) fn processes(&self) -> impl Iterator<Item = i32> {
-        self.threads
-            .iter()
-            .filter(|(tid, pid)| tid == pid)
-            .map(|(_, pid)| *pid)
+        self.spaces.keys().copied()
     }
 
     /// Returns the processes of programs, each with its threads.

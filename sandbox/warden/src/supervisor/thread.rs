@@ -1,8 +1,10 @@
 //! Memory and paths of a thread that waits in a call. Other threads can change both at any time.
 
 use std::ffi::OsString;
+use std::fs::File;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::ffi::OsStringExt;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
@@ -14,34 +16,24 @@ use super::layout::Layout;
 pub(super) const MAX_PATH: usize = 4096;
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Thread {
+pub(super) struct Thread<'a> {
     pub(super) tid: i32,
+    /// Its file `mem` in `/proc`. Some engines refuse `process_vm_readv`.
+    pub(super) memory: &'a File,
     pub(super) layout: &'static Layout,
 }
 
-impl Thread {
+impl Thread<'_> {
     pub(super) fn read(self, address: u64, bytes: &mut [u8]) -> Result<()> {
-        let [own, other] = places(bytes.as_mut_ptr(), address, bytes.len());
-        // SAFETY: the call writes at most to `bytes`.
-        let length =
-            unsafe { libc::process_vm_readv(self.tid, &raw const own, 1, &raw const other, 1, 0) };
-        if length == bytes.len().cast_signed() {
-            Ok(())
-        } else {
-            Err(Errno::FAULT)
-        }
+        self.memory
+            .read_exact_at(bytes, address)
+            .map_err(|_| Errno::FAULT)
     }
 
     pub(super) fn write(self, address: u64, bytes: &[u8]) -> Result<()> {
-        let [own, other] = places(bytes.as_ptr().cast_mut(), address, bytes.len());
-        // SAFETY: the call only reads `bytes`.
-        let length =
-            unsafe { libc::process_vm_writev(self.tid, &raw const own, 1, &raw const other, 1, 0) };
-        if length == bytes.len().cast_signed() {
-            Ok(())
-        } else {
-            Err(Errno::FAULT)
-        }
+        self.memory
+            .write_all_at(bytes, address)
+            .map_err(|_| Errno::FAULT)
     }
 
     pub(super) fn read_path(self, mut address: u64) -> Result<PathBuf> {
@@ -97,11 +89,6 @@ impl Thread {
         self.locate(base, path)
             .unwrap_or_else(|| self.link_to(base).join(path))
     }
-}
-
-fn places(own: *mut u8, other: u64, iov_len: usize) -> [libc::iovec; 2] {
-    [own.cast(), std::ptr::without_provenance_mut(other as usize)]
-        .map(|iov_base| libc::iovec { iov_base, iov_len })
 }
 
 /// A file that the supervisor has found, and that no program can exchange any more.

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::{HashMap, HashSet, VecDeque};
+use std::fs::File;
 use std::io;
 use std::os::fd::RawFd;
 use std::os::unix::ffi::OsStrExt;
@@ -46,6 +47,7 @@ type Buffers = Rc<RefCell<Vec<u64>>>;
 struct Tracee {
     is_warden: bool,
     has_executed: bool,
+    memory: Option<Rc<File>>,
     buffers: Buffers,
     unfinished: Option<Unfinished>,
     repetition: Option<Repetition>,
@@ -65,6 +67,8 @@ type Stopped = (i32, c_int);
 pub(super) struct Tracer {
     warden: i32,
     ruleset: RawFd,
+    /// Version of Landlock.
+    version: i32,
     layout: &'static Layout,
     tasks: &'static SharedTasks,
     tracees: HashMap<i32, Tracee>,
@@ -82,27 +86,21 @@ impl Tracer {
     pub(super) fn attach(
         warden: i32,
         ruleset: RawFd,
+        version: i32,
         layout: &'static Layout,
         tasks: &'static SharedTasks,
     ) -> io::Result<Self> {
-        // The warden is still a copy of this process.
-        let thread = Thread {
-            tid: warden,
-            layout,
-        };
-        let address = "any text".as_ptr().addr() as u64;
-        if !trace::request(libc::PTRACE_SEIZE, warden, OPTIONS)
-            || thread.read(address, &mut [0]).is_err()
-        {
+        if !trace::request(libc::PTRACE_SEIZE, warden, OPTIONS) {
             return Err(io::Error::other(format!(
                 "processes cannot be guarded, because a child cannot be traced: {}. Set kernel.yama.ptrace_scope \
-                 to 0 or 1, allow ptrace and process_vm_readv in the seccomp profile, and use no debugger",
+                 to 0 or 1, allow ptrace in the seccomp profile, and use no debugger",
                 io::Error::last_os_error()
             )));
         }
         Ok(Self {
             warden,
             ruleset,
+            version,
             layout,
             tasks,
             tracees: HashMap::new(),
@@ -222,11 +220,15 @@ impl Tracer {
         };
 
         let buffers = Rc::clone(&self.tracees.get(&tid)?.buffers);
-        if let Some(child) = self.meet(child)
-            && shares_memory
-            && !child.has_executed
+        if let Some(tracee) = self.meet(child)
+            && !tracee.has_executed
         {
-            child.buffers = buffers;
+            if shares_memory {
+                tracee.buffers = buffers;
+            }
+            self.tasks
+                .lock()
+                .set_address_space(child, shares_memory.then_some(tid));
         }
         self.tasks.lock().end_fork(tid);
         trace::resume(tid, Stop::Call);
@@ -240,6 +242,7 @@ impl Tracer {
         if former != tid {
             self.forget(former);
         }
+        self.tasks.lock().set_address_space(tid, None);
         if let Some(Unfinished::Redirected(_, buffer)) = before.unfinished {
             before.buffers.borrow_mut().extend(buffer);
         }
@@ -253,15 +256,7 @@ impl Tracer {
         );
 
         // A process whose program may be executed but not read is closed to the meter.
-        let thread = Thread {
-            tid,
-            layout: self.layout,
-        };
-        if thread
-            .link_to(libc::AT_FDCWD)
-            .read_link()
-            .is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied)
-        {
+        if self.tracees.get_mut(&tid)?.memory(tid).is_none() {
             tasks::signal(tid, libc::SIGKILL);
         }
         trace::resume(tid, Stop::Call);
@@ -293,8 +288,14 @@ impl Tracer {
 
     fn begin_call(&mut self, tid: i32, is_warden: bool) -> Option<()> {
         self.tasks.lock().end_fork(tid);
+        let Some(memory) = self.tracees.get_mut(&tid)?.memory(tid) else {
+            skip_call(tid, &trace::registers(tid)?, Err(Errno::NOMEM));
+            trace::resume(tid, Stop::Call);
+            return Some(());
+        };
         let thread = Thread {
             tid,
+            memory: &memory,
             layout: self.layout,
         };
         let registers = trace::registers(tid)?;
@@ -311,7 +312,9 @@ impl Tracer {
                 self.tasks.lock().stop_killing();
                 Decision::Allow
             }
-            (number, arguments) => calls::decide(thread, self.tasks, number, arguments),
+            (number, arguments) => {
+                calls::decide(thread, self.tasks, self.version, number, arguments)
+            }
         };
 
         let tracee = self.tracees.get_mut(&tid)?;
@@ -339,7 +342,7 @@ impl Tracer {
     /// Answers a request of the warden.
     fn answer(
         &mut self,
-        warden: Thread,
+        warden: Thread<'_>,
         [_, request, first, second, third, _]: [u64; 6],
     ) -> Result<u64> {
         let recent_stops = std::mem::take(&mut self.recent_stops);
@@ -348,7 +351,9 @@ impl Tracer {
                 let mut tasks = self.tasks.lock();
                 return Ok(match Count::ALL.get(first as usize).ok_or(Errno::INVAL)? {
                     Count::CpuUs => {
-                        tasks.cpu_us() + Pid::from_raw(self.warden).map_or(0, cpu_us_of)
+                        tasks.cpu_us()
+                            + Pid::from_raw(self.warden).map_or(0, cpu_us_of)
+                            + own_cpu_us()
                     }
                     Count::Tasks => 1 + tasks.count(),
                     Count::MemoryBytes => tasks.memory_kb << 10,
@@ -384,8 +389,19 @@ impl Tracer {
 }
 
 impl Tracee {
+    fn memory(&mut self, tid: i32) -> Option<Rc<File>> {
+        if self.memory.is_none() {
+            let opened = File::options()
+                .read(true)
+                .write(true)
+                .open(format!("/proc/{tid}/mem"));
+            self.memory = opened.ok().map(Rc::new);
+        }
+        self.memory.clone()
+    }
+
     /// Gives a call other paths. If the process has no free buffer, the thread maps one first.
-    fn redirect(&mut self, thread: Thread, registers: &Registers, paths: &[(usize, PathBuf)]) {
+    fn redirect(&mut self, thread: Thread<'_>, registers: &Registers, paths: &[(usize, PathBuf)]) {
         if paths
             .iter()
             .any(|(_, path)| path.as_os_str().len() >= MAX_PATH)
@@ -442,6 +458,13 @@ impl Tracee {
         trace::set_registers(tid, &registers);
         Some(())
     }
+}
+
+/// Returns the CPU time of this thread, in microseconds. It counts like that of the kernel, or a program
+/// could have unlimited work done here.
+fn own_cpu_us() -> u64 {
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+    (time.tv_sec * 1_000_000 + time.tv_nsec / 1000).cast_unsigned()
 }
 
 fn skip_call(tid: i32, registers: &Registers, result: Result<u64>) {

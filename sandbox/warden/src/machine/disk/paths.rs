@@ -14,7 +14,7 @@ pub(super) use quorun_warden::checkpoint::split;
 use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, SeekFrom, Stat, openat, seek, statat};
 use rustix::io::{Errno, Result};
 
-use crate::files::folder_at;
+use crate::files::{folder_at, make_readable};
 
 const SAFELY: OFlags = OFlags::NOFOLLOW
     .union(OFlags::CLOEXEC)
@@ -131,6 +131,9 @@ impl Root {
 
     pub(super) fn stat(&mut self, path: &[u8]) -> Result<Option<Stat>> {
         if_there(self.at(path, |folder, name| {
+            if crate::supervision::is_on() {
+                return rustix::fs::fstat(make_readable(folder, name)?);
+            }
             statat(folder, name, AtFlags::SYMLINK_NOFOLLOW)
         }))
     }

@@ -1,0 +1,57 @@
+//! Renames and links files for programs, within their own folders. The first version of Landlock
+//! refuses both between any two folders.
+
+use std::ffi::OsStr;
+use std::path::Path;
+
+use rustix::fs::{self, AtFlags, CWD, OFlags, RenameFlags};
+use rustix::io::{Errno, Result};
+
+use super::layout::Layout;
+use super::thread::Pinned;
+
+pub(super) fn rename(layout: &Layout, from: &Path, to: &Path, flags: u32) -> Result<()> {
+    let (old_folder, old_name) = own_place(layout, from)?;
+    let (new_folder, new_name) = own_place(layout, to)?;
+    let flags = RenameFlags::from_bits_retain(flags);
+    fs::renameat_with(
+        old_folder.descriptor,
+        old_name,
+        new_folder.descriptor,
+        new_name,
+        flags,
+    )
+}
+
+pub(super) fn link(layout: &Layout, from: &Path, to: &Path, flags: u32) -> Result<()> {
+    let follows = AtFlags::from_bits_retain(flags).contains(AtFlags::SYMLINK_FOLLOW);
+    let file = Pinned::find(
+        from,
+        if follows {
+            OFlags::empty()
+        } else {
+            OFlags::NOFOLLOW
+        },
+    )?;
+    if !layout.is_own(&file.real_path()?) {
+        return Err(Errno::XDEV);
+    }
+    let (folder, name) = own_place(layout, to)?;
+    fs::linkat(
+        CWD,
+        file.handle(),
+        folder.descriptor,
+        name,
+        AtFlags::SYMLINK_FOLLOW,
+    )
+}
+
+/// Returns the folder and the name of a path, if programs may write that folder.
+fn own_place<'a>(layout: &Layout, path: &'a Path) -> Result<(Pinned, &'a OsStr)> {
+    let (folder, name) = path.parent().zip(path.file_name()).ok_or(Errno::BUSY)?;
+    let folder = Pinned::find(folder, OFlags::DIRECTORY)?;
+    if !layout.is_writable(&folder.real_path()?) {
+        return Err(Errno::ACCESS);
+    }
+    Ok((folder, name))
+}
