@@ -114,7 +114,7 @@ async fn cancelled_run_does_not_wait_for_a_hanging_engine() {
     let runs = format!("/v1/sessions/{}/runs", session["id"].as_str().unwrap());
     let sleeper = json!({ "command": "touch kept; sleep 1000", "background": true });
     let run = client.post_json(&runs, &sleeper).await.json();
-    let id = run["job"].as_str().unwrap_or_else(|| panic!("{run}"));
+    let id = run["id"].as_str().unwrap();
     let wait = json!({ "command": "until [ -e kept ]; do sleep 0.1; done" });
     client.post_json(&runs, &wait).await.expect(200);
 
