@@ -6,9 +6,9 @@ setting() { # NAME
     printf '%s' "${!name-}"
 }
 
-# Names that a file of settings sets.
+# Names that a file of settings sets. awk ends the last line, which an editor may have left open.
 names_in() { # FILE
-    LC_ALL=C sed -nE $'1s/^\xef\xbb\xbf//; s/^[ \t]*(export[ \t]+)?([A-Za-z0-9_.-]+)[ \t\r]*([=:].*)?$/\\2/p' "$1"
+    LC_ALL=C sed -nE $'1s/^\xef\xbb\xbf//; s/^[ \t]*(export[ \t]+)?([A-Za-z0-9_.-]+)[ \t\r]*([=:].*)?$/\\2/p' "$1" | awk 1
 }
 
 # Prints the names in .env and in the environment.
