@@ -7,6 +7,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . deploy/lib/common.sh
 unset "${!QUORUN_@}" "${!DOCKER_@}" "${!COMPOSE_@}" CONTAINER_HOST
 
+umask 022
 WORK=$(mktemp -d /tmp/qn.XXXX)
 clone="$WORK/a clone"
 mkdir "$clone" "$WORK"/{bin,home}
@@ -25,7 +26,8 @@ cd "$clone"
 
 user=(env)
 if ((EUID == 0)); then
-    chown -R 65534:65534 "$WORK"
+    chown -R 65534:65534 "$clone" "$WORK/home"
+    chmod 1777 "$WORK"
     user=(setpriv --reuid 65534 --regid 65534 --clear-groups env "HOME=$WORK/home" "PATH=$WORK/bin:/usr/local/bin:/usr/bin:/bin")
 fi
 
