@@ -116,7 +116,7 @@ node_settings() { # SERVICE
 exec_with() { # FILE COMMAND...
     unset "${!QUORUN_@}"
     # shellcheck source=/dev/null
-    . "$1"
+    . "$1" || exit
     exec "${@:2}" < /dev/null 7>&-
 }
 
@@ -213,6 +213,8 @@ native_erase() {
 
 native_down() {
     stop_processes node1 node2 node3
+    # Like a start, the check removes the sandboxes that killed nodes have left.
+    (exec_with "$NATIVE/node1.env" timeout "$STOP_SECONDS" "$NATIVE/quorun" serve --check) > /dev/null 2>&1 || true
     [[ ${1-} == --volumes ]] || return 0
     # on NFS, a folder with an open file cannot be removed
     exec 7>&-

@@ -112,6 +112,7 @@ read -r _ identity < "$state/node2.process"
 echo "$bystander $identity" > "$state/node2.process"
 expect 0 'their data is kept' deploy down
 kill -0 "$bystander" || die "down has ended another process"
+! compgen -G "$TMPDIR/quorun-native-*" || die "down has left the sandboxes of the killed node"
 expect_stopped 1 2 3
 
 say "data is kept, and a restarted node keeps its tokens"
