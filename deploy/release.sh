@@ -126,7 +126,7 @@ release_jobs() {
 try_languages() { # PORT
     local language port=$1
     local request=(curl -sS --fail-with-body --retry 60 --retry-delay 1 --retry-all-errors -m 120)
-    "${request[@]}" -o /dev/null "http://127.0.0.1:$port/readyz"
+    "${request[@]}" -o "$WORK/ready" "http://127.0.0.1:$port/readyz"
     while read -r language; do
         "${request[@]}" "http://127.0.0.1:$port/v1/languages/$language" | jq '{language: .name, source: .example}' \
             | curl -sS -m 120 -d @- "http://127.0.0.1:$port/v1/jobs?wait=100" > "$WORK/job"
