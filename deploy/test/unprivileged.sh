@@ -17,7 +17,8 @@ try_unprivileged_container() { # NODE_IMAGE
     await_in_container "the node is not ready" 'quorun health'
 
     expect_status 401 "$address" /v1/cluster
-    output=$(AUTHORIZATION=$token http 120 POST "$address" /lang/ruby 'print 6 * 7') || true
+    # Node is the one toolchain of the image outside /usr
+    output=$(AUTHORIZATION=$token http 120 POST "$address" /lang/javascript 'console.log(6 * 7)') || true
     [[ $output == $'200\n42' ]] || die "a job in the container gave: $output"
     [[ $(docker exec "$TEST_CONTAINER" id -u) == [1-9]* ]] || die "the node runs as root"
 
