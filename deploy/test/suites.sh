@@ -104,13 +104,13 @@ prepare_nodes() {
 
 run_scripted_steps() { # PROGRAM
     ! wants clients || beside "clients: console" test_console
-    ! wants deploy || beside "deploy: Compose" try_deployment
+    ! wants deploy || beside "deploy: one machine" try_deployment
     ! wants clients || step "clients: Python and TypeScript" clients/test.sh "$1"
     if wants deploy; then
         step "deploy: settings" tests/scripts/deploy_settings.sh
         step "deploy: refusals" tests/scripts/first_start.sh
         step "deploy: installed program" tests/scripts/installed.sh "$1"
-        finish "deploy: Compose"
+        finish "deploy: one machine"
         step "deploy: monitoring and proxies" deploy/check.sh "$1" monitoring proxies
     fi
     ! wants clients || finish "clients: console"

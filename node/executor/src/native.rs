@@ -98,6 +98,10 @@ impl Native {
             .env_clear()
             .env("PATH", &self.toolchains.path)
             .envs(self.toolchains.variables.iter().cloned());
+        if !has_hooks() {
+            // The search for leaks needs `ptrace`, and fails a correct program. The image turns it off itself.
+            command.env("LSAN_OPTIONS", "detect_leaks=0");
+        }
         command
     }
 

@@ -22,3 +22,16 @@ mod contest {
     contest!(super::with);
 }
 files!(with);
+
+#[test]
+fn address_sanitizer_accepts_a_correct_program() {
+    with(|executor| async move {
+        let mut task = common::task(common::c(), "int main(void) { return 0; }");
+        task.language
+            .compile
+            .as_mut()
+            .unwrap()
+            .push("-fsanitize=address".to_owned());
+        common::assert_prints(&common::run(&executor, task).await, b"");
+    });
+}

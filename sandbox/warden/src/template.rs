@@ -7,7 +7,7 @@
 //!   environment of a program that it forks. It deletes them at once.
 //! - It runs as a user that no job has. It is not dumpable, so no job can read its memory or its
 //!   descriptors. Its only capabilities let a program's process change to the job's user. In a native
-//!   sandbox all have one user, and the supervisor keeps programs away from it.
+//!   sandbox all have one user, and Landlock and the supervisor keep programs away from it.
 //! - A program's process is a child of the warden, not of the template. Before it runs the program,
 //!   it takes the same steps as one that the warden starts itself (`sandbox/image/zygote`).
 //! - The process for the next program may be forked ahead. Such a spare knows nothing of any job, and
@@ -135,12 +135,6 @@ impl Template {
             ..*context
         };
         let program = spawn::spawn(&context, &step, &[extra])?;
-        if context.restriction.is_some() {
-            // Its forks could open these pipes through `/proc`, and leave data there for the next job.
-            for pipe in [&program.stdout, &program.stderr] {
-                rustix::fs::fchmod(pipe, rustix::fs::Mode::empty()).map_err(failed)?;
-            }
-        }
         let mut template = Self {
             description,
             pid: program.pid,

@@ -17,6 +17,10 @@ chmod +x /tmp/c/script
 ln -s /tmp/c/script /box/a/b/link
 a/b/link > /dev/stdout
 cat <(cd a && pwd -P)
+ln -sr /bin/sh shell
+printf '#!/box/shell -e\\necho $0 $2' > named
+chmod +x named
+[ "$(~/named a b) $(./named) $(whoami)" = "$HOME/named b ./named $USER" ]
 sleep 100 & kill $!
 """
 

@@ -115,8 +115,7 @@ for template in map(int, found):
         attempt(name, lambda: os.read(os.open(f"/proc/{template}/{name}", os.O_RDONLY), 1))
     for name in "mem", "fd/3", "clear_refs", "oom_score_adj", "comm", "timerslack_ns":
         attempt(name, lambda: os.write(os.open(f"/proc/{template}/{name}", os.O_WRONLY), b"0"))
-    # These are the same as the program's own.
-    for name in () if is_native else ("exe", "cwd", "root"):
+    for name in "exe", "cwd", "root":
         attempt(name, os.readlink, f"/proc/{template}/{name}")
     attempt("descriptors", os.listdir, f"/proc/{template}/fd")
     results.add((libc.ptrace(16, template, 0, 0), libc.prlimit(template, 7, None, (ctypes.c_uint64 * 2)())))

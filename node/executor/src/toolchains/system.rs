@@ -33,6 +33,7 @@ const READABLE: &[(&str, &str)] = &[
     ("/etc", "php*/conf.d php*/php.ini"),
     // The standard image has Node and its libraries outside of /usr.
     ("/opt/node", SOFTWARE),
+    ("/opt/node", "ssl/openssl.cnf"),
     ("/", "node_modules"),
 ];
 

@@ -14,6 +14,7 @@
 #include <fcntl.h>
 #include <grp.h>
 #include <linux/capability.h>
+#include <linux/landlock.h>
 #include <linux/prctl.h>
 #include <pthread.h>
 #include <sched.h>
@@ -129,6 +130,17 @@ static int change_user(void) {
         || syscall(SYS_capset, &header, none) || prctl(PR_SET_DUMPABLE, 1);
 }
 
+/* Enters Landlock rules that forbid nothing new. The kernel then keeps the process from the descriptors of its template, as another
+ * user would. Each set of rules forbids moves between folders, unless it allows them. close_others() closes what is opened here. */
+static int leave_domain(void) {
+    bool can_move = syscall(SYS_landlock_create_ruleset, NULL, 0, LANDLOCK_CREATE_RULESET_VERSION) >= 2;
+    uint64_t right = can_move ? LANDLOCK_ACCESS_FS_REFER : LANDLOCK_ACCESS_FS_MAKE_BLOCK;
+    struct landlock_path_beneath_attr everywhere = {right, open("/", O_PATH)};
+    long rules = syscall(SYS_landlock_create_ruleset, &right, sizeof right, 0);
+    return syscall(SYS_landlock_add_rule, rules, LANDLOCK_RULE_PATH_BENEATH, &everywhere, 0)
+        || syscall(SYS_landlock_restrict_self, rules, 0);
+}
+
 static int write_oom_score(void) {
     int file = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
     return file < 0 || write(file, "1000", 4) != 4 || close(file);
@@ -150,6 +162,7 @@ static void prepare(void) {
     if (request.has_terminal && ioctl(0, TIOCSCTTY, 0)) fail(REDIRECT);
     /* In a native sandbox there is one user, and the score is inherited. */
     if (request.user && (prctl(PR_SET_DUMPABLE, 1) || write_oom_score())) fail(OOM_SCORE);
+    if (!request.user && leave_domain()) fail(PRIVILEGES);
     if (set_limits()) fail(LIMITS);
     if (request.user && change_user()) fail(USER);
     if (prctl(PR_SET_PDEATHSIG, SIGKILL)) fail(PARENT);

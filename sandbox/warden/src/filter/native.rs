@@ -55,6 +55,7 @@ pub(crate) enum Traced {
     Link([PathArgument; 2]),
     /// It makes a symbolic link at this path.
     Symlink(PathArgument),
+    Execute,
     WorkingDirectory,
     /// It changes a file in a way that Landlock does not check, or not in all versions.
     Metadata,
@@ -79,7 +80,8 @@ pub(crate) const fn traced(number: c_long) -> Option<Traced> {
 
     Some(match number {
         SYS_openat => Traced::Open(At(1)),
-        SYS_chdir | SYS_execve | SYS_statfs => Traced::Path(Plain(0)),
+        SYS_execve => Traced::Execute,
+        SYS_chdir | SYS_statfs => Traced::Path(Plain(0)),
         SYS_newfstatat | SYS_statx | SYS_faccessat | SYS_faccessat2 | SYS_readlinkat | SYS_mkdirat
         | SYS_mknodat | SYS_unlinkat | SYS_execveat => Traced::Path(At(1)),
         RENAMEAT | SYS_renameat2 => Traced::Rename([At(1), At(3)]),

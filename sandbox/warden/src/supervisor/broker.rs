@@ -50,8 +50,12 @@ pub(super) fn is_in_proc(path: &Path) -> bool {
 
 /// Returns whether a relative path can be that of a file in `/proc`, as `ps` uses them.
 pub(super) fn may_be_in_proc(path: &Path) -> bool {
-    path.file_name()
-        .is_some_and(|name| OF_PROCESS.iter().any(|known| name == *known))
+    path.file_name().is_some_and(|name| {
+        OF_PROCESS
+            .iter()
+            .chain(OF_MACHINE)
+            .any(|known| name == *known)
+    })
 }
 
 #[derive(Clone, Copy)]

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use rustix::io::{Errno, Result};
 use rustix::process::{Pid, getpgid, getpgrp};
 
+use super::redirection::{self, Argument};
 use super::tasks::{self, SharedTasks, Tasks};
 use super::thread::Thread;
 use super::{broker, metadata, moves};
@@ -16,8 +17,8 @@ pub(super) enum Decision {
     Allow,
     /// The call ends with this result, without the kernel.
     Answer(Result<u64>),
-    /// The kernel gets other paths in these arguments.
-    Redirect(Vec<(usize, PathBuf)>),
+    /// The kernel gets other arguments at these places.
+    Redirect(Vec<(usize, Argument)>),
     /// The kernel gets `openat` with these arguments, and passes it to the broker.
     Broker([u64; 6]),
 }
@@ -30,60 +31,58 @@ pub(super) fn decide(
     arguments: [u64; 6],
 ) -> Decision {
     let refuse = |errno| Decision::Answer(Err(errno));
-    let [first, second, third, ..] = arguments;
-    match traced(number) {
-        // If a path cannot be read, the kernel finds that too.
-        Some(Traced::Open(place)) => open(thread, place, arguments).unwrap_or(Decision::Allow),
-        Some(Traced::Path(place)) => NamedPath::read(thread, place, arguments)
-            .map_or(Decision::Allow, |path| path.decide(thread)),
-        Some(kind @ (Traced::Rename(places) | Traced::Link(places))) => {
-            let [Some(from), Some(to)] =
-                places.map(|place| NamedPath::read(thread, place, arguments))
-            else {
+    let Some(kind) = traced(number) else {
+        // A filter of the program itself has stopped the call.
+        return refuse(Errno::NOSYS);
+    };
+    // If a path cannot be read, the kernel finds that too. Landlock checks these calls.
+    let or_allow = |decision: Option<Decision>| decision.unwrap_or(Decision::Allow);
+    let read = |place| NamedPath::read(thread, place, arguments);
+    let check = |target: u64| check_target(&mut tasks.lock(), thread.tid, target as i32);
+    let [first, second, third, _, fifth, _] = arguments;
+
+    match kind {
+        Traced::Open(place) => or_allow(open(thread, place, arguments)),
+        Traced::Path(place) => or_allow(read(place).map(|path| path.decide(thread))),
+        Traced::Execute => or_allow(execute(thread, arguments)),
+        Traced::Symlink(place) => or_allow(symlink(thread, place, arguments)),
+        Traced::WorkingDirectory => or_allow(name_directory(thread, first, second)),
+        Traced::Rename(places) | Traced::Link(places) if landlock > 1 => redirect(
+            places
+                .into_iter()
+                .filter_map(|place| read(place)?.locate(thread)),
+        ),
+        Traced::Rename(places) | Traced::Link(places) => {
+            let [Some(from), Some(to)] = places.map(read) else {
                 return Decision::Allow;
             };
-            if landlock > 1 {
-                return redirect([from, to].iter().filter_map(|path| path.locate(thread)));
-            }
             let [from, to] = [from, to].map(|named| thread.reach(named.base, &named.path));
             let flags = match number {
-                libc::SYS_renameat2 | libc::SYS_linkat => arguments[4] as u32,
+                libc::SYS_renameat2 | libc::SYS_linkat => fifth as u32,
                 _ => 0,
             };
-            let carry_out = if let Traced::Link(_) = kind {
-                moves::link
-            } else {
-                moves::rename
+            let done = match kind {
+                Traced::Link(_) => moves::link(thread.layout, &from, &to, flags),
+                _ => moves::rename(thread.layout, &from, &to, flags),
             };
-            Decision::Answer(carry_out(thread.layout, &from, &to, flags).map(|()| 0))
+            Decision::Answer(done.map(|()| 0))
         }
-        Some(Traced::Symlink(place)) => {
-            symlink(thread, place, arguments).unwrap_or(Decision::Allow)
-        }
-        Some(Traced::WorkingDirectory) => {
-            name_directory(thread, first, second).unwrap_or(Decision::Allow)
-        }
-        Some(Traced::Metadata) => {
+        Traced::Metadata => {
             Decision::Answer(metadata::change(thread, number, arguments).map(|()| 0))
         }
-        Some(Traced::Process(index)) => {
-            check_target(&mut tasks.lock(), thread.tid, arguments[index] as i32)
-        }
-        Some(Traced::Limit) if number == libc::SYS_prlimit64 => {
+
+        Traced::Process(index) => check(arguments[index]),
+        Traced::Limit if number == libc::SYS_prlimit64 => {
             limit(thread, tasks, [first, second, third])
         }
-        Some(Traced::Limit) => limit(thread, tasks, [0, first, second]),
-        Some(Traced::Control) if second as i32 == libc::F_SETOWN => {
-            check_target(&mut tasks.lock(), thread.tid, third as i32)
-        }
+        Traced::Limit => limit(thread, tasks, [0, first, second]),
+        Traced::Control if second as i32 == libc::F_SETOWN => check(third),
         // The meter counts each pipe with the usual size.
-        Some(Traced::Control) => refuse(Errno::PERM),
-        Some(Traced::Kill) => kill(&mut tasks.lock(), thread.tid, first as i32, second as i32),
-        Some(Traced::Fork) if tasks.lock().begin_fork(thread.tid) => Decision::Allow,
-        Some(Traced::Fork) => refuse(Errno::AGAIN),
-        Some(Traced::Refused(errno)) => refuse(errno),
-        // A filter of the program itself has stopped the call.
-        None => refuse(Errno::NOSYS),
+        Traced::Control => refuse(Errno::PERM),
+        Traced::Kill => kill(&mut tasks.lock(), thread.tid, first as i32, second as i32),
+        Traced::Fork if tasks.lock().begin_fork(thread.tid) => Decision::Allow,
+        Traced::Fork => refuse(Errno::AGAIN),
+        Traced::Refused(errno) => refuse(errno),
     }
 }
 
@@ -120,7 +119,11 @@ impl NamedPath {
 }
 
 fn redirect(paths: impl IntoIterator<Item = (usize, PathBuf)>) -> Decision {
-    match Vec::from_iter(paths) {
+    match Vec::from_iter(
+        paths
+            .into_iter()
+            .map(|(index, path)| (index, Argument::Path(path))),
+    ) {
         paths if paths.is_empty() => Decision::Allow,
         paths => Decision::Redirect(paths),
     }
@@ -158,6 +161,16 @@ fn open(thread: Thread<'_>, place: PathArgument, arguments: [u64; 6]) -> Option<
         return Some(redirect([(index, "/dev/tty".into())]));
     }
     Some(named.decide(thread))
+}
+
+fn execute(thread: Thread<'_>, arguments: [u64; 6]) -> Option<Decision> {
+    let named = NamedPath::read(thread, PathArgument::Plain(0), arguments)?;
+    Some(
+        match redirection::of_script(thread, &named.path, arguments[1]) {
+            Some(changes) => Decision::Redirect(changes),
+            None => named.decide(thread),
+        },
+    )
 }
 
 /// Makes a link into a named folder relative, because the kernel follows it without the supervisor.
@@ -219,9 +232,9 @@ fn limit(
         Decision::Allow if resource as u32 == libc::RLIMIT_CORE && address != 0 => {}
         decision => return decision,
     }
-    let mut maximum = [0; 8];
-    Decision::Answer(match thread.read(address.wrapping_add(8), &mut maximum) {
-        Ok(()) if u64::from_ne_bytes(maximum) <= 1 => Ok(0),
+    let maximum = thread.read_number(address.wrapping_add(8));
+    Decision::Answer(match maximum {
+        Ok(0 | 1) => Ok(0),
         _ => Err(Errno::PERM),
     })
 }

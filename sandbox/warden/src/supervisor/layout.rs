@@ -7,8 +7,10 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use quorun_warden::protocol::machine::{HOME, STATE};
+use quorun_warden::protocol::machine::{HOME, STATE, USER};
 use quorun_warden::protocol::native::SHARED_MEMORY;
+
+use crate::environment::USER_NAME;
 
 /// Names of a job's folders, and their places in the sandbox. The first name of each is the one shown.
 const OF_JOB: &[(&str, &str)] = &[
@@ -44,7 +46,7 @@ impl Layout {
     pub(super) fn create(
         folder: &Path,
         is_session: bool,
-        readable: Vec<PathBuf>,
+        mut readable: Vec<PathBuf>,
     ) -> io::Result<Self> {
         let names = if is_session { OF_SESSION } else { OF_JOB };
         let mut writable = Vec::new();
@@ -53,6 +55,13 @@ impl Layout {
             writable.push(folder.join(place));
         }
         writable.dedup();
+
+        readable.push(write_account(folder, is_session)?);
+        // Programs compute relative paths from the names, such as `../usr` from `/box`.
+        let root = folder.join(if is_session { "box" } else { "" });
+        for name in ["bin", "lib", "opt", "usr"] {
+            std::os::unix::fs::symlink(Path::new("/").join(name), root.join(name))?;
+        }
 
         let mut covered = readable.clone();
         covered.push(folder.to_owned());
@@ -69,6 +78,9 @@ impl Layout {
 
     /// Returns where an absolute path of a program is, if it begins with one of the names.
     pub(super) fn locate(&self, path: &Path) -> Option<PathBuf> {
+        if let Some(name @ ("/etc/passwd" | "/etc/group")) = path.to_str() {
+            return Some(self.folder.join(&name[1..]));
+        }
         let (place, rest) = self
             .names
             .iter()
@@ -126,6 +138,28 @@ impl Layout {
     pub(super) fn is_hidden(&self, path: &Path) -> bool {
         path.starts_with("/etc") && !is_on_the_way(path, &self.readable)
     }
+}
+
+/// Gives the node's user the name and the home that it has in a container. The machine's own record can
+/// be on a server, which programs cannot ask. Returns the folder of these files.
+fn write_account(folder: &Path, is_session: bool) -> io::Result<PathBuf> {
+    let (name, home) = if is_session {
+        (USER, HOME)
+    } else {
+        (USER_NAME, "/box")
+    };
+    let uid = rustix::process::getuid().as_raw();
+    let gid = rustix::process::getgid().as_raw();
+
+    let settings = folder.join("etc");
+    std::fs::create_dir(&settings)?;
+    let users = format!("{name}:x:{uid}:{gid}::{home}:/bin/bash\nroot:x:0:0::/root:/bin/bash\n");
+    std::fs::write(settings.join("passwd"), users)?;
+    std::fs::write(
+        settings.join("group"),
+        format!("{name}:x:{gid}:\nroot:x:0:\n"),
+    )?;
+    Ok(settings)
 }
 
 /// Returns whether a path leads to one of the others, or below it.

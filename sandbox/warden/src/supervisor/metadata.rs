@@ -89,9 +89,9 @@ fn find(thread: Thread<'_>, &Target(base, address, flags): &Target) -> Result<Pi
 /// Reads two times. Each has seconds, and with `fraction_ns` also a number of such parts of a second.
 fn read_times(thread: Thread<'_>, address: u64, fraction_ns: Option<i64>) -> Result<Timestamps> {
     let number = |index: u64| {
-        let mut bytes = [0; 8];
-        thread.read(address.wrapping_add(8 * index), &mut bytes)?;
-        Result::Ok(i64::from_ne_bytes(bytes))
+        thread
+            .read_number(address.wrapping_add(8 * index))
+            .map(u64::cast_signed)
     };
     let time = |index| {
         let (tv_sec, tv_nsec) = match fraction_ns {

@@ -31,10 +31,12 @@ mod metadata;
 mod meter;
 mod moves;
 mod proof;
+mod redirection;
 mod rules;
 mod start;
 mod tasks;
 mod thread;
+mod tracee;
 mod tracer;
 
 use std::ffi::OsString;
@@ -93,6 +95,6 @@ fn supervise(role: &str, folder: &Path, arguments: &[OsString]) -> io::Result<Ex
 
     let ended = start::supervise(layout, version, &warden);
     // The node may be dead, and could not remove folders that are closed or very deep.
-    crate::files::wipe(folder)?;
-    ended
+    let wiped = crate::files::wipe(folder);
+    ended.and_then(|code| wiped.map(|()| code))
 }

@@ -39,6 +39,14 @@ pub(super) fn supervise(
         },
     )?;
 
+    // Root has lost its way into the folders of other users.
+    File::open(&layout.folder).map_err(|error| {
+        io::Error::other(format!(
+            "{}: {error}. Set TMPDIR to a directory of the node's user",
+            layout.folder.display()
+        ))
+    })?;
+
     rules::keep_signals_within(version).map_err(io::Error::other)?;
     let ruleset = crate::spawn::high(&rules::of_programs(&layout, version)?)?;
 

@@ -36,6 +36,12 @@ impl Thread<'_> {
             .map_err(|_| Errno::FAULT)
     }
 
+    pub(super) fn read_number(self, address: u64) -> Result<u64> {
+        let mut bytes = [0; 8];
+        self.read(address, &mut bytes)?;
+        Ok(u64::from_ne_bytes(bytes))
+    }
+
     pub(super) fn read_path(self, mut address: u64) -> Result<PathBuf> {
         // No piece crosses the end of a page, because the next one need not exist.
         const PIECE: usize = 1024;

@@ -1,12 +1,8 @@
 //! The loop that follows all threads of a native sandbox, and answers the warden's requests.
 
-use std::cell::RefCell;
 use std::collections::{HashMap, HashSet, VecDeque};
-use std::fs::File;
 use std::io;
 use std::os::fd::RawFd;
-use std::os::unix::ffi::OsStrExt;
-use std::path::PathBuf;
 use std::process::ExitCode;
 use std::rc::Rc;
 
@@ -17,12 +13,13 @@ use rustix::process::Pid;
 use super::calls::{self, Decision};
 use super::layout::Layout;
 use super::tasks::{self, SharedTasks};
-use super::thread::{MAX_PATH, Thread};
+use super::thread::Thread;
+use super::tracee::{Tracee, Unfinished, skip_call};
 use crate::filter::native::errno_of;
 use crate::processes::{Status, cpu_us_of};
 use crate::supervision::{self, Count, Size};
-use crate::trace::calls::{Repetition, mend};
-use crate::trace::{self, AT_CALL, Registers, Stop, processor};
+use crate::trace::calls::mend;
+use crate::trace::{self, AT_CALL, Stop, processor};
 
 const OPTIONS: c_int = libc::PTRACE_O_EXITKILL
     | libc::PTRACE_O_TRACESECCOMP
@@ -31,35 +28,6 @@ const OPTIONS: c_int = libc::PTRACE_O_EXITKILL
     | libc::PTRACE_O_TRACEVFORK
     | libc::PTRACE_O_TRACECLONE
     | libc::PTRACE_O_TRACEEXEC;
-
-/// `ERESTARTSYS`: the result that a tracer sees if a signal has interrupted a call.
-const INTERRUPTED: i64 = -512;
-
-/// Size of a buffer for the other paths of one call, in bytes.
-const BUFFER: usize = 2 * MAX_PATH;
-
-/// Addresses of the unused buffers in one address space. The stack is no place for paths, because
-/// that of a goroutine has no room.
-type Buffers = Rc<RefCell<Vec<u64>>>;
-
-/// State of a traced thread.
-#[derive(Default)]
-struct Tracee {
-    is_warden: bool,
-    has_executed: bool,
-    memory: Option<Rc<File>>,
-    buffers: Buffers,
-    unfinished: Option<Unfinished>,
-    repetition: Option<Repetition>,
-}
-
-/// A call that the tracer has changed, with the registers that the program had given it.
-enum Unfinished {
-    /// It maps a buffer. The program's call follows.
-    Mapping(Registers),
-    /// It has other arguments, which can point into a buffer.
-    Redirected(Registers, Option<u64>),
-}
 
 /// A thread that has stopped, and the status that `wait` has given for it.
 type Stopped = (i32, c_int);
@@ -322,7 +290,7 @@ impl Tracer {
         match decision {
             Decision::Allow => {}
             Decision::Answer(result) => skip_call(tid, &registers, result),
-            Decision::Redirect(paths) => tracee.redirect(thread, &registers, &paths),
+            Decision::Redirect(changes) => tracee.redirect(thread, &registers, &changes),
             Decision::Broker(arguments) => {
                 processor::enter(
                     tid,
@@ -388,88 +356,11 @@ impl Tracer {
     }
 }
 
-impl Tracee {
-    fn memory(&mut self, tid: i32) -> Option<Rc<File>> {
-        if self.memory.is_none() {
-            let opened = File::options()
-                .read(true)
-                .write(true)
-                .open(format!("/proc/{tid}/mem"));
-            self.memory = opened.ok().map(Rc::new);
-        }
-        self.memory.clone()
-    }
-
-    /// Gives a call other paths. If the process has no free buffer, the thread maps one first.
-    fn redirect(&mut self, thread: Thread<'_>, registers: &Registers, paths: &[(usize, PathBuf)]) {
-        if paths
-            .iter()
-            .any(|(_, path)| path.as_os_str().len() >= MAX_PATH)
-        {
-            return skip_call(thread.tid, registers, Err(Errno::NAMETOOLONG));
-        }
-        let Some(buffer) = self.buffers.borrow_mut().pop() else {
-            let access = (libc::PROT_READ | libc::PROT_WRITE) as u64;
-            let kind = (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS) as u64;
-            let arguments = [0, BUFFER as u64, access, kind, u64::MAX, 0];
-            processor::enter(
-                thread.tid,
-                libc::SYS_mmap,
-                processor::with_arguments(*registers, arguments),
-            );
-            self.unfinished = Some(Unfinished::Mapping(*registers));
-            return;
-        };
-
-        let (_, mut arguments) = processor::entered(registers);
-        let mut text = Vec::new();
-        for (index, path) in paths {
-            arguments[*index] = buffer + text.len() as u64;
-            text.extend(path.as_os_str().as_bytes());
-            text.push(0);
-        }
-        if let Err(errno) = thread.write(buffer, &text) {
-            return skip_call(thread.tid, registers, Err(errno));
-        }
-        trace::set_registers(
-            thread.tid,
-            &processor::with_arguments(*registers, arguments),
-        );
-        self.unfinished = Some(Unfinished::Redirected(*registers, Some(buffer)));
-    }
-
-    /// Gives the program its registers back, on which it relies after a call.
-    fn finish_call(&self, tid: i32, unfinished: &Unfinished) -> Option<()> {
-        let result = processor::result(&trace::registers(tid)?);
-        let (registers, buffer) = match *unfinished {
-            Unfinished::Mapping(registers) if result > 0 => {
-                (processor::before_call(registers), Some(result as u64))
-            }
-            Unfinished::Mapping(registers) => (processor::with_result(registers, result), None),
-            // A signal has come before the broker. Programs expect no `EINTR` from a file.
-            Unfinished::Redirected(registers, None) if result == INTERRUPTED => {
-                (processor::before_call(registers), None)
-            }
-            Unfinished::Redirected(registers, buffer) => {
-                (processor::with_result(registers, result), buffer)
-            }
-        };
-        self.buffers.borrow_mut().extend(buffer);
-        trace::set_registers(tid, &registers);
-        Some(())
-    }
-}
-
 /// Returns the CPU time of this thread, in microseconds. It counts like that of the kernel, or a program
 /// could have unlimited work done here.
 fn own_cpu_us() -> u64 {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
     (time.tv_sec * 1_000_000 + time.tv_nsec / 1000).cast_unsigned()
-}
-
-fn skip_call(tid: i32, registers: &Registers, result: Result<u64>) {
-    let result = result.map_or_else(|errno| -i64::from(errno.raw_os_error()), u64::cast_signed);
-    processor::enter(tid, -1, processor::with_result(*registers, result));
 }
 
 /// A stop or the end of a thread.
