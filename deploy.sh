@@ -283,6 +283,8 @@ start_node() { # SERVICE
 
 down() {
     if [[ $EXECUTOR == native && ! -d $NATIVE ]]; then
+        # nodes may still run in an engine that does not answer this user
+        ((! ENGINE_IS_SILENT)) || die "$WHY_NATIVE. There are no native nodes to stop"
         say "$WHY_NATIVE. There are no native nodes to stop"
         return
     fi

@@ -11,6 +11,8 @@ TO_CONTAINERS=
 NATIVE=
 # a file that exists while an engine has data of this cluster, because a stopped engine cannot be asked
 ENGINE_MARK=
+# 1 if the machine has an engine that does not answer
+ENGINE_IS_SILENT=0
 
 # Calls the function docker_ACTION or native_ACTION.
 nodes() { "${EXECUTOR}_$1" "${@:2}"; } # ACTION [ARGUMENT]...
@@ -62,6 +64,7 @@ choose_executor() {
     elif [[ -e $ENGINE_MARK ]] || expects_engine; then
         return 0
     elif have docker || [[ -S $SOCKET ]]; then
+        ENGINE_IS_SILENT=1
         WHY_NATIVE="The container engine does not answer this user, so any cluster in it is left alone"
     else
         WHY_NATIVE="This machine has no container engine"

@@ -163,7 +163,7 @@ async fn node_refuses_to_start_without_landlock() {
 async fn limits_have_their_verdicts() {
     let bait = Bait::lay();
     let cluster = Cluster::start(bait.plan(Executor::Native)).await;
-    let limits = json!({ "memory_kb": 32_768, "processes": 8, "cpu_ms": 5000 });
+    let limits = json!({ "memory_kb": 32_768, "processes": 8 });
     let fill = |file| format!("for n in range(40): os.write({file}, bytes(1 << 20))");
     for (code, verdict, words) in [
         (

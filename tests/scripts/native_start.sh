@@ -100,7 +100,7 @@ processes=$(cat "$state"/*.process)
 ENGINE=answers expect 0 'created without containers*node3 is up to date' deploy
 ENGINE=answers expect 1 'native nodes have the data' deploy --install-engine
 QUORUN_SLOTS=0 expect 1 'nothing was changed' deploy
-COMPOSE_PROJECT_NAME=other expect 0 'no native nodes to stop' deploy down --volumes
+COMPOSE_PROJECT_NAME=other expect 1 'no native nodes to stop' deploy down --volumes
 expect 1 'another command is changing' flock "$state/lock" "${user[@]}" ./deploy.sh down
 [[ $(cat "$state"/*.process) == "$processes" ]] || die "nodes were restarted"
 

@@ -21,6 +21,7 @@ ln -sr /bin/sh shell
 printf '#!/box/shell -e\\necho $0 $2' > named
 chmod +x named
 [ "$(~/named a b) $(./named) $(whoami)" = "$HOME/named b ./named $USER" ]
+mv named missing/ 2> /dev/null && exit 1
 sleep 100 & kill $!
 """
 

@@ -110,12 +110,13 @@ fn read_times(thread: Thread<'_>, address: u64, fraction_ns: Option<i64>) -> Res
     })
 }
 
-/// Returns the mode that a file gets. The warden of a session has the same user, and must be able to
-/// save it.
+/// Returns the mode that a file gets. The meter and the warden have the same user, and must be able to
+/// measure folders, and to save the files of a session.
 fn permitted_mode(thread: Thread<'_>, mode: u64, found: &Stat) -> Mode {
     let mode = Mode::from_raw_mode(mode as u32);
-    if thread.layout.is_session {
-        crate::files::readable_mode(mode, FileType::from_raw_mode(found.st_mode))
+    let kind = FileType::from_raw_mode(found.st_mode);
+    if thread.layout.is_session || kind == FileType::Directory {
+        crate::files::readable_mode(mode, kind)
     } else {
         mode
     }

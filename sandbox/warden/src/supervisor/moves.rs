@@ -2,6 +2,7 @@
 //! refuses both between any two folders.
 
 use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use rustix::fs::{self, AtFlags, CWD, OFlags, RenameFlags};
@@ -47,8 +48,14 @@ pub(super) fn link(layout: &Layout, from: &Path, to: &Path, flags: u32) -> Resul
 }
 
 /// Returns the folder and the name of a path, if programs may write that folder.
-fn own_place<'a>(layout: &Layout, path: &'a Path) -> Result<(Pinned, &'a OsStr)> {
-    let (folder, name) = path.parent().zip(path.file_name()).ok_or(Errno::BUSY)?;
+fn own_place<'a>(layout: &Layout, path: &'a Path) -> Result<(Pinned, &'a [u8])> {
+    // `Path` would drop a final `/` or `.`, which the kernel must see.
+    let bytes = path.as_os_str().as_bytes();
+    let last = bytes
+        .windows(2)
+        .rposition(|pair| pair[0] == b'/' && pair[1] != b'/');
+    let (folder, name) = bytes.split_at(last.ok_or(Errno::BUSY)? + 1);
+    let folder = Path::new(OsStr::from_bytes(folder));
     let folder = Pinned::find(folder, OFlags::DIRECTORY)?;
     if !layout.is_writable(&folder.real_path()?) {
         return Err(Errno::ACCESS);

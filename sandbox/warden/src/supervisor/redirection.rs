@@ -61,7 +61,7 @@ pub(super) fn of_script(
     argv: u64,
 ) -> Option<Vec<(usize, Argument)>> {
     let is_named = thread.layout.locate(path).is_some();
-    if path.is_absolute() && !is_named {
+    if path.is_absolute() && !is_named || thread.read_number(argv).ok()? == 0 {
         return None;
     }
     let mut words = read_interpreter(thread, path)?;
