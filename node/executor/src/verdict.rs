@@ -589,7 +589,6 @@ pub(crate) mod tests {
             (killed(LimitHit::Memory), Reason::Memory),
             (killed(LimitHit::Output), Reason::Output),
             (killed(LimitHit::Processes), Reason::Processes),
-            (killed(LimitHit::Disk), Reason::FileSize),
             (killed(LimitHit::Sockets), Reason::Sockets),
             (ended(None, Some(25), None), Reason::FileSize),
             (ended(None, Some(11), None), Reason::Signal(11)),
@@ -603,6 +602,17 @@ pub(crate) mod tests {
                 assert_eq!(outcome.recorded_cause, Some(party.failed(reason)));
                 assert_recoverable(&outcome);
             }
+        }
+    }
+
+    #[test]
+    fn disk_limit_has_a_cause() {
+        let report = ended(None, Some(9), Some(LimitHit::Disk));
+        for (party, outcome) in [
+            (Party::Program, of_run(report.clone())),
+            (Party::Compiler, of_compile(report).outcome),
+        ] {
+            assert_eq!(outcome.recorded_cause, Some(party.failed(Reason::FileSize)));
         }
     }
 
