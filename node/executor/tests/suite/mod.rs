@@ -113,7 +113,12 @@ macro_rules! suite {
                 // Containers also set LOGNAME and USER, because the job's user is not in the
                 // image's passwd file.
                 let known = ["HOME,LANG,PATH,TMPDIR", "HOME,LANG,LOGNAME,PATH,TMPDIR,USER"];
-                assert!(known.contains(&names), "{names}");
+                // A native node sets these two for the machine's toolchains.
+                let names = match executor.is_native() {
+                    true => names.replace("LD_LIBRARY_PATH,", "").replace("LSAN_OPTIONS,", ""),
+                    false => names.to_owned(),
+                };
+                assert!(known.contains(&&*names), "{names}");
                 assert!(["0,1,2", "0,1,2,3", "0,1,2,3,4"].contains(&descriptors), "{descriptors}");
             });
         }
