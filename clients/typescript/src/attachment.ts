@@ -21,6 +21,7 @@ const MAX_SIZE = 1000;
 const MAX_TIMER_MS = 2 ** 31 - 1;
 /** Number of failed handshakes with nodes that answer other requests. */
 const MAX_REFUSALS = 5;
+const OUT_OF_TIME = "the job has not finished in time";
 const SIGNALS = ["INT", "TERM", "KILL"] as const;
 
 type StateMessage = StateChanged | { state: "replaced"; by: number };
@@ -170,7 +171,7 @@ export class Attachment implements AsyncIterable<AttachmentEvent> {
       );
     }, SILENCE_MS);
     const leftMs = Math.min(this.retries.deadline - performance.now(), MAX_TIMER_MS);
-    const timer = setTimeout(() => socket.close("the job has not finished in time"), leftMs);
+    const timer = setTimeout(() => socket.close(OUT_OF_TIME), leftMs);
     try {
       return await socket.receive();
     } finally {
@@ -211,7 +212,8 @@ export class Attachment implements AsyncIterable<AttachmentEvent> {
       for (;;) {
         const message = await this.receive();
         this.ended.throwIfAborted();
-        if (performance.now() > this.retries.deadline) {
+        // A timer can fire before the clock has reached its time.
+        if (this.socket.reason === OUT_OF_TIME || performance.now() > this.retries.deadline) {
           const seconds = this.transport.timeoutMs / 1000;
           throw new ClusterError(`job ${this.id} has not finished within ${seconds} s`);
         }

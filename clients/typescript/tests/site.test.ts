@@ -149,3 +149,12 @@ test("an attachment names what is wrong", async () => {
   await client.cancel(id);
   await assert.rejects(all(program), /JobError.*cancelled/);
 });
+
+test("an attachment times out although its timer is ahead of the clock", async (t) => {
+  const { id } = await client.submit("bash", "true", { interactive: true, requires: ["gpu"] });
+  t.after(() => client.cancel(id));
+  const now = t.mock.method(performance, "now", () => 0);
+  const program = await new Client(urls, { timeout_s: 0.2 }).attach(id);
+  now.mock.mockImplementation(() => 199);
+  await assert.rejects(all(program), /within 0.2 s/);
+});
