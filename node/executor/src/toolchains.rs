@@ -29,7 +29,7 @@ const SYSTEM_PATH: [&str; 2] = ["/usr/bin", "/bin"];
 const CREDENTIALS: &str = ".condarc .env .env.* .git .netrc .npmrc .pypirc .ssh conda-meta condarc \
     config.toml credentials credentials.toml etc/conda etc/npmrc pip.conf uv.toml";
 
-/// What native programs get of this machine.
+/// Files and environment that native programs get from this machine.
 #[derive(Debug)]
 pub(crate) struct Toolchains {
     /// Existing files and directories that programs may read and execute. One that is reached

@@ -49,6 +49,7 @@ def use_files() -> None:
 def use_processes() -> None:
     with multiprocessing.Pool(2) as pool, multiprocessing.Manager() as manager:
         assert list(manager.list(pool.map(abs, [-1, -2]))) == [1, 2]
+    # An event loop needs epoll and a pair of sockets.
     asyncio.run(asyncio.sleep(0))
 
     child = subprocess.Popen(["cat"], stdin=subprocess.PIPE, start_new_session=True)
