@@ -16,6 +16,7 @@ use crate::health::Unavailable;
 use crate::own_images;
 use crate::task::Task;
 use crate::toolchains::Toolchains;
+use crate::work::Work;
 
 /// Maximum length of a language's version text, in bytes.
 const VERSION: usize = 200;
@@ -222,6 +223,7 @@ fn own_task(mut language: Language, content: Content) -> Option<Task> {
     language.zygote.clear();
     language.preload.clear();
     Some(Task {
+        work: Work::Plain,
         job: JobId::from_slice(&[0; 16])?,
         attempt: 0,
         spec: JobSpec {

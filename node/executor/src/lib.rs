@@ -49,6 +49,7 @@ mod toolchains;
 mod verdict;
 mod warden;
 mod warden_client;
+mod work;
 
 pub use backend_types::{Absence, Image, Location, Presence};
 pub use compiling::{Compilations, OtherNodes};
@@ -63,3 +64,4 @@ pub use options::{Kind, Labels, Options};
 pub use output_log::{CaseEnded, Chunk, LogChunk, OutputLog, OutputReader, Stream};
 pub use task::{Task, checker_files, largest_file_kb};
 pub use warden_client::Network;
+pub use work::{CaseKind, Work};

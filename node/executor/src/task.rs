@@ -14,6 +14,7 @@ use crate::files::{JobFiles, announced};
 use crate::input;
 use crate::own_images::is_layer;
 use crate::warden_client::Network;
+use crate::work::Work;
 
 /// One attempt at a job.
 #[derive(Clone, Debug)]
@@ -26,6 +27,8 @@ pub struct Task {
     pub language: Language,
     /// The job as submitted.
     pub spec: JobSpec,
+    /// Kind of the work: [`Work::of`] that submission.
+    pub work: Work,
     /// Language of the checker, if that is a program.
     pub checker: Option<Language>,
     /// Language of the grader, if there is one.
@@ -70,6 +73,7 @@ impl Task {
             job: self.job,
             attempt: self.attempt,
             language: plan.language,
+            work: Work::of(&plan.spec),
             spec: plan.spec,
             checker: self.checker.clone(),
             grader: self.grader.clone(),
@@ -152,6 +156,7 @@ impl Task {
         Self {
             job: self.job,
             attempt: 0,
+            work: Work::of(&spec),
             spec: JobSpec {
                 language: language.name.clone(),
                 isolation_key: self.spec.isolation_key.clone(),
@@ -497,6 +502,7 @@ pub(crate) mod tests {
         Task {
             job: JobId::from_slice(&[0; 16]).unwrap(),
             attempt: 1,
+            work: Work::Plain,
             language: Language {
                 name: "c".into(),
                 aliases: Vec::new(),

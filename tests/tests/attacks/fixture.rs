@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorun_executor::{Executor, Health, JobFiles, JobStreams, Kind, Labels, Options, Task};
+use quorun_executor::{Executor, Health, JobFiles, JobStreams, Kind, Labels, Options, Task, Work};
 use quorun_harness::by_executor;
 use quorun_ledger::job::{JobId, JobResult, JobSpec, Limits, SourceFile, StepLimits, Verdict};
 use quorun_ledger::language::Language;
@@ -320,6 +320,7 @@ impl Job {
         Task {
             job: JobId::new(uuid::Uuid::now_v7()),
             attempt: 1,
+            work: Work::Plain,
             language,
             spec,
             checker: None,

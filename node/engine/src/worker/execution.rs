@@ -270,6 +270,7 @@ impl Inner {
             job,
             attempt,
             language,
+            work: quorun_executor::Work::of(&spec),
             spec,
             checker,
             grader,

@@ -19,7 +19,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorun_executor::{
     Chunk, Executor, Health, JobFiles, JobStreams, Kind, Labels, LogChunk, Options, OutputReader,
-    Task,
+    Task, Work,
 };
 use quorun_ledger::Content;
 use quorun_ledger::job::{
@@ -151,6 +151,7 @@ pub fn task(language: Language, source: impl Into<Bytes>) -> Task {
     Task {
         job: JobId::new(uuid::Uuid::now_v7()),
         attempt: 1,
+        work: Work::Plain,
         spec: JobSpec {
             language: language.name.clone(),
             definition: None,

@@ -8,7 +8,7 @@ use quorun_cli::local::TempFolder;
 use quorun_engine::languages::images::base;
 use quorun_executor::{
     Executor, Health, JobFiles, JobStreams, Kind, Labels, Location, Options, StoreFolder, Task,
-    own_images,
+    Work, own_images,
 };
 use quorun_ledger::job::{JobId, JobResult, JobSpec, Verdict};
 use quorun_ledger::{Language, SourceFile};
@@ -216,6 +216,7 @@ async fn run(executor: &Executor, language: &Language) -> anyhow::Result<JobResu
     let task = Task {
         job: JobId::from_slice(&[0; 16]).context("make a job id")?,
         attempt: 0,
+        work: Work::Plain,
         language: language.clone(),
         spec: JobSpec {
             language: language.name.clone(),
