@@ -1,67 +1,55 @@
-//! Runs jobs in sandboxes. Sandboxes are created in advance, reused for further jobs, and discarded
-//! whenever their state is in doubt.
-//!
-//! A sandbox is a container or a child process in which the warden waits for
-//! jobs; [`quorun_warden::protocol`] describes the messages exchanged with it. No other crate talks
-//! to the container engine.
+//! Runs jobs in sandboxes, and judges them. No other crate talks to the container engine, and this
+//! one knows nothing of the cluster.
 //!
 //! [`start`] returns an [`Executor`], the handle that runs jobs, and a future that monitors the
 //! container engine and maintains the pool. That future must be polled for as long as the handle is
-//! used.
+//! used. To follow a job, begin at [`Executor::execute`].
 //!
-//! The module `judging` explains how a job gets its verdict.
+//! # Floors
+//!
+//! A module imports only from the rows below its own (`tests/scripts/import_cycles.py` checks it).
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `executor` | the public handle, which chooses the path for a kind of [`Work`] |
+//! | `judging`, [`machines`] | test cases and unit tests; the runs of sessions |
+//! | `running` | compiles and runs one program |
+//! | `sandboxes` | the pool of warm sandboxes, and its health |
+//! | `backends` | creates a sandbox, and talks to the warden in it |
+//! | `attempt`, `options` | deadline, files and streams of an attempt; settings |
+//!
+//! # Terms
+//!
+//! - An *attempt* is the execution of a job on one node. The ledger counts and repeats attempts.
+//! - A *task* is a program with its tests: that of the job, or one that serves it, such as a checker.
+//! - A *try* takes a task from its source to its result. A broken sandbox causes a second try.
+//! - A *run* is one start of a program. A try with test cases has many.
 
-mod artefacts;
-mod backend;
-mod backend_types;
-mod compiling;
-pub mod cpu_meter;
-pub mod deadline;
-mod docker;
+mod attempt;
+mod backends;
 mod executor;
-#[cfg(test)]
-mod fake;
-mod files;
-mod health;
-mod images;
-mod input;
-mod job_run;
 mod judging;
-pub mod kernel;
 pub mod machines;
-pub mod native;
-mod noop;
 mod options;
-mod output_log;
-pub mod own_images;
-mod pool;
-mod process;
-mod program;
-mod quiet;
+mod running;
 mod sandboxes;
-#[cfg(feature = "simulation")]
-pub mod simulation;
-mod slots;
-mod spare;
-mod task;
-mod text;
-mod toolchains;
-mod verdict;
-mod warden;
-mod warden_client;
-mod work;
 
-pub use backend_types::{Absence, Image, Location, Presence};
-pub use compiling::{Compilations, OtherNodes};
-pub use deadline::PULL_TIMEOUT;
-pub use docker::{ContainerEngine, StoreFolder};
-pub use executor::{Error, Executor, JobStreams, start};
-pub use files::{JobFiles, NewFile, OutputStore, StoredFile, StoredFiles};
-pub use health::{Health, Unavailable};
-pub use images::Trial;
-pub use input::Interaction;
+pub use attempt::deadline::PULL_TIMEOUT;
+pub use attempt::files::{JobFiles, NewFile, OutputStore, StoredFile, StoredFiles};
+pub use attempt::input::Interaction;
+pub use attempt::output_log::{CaseEnded, Chunk, LogChunk, OutputLog, OutputReader, Stream};
+pub use attempt::{cpu_meter, deadline};
+pub use backends::docker::{ContainerEngine, StoreFolder};
+pub use backends::folders::largest_file_kb;
+#[cfg(feature = "simulation")]
+pub use backends::simulation;
+pub use backends::types::{Absence, Image, Location, Presence};
+pub use backends::warden_client::Network;
+pub use backends::{kernel, native, own_images};
+pub use executor::{Error, Executor, JobStreams, Trial, start};
+pub use judging::checker_files;
 pub use options::{Kind, Labels, Options};
-pub use output_log::{CaseEnded, Chunk, LogChunk, OutputLog, OutputReader, Stream};
-pub use task::{Task, checker_files, largest_file_kb};
-pub use warden_client::Network;
-pub use work::{CaseKind, Work};
+pub use running::compiling::{Compilations, OtherNodes};
+pub use running::task::Task;
+pub use running::work::{CaseKind, Work};
+pub use sandboxes::health::{Health, Unavailable};

@@ -147,7 +147,7 @@ fn terminal_is_isolated_and_removed() {
         });
         let reads = async { while common::next_output(&mut chunks).await.is_some() {} };
         streams.interaction = Some(interaction);
-        let job = executor.execute(task, streams, CancellationToken::new());
+        let job = executor.execute(common::with_work(task), streams, CancellationToken::new());
         let (result, ()) = tokio::join!(job, reads);
         let result = result.unwrap();
         let printed = String::from_utf8_lossy(&result.output.stdout);
@@ -318,7 +318,7 @@ fn retried_job_does_not_repeat_output() {
             let (streams, mut chunks) = common::followed();
             // Long enough for the sandbox to be removed in the meantime.
             let task = common::task(common::bash(), "echo started; sleep 5; echo ended");
-            let job = executor.execute(task, streams, CancellationToken::new());
+            let job = executor.execute(common::with_work(task), streams, CancellationToken::new());
             let remove = async {
                 let mut seen = common::next_output(&mut chunks)
                     .await
@@ -544,7 +544,7 @@ fn executor_recovers_when_engine_returns() {
             health.wait_for(away).await.unwrap();
             let task = common::task(common::bash(), "echo on");
             let refused = executor
-                .execute(task.clone(), JobStreams::default(), CancellationToken::new())
+                .execute(common::with_work(task.clone()), JobStreams::default(), CancellationToken::new())
                 .await
                 .unwrap_err();
             assert!(refused.reason.contains("cannot be reached"), "{refused}");

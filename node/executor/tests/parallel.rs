@@ -225,7 +225,11 @@ fn new_job_takes_the_slot_of_a_case() {
         let job = {
             let executor = executor.clone();
             let cancel = CancellationToken::new();
-            tokio::spawn(async move { executor.execute(task, streams, cancel).await })
+            tokio::spawn(async move {
+                executor
+                    .execute(common::with_work(task), streams, cancel)
+                    .await
+            })
         };
         begun(folder.path(), SLOTS).await;
         // The slots are in use, but not by jobs.
@@ -256,7 +260,11 @@ fn cancelled_job_ends_all_its_cases() {
         let folder = tempfile::tempdir().expect("a folder");
         let (task, _) = gated(folder.path(), 9);
         let cancel = CancellationToken::new();
-        let run = executor.execute(task, JobStreams::default(), cancel.clone());
+        let run = executor.execute(
+            common::with_work(task),
+            JobStreams::default(),
+            cancel.clone(),
+        );
         let stop = async {
             begun(folder.path(), SLOTS).await;
             cancel.cancel();

@@ -22,9 +22,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::calls::{Function, Shown};
 use super::judge::CheckResult;
-use crate::output_log::OutputLog;
-use crate::task::Task;
-use crate::text;
+use crate::attempt::output_log::OutputLog;
+use crate::attempt::text;
+use crate::running::task::Task;
 
 /// Maximum length of a test case's stdout in the result, and likewise of its stderr, in bytes. The
 /// comparison with the expected output is not restricted by it.
@@ -43,7 +43,7 @@ pub(crate) struct Cases<'a> {
     task: &'a Task,
     groups: GroupTree<'a>,
     function: Option<Function<'a>>,
-    /// Receives the output of a single run, or the result of each case when it is recorded.
+    /// Receives the result of each case when it is recorded.
     output: &'a OutputLog,
     progress: Mutex<Progress>,
     /// Signals that a case has ended or was given back.
@@ -432,7 +432,7 @@ impl<'a> Turn<'a> {
         let verdict = result.outcome.verdict;
         let failed = verdict != Verdict::Accepted;
         let stops = failed && self.cases.task.spec.stop_on_failure;
-        let last = last || is_over(verdict) || stops;
+        let last = last || is_unjudged(verdict) || stops;
         self.cases.ended(self.index, Ended { result, last });
     }
 }
@@ -446,7 +446,7 @@ impl Drop for Turn<'_> {
 }
 
 /// Returns whether Quorun itself ended the case, which is not a failure of the program.
-pub(crate) const fn is_over(verdict: Verdict) -> bool {
+pub(crate) const fn is_unjudged(verdict: Verdict) -> bool {
     matches!(verdict, Verdict::Cancelled | Verdict::InternalError)
 }
 
@@ -477,7 +477,6 @@ mod tests {
     use quorun_ledger::job::{Limits, Outcome, Output, TestGroup};
 
     use super::*;
-    use crate::task;
 
     #[test]
     fn kept_output_of_cases_is_bounded() {
@@ -522,7 +521,7 @@ mod tests {
     fn order_in_which_cases_end_does_not_matter() {
         use Verdict::{Accepted, InternalError, TimeLimit, WrongAnswer};
         let orders = [[0, 1, 2, 3], [3, 2, 1, 0], [2, 0, 3, 1], [1, 3, 0, 2]];
-        let mut task = task::tests::task(Limits::default());
+        let mut task = crate::running::task::tests::task(Limits::default());
         task.spec.tests = vec![TestCase::default(); 4];
         for order in orders {
             let verdicts = [Accepted, WrongAnswer, InternalError, TimeLimit];
@@ -558,7 +557,7 @@ mod tests {
 
     #[test]
     fn only_repeated_case_names_its_first_run() {
-        let mut task = task::tests::task(Limits::default());
+        let mut task = crate::running::task::tests::task(Limits::default());
         task.spec.tests = vec![TestCase::default(); 2];
         let output = OutputLog::default();
         let cases = Cases::new(&task, &output, &CancellationToken::new());
@@ -574,7 +573,7 @@ mod tests {
 
     #[test]
     fn dropped_turn_is_given_back() {
-        let mut task = task::tests::task(Limits::default());
+        let mut task = crate::running::task::tests::task(Limits::default());
         task.spec.tests = vec![TestCase::default(); 3];
         task.spec.stop_on_failure = true;
         let output = OutputLog::default();

@@ -11,8 +11,8 @@ use quorun_ledger::job::{
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::cases::is_over;
-use crate::task::Task;
+use super::cases::is_unjudged;
+use crate::running::task::Task;
 
 /// Maximum length of the grader's own words in a message, in characters.
 const MAX_QUOTE: usize = 300;
@@ -29,14 +29,16 @@ struct Grade {
     groups: BTreeMap<String, Grade>,
 }
 
-/// Returns the run of the grader, if one is due. The result has no points until [`apply`] succeeds.
-pub(crate) fn prepare(task: &Task, result: &mut JobResult) -> Option<Box<Task>> {
-    let mut own = task.of_judge(task.spec.grader.as_ref()?, *task.grader.clone()?);
+/// Returns the run of the grader, if one is due. The result has no points until [`apply_grade`] succeeds.
+pub(crate) fn prepare_task(task: &Task, result: &mut JobResult) -> Option<Box<Task>> {
+    let mut grader = task.of_judge(task.spec.grader.as_ref()?, *task.grader.clone()?);
     let judged = result.outcome.judged.as_mut()?;
-    (judged.score, judged.earned) = (Score::NONE, None);
+    judged.score = Score::NONE;
+    judged.earned = None;
     for group in &mut result.output.groups {
         group.earned = Earned::default();
     }
+
     let cases = task.spec.tests.iter().enumerate().map(|(n, case)| {
         let ended = result.output.tests.get(n);
         let group = case
@@ -50,12 +52,12 @@ pub(crate) fn prepare(task: &Task, result: &mut JobResult) -> Option<Box<Task>> 
             "points": ended.and_then(|ended| ended.points).map(Points::get),
         })
     });
-    own.spec.stdin = Bytes::from(cases.collect::<Value>().to_string()).into();
-    (!is_over(result.outcome.verdict)).then(|| Box::new(own.arranged()))
+    grader.spec.stdin = Bytes::from(cases.collect::<Value>().to_string()).into();
+    (!is_unjudged(result.outcome.verdict)).then(|| Box::new(grader.arranged()))
 }
 
 /// Puts the grade, or the failure of the grader, into the result of a task.
-pub(crate) fn apply(task: &Task, run: &JobResult, result: &mut JobResult) {
+pub(crate) fn apply_grade(task: &Task, run: &JobResult, result: &mut JobResult) {
     let compile = run
         .output
         .compile
@@ -67,19 +69,21 @@ pub(crate) fn apply(task: &Task, run: &JobResult, result: &mut JobResult) {
         .or(run.outcome.message.as_deref())
         .unwrap_or("no message")
         .to_owned();
+
     let cause = match (run.outcome.verdict, run.outcome.cause()) {
         (Verdict::Cancelled, _) => return overrule(result, run.outcome.clone()),
         (Verdict::Accepted, _) => {
-            let Err(error) = record(&run.output.stdout, result) else {
+            let Err(error) = record_grade(&run.output.stdout, result) else {
                 return;
             };
             why = format!("its output is invalid: {error}");
             Party::Grader.failed(Reason::InvalidResult)
         }
         (Verdict::CompileError, _) => Party::Grader.failed(Reason::NotCompiled),
-        (_, Some(own)) if own.party == Party::Program => Party::Grader.failed(own.reason),
+        (_, Some(cause)) if cause.party == Party::Program => Party::Grader.failed(cause.reason),
         _ => Cause::CLUSTER,
     };
+
     let mut message = "the grader has failed".to_owned();
     // An error can quote the source, which only the owner of the problem may see.
     if task
@@ -95,24 +99,27 @@ pub(crate) fn apply(task: &Task, run: &JobResult, result: &mut JobResult) {
 }
 
 /// Records the grade that the grader has printed. An invalid one changes nothing.
-fn record(printed: &[u8], result: &mut JobResult) -> Result<(), String> {
+fn record_grade(printed: &[u8], result: &mut JobResult) -> Result<(), String> {
     let grade: Grade = serde_json::from_slice(printed).map_err(|error| error.to_string())?;
     let earned = grade.earned()?;
     let score = grade
         .score
         .map_or(Some(earned.points.score(earned.most)), Score::new);
     let score = score.ok_or("score should be from 0 to 1")?;
+
     let mut groups = result.output.groups.clone();
-    for (name, own) in &grade.groups {
+    for (name, group_grade) in &grade.groups {
         let group = groups.iter_mut().find(|group| group.name == *name);
         group
             .ok_or_else(|| format!("there is no group {name}"))?
-            .earned = own.earned()?;
+            .earned = group_grade.earned()?;
     }
     result.output.groups = groups;
     if let Some(judged) = &mut result.outcome.judged {
-        (judged.score, judged.earned) = (score, Some(earned));
+        judged.score = score;
+        judged.earned = Some(earned);
     }
+
     match (result.outcome.verdict, grade.accepted) {
         (Verdict::Accepted, Some(false)) => overrule(
             result,
@@ -142,6 +149,7 @@ impl Grade {
 
 /// Replaces the verdict of a job, and keeps its measurements.
 fn overrule(result: &mut JobResult, by: Outcome) {
-    let own = &mut result.outcome;
-    (own.verdict, own.recorded_cause, own.message) = (by.verdict, by.recorded_cause, by.message);
+    result.outcome.verdict = by.verdict;
+    result.outcome.recorded_cause = by.recorded_cause;
+    result.outcome.message = by.message;
 }

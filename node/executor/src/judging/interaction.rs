@@ -21,11 +21,12 @@ use tokio_util::sync::CancellationToken;
 use super::cases::MAX_CASE_OUTPUT;
 use super::judge::{CheckResult, Judge, Pass};
 use super::pipes::{Kept, Tap, kept_pipe};
-use crate::input::Input;
-use crate::output_log::{LogChunk, OutputLog};
-use crate::program::{JobProgram, RunParams};
-use crate::sandboxes::RunResult;
-use crate::warden_client::{Interrupted, Link, Transcript};
+use crate::attempt::input::Input;
+use crate::attempt::output_log::{LogChunk, OutputLog};
+use crate::backends::warden_client::{Interrupted, Link, Transcript};
+use crate::running::program::{JobProgram, RunParams};
+use crate::running::tries::EarlyEnd;
+use crate::sandboxes::failure::reason_to_retry;
 
 /// Number of chunks on the way from one program to the other. What a program sends beyond that waits
 /// in its output log, whose size its output limit bounds.
@@ -43,12 +44,14 @@ const MAX_INTERACTOR_OUTPUT: u64 = 16 << 20;
 /// Result of the interactor for one run of the program.
 #[derive(Debug)]
 pub(crate) struct Dialogue {
-    judged: Result<CheckResult, RunResult>,
+    judged: Result<CheckResult, EarlyEnd>,
     /// The interactor or its output ended before the program and its output.
     interactor_first: bool,
     /// The interactor has reached a limit while the program's output had none. The run must be
     /// repeated, and is relayed then.
     pub(crate) may_be_flood: bool,
+    /// The failure of the program's sandbox, if it has failed before the program ran.
+    pub(crate) reason_to_retry: Option<String>,
 }
 
 impl Dialogue {
@@ -56,7 +59,7 @@ impl Dialogue {
     ///
     /// As in Kattis and `DOMjudge`, an interactor that rejects the program before its end decides,
     /// whatever happens to the program after that.
-    pub(crate) fn verdict(self, outcome: &Outcome) -> Result<Option<CheckResult>, RunResult> {
+    pub(crate) fn verdict(self, outcome: &Outcome) -> Result<Option<CheckResult>, EarlyEnd> {
         let judged = self.judged?;
         let is_undecided = |verdict| matches!(verdict, Verdict::Accepted | Verdict::Cancelled);
         let rejects = !is_undecided(judged.verdict);
@@ -99,7 +102,7 @@ impl Ends {
 type Connection<'a> = (Input, Input, BoxFuture<'a, ()>);
 
 /// Connects the two by pipes. Some bytes of the program's output may be `shown` in its log.
-fn direct<'a>(
+fn connect_by_pipes<'a>(
     ends: &'a Ends,
     output: &'a OutputLog,
     shown: Option<u64>,
@@ -129,17 +132,24 @@ fn direct<'a>(
 }
 
 /// Connects the two through their output logs.
-fn relayed<'a>(ends: &'a Ends, output: &'a OutputLog, replies: &'a OutputLog) -> Connection<'a> {
+fn connect_by_relay<'a>(
+    ends: &'a Ends,
+    output: &'a OutputLog,
+    replies: &'a OutputLog,
+) -> Connection<'a> {
     let (to_program, from_interactor) = mpsc::channel(CHUNKS);
     let (to_interactor, from_program) = mpsc::channel(CHUNKS);
-    let relay = move |own: &mut Input, log: &'a OutputLog, ended: &CancellationToken, from, to| {
-        let closed = own.stdout_closed.insert(ended.child_token()).clone();
-        async move {
-            let order = closed.cancelled().map(|()| ends.first.get_or_init(|| from));
-            tokio::join!(order, forward(log, &closed, to));
-        }
-    };
-    let (mut input, mut heard) = (Input::piped(from_interactor), Input::piped(from_program));
+    let relay =
+        move |input: &mut Input, log: &'a OutputLog, ended: &CancellationToken, from, to| {
+            let closed = input.stdout_closed.insert(ended.child_token()).clone();
+            async move {
+                let order = closed.cancelled().map(|()| ends.first.get_or_init(|| from));
+                tokio::join!(order, forward(log, &closed, to));
+            }
+        };
+
+    let mut input = Input::piped(from_interactor);
+    let mut interactor_input = Input::piped(from_program);
     let work = futures::future::join(
         relay(
             &mut input,
@@ -149,18 +159,18 @@ fn relayed<'a>(ends: &'a Ends, output: &'a OutputLog, replies: &'a OutputLog) ->
             to_interactor,
         ),
         relay(
-            &mut heard,
+            &mut interactor_input,
             replies,
             &ends.interactor,
             Party::Interactor,
             to_program,
         ),
     );
-    (input, heard, work.map(drop).boxed())
+    (input, interactor_input, work.map(drop).boxed())
 }
 
-/// Runs a program with the interactor of its job. Returns the program's input as well.
-pub(crate) async fn run(
+/// Runs a program with the interactor of its job.
+pub(crate) async fn run_dialogue(
     program: &mut JobProgram<'_>,
     mut params: RunParams,
     link: &mut Link,
@@ -168,38 +178,41 @@ pub(crate) async fn run(
     judge: &mut Judge<'_>,
     pass: &Pass<'_>,
     cancel: &CancellationToken,
-) -> Result<(Transcript, Dialogue, Input), Interrupted> {
+) -> Result<(Transcript, Dialogue), Interrupted> {
     // Only the interactor gets the input of the test case.
     params.stdin = Content::default();
-    let mut judging = judge.params(pass);
+    let mut interactor_params = judge.build_params(pass);
     // The interactor also waits while the program is compiled and runs.
     let is_source = program.is_source();
     let compiling = match is_source {
         true => program.task().language.compile_limits.wall_ms,
         false => 0,
     };
-    judging.limits.wall_ms += params.limits.wall_ms + compiling;
-    judging.compared = Some(MAX_INTERACTOR_OUTPUT);
-    let (replies, ends) = (OutputLog::default(), Ends::default());
+    interactor_params.limits.wall_ms += params.limits.wall_ms + compiling;
+    interactor_params.compared = Some(MAX_INTERACTOR_OUTPUT);
+
+    let replies = OutputLog::default();
+    let ends = Ends::default();
     let is_direct = link.takes_pipes() && judge.takes_pipes() && !judge.is_relayed;
     let kept = (params.limits.output_kb * 1024).max(MAX_CASE_OUTPUT as u64);
-    let (mut input, mut heard, between) = match is_direct {
-        true => direct(&ends, output, (!pass.case.hidden).then_some(kept)).map_err(|error| {
-            Interrupted {
-                cause: error.into(),
-                started: false,
-            }
-        })?,
-        false => relayed(&ends, output, &replies),
+    let (mut input, mut interactor_input, between) = match is_direct {
+        true => connect_by_pipes(&ends, output, (!pass.case.hidden).then_some(kept))
+            .map_err(|error| Interrupted::before_start(error.into()))?,
+        false => connect_by_relay(&ends, output, &replies),
     };
+
+    // Each side reports the time that does not count against the other.
     let (busy, excused) = mpsc::channel(REPORTS);
-    (heard.busy, input.excused) = (Some(busy), Some(excused));
+    interactor_input.busy = Some(busy);
+    input.excused = Some(excused);
     let (delayed, excused) = mpsc::channel(REPORTS);
     input.delayed = Some(delayed);
-    heard.excused = Some(excused);
-    let (stop_program, stop_interactor) = (cancel.child_token(), cancel.child_token());
+    interactor_input.excused = Some(excused);
+
+    let stop_program = cancel.child_token();
+    let stop_interactor = cancel.child_token();
     let run_program = async {
-        let ran = program.run(params, link, output, &mut input, &stop_program);
+        let ran = program.run_in_sandbox(params, link, output, &mut input, &stop_program);
         let ran = ran.await;
         // The input outlives the run. Its channel must not, or `forward` would wait for a reader.
         #[cfg(not(feature = "bugs"))]
@@ -219,8 +232,16 @@ pub(crate) async fn run(
         ends.program.cancel();
         ran
     };
+
     let run_interactor = async {
-        let judged = judge.run(judging, &replies, heard, &stop_interactor).await;
+        let judged = judge
+            .run_checker(
+                interactor_params,
+                &replies,
+                interactor_input,
+                &stop_interactor,
+            )
+            .await;
         let interactor_first = *ends.first.get_or_init(|| Party::Interactor) == Party::Interactor;
         let is_accepted = matches!(&judged, Ok(judged) if judged.verdict == Verdict::Accepted);
         // A compiler is not stopped: the job would end as cancelled, whatever the interactor says.
@@ -238,8 +259,10 @@ pub(crate) async fn run(
             judged,
             may_be_flood: is_direct && is_exhausted,
             interactor_first,
+            reason_to_retry: None,
         }
     };
+
     let overdue = async {
         tokio::join!(ends.program.cancelled(), ends.interactor.cancelled());
         tokio::time::sleep(STREAMS_END).await;
@@ -250,7 +273,8 @@ pub(crate) async fn run(
             () = overdue, if is_direct => {}
         }
     };
-    let (ran, dialogue, ()) = tokio::join!(run_program, run_interactor, between);
+
+    let (ran, mut dialogue, ()) = tokio::join!(run_program, run_interactor, between);
     let mut transcript = ran?;
     if let End::Ran(report) = &mut transcript.end {
         report.stdout_truncated |= is_direct && pass.case.hidden;
@@ -267,7 +291,8 @@ pub(crate) async fn run(
             report.limit = None;
         }
     }
-    Ok((transcript, dialogue, input))
+    dialogue.reason_to_retry = reason_to_retry(&transcript, &mut input);
+    Ok((transcript, dialogue))
 }
 
 /// Returns whether the interactor still has a say: the program has ended well, or may have failed only

@@ -1,20 +1,21 @@
-//! Judging: how a program with test cases gets its verdict.
+//! Fourth floor: how a program with tests gets its verdict. The two ways in are [`judge_test_cases`]
+//! and [`judge_unit_tests`].
 //!
 //! # What is judged
 //!
 //! A job's [`JobSpec`](quorun_ledger::JobSpec) has the test cases, their groups and the checker. A
 //! submission to a problem has only a reference to the problem's manifest, from which the engine's
-//! worker fills them in. So the executor knows no problems. All judging happens in one attempt on one
-//! node, and reaches the ledger as one result. If the node is lost, another one starts over.
+//! worker fills them in. All judging happens in one attempt on one node,
+//! and reaches the ledger as one result. If the node is lost, another one starts over.
 //!
 //! # The way of a test case
 //!
 //! 1. **Compile, once.** The warden archives the box after the compile step
-//!    ([`program`](crate::program)). Every case starts from that archive in a wiped box, so no case
+//!    ([`program`](crate::running::program)). Every case starts from that archive in a wiped box, so no case
 //!    sees what another has left.
-//! 2. **Run.** A [`JobRun`](crate::job_run::JobRun) takes the next case from [`cases`], and runs the
+//! 2. **Run.** A [`case_runner`] takes the next case from [`cases`], and runs the
 //!    program with its input and limits.
-//! 3. **Classify.** [`verdict`](crate::verdict) turns the warden's report into an outcome. A program
+//! 3. **Classify.** [`verdict`](crate::running::verdict) turns the warden's report into an outcome. A program
 //!    that has exceeded a limit or failed has its verdict now, and its output is not checked.
 //!    The case of a problem that has barely missed its time runs again ([`timing`]).
 //! 4. **Check,** in one of four ways:
@@ -48,8 +49,8 @@
 //! `internal_error`, because a broken checker must not fail a right program. Such a case ends the job
 //! and decides its outcome even after an earlier failure, since the job was not judged completely.
 //!
-//! A sandbox that breaks is nobody's verdict at first. The executor tries again in another one, and
-//! blames the cluster only when its tries are used up.
+//! A sandbox that breaks is nobody's verdict at first. The task gets a second
+//! [try](crate::running::tries), and after that the node gives the attempt back to the ledger.
 //!
 //! The message of an outcome explains its cause to people. No code may depend on it.
 //!
@@ -57,18 +58,27 @@
 //!
 //! - Expected outputs and values, the checker and the model solution never enter the program's sandbox.
 //! - The output of a test case is not streamed, because the case may be hidden.
-//! - Results do not depend on how many cases run at once. [Spare slots](crate::spare) can run later
+//! - Results do not depend on how many cases run at once. [Spare slots](spare) can run later
 //!   cases early, but results are recorded in the order of the cases, and one that would have been
 //!   skipped counts as skipped.
 
-pub(crate) mod built_in;
-pub(crate) mod calls;
-pub(crate) mod cases;
-pub(crate) mod grader;
-pub(crate) mod interaction;
-pub(crate) mod judge;
-pub(crate) mod passes;
+mod built_in;
+mod calls;
+mod case_runner;
+mod cases;
+mod grader;
+mod interaction;
+mod judge;
+mod passes;
 mod pipes;
-pub(crate) mod solution;
-pub(crate) mod timing;
-pub(crate) mod unit_tests;
+mod solution;
+mod spare;
+mod summary;
+mod test_cases;
+mod timing;
+mod unit_tests;
+
+pub(crate) use self::calls::bytecode::Bytecode;
+pub use self::judge::checker_files;
+pub(crate) use self::test_cases::judge_test_cases;
+pub(crate) use self::unit_tests::judge_unit_tests;

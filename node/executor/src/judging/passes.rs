@@ -2,9 +2,15 @@
 //! them. Each has the input that the checker made in the one before.
 
 use bytes::Bytes;
-use quorun_ledger::job::{JobResult, JobSpec, Outcome, Reason};
+use quorun_ledger::job::{JobSpec, Outcome, Reason};
 
-use super::judge::{self, CheckResult};
+use super::judge::{self, CheckResult, CheckedRun};
+
+/// The step that follows a pass.
+pub(crate) enum AfterPass {
+    NextPass,
+    CaseEnds,
+}
 
 /// Passes of the current test case that have ended.
 #[derive(Debug, Default)]
@@ -26,24 +32,22 @@ impl Passes {
         self.input.as_ref()
     }
 
-    /// Ends a pass. Returns whether another one follows. If the checker asks for more passes
-    /// than the job allows, its result becomes an error.
-    pub(crate) fn ended(
-        &mut self,
-        result: &JobResult,
-        checked: Option<&mut CheckResult>,
-        spec: &JobSpec,
-    ) -> bool {
-        self.add(&result.outcome);
-        let Some(checked) = checked else { return false };
-        let Some(input) = checked.next_pass.take() else {
-            return false;
+    /// Ends a pass. If the checker asks for more passes than the job allows, its result becomes an
+    /// error.
+    pub(crate) fn end_pass(&mut self, run: &mut CheckedRun, spec: &JobSpec) -> AfterPass {
+        self.track_peaks(&run.result.outcome);
+        let Some(checked) = &mut run.check else {
+            return AfterPass::CaseEnds;
         };
+        let Some(input) = checked.next_pass.take() else {
+            return AfterPass::CaseEnds;
+        };
+
         self.ended += 1;
         let reason = match spec.passes {
             Some(allowed) if self.ended < allowed => {
                 self.input = Some(input);
-                return true;
+                return AfterPass::NextPass;
             }
             Some(allowed) => format!(
                 "pass {} was asked for, but the job has at most {allowed}",
@@ -56,20 +60,21 @@ impl Passes {
             checker_message: checked.checker_message.take(),
             ..CheckResult::failed(cause, reason)
         };
-        false
+        AfterPass::CaseEnds
     }
 
-    fn add(&mut self, outcome: &Outcome) {
+    fn track_peaks(&mut self, outcome: &Outcome) {
         self.cpu_us = self.cpu_us.max(outcome.cpu_us);
         self.wall_us = self.wall_us.max(outcome.wall_us);
         self.memory_kb = self.memory_kb.max(outcome.memory_kb);
     }
 
     /// Ends the test case. Its outcome gets the highest figures of all passes.
-    pub(crate) fn finish(&mut self, outcome: &mut Outcome) {
-        self.add(outcome);
-        (outcome.cpu_us, outcome.wall_us, outcome.memory_kb) =
-            (self.cpu_us, self.wall_us, self.memory_kb);
+    pub(crate) fn end_case(&mut self, outcome: &mut Outcome) {
+        self.track_peaks(outcome);
+        outcome.cpu_us = self.cpu_us;
+        outcome.wall_us = self.wall_us;
+        outcome.memory_kb = self.memory_kb;
         *self = Self::default();
     }
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use tokio::net::unix::pipe::Receiver;
 
-use crate::output_log::{OutputLog, Stream};
+use crate::attempt::output_log::{OutputLog, Stream};
 
 /// Capacity of a pipe in bytes, the most that Linux allows by default.
 const CAPACITY: usize = 1 << 20;

@@ -6,28 +6,28 @@
 use quorun_ledger::job::{Answers, JobResult, Party, Reason, Verdict};
 
 use super::calls::quote_up_to;
-use super::cases::{MAX_CASE_OUTPUT, is_over};
-use crate::task::Task;
+use super::cases::{MAX_CASE_OUTPUT, is_unjudged};
+use crate::running::task::Task;
 
-/// Takes the solution out of a task, and returns its run.
-pub(crate) fn take(task: &mut Task) -> Option<Task> {
+/// Takes the solution out of a task, and returns it as a task of its own.
+pub(crate) fn take_task(task: &mut Task) -> Option<Box<Task>> {
     let spec = task.spec.solution.take()?.answering(&task.spec);
     let language = task.solution.take()?;
-    Some(task.helper(*language, spec))
+    Some(Box::new(task.auxiliary(*language, spec)))
 }
 
 /// The solution's answers and failures for a task's cases, by their indices.
 #[derive(Debug, Default)]
-pub(crate) struct Supplied {
+pub(crate) struct SolutionAnswers {
     /// Beginnings of its answers.
     answered: Vec<(usize, String)>,
     /// Its verdicts where it has no answer.
     failed: Vec<(usize, Verdict)>,
 }
 
-impl Supplied {
+impl SolutionAnswers {
     /// Gives a task the expected values from the run of its solution.
-    pub(crate) fn to(task: &mut Task, run: &JobResult) -> Self {
+    pub(crate) fn fill_expected(task: &mut Task, run: &JobResult) -> Self {
         let file = run.output.files.first();
         let answers = file.and_then(|file| Answers::from_file(&file.content));
         let Answers(mut answers) = answers.unwrap_or_default();
@@ -48,14 +48,14 @@ impl Supplied {
         supplied
     }
 
-    /// Returns whether [`apply`](Self::apply) will change verdicts.
-    pub(crate) const fn overrules(&self) -> bool {
+    /// Returns whether [`add_to_result`](Self::add_to_result) will change verdicts.
+    pub(crate) const fn will_change_verdicts(&self) -> bool {
         !self.failed.is_empty()
     }
 
     /// Adds the answers to the result of the task. An input on which the solution has failed says
     /// nothing about the program, so that case keeps only its output.
-    pub(crate) fn apply(self, task: &Task, result: &mut JobResult) {
+    pub(crate) fn add_to_result(self, task: &Task, result: &mut JobResult) {
         for (index, answer) in self.answered {
             if let Some(case) = result.output.tests.get_mut(index) {
                 case.expected.get_or_insert(answer);
@@ -71,13 +71,13 @@ impl Supplied {
                 "the problem's own solution fails on this input ({}), so there is no expected value; check that the input meets the problem's constraints",
                 verdict.as_str()
             );
-            if !is_over(result.outcome.verdict) {
+            if !is_unjudged(result.outcome.verdict) {
                 let total = task.spec.tests.len();
                 result
                     .outcome
                     .fail(cause, format!("test {} of {total}: {message}", index + 1));
             }
-            if !is_over(case.outcome.verdict) {
+            if !is_unjudged(case.outcome.verdict) {
                 case.outcome.fail(cause, message);
                 case.checker = None;
             }

@@ -9,100 +9,139 @@ use quorun_warden::protocol::End;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::CancellationToken;
 
-use super::cases::is_over;
-use crate::quiet::Quiet;
-use crate::verdict::counted_wall_us;
+use super::cases::is_unjudged;
+use crate::running::program::RunParams;
+use crate::running::task::Task;
+use crate::running::verdict::counted_wall_us;
+use crate::running::work::CaseKind;
+use crate::sandboxes::run_lock::{Access, RunLock};
 
 /// Number of second runs of a job, and of those among them that fail or are not alone. They hold up the
 /// node.
 const MAX_SECOND_RUNS: u32 = 10;
 const MAX_IN_VAIN: u32 = 2;
 
-/// Returns the limits at which the program of a problem is stopped.
-pub(crate) fn with_margin(limits: Limits) -> Limits {
-    let margin = limits.cpu_ms.min(1000).max(limits.cpu_ms / 10);
-    Limits {
-        cpu_ms: limits.cpu_ms + margin,
-        wall_ms: limits.wall_ms + margin,
-        ..limits
-    }
+/// A time limit that a run has exceeded.
+struct Excess {
+    reason: Reason,
+    name: &'static str,
+    limit_ms: u64,
+    took_ms: u64,
 }
 
-/// Returns the limit that these times exceed: its reason and name, its value, and the time, in ms.
-fn exceeded(
-    cpu_us: u64,
-    wall_us: u64,
-    limits: &Limits,
-) -> Option<(Reason, &'static str, u64, u64)> {
-    let times = [
-        (Reason::CpuTime, "CPU", limits.cpu_ms, cpu_us.div_ceil(1000)),
-        (
-            Reason::WallTime,
-            "wall-clock",
-            limits.wall_ms,
-            wall_us.div_ceil(1000),
-        ),
-    ];
-    times.into_iter().find(|(_, _, limit, took)| took > limit)
+fn find_excess(cpu_us: u64, wall_us: u64, limits: &Limits) -> Option<Excess> {
+    let cpu = Excess {
+        reason: Reason::CpuTime,
+        name: "CPU",
+        limit_ms: limits.cpu_ms,
+        took_ms: cpu_us.div_ceil(1000),
+    };
+    let wall = Excess {
+        reason: Reason::WallTime,
+        name: "wall-clock",
+        limit_ms: limits.wall_ms,
+        took_ms: wall_us.div_ceil(1000),
+    };
+    [cpu, wall]
+        .into_iter()
+        .find(|time| time.took_ms > time.limit_ms)
 }
 
-/// Gives a run that has used its margin the verdict for that.
-pub(crate) fn enforce(outcome: &mut Outcome, limits: &Limits) {
-    if let Some((reason, name, limit, took)) = exceeded(outcome.cpu_us, outcome.wall_us, limits)
-        && !is_over(outcome.verdict)
-        && outcome.verdict != Verdict::MemoryLimit
-    {
-        let how = if outcome.exit_code.is_some() {
-            "ended"
-        } else {
-            "was stopped"
-        };
-        let message = format!("more than {limit} ms of {name} time: it {how} after {took} ms");
-        outcome.fail(Party::Program.failed(reason), message);
-    }
-}
-
-/// Second runs of a job.
+/// The margins and second runs of the cases on one slot.
 #[derive(Debug, Default)]
-pub(crate) struct SecondRuns {
+pub(crate) struct Timing {
+    /// The warden stops each run at its limits, and none is repeated.
+    lacks_margin: bool,
     /// The current run is a second one.
     is_second: bool,
-    count: u32,
+    second_runs: u32,
     in_vain: u32,
 }
 
-impl SecondRuns {
-    /// Waits until the next run may begin, as [`Quiet::enter`] does.
-    pub(crate) async fn enter(
+impl Timing {
+    /// Returns the timing of a task's cases. Only whole programs for a problem have a margin.
+    pub(crate) fn of(task: &Task, kind: CaseKind) -> Self {
+        Self {
+            lacks_margin: task.spec.problem.is_none() || kind == CaseKind::Calls,
+            ..Self::default()
+        }
+    }
+
+    /// Lets a run go past its limits, and keeps the program for a second one.
+    pub(crate) fn add_margin(&self, params: &mut RunParams) {
+        if self.lacks_margin {
+            return;
+        }
+        let limits = &mut params.limits;
+        let margin_ms = limits.cpu_ms.min(1000).max(limits.cpu_ms / 10);
+        limits.cpu_ms += margin_ms;
+        limits.wall_ms += margin_ms;
+        params.has_further_runs = true;
+    }
+
+    /// Waits until the next run may begin. A second run has the node to itself.
+    pub(crate) async fn lock_node(
         &mut self,
-        quiet: &Quiet,
+        run_lock: &RunLock,
         cancel: &CancellationToken,
     ) -> Option<OwnedSemaphorePermit> {
-        let permit = quiet.enter(self.is_second, cancel).await;
-        self.in_vain += u32::from(self.is_second && permit.is_none());
+        if !self.is_second {
+            return run_lock.acquire(Access::Shared, cancel).await;
+        }
+        let permit = run_lock.acquire(Access::Exclusive, cancel).await;
+        self.in_vain += u32::from(permit.is_none());
         permit
     }
 
     /// Returns why a run that has ended so is to be repeated, if it is.
-    pub(crate) fn reason(&mut self, end: &End, limits: &Limits) -> Option<String> {
+    pub(crate) fn reason_to_repeat(&mut self, end: &End, limits: &Limits) -> Option<String> {
         let End::Ran(report) = end else { return None };
-        let missed = exceeded(report.cpu_us, counted_wall_us(report, limits), limits);
+        let excess = find_excess(report.cpu_us, counted_wall_us(report, limits), limits);
         if std::mem::take(&mut self.is_second) {
-            self.count += 1;
-            self.in_vain += u32::from(missed.is_some() || report.limit.is_some());
-            return None;
-        }
-        if report.limit.is_some() || self.count >= MAX_SECOND_RUNS || self.in_vain >= MAX_IN_VAIN {
+            self.second_runs += 1;
+            self.in_vain += u32::from(excess.is_some() || report.limit.is_some());
             return None;
         }
 
-        let (_, name, _, took) = missed?;
+        let is_used_up = self.second_runs >= MAX_SECOND_RUNS || self.in_vain >= MAX_IN_VAIN;
+        if self.lacks_margin || is_used_up || report.limit.is_some() {
+            return None;
+        }
+        let Excess { name, took_ms, .. } = excess?;
         self.is_second = true;
-        Some(format!("took {took} ms of {name} time"))
+        Some(format!("took {took_ms} ms of {name} time"))
+    }
+
+    /// Gives a run that has used its margin the verdict for that.
+    pub(crate) fn enforce_limits(&self, outcome: &mut Outcome, limits: &Limits) {
+        if self.lacks_margin
+            || is_unjudged(outcome.verdict)
+            || outcome.verdict == Verdict::MemoryLimit
+        {
+            return;
+        }
+        let Some(excess) = find_excess(outcome.cpu_us, outcome.wall_us, limits) else {
+            return;
+        };
+
+        let how = match outcome.exit_code {
+            Some(_) => "ended",
+            None => "was stopped",
+        };
+        let message = format!(
+            "more than {} ms of {} time: it {how} after {} ms",
+            excess.limit_ms, excess.name, excess.took_ms
+        );
+        outcome.fail(Party::Program.failed(excess.reason), message);
+    }
+
+    /// Returns whether a run has gone on past its CPU limit.
+    pub(crate) const fn has_used_cpu_margin(&self, outcome: &Outcome, limits: &Limits) -> bool {
+        !self.lacks_margin && outcome.cpu_us > limits.cpu_ms * 1000
     }
 
     /// Ends a test case.
-    pub(crate) const fn finish(&mut self) {
+    pub(crate) const fn end_case(&mut self) {
         self.is_second = false;
     }
 }
@@ -113,12 +152,7 @@ mod tests {
 
     use super::*;
 
-    fn repeats(
-        runs: &mut SecondRuns,
-        limit: Option<LimitHit>,
-        cpu_ms: u64,
-        delayed_ms: u64,
-    ) -> bool {
+    fn repeats(runs: &mut Timing, limit: Option<LimitHit>, cpu_ms: u64, delayed_ms: u64) -> bool {
         let report = Report {
             limit,
             cpu_us: cpu_ms * 1000,
@@ -126,7 +160,7 @@ mod tests {
             wall_us: (2500 + delayed_ms) * 1000,
             ..Report::default()
         };
-        runs.reason(
+        runs.reason_to_repeat(
             &End::Ran(report),
             &Limits {
                 cpu_ms: 1000,
@@ -147,7 +181,7 @@ mod tests {
             (None, 600, 1900, false),
         ] {
             assert_eq!(
-                repeats(&mut SecondRuns::default(), limit, cpu_ms, delayed_ms),
+                repeats(&mut Timing::default(), limit, cpu_ms, delayed_ms),
                 expected,
                 "{limit:?}, {cpu_ms}"
             );
@@ -156,7 +190,7 @@ mod tests {
 
     #[test]
     fn second_runs_end_when_they_change_nothing() {
-        let mut runs = SecondRuns::default();
+        let mut runs = Timing::default();
         for second_ms in [900, 900, 900, 1100, 1100] {
             assert!(repeats(&mut runs, None, 1200, 0));
             assert!(!repeats(&mut runs, None, second_ms, 0));

@@ -5,9 +5,9 @@
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
-use crate::deadline::PULL_TIMEOUT;
-use crate::docker::{Build, Docker, NotShown, Parts};
-use crate::own_images::is_own;
+use crate::attempt::deadline::PULL_TIMEOUT;
+use crate::backends::docker::{Build, Docker, NotShown, Parts};
+use crate::backends::own_images::is_own;
 
 #[derive(Debug)]
 pub(super) struct ImageCache {

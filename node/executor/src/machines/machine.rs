@@ -21,13 +21,13 @@ use super::cells::WaitingKernel;
 use super::layers::Layer;
 use super::notice::Notice;
 use super::ready::Readiness;
-use crate::backend::Backend;
-use crate::backend_types::MachineSize;
-use crate::deadline::Step;
-use crate::files::{JobFiles, NewFile};
-use crate::health::Unavailable;
-use crate::pool::Pool;
-use crate::warden_client::Network;
+use crate::attempt::deadline::Step;
+use crate::attempt::files::{JobFiles, NewFile};
+use crate::backends::Backend;
+use crate::backends::types::MachineSize;
+use crate::backends::warden_client::Network;
+use crate::sandboxes::health::Unavailable;
+use crate::sandboxes::pool::Pool;
 
 /// Maximum time for a checkpoint or a restore.
 pub(super) const DISK_TIMEOUT: Duration = Duration::from_mins(15);

@@ -8,10 +8,10 @@ use std::collections::VecDeque;
 use quorun_ledger::Output;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::files::JobFiles;
-use crate::output_log::{OutputLog, Stream};
-use crate::task::OUTPUT_EXCESS;
-use crate::text;
+use crate::attempt::files::JobFiles;
+use crate::attempt::output_log::{OutputLog, Stream};
+use crate::attempt::text;
+use crate::running::request::OUTPUT_EXCESS;
 
 /// Size of the beginning that is kept of each stream of a run in the background, in bytes.
 pub const MAX_KEPT: u64 = 32 << 20;

@@ -17,9 +17,9 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::printed::Printed;
-use crate::deadline::Step;
-use crate::task::OUTPUT_EXCESS;
-use crate::verdict::overloaded;
+use crate::attempt::deadline::Step;
+use crate::running::request::OUTPUT_EXCESS;
+use crate::running::verdict::overloaded;
 
 pub(super) const SIGKILL: i32 = 9;
 const SIGXCPU: i32 = 24;

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::machine::Machine;
 use super::process::{Process, slow_down};
-use crate::deadline::Step;
+use crate::attempt::deadline::Step;
 
 /// Bounds of the pause between two tries, which grows with the wait.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(25);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// Report of a run. It is stored as JSON in the output file [`RESULT`](crate::kernel::RESULT), because
+/// Report of a run. It is stored as JSON in the output file [`RESULT`](crate::backends::kernel::RESULT), because
 /// its results can have megabytes.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]

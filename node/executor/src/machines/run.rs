@@ -25,11 +25,11 @@ use super::printed::{Excess, Printed};
 use super::process::{Process, Supervision, exited};
 use super::ready::Waited;
 use super::report::RunReport;
-use crate::backend_types::MachineSize;
-use crate::deadline::Step;
-use crate::input::{Interaction, window_size};
-use crate::output_log::{OutputLog, Stream};
-use crate::task::Task;
+use crate::attempt::deadline::Step;
+use crate::attempt::input::{Interaction, window_size};
+use crate::attempt::output_log::{OutputLog, Stream};
+use crate::backends::types::MachineSize;
+use crate::running::task::Task;
 
 /// Variables that Quorun adds to those of an image, unless the session sets them.
 const VARIABLES: [(&str, &str); 2] = [("PYTHONUNBUFFERED", "1"), ("MPLBACKEND", "Agg")];

@@ -21,14 +21,14 @@ use super::image_cache::ImageCache;
 use super::layers::for_jobs::{JobLayer, JobLayerSpec, unusable};
 use super::layers::{Layer, Layers};
 use super::machine::{Container, DISK_TIMEOUT, Listing, Machine, cause, within};
-use crate::backend::Backend;
-use crate::backend_types::{MachineKey, MachineSize};
-use crate::docker::{Build, Docker};
-use crate::files::JobFiles;
-use crate::health::{HealthState, Unavailable};
+use crate::attempt::files::JobFiles;
+use crate::backends::Backend;
+use crate::backends::docker::{Build, Docker};
+use crate::backends::own_images;
+use crate::backends::types::{MachineKey, MachineSize};
 use crate::options::Options;
-use crate::own_images;
-use crate::pool::Pool;
+use crate::sandboxes::health::{HealthState, Unavailable};
+use crate::sandboxes::pool::Pool;
 
 /// Maximum number of machines that wait, and the time for which each does.
 const SPARES: usize = 4;

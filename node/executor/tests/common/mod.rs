@@ -188,7 +188,11 @@ pub fn task(language: Language, source: impl Into<Bytes>) -> Task {
 pub async fn run(executor: &Executor, task: Task) -> JobResult {
     tokio::time::timeout(
         TIMEOUT,
-        executor.execute(task, JobStreams::default(), CancellationToken::new()),
+        executor.execute(
+            with_work(task),
+            JobStreams::default(),
+            CancellationToken::new(),
+        ),
     )
     .await
     .expect("the job came to an end")
@@ -197,7 +201,11 @@ pub async fn run(executor: &Executor, task: Task) -> JobResult {
 
 /// Runs a task that the executor must give back, and returns the reason.
 pub async fn given_back(executor: &Executor, task: Task) -> String {
-    let run = executor.execute(task, JobStreams::default(), CancellationToken::new());
+    let run = executor.execute(
+        with_work(task),
+        JobStreams::default(),
+        CancellationToken::new(),
+    );
     let ended = tokio::time::timeout(TIMEOUT, run).await;
     ended
         .expect("the job came to an end")
@@ -255,7 +263,7 @@ pub async fn run_watched(executor: &Executor, task: Task) -> (JobResult, Vec<Chu
         }
         all
     };
-    let job = executor.execute(task, streams, CancellationToken::new());
+    let job = executor.execute(with_work(task), streams, CancellationToken::new());
     let (result, chunks) = tokio::time::timeout(TIMEOUT, async { tokio::join!(job, collect) })
         .await
         .expect("the job came to an end");
@@ -386,4 +394,10 @@ fn log() {
         .with_env_filter(tracing_subscriber::EnvFilter::from_default_env())
         .with_test_writer()
         .try_init();
+}
+
+/// Sets the kind of work that follows from what a test has put into a task, as a worker does.
+pub fn with_work(mut task: Task) -> Task {
+    task.work = Work::of(&task.spec);
+    task
 }

@@ -182,7 +182,7 @@ macro_rules! judging {
                 let program = common::task(common::bash(), "echo on");
                 let task = judged(program, common::bash(), "sleep 600", &[("", None), ("", None)]);
                 let cancel = CancellationToken::new();
-                let job = executor.execute(task, JobStreams::default(), cancel.clone());
+                let job = executor.execute(common::with_work(task), JobStreams::default(), cancel.clone());
                 let stop = async {
                     // The program and its checker have a sandbox each. When both are busy, the
                     // checker is about to run.

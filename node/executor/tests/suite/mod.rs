@@ -416,7 +416,7 @@ macro_rules! suite {
                 let (streams, mut chunks) = common::followed();
                 let cancel = CancellationToken::new();
                 let task = common::task(common::bash(), "echo started; sleep 600");
-                let job = executor.execute(task, streams, cancel.clone());
+                let job = executor.execute(common::with_work(task), streams, cancel.clone());
                 let stop = async {
                     let chunk = common::next_output(&mut chunks).await.expect("the program prints");
                     assert_eq!(chunk.data, &b"started\n"[..]);
@@ -444,7 +444,7 @@ macro_rules! suite {
                 let task = common::task(common::bash(), "echo started; sleep 600");
                 let handle = executor.clone();
                 let job = tokio::spawn(async move {
-                    handle.execute(task, streams, CancellationToken::new()).await
+                    handle.execute(common::with_work(task), streams, CancellationToken::new()).await
                 });
                 common::next_output(&mut chunks).await.expect("the program prints");
                 job.abort();
@@ -748,7 +748,7 @@ macro_rules! suite {
                     sizes: common::no_size(),
                 };
                 streams.interaction = Some(interaction);
-                let job = executor.execute(task, streams, CancellationToken::new());
+                let job = executor.execute(common::with_work(task), streams, CancellationToken::new());
                 let talk = async {
                     let mut seen = String::new();
                     // Each input is sent only after the previous one was answered.
@@ -797,7 +797,7 @@ macro_rules! suite {
                     sizes: common::no_size(),
                 };
                 streams.interaction = Some(interaction);
-                let job = executor.execute(task, streams, CancellationToken::new());
+                let job = executor.execute(common::with_work(task), streams, CancellationToken::new());
                 let talk = async {
                     common::next_output(&mut chunks).await.expect("it runs");
                     // Sends more than may be in transit, until the writer is blocked. A signal
@@ -840,7 +840,7 @@ macro_rules! suite {
                     .to_vec();
                 let (streams, mut reader) = common::followed();
                 let result = executor
-                    .execute(task, streams, CancellationToken::new())
+                    .execute(common::with_work(task), streams, CancellationToken::new())
                     .await
                     .unwrap();
                 let mut received = Vec::new();
@@ -885,7 +885,7 @@ macro_rules! suite {
                 let mut task = common::task(common::python(), source);
                 task.spec.terminal = Some(size(12, 34));
                 streams.interaction = Some(interaction);
-                let job = executor.execute(task, streams, CancellationToken::new());
+                let job = executor.execute(common::with_work(task), streams, CancellationToken::new());
                 let talk = async {
                     to_stdin.send(Bytes::from("typed\n")).await.unwrap();
                     drop(to_stdin);
@@ -907,7 +907,7 @@ macro_rules! suite {
                 assert!(result.output.stderr.is_empty(), "{result:?}");
                 assert_eq!(result.outcome.exit_code, Some(0));
                 let plain = common::task(common::python(), source);
-                let result = executor.execute(plain, JobStreams::default(), CancellationToken::new()).await;
+                let result = executor.execute(common::with_work(plain), JobStreams::default(), CancellationToken::new()).await;
                 common::assert_prints(&result.unwrap(), b"[False, False, False]\nnone\n");
             });
         }

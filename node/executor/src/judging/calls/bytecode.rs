@@ -10,8 +10,8 @@ use bytes::Bytes;
 use quorun_languages::python_bytecode;
 use quorun_ledger::job::{JobResult, Verdict};
 
-use crate::judging::cases::is_over;
-use crate::task::Task;
+use crate::judging::cases::is_unjudged;
+use crate::running::task::Task;
 
 /// Maximum number of compiled harnesses. Further ones start from their source.
 const MAX_HARNESSES: usize = 64;
@@ -55,12 +55,12 @@ impl Bytecode {
             return None;
         }
         let spec = python_bytecode::compiler(&task.language, &task.spec)?;
-        Some(Box::new(task.helper(task.language.clone(), spec)))
+        Some(Box::new(task.auxiliary(task.language.clone(), spec)))
     }
 
     /// Keeps the result of the [`compiler`](Self::compiler) of a task.
     pub(crate) fn keep(&self, task: &Task, JobResult { outcome, output }: JobResult) {
-        if !is_over(outcome.verdict)
+        if !is_unjudged(outcome.verdict)
             && let Some(key) = key(task)
         {
             let is_whole = outcome.verdict == Verdict::Accepted && !output.stdout_truncated;

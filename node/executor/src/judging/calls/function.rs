@@ -13,8 +13,8 @@ use tokio_util::sync::CancellationToken;
 use super::{MAX_QUOTE, broken_test, quote, quote_up_to};
 use crate::judging::built_in;
 use crate::judging::judge::{CheckResult, Judge, Pass, can_judge};
-use crate::sandboxes::RunResult;
-use crate::task::Task;
+use crate::running::task::Task;
+use crate::running::tries::EarlyEnd;
 
 /// Maximum size of a record with a signature, in bytes.
 const MAX_RECORD: u64 = 128 << 20;
@@ -54,12 +54,8 @@ impl<'a> Function<'a> {
         })
     }
 
-    async fn read(&self, content: &Content) -> Result<Bytes, RunResult> {
-        self.task
-            .files
-            .read(content)
-            .await
-            .map_err(RunResult::Retry)
+    async fn read(&self, content: &Content) -> Result<Bytes, EarlyEnd> {
+        self.task.files.read(content).await.map_err(EarlyEnd::Retry)
     }
 
     /// Works on values of this total length without blocking other tasks.
@@ -67,16 +63,16 @@ impl<'a> Function<'a> {
         &self,
         length: usize,
         work: impl FnOnce(&CaseFormat) -> T + Send + 'static,
-    ) -> Result<T, RunResult> {
+    ) -> Result<T, EarlyEnd> {
         let format = Arc::clone(&self.format);
         let done = built_in::compute(length, move || work(&format)).await;
         done.ok_or_else(|| {
-            RunResult::Retry("the values of a case could not be converted".to_owned())
+            EarlyEnd::Retry("the values of a case could not be converted".to_owned())
         })
     }
 
     /// Returns what the harness reads for a case.
-    pub(super) async fn input(&self, case: &TestCase) -> Result<Content, RunResult> {
+    pub(super) async fn input(&self, case: &TestCase) -> Result<Content, EarlyEnd> {
         if self.format.interface().is_none() {
             return Ok(case.stdin.clone());
         }
@@ -87,7 +83,7 @@ impl<'a> Function<'a> {
         {
             Ok(input) => Ok(input.into()),
             // The node that accepted the case has validated it.
-            Err(_) => Err(RunResult::finished(JobResult::internal_error(
+            Err(_) => Err(EarlyEnd::finished(JobResult::internal_error(
                 "the arguments do not fit the signature on this node",
             ))),
         }
@@ -108,7 +104,7 @@ impl<'a> Function<'a> {
     pub(super) async fn invalid_arguments(
         &self,
         case: &TestCase,
-    ) -> Result<Option<CheckResult>, RunResult> {
+    ) -> Result<Option<CheckResult>, EarlyEnd> {
         if case.stdin.stored().is_none() || self.format.interface().is_some() {
             return Ok(None);
         }
@@ -124,7 +120,7 @@ impl<'a> Function<'a> {
         mut record: Bytes,
         judge: Option<&mut Judge<'_>>,
         cancel: &CancellationToken,
-    ) -> Result<CheckResult, RunResult> {
+    ) -> Result<CheckResult, EarlyEnd> {
         let case = pass.case;
         let wrong = |message, reason: &Bytes| explained(case, Cause::WRONG_ANSWER, message, reason);
         let invalid = match self.format.interface() {
@@ -192,7 +188,7 @@ impl<'a> Function<'a> {
         arguments: Bytes,
         expected: &Content,
         result: Bytes,
-    ) -> Result<CheckResult, RunResult> {
+    ) -> Result<CheckResult, EarlyEnd> {
         let mut expected = self.read(expected).await?;
         let tolerance = self.calls.tolerance.get();
         let depths = self.calls.unordered_depths();

@@ -49,11 +49,11 @@ use quorun_warden::protocol::Collect;
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::function::{Function, Shown};
-use super::cases::{Cases, beginning, is_over};
-use super::judge::{CheckResult, Judge, Pass};
-use crate::program::RunParams;
-use crate::sandboxes::RunResult;
-use crate::task;
+use super::cases::{Cases, beginning, is_unjudged};
+use super::judge::{CheckResult, CheckedRun, Judge, Pass};
+use crate::running::program::RunParams;
+use crate::running::request;
+use crate::running::tries::EarlyEnd;
 
 const RECORDS: &str = "__quorun__/records";
 const PROOFS: &str = "__quorun__/proofs";
@@ -80,9 +80,9 @@ pub(crate) struct Batch<'a> {
 }
 
 /// The cases that a run has decided.
-pub(crate) struct Decided {
+pub(crate) struct CheckedBatch {
     /// Their results, from the first case of the run on.
-    pub(crate) results: Vec<(JobResult, Option<CheckResult>)>,
+    pub(crate) results: Vec<CheckedRun>,
     /// True if the process ended during the case behind them, which therefore runs again.
     pub(crate) interrupts_next: bool,
 }
@@ -131,11 +131,11 @@ impl<'a> Batch<'a> {
                 .sum(),
             None => 0,
         };
-        task::compared_bytes(&self.all.task().spec.limits, expected)
+        request::compared_bytes(&self.all.task().spec.limits, expected)
     }
 
     /// Turns the parameters of the first case's run into those of the batch.
-    pub(crate) async fn adapt(&self, params: &mut RunParams) -> Result<(), RunResult> {
+    pub(crate) async fn add_calls(&self, params: &mut RunParams) -> Result<(), EarlyEnd> {
         let mut inputs = Vec::new();
         for case in self.cases {
             inputs.push(match self.all.function() {
@@ -166,19 +166,22 @@ impl<'a> Batch<'a> {
     }
 
     /// Returns what a run has decided.
-    pub(crate) async fn results(
+    pub(crate) async fn check_records(
         &self,
         mut run: JobResult,
         judge: &mut Option<Judge<'_>>,
         cancel: &CancellationToken,
-    ) -> Result<Decided, RunResult> {
+    ) -> Result<CheckedBatch, EarlyEnd> {
         let file = run.output.files.pop().unwrap_or_default();
         // A failure belongs to the last case at the latest.
         let most = match run.outcome.verdict {
             Verdict::Accepted => self.cases.len(),
-            verdict if is_over(verdict) => {
-                return Ok(Decided {
-                    results: vec![(run, None)],
+            verdict if is_unjudged(verdict) => {
+                return Ok(CheckedBatch {
+                    results: vec![CheckedRun {
+                        result: run,
+                        check: None,
+                    }],
                     interrupts_next: false,
                 });
             }
@@ -204,8 +207,11 @@ impl<'a> Batch<'a> {
                 }
                 None => self.check_assertion(n, record),
             };
-            let ends_job = is_over(checked.verdict);
-            results.push((self.take_share(&mut run), Some(checked)));
+            let ends_job = is_unjudged(checked.verdict);
+            results.push(CheckedRun {
+                result: self.take_share(&mut run),
+                check: Some(checked),
+            });
             if ends_job {
                 break;
             }
@@ -219,14 +225,17 @@ impl<'a> Batch<'a> {
             let raised = exception.and_then(|text| raised(&self.cases[0], &run.outcome, &text));
             let checked =
                 raised.or_else(|| self.without_record(run.outcome.verdict, file.truncated));
-            results.push((run, checked));
+            results.push(CheckedRun {
+                result: run,
+                check: checked,
+            });
         }
         if let Some(function) = self.all.function()
             && let Some(fault) = function.invalid_arguments(&self.cases[0]).await?
         {
-            results[0].1 = Some(fault);
+            results[0].check = Some(fault);
         }
-        Ok(Decided {
+        Ok(CheckedBatch {
             results,
             interrupts_next,
         })

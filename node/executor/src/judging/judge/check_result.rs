@@ -249,9 +249,9 @@ mod tests {
     use super::*;
 
     impl CheckResult {
-        /// Like [`assert_recoverable`](crate::verdict::tests::assert_recoverable) for an outcome.
+        /// Like [`assert_recoverable`](crate::running::verdict::tests::assert_recoverable) for an outcome.
         pub(crate) fn assert_recoverable(&self) {
-            crate::verdict::tests::assert_recoverable(&Outcome {
+            crate::running::verdict::tests::assert_recoverable(&Outcome {
                 recorded_cause: self.cause,
                 message: self.message.clone(),
                 ..Outcome::without_run(self.verdict, "")

@@ -6,8 +6,10 @@ use quorun_ledger::job::{JobResult, OutputFile, Party, Points, Reason, Score};
 use quorun_ledger::{Content, SourceFile};
 use quorun_warden::protocol::Collect;
 
+use super::CHECKER_FEEDBACK;
 use super::check_result::{CheckResult, exit_code, printed_message, truncated};
-use crate::task::{CHECKER_FEEDBACK, Task, compared_bytes};
+use crate::running::request::compared_bytes;
+use crate::running::task::Task;
 
 /// Content of the feedback folder. It is kept between the passes of a test case.
 #[derive(Debug, Default)]

@@ -9,5 +9,71 @@ mod grading;
 mod round;
 mod run;
 
-pub(crate) use self::grading::Grading;
-pub(crate) use self::round::{Round, refusal};
+use quorun_languages::frameworks::Runner;
+use quorun_ledger::job::JobResult;
+use tokio_util::sync::CancellationToken;
+
+use self::grading::Grading;
+use self::round::{Round, refusal};
+use crate::running::runner::ProgramRunner;
+use crate::running::task::Task;
+use crate::sandboxes::health::Unavailable;
+
+/// Judges a task by its unit tests.
+pub(crate) async fn judge_unit_tests(
+    runner: &ProgramRunner,
+    task: Task,
+    cancel: &CancellationToken,
+) -> Result<JobResult, Unavailable> {
+    let Some(tests) = task.spec.checker.unit_tests() else {
+        return Ok(JobResult::internal_error("the task lacks unit tests"));
+    };
+    let framework = match Runner::choose(&task.language, tests) {
+        Ok(framework) => framework,
+        Err(fault) => return Ok(refusal(&fault)),
+    };
+
+    let rounds = Round::all(&task, tests, framework);
+    let mut result = run_rounds(runner, rounds, Grading::new(tests), cancel).await?;
+    result.output.framework = Some(framework.name().into());
+    Ok(result)
+}
+
+async fn run_rounds(
+    runner: &ProgramRunner,
+    rounds: Vec<Round<'_>>,
+    mut grading: Grading<'_>,
+    cancel: &CancellationToken,
+) -> Result<JobResult, Unavailable> {
+    for round in rounds {
+        let (whole, left_out) = match round.whole() {
+            Ok(prepared) => prepared,
+            Err(error) => {
+                grading.reject(&error);
+                break;
+            }
+        };
+        let run = round.read(runner.run_unwatched(&whole, cancel).await?);
+
+        // A run without the submission shows whether the tests themselves are broken.
+        if let Some(control) = round.control(&run) {
+            let control = runner.run_unwatched(&control, cancel).await?;
+            if let Some(refusal) = round.refusal(&run, control) {
+                return Ok(refusal);
+            }
+        }
+
+        // If the files do not load together, each gets a run of its own.
+        let mut parts = Vec::new();
+        for part in round.parts(&run, &left_out) {
+            let result = runner.run_unwatched(&part.task, cancel).await?;
+            parts.push((part, round.read(result)));
+        }
+
+        grading.add(run.with_parts(parts), left_out, round.is_hidden);
+        if grading.is_settled() {
+            break;
+        }
+    }
+    Ok(grading.finish())
+}

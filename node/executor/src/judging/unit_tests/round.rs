@@ -3,10 +3,11 @@
 use quorun_languages::TooLarge;
 use quorun_languages::frameworks::{Fault, Runner};
 use quorun_ledger::SourceFile;
-use quorun_ledger::job::{JobResult, Outcome, Output, TestCase, TestResult, UnitTests, Verdict};
+use quorun_ledger::job::{JobResult, Outcome, Output, TestCase, TestResult, UnitTests};
 
 use super::run::{Part, Run};
-use crate::task::Task;
+use crate::judging::cases::is_unjudged;
+use crate::running::task::Task;
 
 /// Maximum number of test files that get runs of their own.
 const MAX_PARTS: usize = 16;
@@ -65,7 +66,7 @@ impl<'a> Round<'a> {
     pub(crate) fn control(&self, run: &Run) -> Option<Task> {
         // The visible files may be only helpers, so the next round decides.
         let is_early = !self.is_last && !run.report.has_success();
-        if is_early || has_no_verdict(&run.outcome) || !self.runner.is_doubtful(&run.report) {
+        if is_early || is_unjudged(run.outcome.verdict) || !self.runner.is_doubtful(&run.report) {
             return None;
         }
         Some(
@@ -76,7 +77,7 @@ impl<'a> Round<'a> {
 
     /// Returns the job's result, if the control run shows that the submission cannot get a score.
     pub(crate) fn refusal(&self, run: &Run, control: JobResult) -> Option<JobResult> {
-        if has_no_verdict(&control.outcome) {
+        if is_unjudged(control.outcome.verdict) {
             return Some(JobResult {
                 outcome: control.outcome,
                 output: Output::default(),
@@ -154,9 +155,4 @@ pub(crate) fn refusal(fault: &Fault) -> JobResult {
         outcome: Outcome::failed(fault.cause(), fault.to_string()),
         output: Output::default(),
     }
-}
-
-/// Returns whether an outcome says nothing about the program that was run.
-const fn has_no_verdict(outcome: &Outcome) -> bool {
-    matches!(outcome.verdict, Verdict::InternalError | Verdict::Cancelled)
 }

@@ -8,7 +8,7 @@ use quorun_languages::frameworks::Declared;
 use quorun_languages::frameworks::report::{End, Report, ReportedTest};
 use quorun_ledger::job::{Outcome, Output, Verdict};
 
-use crate::task::Task;
+use crate::running::task::Task;
 
 /// The result of a task that prints a report.
 pub(crate) struct Run {

@@ -15,8 +15,8 @@ use quorun_warden::checkpoint::{
 use tar::{EntryType, Header};
 
 use super::renames;
-use crate::docker::layers::{END_OF_TAR, padding};
-use crate::files::{JobFiles, Pieces};
+use crate::attempt::files::{JobFiles, Pieces};
+use crate::backends::docker::layers::{END_OF_TAR, padding};
 use crate::machines::machine::Listing;
 
 /// Maximum size of the records of a checkpoint that gets a layer, in bytes.

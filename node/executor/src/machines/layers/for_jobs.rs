@@ -22,10 +22,10 @@ use tokio::task::spawn_blocking;
 use super::archive::{self, Chunks};
 use super::tree::Tree;
 use super::{Costs, Layer, Layers};
-use crate::docker::{Build, Docker, NotShown};
-use crate::files::JobFiles;
+use crate::attempt::files::JobFiles;
+use crate::backends::docker::{Build, Docker, NotShown};
 use crate::machines::machine::{DISK_TIMEOUT, Listing, within};
-use crate::task::Task;
+use crate::running::task::Task;
 
 /// Variables that describe the user of a build, which jobs do not have.
 const USER_VARIABLES: [&str; 4] = ["HOME", "LOGNAME", "TMPDIR", "USER"];

@@ -22,7 +22,7 @@ use quorun_ledger::checkpoint::Checkpoint;
 use self::archive::Plan;
 use super::machine::{DISK_TIMEOUT, Listing, within};
 use super::supply::MachineSpec;
-use crate::docker::Docker;
+use crate::backends::docker::Docker;
 
 /// Bytes of content that take as long to restore as one byte of records. A path has about 100 of those.
 const RECORD_COST: u64 = 200;

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use quorun_warden::checkpoint::{Extent, FOLDER, Inode, LINK, REGULAR, Record, State, TYPE, split};
 
 use super::archive::{HARD_LINK, Plan};
-use crate::docker::layers::END_OF_TAR;
+use crate::backends::docker::layers::END_OF_TAR;
 use crate::machines::machine::Listing;
 
 /// Mount points of a sandbox, and files that the engine reads or writes before it gives up its rights.

@@ -1,0 +1,64 @@
+//! The warden's program, embedded in the node.
+
+use std::io::{self, Write as _};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use quorun_warden::protocol::machine::KERNEL_MARK;
+
+use crate::backends::kernel;
+
+/// The statically linked program, built for the node's target architecture.
+pub(crate) static PROGRAM: LazyLock<&[u8]> = LazyLock::new(|| {
+    // The suites are built without optimization, but must attack and time the published warden.
+    #[cfg(debug_assertions)]
+    if let Some(path) = std::env::var_os("QUORUN_TEST_WARDEN") {
+        return std::fs::read(path).expect("read QUORUN_TEST_WARDEN").leak();
+    }
+    include_bytes!(concat!(env!("OUT_DIR"), "/quorun-warden.bin"))
+});
+
+/// Short hash that identifies this version of the program, and of the kernel beside it.
+pub(crate) static HASH: LazyLock<String> = LazyLock::new(|| {
+    let mut hasher = blake3::Hasher::new();
+    for (_, source) in kernel::beside_warden() {
+        hasher.update(source);
+    }
+    hasher.update(&PROGRAM).finalize().to_hex()[..16].to_owned()
+});
+
+/// Writes the program and the kernel to a folder of this machine. Returns the program's path.
+pub(crate) fn install(folder: &Path) -> io::Result<PathBuf> {
+    std::fs::create_dir_all(folder.join(KERNEL_MARK))?;
+    let program = folder.join(format!("quorun-warden-{}", *HASH));
+    if std::fs::read(&program).ok().as_deref() != Some(*PROGRAM) {
+        let unfinished = program.with_extension(format!("new-{}", std::process::id()));
+        let mut file = std::fs::File::create(&unfinished)?;
+        file.write_all(*PROGRAM)?;
+        file.set_permissions(std::fs::Permissions::from_mode(0o755))?;
+        // Synced before the rename, so that a file with the final name is complete even after a
+        // power failure.
+        file.sync_all()?;
+        drop(file);
+        std::fs::rename(&unfinished, &program)?;
+    }
+    kernel::beside_warden()
+        .try_for_each(|(name, source)| std::fs::write(folder.join(name), source))?;
+    Ok(program)
+}
+
+/// Starts an installed program, and repeats that while its file is busy. If another thread has forked
+/// during [`install`], that child briefly holds a copy of the descriptor that wrote the file.
+pub(crate) fn spawn<T>(mut start: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    for _ in 0..50 {
+        match start() {
+            Err(error) if error.kind() == io::ErrorKind::ExecutableFileBusy => {
+                std::thread::sleep(Duration::from_millis(10));
+            }
+            started => return started,
+        }
+    }
+    start()
+}

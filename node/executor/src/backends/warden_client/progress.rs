@@ -1,0 +1,122 @@
+//! State of a run, as far as the warden has reported it.
+
+use quorun_ledger::job::OutputFile;
+use quorun_warden::protocol::{self, End, Event, Report, StepKind};
+
+use super::output_files::OutputFiles;
+use super::{SandboxError, unexpected};
+use crate::attempt::cpu_meter;
+use crate::attempt::output_log::{OutputLog, Stream};
+
+/// Events that a warden reported for a run.
+#[derive(Debug)]
+pub(crate) struct Transcript {
+    /// Report and output of the compile step.
+    pub(crate) compile: Option<Compiled>,
+    /// Result of the request to hold an archive of the box, with the reason if the warden refused.
+    /// `None` if there was no such request.
+    pub(crate) held: Option<Result<(), String>>,
+    /// The program ran in an interpreter that was started in advance.
+    pub(crate) zygote: bool,
+    /// The program was forked from a template.
+    pub(crate) forked: bool,
+    /// The requested output files.
+    pub(crate) files: Vec<OutputFile>,
+    /// End of the run.
+    pub(crate) end: End,
+}
+
+/// Report and output of a compile step.
+#[derive(Debug, Default)]
+pub(crate) struct Compiled {
+    pub(crate) report: Report,
+    pub(crate) stdout: Vec<u8>,
+    pub(crate) stderr: Vec<u8>,
+}
+
+/// State of a run, according to the events received so far.
+#[derive(Default)]
+pub(super) struct RunProgress {
+    pub(super) started: bool,
+    pub(super) compiled: bool,
+    pub(super) compile: Compiled,
+    pub(super) held: Option<Result<(), String>>,
+    pub(super) zygote: bool,
+    pub(super) forked: bool,
+    pub(super) files: OutputFiles,
+}
+
+impl RunProgress {
+    pub(super) async fn handle_event(
+        &mut self,
+        event: Event,
+        output: &OutputLog,
+    ) -> Result<Option<End>, SandboxError> {
+        match event {
+            Event::Started { zygote, forked, .. } => {
+                self.started = true;
+                self.zygote |= zygote;
+                self.forked |= forked;
+            }
+            Event::Output {
+                step: StepKind::Compile,
+                stream,
+                data,
+                ..
+            } => match stream {
+                protocol::Stream::Stdout => self.compile.stdout.extend(data),
+                protocol::Stream::Stderr => self.compile.stderr.extend(data),
+            },
+            Event::Output {
+                step: StepKind::Run,
+                stream,
+                offset,
+                data,
+            } => {
+                let stream = Stream::from(stream);
+                if offset != output.len(stream) {
+                    return Err(SandboxError::Unexpected(format!(
+                        "{stream:?} from byte {offset} after byte {}",
+                        output.len(stream)
+                    )));
+                }
+                output.push(stream, &data);
+            }
+            Event::CompileDone(report) => {
+                cpu_meter::add(report.cpu_us);
+                self.compile.report = report;
+                self.compiled = true;
+            }
+            Event::File {
+                index,
+                found,
+                size,
+                data,
+            } => self.files.receive(index, found, size, data).await?,
+            Event::Held { refused } => self.held = Some(refused.map_or(Ok(()), Err)),
+            Event::Done(end) => {
+                if let End::Ran(report) = &end {
+                    cpu_meter::add(report.cpu_us);
+                    let truncated = [
+                        (report.stdout_truncated, Stream::Stdout),
+                        (report.stderr_truncated, Stream::Stderr),
+                    ];
+                    for (_, stream) in truncated.into_iter().filter(|(cut, _)| *cut) {
+                        output.cut(stream);
+                    }
+                }
+                return Ok(Some(end));
+            }
+            event @ (Event::Ready(_)
+            | Event::Clean { .. }
+            | Event::Fed { .. }
+            | Event::Wanted
+            | Event::Busy { .. }
+            | Event::StdoutClosed
+            | Event::Delayed { .. }
+            | Event::Network(_)
+            | Event::Archive { .. }) => return Err(unexpected(&event)),
+        }
+        Ok(None)
+    }
+}
