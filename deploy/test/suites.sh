@@ -141,7 +141,7 @@ run_long_steps() { # PROGRAM
     if wants cluster; then
         step "cluster: chaos finds the planted bugs" cargo run --locked -p quorun-tests --bin chaos -- --validate
         step "cluster: the simulation finds the planted bugs" \
-            cargo test --locked --package=quorun-{features,sessions} --features quorun-sessions/bugs --lib simulation::planted
+            cargo test --locked --package=quorun-{features,sessions} --features quorun-sessions/bugs --test simulation planted::
     fi
 }
 

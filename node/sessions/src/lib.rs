@@ -32,7 +32,7 @@
 //! - `archive` reads the files in a checkpoint.
 //! - `dockerfile`, `policy`, `step` and `error` need no I/O.
 //!
-//! The tests in `simulation` run the engine and the host on a simulated network.
+//! The tests in `tests/simulation` run the engine and the host on a simulated network.
 
 mod archive;
 mod dockerfile;
@@ -43,8 +43,6 @@ mod image_holds;
 mod policy;
 mod released;
 mod service;
-#[cfg(test)]
-mod simulation;
 mod step;
 
 pub use archive::{Archive, Entry, PIECE};

@@ -16,6 +16,8 @@
 //! same faults at the same times and nearly the same history, but may differ in single messages.
 //! Repeat a failed seed a few times.
 
+#![allow(clippy::unwrap_used)]
+
 mod background;
 mod client;
 mod cluster;

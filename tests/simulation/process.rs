@@ -33,6 +33,7 @@ use quorun_engine::worker::{self, Worker};
 use quorun_executor::{Executor, Kind, Labels, Options};
 use quorun_files::FileStore;
 use quorun_ledger::{Event, Language, Limits, NodeId};
+use quorun_sessions::{Host, HostParts};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -40,7 +41,6 @@ use super::client;
 use super::executor::RecordingExecutor;
 use super::history::{Seen, Shared};
 use super::node::{LANGUAGE, Node, PORT, RESERVE_MIB};
-use crate::host::{Host, HostParts};
 
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 const FILE_LIMITS: FileLimits = FileLimits {
