@@ -22,7 +22,8 @@ pub(super) fn complete<S: Store>(
     max_bytes: Option<u64>,
 ) -> Result<Reply, StoreError> {
     let job = tx.view().job(id)?;
-    let had_slot = settle_slot(tx, id, attempt, node)?;
+    let had_slot = release_slot(tx, id, attempt, node)?;
+
     // The job was cancelled while it ran. Only the first report finds the slot.
     if had_slot
         && let Some(job) = &job
@@ -30,8 +31,12 @@ pub(super) fn complete<S: Store>(
     {
         usage::count_cpu(tx, job, result.used_cpu_us())?;
     }
+
+    // The worker has uploaded these before its report. Those that get no record, as those of a
+    // stale attempt, are discarded below.
     let files = result.output.files.iter();
     let uploaded: Vec<_> = files.filter_map(|file| file.stored).collect();
+
     let completion = match job {
         Some(job) if is_current(&job, attempt, node) => {
             runs::limit_output(tx, &job, &mut result.output)?;
@@ -42,13 +47,15 @@ pub(super) fn complete<S: Store>(
             Completion::Committed
         }
         Some(job) if is_repeated(&job, attempt, node, &result) => Completion::Committed,
-        _ => fenced(tx),
+        _ => fence_report(tx),
     };
+
     identity::discard_unrecorded(tx, &uploaded)?;
     Ok(Reply::Completed(completion))
 }
 
-fn fenced<S>(tx: &mut Transaction<S>) -> Completion {
+/// Counts a report that is ignored because its attempt is no longer the job's current one.
+fn fence_report<S>(tx: &mut Transaction<S>) -> Completion {
     tx.counters.fenced += 1;
     Completion::Fenced
 }
@@ -68,26 +75,28 @@ pub(super) fn give_back<S: Store>(
     })
 }
 
-/// Ends an attempt without a result. `next` gets the job if the attempt was its current one.
+/// Ends an attempt without a result. `on_current` gets the job if the attempt was its current one.
 pub(super) fn take_back<S: Store>(
     tx: &mut Transaction<S>,
     id: JobId,
     attempt: u32,
     node: NodeId,
-    next: impl FnOnce(&mut Transaction<S>, Job) -> Result<(), StoreError>,
+    on_current: impl FnOnce(&mut Transaction<S>, Job) -> Result<(), StoreError>,
 ) -> Result<Reply, StoreError> {
     let job = tx.view().job(id)?;
-    settle_slot(tx, id, attempt, node)?;
+    release_slot(tx, id, attempt, node)?;
     let completion = match job {
         Some(job) if is_current(&job, attempt, node) => {
-            next(tx, job)?;
+            on_current(tx, job)?;
             Completion::Committed
         }
-        _ => fenced(tx),
+        _ => fence_report(tx),
     };
     Ok(Reply::Completed(completion))
 }
 
+/// Returns whether the job still waits for this attempt. A node that was declared lost may go on
+/// running an older one, whose result must not count.
 fn is_current(job: &Job, attempt: u32, node: NodeId) -> bool {
     #[cfg(feature = "bugs")]
     if crate::bugs::Bug::StaleAttempt.is_on() {
@@ -111,7 +120,7 @@ fn is_repeated(job: &Job, attempt: u32, node: NodeId, result: &JobResult) -> boo
 
 /// Frees the slot of an attempt that its worker has reported, even if the job was cancelled
 /// meanwhile. Returns whether the attempt had one.
-fn settle_slot<S: Store>(
+fn release_slot<S: Store>(
     tx: &mut Transaction<S>,
     id: JobId,
     attempt: u32,

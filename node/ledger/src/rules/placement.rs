@@ -33,58 +33,75 @@ use super::{jobs, runs, turns};
 /// Maximum number of jobs that one batch passes over because they wait for another node.
 const MAX_PASSED: usize = 256;
 
+/// Assigns queued jobs until no free node among the `eligible` ones can run another.
 pub(super) fn place<S: Store>(
     tx: &mut Transaction<S>,
     eligible: &BTreeSet<NodeId>,
 ) -> Result<(), StoreError> {
     let mut heads: Option<Vec<Head>> = None;
     // The jobs that have just been assigned, moved or passed over.
-    let mut served = Vec::new();
-    let mut passed = 0;
-    while tx.counters.queued > 0 && passed < MAX_PASSED {
+    let mut stale_heads = Vec::new();
+    let mut passed_over = 0;
+    while tx.counters.queued > 0 && passed_over < MAX_PASSED {
         let free: Vec<&Node> = free_nodes(tx, eligible).collect();
         if free.is_empty() {
             return Ok(());
         }
+
+        // The queue is read only now, so a full cluster does not pay for it.
         let heads = match &mut heads {
             Some(heads) => heads,
             None => heads.insert(read_heads(tx, eligible)?),
         };
-        for id in served.drain(..) {
+        for id in stale_heads.drain(..) {
             if let Some(n) = heads.iter().position(|head| head.job == id) {
                 let head: Head = heads.swap_remove(n);
-                heads.extend(head.next(tx)?);
+                heads.extend(head.read_successor(tx)?);
             }
         }
-        let Some(Next { head, node, first }) = next(tx, heads, &free) else {
+
+        let Some(Assignment {
+            head,
+            node,
+            lowest_key,
+        }) = choose_assignment(tx, heads, &free)
+        else {
             return Ok(());
         };
         let id = heads[head].job;
         let job = tx.view().job(id)?.ok_or_else(|| {
             StoreError::Inconsistent(format!("the queue names job {id}, which is not there"))
         })?;
+
+        // The node was chosen by the job's needs alone. Its session or its earlier attempts may
+        // call for another.
         let runners = &heads[head].runners;
         let home = runs::home(tx, &job)?.filter(|home| runners.contains(home));
         let node = if job.avoids(node) {
-            least_busy(&free, &untried(tx, &job, runners), tx.counters.turn)
+            least_busy(
+                &free,
+                &preferred_runners(tx, &job, runners),
+                tx.counters.turn,
+            )
         } else {
             Some(node)
         };
-        served.push(id);
+        stale_heads.push(id);
         let Some(node) = home.or(node) else {
-            passed += 1;
+            passed_over += 1;
             continue;
         };
 
+        // Another job of the same owner may be due first.
         let (job, node) = turns::take_place(tx, job, node, |tx, needs| {
             let able = free_nodes(tx, eligible).filter(|node| node.can_run(needs));
-            able.min_by(|a, b| compare(a, b, tx.counters.turn))
+            able.min_by(|a, b| compare_load(a, b, tx.counters.turn))
                 .map(|node| node.id)
         })?;
         if job.id != id {
-            served.push(job.id);
+            stale_heads.push(job.id);
         }
-        jobs::serve(tx, job, node, first)?;
+        jobs::serve(tx, job, node, lowest_key)?;
     }
     Ok(())
 }
@@ -100,17 +117,18 @@ fn free_nodes<'a, S>(
 
 /// Returns the runners that a job does not avoid. Without one, returns those that could at least
 /// begin it, or else all.
-fn untried<S>(tx: &Transaction<S>, job: &Job, runners: &[NodeId]) -> Vec<NodeId> {
-    let mut untried = runners.to_vec();
+fn preferred_runners<S>(tx: &Transaction<S>, job: &Job, runners: &[NodeId]) -> Vec<NodeId> {
+    let mut preferred = runners.to_vec();
     let takes_jobs = |node: &Node| !node.lost && !node.draining && node.slots > 0;
-    untried.retain(|id| !job.declined_by.contains(id) && tx.nodes.get(id).is_some_and(takes_jobs));
-    if untried.iter().any(|id| !job.avoids(*id)) {
-        untried.retain(|id| !job.avoids(*id));
+    preferred
+        .retain(|id| !job.declined_by.contains(id) && tx.nodes.get(id).is_some_and(takes_jobs));
+    if preferred.iter().any(|id| !job.avoids(*id)) {
+        preferred.retain(|id| !job.avoids(*id));
     }
-    if untried.is_empty() {
+    if preferred.is_empty() {
         runners.to_vec()
     } else {
-        untried
+        preferred
     }
 }
 
@@ -126,8 +144,12 @@ struct Head {
 }
 
 impl Head {
+    fn precedes(&self, other: &Self) -> bool {
+        (self.queue_key, self.job) < (other.queue_key, other.job)
+    }
+
     /// Returns the head after this one was assigned, if jobs are left.
-    fn next<S: Store>(self, tx: &Transaction<S>) -> Result<Option<Self>, StoreError> {
+    fn read_successor<S: Store>(self, tx: &Transaction<S>) -> Result<Option<Self>, StoreError> {
         let (from, to) = self.rest;
         let Some((key, value)) = tx.first(&from, &to)? else {
             return Ok(None);
@@ -136,14 +158,14 @@ impl Head {
         Ok(Some(Self {
             queue_key,
             job: view::decode(&key, &value)?,
-            rest: (behind(&key), to),
+            rest: (successor_key(&key), to),
             ..self
         }))
     }
 }
 
-/// Returns the lowest key behind a key.
-fn behind(key: &[u8]) -> Vec<u8> {
+/// Returns the lowest key that is greater than `key`.
+fn successor_key(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }
 
@@ -165,7 +187,7 @@ fn read_heads<S: Store>(
             level,
             queue_key,
             job: view::decode(&key, &value)?,
-            rest: (behind(&key), to.clone()),
+            rest: (successor_key(&key), to.clone()),
             runners: runners.map(|node| node.id).collect(),
         });
         from = to;
@@ -173,35 +195,46 @@ fn read_heads<S: Store>(
     Ok(heads)
 }
 
+/// A head, by its index, and the least busy free node that can run its job.
+#[derive(Clone, Copy)]
+struct Candidate {
+    head: usize,
+    node: NodeId,
+}
+
 /// The next assignment.
-struct Next {
+struct Assignment {
     /// Index of the job's head.
     head: usize,
     /// The node that gets the job.
     node: NodeId,
     /// Lowest queue key in the job's level.
-    first: u64,
+    lowest_key: u64,
 }
 
 /// Returns the next assignment, or `None` if no queued job can be assigned.
-fn next<S>(tx: &Transaction<S>, heads: &[Head], free: &[&Node]) -> Option<Next> {
-    let mut best: [Option<(u64, JobId, usize, NodeId)>; 3] = [None; 3];
-    let mut first = [u64::MAX; 3];
+fn choose_assignment<S>(tx: &Transaction<S>, heads: &[Head], free: &[&Node]) -> Option<Assignment> {
+    // For each level, the earliest head that a free node can run.
+    let mut candidates: [Option<Candidate>; 3] = [None; 3];
+    let mut lowest_keys = [u64::MAX; 3];
     for (n, head) in heads.iter().enumerate() {
         let level = head.level as usize;
-        first[level] = first[level].min(head.queue_key);
-        let is_next =
-            best[level].is_none_or(|(key, job, ..)| (head.queue_key, head.job) < (key, job));
-        if is_next && let Some(node) = least_busy(free, &head.runners, tx.counters.turn) {
-            best[level] = Some((head.queue_key, head.job, n, node));
+        lowest_keys[level] = lowest_keys[level].min(head.queue_key);
+        let is_earlier = candidates[level].is_none_or(|other| head.precedes(&heads[other.head]));
+        if is_earlier && let Some(node) = least_busy(free, &head.runners, tx.counters.turn) {
+            candidates[level] = Some(Candidate { head: n, node });
         }
     }
-    let found = |level: &Priority| best[*level as usize].is_some();
-    let levels = Priority::ALL.into_iter().filter(found);
+
+    let has_candidate = |level: &Priority| candidates[*level as usize].is_some();
+    let levels = Priority::ALL.into_iter().filter(has_candidate);
     let level = tx.counters.turns.next(levels)? as usize;
-    let (_, _, head, node) = best[level]?;
-    let first = first[level];
-    Some(Next { head, node, first })
+    let Candidate { head, node } = candidates[level]?;
+    Some(Assignment {
+        head,
+        node,
+        lowest_key: lowest_keys[level],
+    })
 }
 
 /// Returns the least busy one of the free nodes that can run a job.
@@ -209,15 +242,16 @@ fn least_busy(free: &[&Node], runners: &[NodeId], turn: NodeId) -> Option<NodeId
     let able = free
         .iter()
         .filter(|node| runners.binary_search(&node.id).is_ok());
-    able.min_by(|a, b| compare(a, b, turn)).map(|node| node.id)
+    able.min_by(|a, b| compare_load(a, b, turn))
+        .map(|node| node.id)
 }
 
-fn compare(a: &Node, b: &Node, turn: NodeId) -> Ordering {
+/// Orders nodes from the least to the most busy. `turn` is the node that got the last job.
+fn compare_load(a: &Node, b: &Node, turn: NodeId) -> Ordering {
     // Compares a.busy / a.slots with b.busy / b.slots without division.
-    let (left, right) = (
-        u64::from(a.busy) * u64::from(b.slots),
-        u64::from(b.busy) * u64::from(a.slots),
-    );
+    let left = u64::from(a.busy) * u64::from(b.slots);
+    let right = u64::from(b.busy) * u64::from(a.slots);
+
     // Nodes after the last one come first, then those from the lowest ID on.
     let round = |node: &Node| (node.id <= turn, node.id);
     left.cmp(&right).then_with(|| round(a).cmp(&round(b)))

@@ -159,7 +159,7 @@ fn add_job<S: Store>(
     spec.rejudge = Some(Rejudge { rejudging, job });
     if tx.counters.rules >= RULES_KEEPING {
         let size = stored_size::of_submission(&spec, None);
-        if submit::refuses(tx, &spec, size, queue)?.is_some() {
+        if submit::check_capacity(tx, &spec, size, queue)?.is_some() {
             return Ok(Added::NoRoom);
         }
     }

@@ -28,7 +28,7 @@ pub(super) fn create<S: Store>(
         return Ok(Reply::Rejected(Rejection::UnknownSession));
     };
     let owner = spec.owner_name();
-    if submit::find_existing(tx, id, &spec, key.as_ref())? == Ok(None) {
+    if submit::find_existing(tx, id, &spec, key.as_ref())? == submit::Lookup::New {
         if let Some(other) = tx.view().session(recorded.id.session)? {
             return Ok(Reply::Rejected(Rejection::KeyConflict {
                 job: other.last_job,

@@ -26,15 +26,17 @@ pub(super) fn submit<S: Store>(
     queue: Option<QueueBound>,
 ) -> Result<Reply, StoreError> {
     match find_existing(tx, id, spec, key.as_ref())? {
-        Ok(Some(job)) => return Ok(Reply::Submitted { job, joined: true }),
-        Ok(None) => {}
-        Err(rejection) => return Ok(Reply::Rejected(rejection)),
+        Lookup::Existing(job) => return Ok(Reply::Submitted { job, joined: true }),
+        Lookup::New => {}
+        Lookup::Rejected(rejection) => return Ok(Reply::Rejected(rejection)),
     }
-    let size = size_of(tx, spec, key.as_ref());
-    if let Some(rejection) = refuses(tx, spec, size, queue)? {
+
+    let size = submission_size(tx, spec, key.as_ref());
+    if let Some(rejection) = check_capacity(tx, spec, size, queue)? {
         return Ok(Reply::Rejected(rejection));
     }
-    accept(tx, id, spec, key, size)?;
+
+    create_job(tx, id, spec, key, size)?;
     Ok(Reply::Submitted {
         job: id,
         joined: false,
@@ -42,14 +44,15 @@ pub(super) fn submit<S: Store>(
 }
 
 /// Returns why there is no room for a new job of `size` bytes, or `None` if there is.
-pub(super) fn refuses<S: Store>(
+pub(super) fn check_capacity<S: Store>(
     tx: &Transaction<S>,
     spec: &JobSpec,
     size: u64,
     queue: Option<QueueBound>,
 ) -> Result<Option<Rejection>, StoreError> {
-    let (jobs, bytes) = (tx.counters.queued, tx.counters.queued_bytes);
-    if let Some(rejection) = queue.and_then(|bound| bound.refuses(jobs, bytes, size)) {
+    let queued = tx.counters.queued;
+    let queued_bytes = tx.counters.queued_bytes;
+    if let Some(rejection) = queue.and_then(|bound| bound.refuses(queued, queued_bytes, size)) {
         return Ok(Some(rejection));
     }
     if let Some(owner) = &spec.owner
@@ -84,22 +87,58 @@ pub(super) fn submit_all<S: Store>(
     submissions: Vec<Submission>,
     queue: Option<QueueBound>,
 ) -> Result<Reply, StoreError> {
+    if let Some(rejection) = check_submissions(tx, &submissions, queue)? {
+        return Ok(Reply::Rejected(rejection));
+    }
+
+    let mut jobs = Vec::with_capacity(submissions.len());
+    for Submission { id, spec, key } in submissions {
+        // Check again: two of the submissions can be for the same job.
+        let result = match find_existing(tx, id, &spec, key.as_ref())? {
+            Lookup::Existing(job) => SubmissionResult { job, joined: true },
+            Lookup::New => {
+                let size = submission_size(tx, &spec, key.as_ref());
+                create_job(tx, id, &spec, key, size)?;
+                SubmissionResult {
+                    job: id,
+                    joined: false,
+                }
+            }
+            Lookup::Rejected(rejection) => {
+                return Err(StoreError::Inconsistent(format!(
+                    "a submission was refused after it was found sound: {rejection}"
+                )));
+            }
+        };
+        jobs.push(result);
+    }
+    Ok(Reply::SubmittedAll { jobs })
+}
+
+/// Returns why the submissions cannot be accepted together, or `None` if they can.
+fn check_submissions<S: Store>(
+    tx: &Transaction<S>,
+    submissions: &[Submission],
+    queue: Option<QueueBound>,
+) -> Result<Option<Rejection>, StoreError> {
     let mut new_jobs = NewJobs::default();
     let mut owners = BTreeMap::new();
     let mut keys = BTreeMap::new();
     let mut specs = Vec::new();
-    for Submission { id, spec, key } in &submissions {
+    for Submission { id, spec, key } in submissions {
+        // The ledger does not have these keys yet, so they are compared with each other too.
         if let Some(key) = key {
-            let of_owner = (spec.owner_name(), &key.key);
-            let (job, fingerprint) = *keys.entry(of_owner).or_insert((*id, key.fingerprint));
+            let scoped_key = (spec.owner_name(), &key.key);
+            let (job, fingerprint) = *keys.entry(scoped_key).or_insert((*id, key.fingerprint));
             if fingerprint != key.fingerprint {
-                return Ok(Reply::Rejected(Rejection::KeyConflict { job }));
+                return Ok(Some(Rejection::KeyConflict { job }));
             }
         }
+
         match find_existing(tx, *id, spec, key.as_ref())? {
-            Ok(Some(_)) => {}
-            Ok(None) => {
-                let size = size_of(tx, spec, key.as_ref());
+            Lookup::Existing(_) => {}
+            Lookup::New => {
+                let size = submission_size(tx, spec, key.as_ref());
                 new_jobs.add(size);
                 specs.push(spec);
                 if let Some(owner) = &spec.owner {
@@ -109,50 +148,31 @@ pub(super) fn submit_all<S: Store>(
                     of_owner.add(size);
                 }
             }
-            Err(rejection) => return Ok(Reply::Rejected(rejection)),
+            Lookup::Rejected(rejection) => return Ok(Some(rejection)),
         }
     }
-    let (queued, bytes) = (tx.counters.queued, tx.counters.queued_bytes);
-    let NewJobs { jobs: more, size } = new_jobs;
-    if more > 0
-        && let Some(rejection) =
-            queue.and_then(|bound| bound.refuses_all(queued, bytes, more, size))
+
+    // Only new jobs need room.
+    let queued = tx.counters.queued;
+    let queued_bytes = tx.counters.queued_bytes;
+    if new_jobs.jobs > 0
+        && let Some(rejection) = queue
+            .and_then(|bound| bound.refuses_all(queued, queued_bytes, new_jobs.jobs, new_jobs.size))
     {
-        return Ok(Reply::Rejected(rejection));
+        return Ok(Some(rejection));
     }
     if let Some(rejection) = end_users::refuses(tx, specs.iter().copied())? {
-        return Ok(Reply::Rejected(rejection));
+        return Ok(Some(rejection));
     }
     if let Some(rejection) = requirements::refuses(tx, specs)? {
-        return Ok(Reply::Rejected(rejection));
+        return Ok(Some(rejection));
     }
-    for (owner, NewJobs { jobs: more, size }) in owners.into_values() {
-        if let Some(rejection) = owners::refuses_all(tx, owner, more, size, queue)? {
-            return Ok(Reply::Rejected(rejection));
+    for (owner, NewJobs { jobs, size }) in owners.into_values() {
+        if let Some(rejection) = owners::refuses_all(tx, owner, jobs, size, queue)? {
+            return Ok(Some(rejection));
         }
     }
-    let mut jobs = Vec::with_capacity(submissions.len());
-    for Submission { id, spec, key } in submissions {
-        // Check again: two of the submissions can be for the same job.
-        let taken = match find_existing(tx, id, &spec, key.as_ref())? {
-            Ok(Some(job)) => SubmissionResult { job, joined: true },
-            Ok(None) => {
-                let size = size_of(tx, &spec, key.as_ref());
-                accept(tx, id, &spec, key, size)?;
-                SubmissionResult {
-                    job: id,
-                    joined: false,
-                }
-            }
-            Err(rejection) => {
-                return Err(StoreError::Inconsistent(format!(
-                    "a submission was refused after it was found sound: {rejection}"
-                )));
-            }
-        };
-        jobs.push(taken);
-    }
-    Ok(Reply::SubmittedAll { jobs })
+    Ok(None)
 }
 
 /// Creates a job that no client has submitted. Returns `false` if its ID exists already.
@@ -161,15 +181,16 @@ pub(super) fn accept_new<S: Store>(
     id: JobId,
     spec: &JobSpec,
 ) -> Result<bool, StoreError> {
-    if !matches!(find_existing(tx, id, spec, None)?, Ok(None)) {
+    if find_existing(tx, id, spec, None)? != Lookup::New {
         return Ok(false);
     }
-    let size = size_of(tx, spec, None);
-    accept(tx, id, spec, None, size)?;
+    let size = submission_size(tx, spec, None);
+    create_job(tx, id, spec, None, size)?;
     Ok(true)
 }
 
-fn size_of<S>(tx: &Transaction<S>, spec: &JobSpec, key: Option<&IdempotencyKey>) -> u64 {
+/// Returns the size with which a job counts towards the bounds of the queue, in bytes.
+fn submission_size<S>(tx: &Transaction<S>, spec: &JobSpec, key: Option<&IdempotencyKey>) -> u64 {
     let key = key.map(|key| key.key.as_str());
     if tx.counters.has_older_rules() {
         return released::size_of_submission(&tx.counters, spec, key);
@@ -177,37 +198,49 @@ fn size_of<S>(tx: &Transaction<S>, spec: &JobSpec, key: Option<&IdempotencyKey>)
     stored_size::of_submission(spec, key)
 }
 
-/// Returns the existing job that a submission joins, if there is one. Rejects the submission if its
-/// key belongs to a job with a different request.
+/// Relation of a submission to the jobs in the ledger.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Lookup {
+    /// Neither its ID nor its idempotency key is known.
+    New,
+    /// It repeats an earlier submission, and joins this job.
+    Existing(JobId),
+    /// Its key belongs to a different request, or it is a run that its session does not take.
+    Rejected(Rejection),
+}
+
+/// Looks for the job that a submission repeats, first by its ID and then by its idempotency key.
 pub(super) fn find_existing<S: Store>(
     tx: &Transaction<S>,
     id: JobId,
     spec: &JobSpec,
     key: Option<&IdempotencyKey>,
-) -> Result<Result<Option<JobId>, Rejection>, StoreError> {
+) -> Result<Lookup, StoreError> {
     if tx.view().job(id)?.is_some() {
-        return Ok(Ok(Some(id)));
+        return Ok(Lookup::Existing(id));
     }
     // The job with this ID has finished and was purged.
     if tx.counters.purged > 0 && tx.view().was_purged(id)? {
-        return Ok(Ok(Some(id)));
+        return Ok(Lookup::Existing(id));
     }
+
     if let Some(rejection) = runs::refuses(tx, id, spec)? {
-        return Ok(Err(rejection));
+        return Ok(Lookup::Rejected(rejection));
     }
+
     let Some(key) = key else {
-        return Ok(Ok(None));
+        return Ok(Lookup::New);
     };
     Ok(match tx.view().key(spec.owner_name(), &key.key)? {
-        Some(first) if first.fingerprint == key.fingerprint => Ok(Some(first.job)),
-        Some(first) => Err(Rejection::KeyConflict { job: first.job }),
-        None => Ok(None),
+        Some(first) if first.fingerprint == key.fingerprint => Lookup::Existing(first.job),
+        Some(first) => Lookup::Rejected(Rejection::KeyConflict { job: first.job }),
+        None => Lookup::New,
     })
 }
 
 /// Creates a job. The caller must have checked with [`find_existing`] that neither the job nor its
 /// idempotency key exists.
-fn accept<S: Store>(
+fn create_job<S: Store>(
     tx: &mut Transaction<S>,
     id: JobId,
     spec: &JobSpec,
@@ -224,11 +257,14 @@ fn accept<S: Store>(
         };
         tx.put_new(keys::idempotency(spec.owner_name(), &key.key), &record);
     }
+
+    // The specification is large, so it is stored apart from the record that each change rewrites.
     tx.put_new(keys::spec(id), spec);
     if let Some(callback) = &spec.callback {
         callback::create(tx, id, callback)?;
     }
     tx.counters.note_id(id);
+
     let mut job = Job {
         id,
         language: spec.language.clone(),
@@ -255,10 +291,12 @@ fn accept<S: Store>(
         callback: spec.callback.is_some(),
         compile_args: !spec.compile_args.is_empty(),
         stored_files: spec.stored_files().next().is_some(),
-        environment: spec
-            .environment
-            .as_ref()
-            .and_then(|own| Some(Box::new((own.name.clone(), own.build.as_ref()?.id)))),
+        environment: spec.environment.as_ref().and_then(|environment| {
+            Some(Box::new((
+                environment.name.clone(),
+                environment.build.as_ref()?.id,
+            )))
+        }),
         requires: spec.requires.clone(),
         problem: spec.problem.as_ref().map(|problem| problem.name.clone()),
         rejudge: spec.rejudge,
@@ -268,8 +306,12 @@ fn accept<S: Store>(
         failed_on: [].into(),
         declined_by: [].into(),
         storage_wait: None,
-        samples_only: spec.problem.as_ref().is_some_and(|own| own.samples_only),
+        samples_only: spec
+            .problem
+            .as_ref()
+            .is_some_and(|problem| problem.samples_only),
     };
+
     if let Some(session) = spec.session.as_ref() {
         runs::accepted(tx, &mut job, session, spec.run.as_deref())?;
     }
