@@ -365,8 +365,8 @@ async fn open(
     let (notify, mut notices) = mpsc::unbounded_channel();
     let transfers = SnapshotTransfers::default();
     let machine = StateMachine::new(ledger.clone(), log.durable(), notify.clone())
-        .telling(fatal.clone())
-        .measured(metrics.clone());
+        .with_failure_sender(fatal.clone())
+        .with_metrics(metrics.clone());
     let feeds = machine.feeds.clone();
     let skipped = machine.skipped.subscribe();
     if let Err(error) = metrics.follow(&ledger).and_then(|()| feeds.reset())

@@ -1,6 +1,7 @@
 //! The ledger as openraft's state machine.
 
 use std::io;
+use std::mem::take;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -88,16 +89,16 @@ impl StateMachine {
     }
 
     /// Returns the state machine with another channel for its first failure.
-    pub(crate) fn telling(self, failure: watch::Sender<Option<String>>) -> Self {
+    pub(crate) fn with_failure_sender(self, failure: watch::Sender<Option<String>>) -> Self {
         Self { failure, ..self }
     }
 
     /// Returns the state machine with other metrics to update.
-    pub(crate) fn measured(self, metrics: Arc<Metrics>) -> Self {
+    pub(crate) fn with_metrics(self, metrics: Arc<Metrics>) -> Self {
         Self { metrics, ..self }
     }
 
-    fn failed(&self, error: &io::Error) {
+    fn report_failure(&self, error: &io::Error) {
         failure::report(&self.failure, || {
             format!("the ledger cannot be written: {error}")
         });
@@ -105,7 +106,7 @@ impl StateMachine {
 
     /// Returns whether the ledger is damaged, and then leaves the entries up to `last` to its repair.
     /// Their proposers get no reply, and propose again.
-    fn skips(&self, last: u64) -> bool {
+    fn skip_if_damaged(&self, last: u64) -> bool {
         let is_damaged = self.store.damage().is_some();
         if is_damaged {
             self.skipped
@@ -126,7 +127,7 @@ impl StateMachine {
             return Ok(());
         }
 
-        let replaced = self.replace(mend).await;
+        let replaced = self.replace_ledger(mend).await;
         if self.store.damage().is_some() {
             return replaced;
         }
@@ -134,7 +135,7 @@ impl StateMachine {
         // Raft passes no entry twice, so an intact ledger must not go on without the skipped ones.
         let caught_up = replaced.and(self.apply_skipped(&log).await);
         caught_up.inspect_err(|error| {
-            self.failed(error);
+            self.report_failure(error);
             self.store.abandon();
         })
     }
@@ -159,7 +160,7 @@ impl StateMachine {
     }
 
     /// Replaces the ledger by calling `install`, and tells those who follow it.
-    async fn replace(
+    async fn replace_ledger(
         &self,
         install: impl FnOnce(&LedgerStore) -> io::Result<()> + Send + 'static,
     ) -> io::Result<()> {
@@ -178,6 +179,8 @@ impl StateMachine {
         .await?
     }
 
+    /// Applies committed entries in one transaction, replies to their proposers, and publishes the
+    /// events.
     async fn apply_group(
         &mut self,
         entries: Vec<Entry>,
@@ -186,22 +189,28 @@ impl StateMachine {
         let Some(last) = entries.last().map(|entry| entry.log_id.index) else {
             return Ok(());
         };
+
+        // Other nodes can commit an entry before this one has synced it. The ledger waits, so that
+        // it is never ahead of the log after a crash.
         self.durable
             .wait_for(|next| *next > last)
             .await
             .map_err(|_| io::Error::other("the log is closed"))?;
-        if self.skips(last) {
+        if self.skip_if_damaged(last) {
             return Ok(());
         }
 
         let store = self.store.clone();
-        let (metrics, feeds) = (self.metrics.clone(), self.feeds.clone());
+        let metrics = self.metrics.clone();
+        let feeds = self.feeds.clone();
         #[cfg(any(feature = "simulation", feature = "bugs"))]
         observe(&entries);
         let count = entries.len();
         let entries = entries.into_iter().map(conversions::entry_to_stored);
         let mut group = Group::from(entries.collect::<Vec<_>>());
-        // Any entry may assign the whole queue.
+
+        // A small group is applied in place, which saves the switch to another thread. The queue
+        // must be short too, because any entry may assign all of it.
         let is_quick = metrics.figures.queued() <= QUICK_QUEUE && store.is_quick(&mut group);
         let apply = move || {
             let started = Instant::now();
@@ -217,11 +226,11 @@ impl StateMachine {
         } else {
             blocking(apply).await.and_then(|applied| applied)
         };
-        if applied.is_err() && self.skips(last) {
+        if applied.is_err() && self.skip_if_damaged(last) {
             return Ok(());
         }
 
-        let (replies, events) = applied.inspect_err(|error| self.failed(error))?;
+        let (replies, events) = applied.inspect_err(|error| self.report_failure(error))?;
         for (responder, replies) in responders.into_iter().zip(replies) {
             if let Some(responder) = responder {
                 responder.send(Replies(replies));
@@ -237,7 +246,7 @@ impl StateMachine {
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotData = LedgerSnapshot;
-    type SnapshotBuilder = Builder;
+    type SnapshotBuilder = LedgerSnapshotBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
         let meta = conversions::meta_from_stored(self.store.meta())?;
@@ -248,24 +257,24 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     where
         Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + Send,
     {
-        let mut groups = entries.ready_chunks(MAX_ENTRIES);
-        while let Some(group) = groups.next().await {
-            let (mut entries, mut responders, mut bytes) = (Vec::new(), Vec::new(), 0);
-            for item in group {
+        let mut chunks = entries.ready_chunks(MAX_ENTRIES);
+        while let Some(chunk) = chunks.next().await {
+            let mut entries = Vec::new();
+            let mut responders = Vec::new();
+            let mut bytes = 0;
+            for item in chunk {
                 let (entry, responder) = item?;
                 if let EntryPayload::Normal(batch) = &entry.payload {
                     bytes += batch.0.len();
                 }
-                let ends = ends_group(entry.log_id.index);
+                let is_last_of_group = ends_group(entry.log_id.index);
                 entries.push(entry);
                 responders.push(responder);
-                if ends || bytes >= MAX_BYTES {
+
+                if is_last_of_group || bytes >= MAX_BYTES {
                     bytes = 0;
-                    let group = (
-                        std::mem::take(&mut entries),
-                        std::mem::take(&mut responders),
-                    );
-                    self.apply_group(group.0, group.1).await?;
+                    self.apply_group(take(&mut entries), take(&mut responders))
+                        .await?;
                 }
             }
             self.apply_group(entries, responders).await?;
@@ -273,8 +282,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Ok(())
     }
 
-    async fn get_snapshot_builder(&mut self) -> Builder {
-        Builder {
+    async fn get_snapshot_builder(&mut self) -> LedgerSnapshotBuilder {
+        LedgerSnapshotBuilder {
             store: self.store.clone(),
             skipped: *self.skipped.borrow(),
         }
@@ -285,8 +294,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         _meta: &SnapshotMeta,
         snapshot: LedgerSnapshot,
     ) -> Result<(), io::Error> {
-        let installed = self.replace(move |store| store.install(&snapshot)).await;
-        installed.inspect_err(|error| self.failed(error))
+        let installed = self
+            .replace_ledger(move |store| store.install(&snapshot))
+            .await;
+        installed.inspect_err(|error| self.report_failure(error))
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
@@ -298,13 +309,13 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
 /// Builds snapshots while entries continue to be applied.
 #[derive(Debug)]
-pub(crate) struct Builder {
+pub(crate) struct LedgerSnapshotBuilder {
     store: LedgerStore,
     /// Index after the last entry that was skipped before the snapshot was asked for.
     skipped: u64,
 }
 
-impl RaftSnapshotBuilder<TypeConfig> for Builder {
+impl RaftSnapshotBuilder<TypeConfig> for LedgerSnapshotBuilder {
     type SnapshotData = LedgerSnapshot;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {

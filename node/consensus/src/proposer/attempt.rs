@@ -24,23 +24,23 @@ pub(super) enum AttemptResult {
     /// All proposals have been answered.
     Done,
     /// These proposals must be retried.
-    Again {
+    Retry {
         proposals: Vec<Proposal>,
         /// Node that received them in this attempt.
-        asked: NodeId,
+        recipient: NodeId,
     },
     /// Raft has ended.
-    Ended,
+    RaftStopped,
 }
 
 /// Sends each proposal the replies to its commands.
-fn answer(proposals: Vec<Proposal>, replies: Vec<Reply>) {
+fn send_replies(proposals: Vec<Proposal>, replies: Vec<Reply>) {
     let mut replies = replies.into_iter();
     for proposal in proposals {
-        let own: Vec<_> = replies.by_ref().take(proposal.commands.len()).collect();
-        let complete = own.len() == proposal.commands.len();
-        let result = if complete {
-            Ok(own)
+        let proposal_replies: Vec<_> = replies.by_ref().take(proposal.commands.len()).collect();
+        let is_complete = proposal_replies.len() == proposal.commands.len();
+        let result = if is_complete {
+            Ok(proposal_replies)
         } else {
             Err(Refusal::Unknown)
         };
@@ -50,16 +50,20 @@ fn answer(proposals: Vec<Proposal>, replies: Vec<Reply>) {
 }
 
 /// Returns all commands in order. Their bytes are shared, not copied.
-fn commands(proposals: &[Proposal]) -> Vec<Bytes> {
+fn collect_commands(proposals: &[Proposal]) -> Vec<Bytes> {
     let commands = proposals.iter().flat_map(|proposal| &proposal.commands);
     commands.cloned().collect()
 }
 
-fn uncertain(mut proposals: Vec<Proposal>, asked: NodeId) -> AttemptResult {
+/// Ends an attempt whose commands may still be applied.
+fn retry_as_uncertain(mut proposals: Vec<Proposal>, recipient: NodeId) -> AttemptResult {
     for proposal in &mut proposals {
-        proposal.uncertain = true;
+        proposal.has_uncertain_attempt = true;
     }
-    AttemptResult::Again { proposals, asked }
+    AttemptResult::Retry {
+        proposals,
+        recipient,
+    }
 }
 
 /// Returns the latest deadline, after which no proposal waits for a reply.
@@ -69,21 +73,23 @@ fn last_deadline(proposals: &[Proposal], time_limit: Duration) -> Instant {
 }
 
 /// Writes a batch to this node's log, on the condition that this node still leads in `term`.
-pub(super) async fn write(
-    parts: Arc<Dependencies>,
+pub(super) async fn write_batch(
+    dependencies: Arc<Dependencies>,
     raft: Raft,
     term: u64,
     proposals: Vec<Proposal>,
     slot: OwnedSemaphorePermit,
 ) -> AttemptResult {
-    let asked = parts.id;
-    let deadline = last_deadline(&proposals, parts.time_limit);
-    let eligible = parts.eligible.borrow().clone();
-    let commands = commands(&proposals);
-    let metrics = &parts.metrics;
-    let time_ms = metrics.clocks.stamp(&parts.status.borrow().voters);
+    let recipient = dependencies.id;
+    let deadline = last_deadline(&proposals, dependencies.time_limit);
+
+    // The batch carries all that the ledger needs from outside, so every node applies it alike.
+    let eligible = dependencies.eligible.borrow().clone();
+    let commands = collect_commands(&proposals);
+    let metrics = &dependencies.metrics;
+    let time_ms = metrics.clocks.stamp(&dependencies.status.borrow().voters);
     let stopwatch = metrics.clocks.stopwatch(term);
-    let encoded = EncodedBatch::of(time_ms, stopwatch, eligible, parts.queue, &commands);
+    let encoded = EncodedBatch::of(time_ms, stopwatch, eligible, dependencies.queue, &commands);
     metrics.batch_commands.add(commands.len() as u64);
     metrics.batch_bytes.add(encoded.0.len() as u64);
     drop(commands);
@@ -91,6 +97,7 @@ pub(super) async fn write(
     crate::simulation::stamped(term, &encoded.0).await;
     #[cfg(feature = "bugs")]
     crate::bugs::stamped(term, &encoded.0).await;
+
     let (responder, committed, written) = ProgressResponder::<TypeConfig, _>::new();
     let started = Instant::now();
     let handed_over = raft.write(encoded);
@@ -105,8 +112,9 @@ pub(super) async fn write(
     };
     let handed_over = handed_over.responder(responder).await;
     if handed_over.is_err() {
-        return AttemptResult::Ended;
+        return AttemptResult::RaftStopped;
     }
+
     let written = async {
         let committed = committed.await.is_ok().then(Instant::now);
         let written = written.await;
@@ -116,24 +124,33 @@ pub(super) async fn write(
         }
         written
     };
-    let written = timeout_at(deadline, hold(written, slot, parts.time_limit)).await;
-    match written {
-        Ok(Ok(Ok(response))) => {
+    let written = timeout_at(deadline, hold_slot(written, slot, dependencies.time_limit)).await;
+
+    // Without a result the batch may be in the log, and another leader may commit it.
+    let Ok(Ok(result)) = written else {
+        return retry_as_uncertain(proposals, recipient);
+    };
+    match result {
+        Ok(response) => {
             let Replies(replies) = response.data;
-            answer(proposals, replies);
+            send_replies(proposals, replies);
             AttemptResult::Done
         }
         // The batch was not appended.
-        Ok(Ok(Err(ClientWriteError::ForwardToLeader(_)))) => {
-            AttemptResult::Again { proposals, asked }
-        }
-        // The batch was appended. Another leader may have committed it.
-        Ok(_) | Err(_) => uncertain(proposals, asked),
+        Err(ClientWriteError::ForwardToLeader(_)) => AttemptResult::Retry {
+            proposals,
+            recipient,
+        },
+        Err(_) => retry_as_uncertain(proposals, recipient),
     }
 }
 
 /// Waits for the result. Releases the slot after `time_limit`, even if the result is still pending.
-async fn hold<F: Future>(result: F, slot: OwnedSemaphorePermit, time_limit: Duration) -> F::Output {
+async fn hold_slot<F: Future>(
+    result: F,
+    slot: OwnedSemaphorePermit,
+    time_limit: Duration,
+) -> F::Output {
     tokio::pin!(result);
     tokio::select! {
         result = &mut result => return result,
@@ -143,31 +160,36 @@ async fn hold<F: Future>(result: F, slot: OwnedSemaphorePermit, time_limit: Dura
 }
 
 /// Forwards a batch of commands to the leader.
-pub(super) async fn forward(
-    parts: Arc<Dependencies>,
+pub(super) async fn forward_batch(
+    dependencies: Arc<Dependencies>,
     forwarder: Arc<Forwarder>,
     leader: NodeId,
     mut proposals: Vec<Proposal>,
     slot: OwnedSemaphorePermit,
 ) -> AttemptResult {
     use v1::propose_reply::Result as Reply;
-    let asked = leader;
-    let address = parts
+    let recipient = leader;
+    let address = dependencies
         .status
         .borrow()
         .members
         .get(&leader)
         .map(|member| member.peer.clone());
-    let client = address.and_then(|address| parts.peers.consensus(leader, &address).ok());
+    let client = address.and_then(|address| dependencies.peers.consensus(leader, &address).ok());
     let Some(mut client) = client else {
-        return AttemptResult::Again { proposals, asked };
+        return AttemptResult::Retry {
+            proposals,
+            recipient,
+        };
     };
-    let deadline = last_deadline(&proposals, parts.time_limit);
+
+    let deadline = last_deadline(&proposals, dependencies.time_limit);
     let started = Instant::now();
-    let mut status = parts.status.clone();
+
+    let mut status = dependencies.status.clone();
     let deposed = async {
-        let other = |status: &Status| status.leader.is_some_and(|now| now != leader);
-        if status.wait_for(other).await.is_err() {
+        let has_new_leader = |status: &Status| status.leader.is_some_and(|now| now != leader);
+        if status.wait_for(has_new_leader).await.is_err() {
             std::future::pending::<()>().await;
         }
     };
@@ -176,21 +198,21 @@ pub(super) async fn forward(
     let call = async {
         // A proposal whose deadline passes before the leader is reached has certainly no effect.
         let stream = forwarder.connect(leader, &mut client).await?;
-        proposals.retain(Proposal::expose);
+        proposals.retain(Proposal::begin_sending);
         if proposals.is_empty() {
             return Err(NoReply::NotSent);
         }
         is_sent = true;
 
-        let left = deadline.saturating_duration_since(Instant::now());
+        let time_left = deadline.saturating_duration_since(Instant::now());
         let request = v1::ProposeRequest {
-            commands: commands(&proposals),
-            deadline_ms: u64::try_from(left.as_millis()).unwrap_or(u64::MAX),
+            commands: collect_commands(&proposals),
+            deadline_ms: u64::try_from(time_left.as_millis()).unwrap_or(u64::MAX),
         };
         forwarder.propose(stream, client, request).await
     };
     let called = tokio::select! {
-        called = hold(timeout_at(deadline, call), slot, parts.time_limit) => called.ok(),
+        called = hold_slot(timeout_at(deadline, call), slot, dependencies.time_limit) => called.ok(),
         // The old leader may be unresponsive, and there is a new one to ask.
         () = deposed => None,
     };
@@ -198,7 +220,7 @@ pub(super) async fn forward(
     match called {
         Some(Ok(reply)) => match reply.result {
             Some(Reply::Replies(replies)) => {
-                parts.metrics.forward.took(started.elapsed());
+                dependencies.metrics.forward.took(started.elapsed());
                 let decoded: Result<Vec<_>, _> = replies
                     .replies
                     .iter()
@@ -206,24 +228,33 @@ pub(super) async fn forward(
                     .collect();
                 match decoded {
                     Ok(replies) => {
-                        answer(proposals, replies);
+                        send_replies(proposals, replies);
                         AttemptResult::Done
                     }
                     Err(error) => {
                         tracing::error!(%error, target_node = leader, "a malformed reply");
-                        uncertain(proposals, asked)
+                        retry_as_uncertain(proposals, recipient)
                     }
                 }
             }
-            Some(Reply::NotLeader(_)) => AttemptResult::Again { proposals, asked },
-            Some(Reply::Unknown(_)) | None => uncertain(proposals, asked),
+            Some(Reply::NotLeader(_)) => AttemptResult::Retry {
+                proposals,
+                recipient,
+            },
+            Some(Reply::Unknown(_)) | None => retry_as_uncertain(proposals, recipient),
         },
-        Some(Err(NoReply::NotSent)) => AttemptResult::Again { proposals, asked },
+        Some(Err(NoReply::NotSent)) => AttemptResult::Retry {
+            proposals,
+            recipient,
+        },
         Some(Err(NoReply::Broken(status))) => {
             tracing::debug!(%status, target_node = leader, "a proposal was not answered");
-            uncertain(proposals, asked)
+            retry_as_uncertain(proposals, recipient)
         }
-        None if is_sent => uncertain(proposals, asked),
-        None => AttemptResult::Again { proposals, asked },
+        None if is_sent => retry_as_uncertain(proposals, recipient),
+        None => AttemptResult::Retry {
+            proposals,
+            recipient,
+        },
     }
 }

@@ -33,7 +33,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch}
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use self::attempt::{AttemptResult, forward, write};
+use self::attempt::{AttemptResult, forward_batch, write_batch};
 use self::forwarder::Forwarder;
 use crate::error::ProposeError;
 use crate::metrics::Metrics;
@@ -48,9 +48,9 @@ const MAX_COMMANDS: usize = 1_000;
 /// Maximum size of a batch in bytes. A single larger command gets its own batch.
 const MAX_BYTES: usize = 1 << 20;
 /// Maximum number of queued proposals. Further callers wait until there is room.
-const QUEUE: usize = 16_384;
+const MAX_QUEUED: usize = 16_384;
 /// Delay before a retry after a refusal. A status change ends it early.
-const PAUSE: Duration = Duration::from_millis(25);
+const RETRY_DELAY: Duration = Duration::from_millis(25);
 
 /// Reason why a proposal has no replies, as reported to the proposer of another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,11 +70,12 @@ struct Proposal {
     size: usize,
     deadline: Instant,
     /// The proposal came from another node, so it is not forwarded again.
-    here: bool,
+    is_forwarded: bool,
     /// An attempt has ended, and it is unknown whether the commands will be applied.
-    uncertain: bool,
-    /// The commands may be applied, as far as is currently known.
-    exposed: Arc<AtomicBool>,
+    has_uncertain_attempt: bool,
+    /// An attempt is in flight, or an earlier one is uncertain. At its deadline the caller reads
+    /// this to tell an unknown outcome from a certain refusal.
+    may_be_applied: Arc<AtomicBool>,
     reply: oneshot::Sender<Result<Vec<Reply>, Refusal>>,
 }
 
@@ -86,26 +87,26 @@ impl Proposal {
             size: commands.iter().map(Bytes::len).sum(),
             commands,
             deadline,
-            here: false,
-            uncertain: false,
-            exposed: Arc::default(),
+            is_forwarded: false,
+            has_uncertain_attempt: false,
+            may_be_applied: Arc::default(),
             reply: oneshot::channel().0,
         }
     }
 
-    fn abandoned(&self) -> bool {
+    fn is_abandoned(&self) -> bool {
         self.reply.is_closed() || self.deadline <= Instant::now()
     }
 
     /// Notes that the commands are about to leave. Returns false if they must not, because the
     /// caller may already have been told that they had no effect.
-    fn expose(&self) -> bool {
-        if self.abandoned() {
+    fn begin_sending(&self) -> bool {
+        if self.is_abandoned() {
             return false;
         }
-        self.exposed.store(true, Ordering::SeqCst);
+        self.may_be_applied.store(true, Ordering::SeqCst);
         // The caller reads the flag after the deadline, which may have passed just now.
-        !self.abandoned()
+        !self.is_abandoned()
     }
 }
 
@@ -123,14 +124,17 @@ impl Proposer {
         command: Command,
         deadline: Instant,
     ) -> Result<Reply, ProposeError> {
-        let exposed = Arc::new(AtomicBool::new(false));
+        let may_be_applied = Arc::new(AtomicBool::new(false));
         let commands = vec![command.to_record().into()];
         drop(command);
-        let outcome = self.submit(commands, deadline, false, &exposed).await;
+
+        let outcome = self
+            .submit(commands, deadline, false, &may_be_applied)
+            .await;
         match outcome {
             Some(Ok(replies)) => replies.into_iter().next().ok_or(ProposeError::Unknown),
             Some(Err(Refusal::Stopped)) => Err(ProposeError::Stopped),
-            _ if exposed.load(Ordering::SeqCst) => Err(ProposeError::Unknown),
+            _ if may_be_applied.load(Ordering::SeqCst) => Err(ProposeError::Unknown),
             _ => Err(ProposeError::Unavailable),
         }
     }
@@ -138,13 +142,13 @@ impl Proposer {
     /// Proposes commands that another node has forwarded, if this node leads. The caller must
     /// ensure that each one is a valid encoding. A command that cannot be decoded would stop every
     /// node that applies it.
-    pub(crate) async fn propose_here(
+    pub(crate) async fn propose_forwarded(
         &self,
         commands: Vec<Bytes>,
         deadline: Instant,
     ) -> Result<Vec<Reply>, Refusal> {
-        let exposed = Arc::new(AtomicBool::new(false));
-        self.submit(commands, deadline, true, &exposed)
+        let may_be_applied = Arc::new(AtomicBool::new(false));
+        self.submit(commands, deadline, true, &may_be_applied)
             .await
             .unwrap_or(Err(Refusal::Unknown))
     }
@@ -154,19 +158,20 @@ impl Proposer {
         &self,
         commands: Vec<Bytes>,
         deadline: Instant,
-        here: bool,
-        exposed: &Arc<AtomicBool>,
+        is_forwarded: bool,
+        may_be_applied: &Arc<AtomicBool>,
     ) -> Option<Result<Vec<Reply>, Refusal>> {
         let (reply, replied) = oneshot::channel();
         let proposal = Proposal {
             size: commands.iter().map(Bytes::len).sum(),
             commands,
             deadline,
-            here,
-            uncertain: false,
-            exposed: exposed.clone(),
+            is_forwarded,
+            has_uncertain_attempt: false,
+            may_be_applied: may_be_applied.clone(),
             reply,
         };
+
         let waited = timeout_at(deadline, async {
             if self.incoming.send(proposal).await.is_err() {
                 return Some(Err(Refusal::Stopped));
@@ -201,118 +206,125 @@ pub(crate) struct Dependencies {
 }
 
 /// Creates a proposer and the future that drives it.
-pub(crate) fn proposer(parts: Dependencies) -> (Proposer, impl Future<Output = ()> + Send) {
-    let (incoming, waiting) = mpsc::channel(QUEUE);
+pub(crate) fn proposer(dependencies: Dependencies) -> (Proposer, impl Future<Output = ()> + Send) {
+    let (incoming, waiting) = mpsc::channel(MAX_QUEUED);
     let schedule = Arc::new(Notify::new());
-    let looping = Loop {
-        parts: Arc::new(parts),
+    let driver = Driver {
+        dependencies: Arc::new(dependencies),
         forwarder: Arc::default(),
         waiting,
         schedule: schedule.clone(),
-        scheduling: false,
+        is_batch_requested: false,
         queue: VecDeque::new(),
         slots: Arc::new(Semaphore::new(IN_FLIGHT)),
         attempts: JoinSet::new(),
-        pause: None,
+        retry_at: None,
     };
-    (Proposer { incoming, schedule }, looping.run())
+    (Proposer { incoming, schedule }, driver.run())
 }
 
-struct Loop {
-    parts: Arc<Dependencies>,
+/// Receiving side of the proposer: the task that forms batches and retries them.
+struct Driver {
+    dependencies: Arc<Dependencies>,
     forwarder: Arc<Forwarder>,
     waiting: mpsc::Receiver<Proposal>,
     schedule: Arc<Notify>,
-    scheduling: bool,
+    /// A batch is due even without commands, so that the ledger places jobs.
+    is_batch_requested: bool,
     queue: VecDeque<Proposal>,
     slots: Arc<Semaphore>,
     attempts: JoinSet<AttemptResult>,
     /// End of the delay after a refusal.
-    pause: Option<Instant>,
+    retry_at: Option<Instant>,
 }
 
 /// Destination of a batch.
 enum Target {
-    Here { raft: Raft, term: u64 },
+    LocalLog { raft: Raft, term: u64 },
     Peer(NodeId),
 }
 
-impl Loop {
+impl Driver {
     async fn run(mut self) {
-        let mut status = self.parts.status.clone();
+        let mut status = self.dependencies.status.clone();
         loop {
-            let ready = self.pause.is_none() && (self.scheduling || !self.queue.is_empty());
-            let target = if ready { self.target() } else { None };
+            let ready =
+                self.retry_at.is_none() && (self.is_batch_requested || !self.queue.is_empty());
+            let target = if ready { self.find_target() } else { None };
             if ready && target.is_none() {
                 // Raft may start to accept proposals without a status change, so check again soon.
-                self.pause = Some(Instant::now() + PAUSE);
+                self.retry_at = Some(Instant::now() + RETRY_DELAY);
             }
-            let paused = self.pause;
+
+            let retry_at = self.retry_at;
             tokio::select! {
                 Some(outcome) = self.attempts.join_next() => match outcome {
                     Ok(AttemptResult::Done) => {}
-                    Ok(AttemptResult::Again { proposals, asked }) => self.again(proposals, asked),
-                    Ok(AttemptResult::Ended) => return,
+                    Ok(AttemptResult::Retry { proposals, recipient }) => self.requeue(proposals, recipient),
+                    Ok(AttemptResult::RaftStopped) => return,
                     Err(error) => tracing::error!(%error, "a proposal was dropped"),
                 },
-                proposal = self.waiting.recv(), if self.queue.len() < QUEUE => match proposal {
+                proposal = self.waiting.recv(), if self.queue.len() < MAX_QUEUED => match proposal {
                     Some(proposal) => self.queue.push_back(proposal),
                     None => return,
                 },
-                () = self.schedule.notified() => self.scheduling = true,
+                () = self.schedule.notified() => self.is_batch_requested = true,
                 changed = status.changed() => match changed {
-                    Ok(()) => self.pause = None,
+                    Ok(()) => self.retry_at = None,
                     Err(_) => return,
                 },
-                () = sleep_until(paused), if paused.is_some() => self.pause = None,
+                () = sleep_until(retry_at), if retry_at.is_some() => self.retry_at = None,
                 Ok(slot) = self.slots.clone().acquire_owned(), if target.is_some() => {
                     if let Some(target) = target {
-                        self.dispatch(target, slot);
+                        self.start_attempt(target, slot);
                     }
                 }
             }
-            if self.queue.len() >= QUEUE {
-                self.queue.retain(|proposal| !proposal.abandoned());
+
+            // Without a leader nothing leaves the queue, so expired proposals must make room.
+            if self.queue.len() >= MAX_QUEUED {
+                self.queue.retain(|proposal| !proposal.is_abandoned());
             }
-            if !self.parts.raft.as_ref().is_some_and(Raft::is_leader) {
-                self.scheduling = false;
-                self.refuse_foreign();
-            } else if !self.parts.status.borrow().quorum {
-                self.refuse_foreign();
+
+            if !self.dependencies.raft.as_ref().is_some_and(Raft::is_leader) {
+                self.is_batch_requested = false;
+                self.refuse_forwarded();
+            } else if !self.dependencies.status.borrow().quorum {
+                self.refuse_forwarded();
             }
         }
     }
 
     /// Returns the destination of the next batch, or `None` while no leader can take it.
-    fn target(&self) -> Option<Target> {
-        let Some(raft) = &self.parts.raft else {
-            return self.parts.status.borrow().leader.map(Target::Peer);
+    fn find_target(&self) -> Option<Target> {
+        let Some(raft) = &self.dependencies.raft else {
+            return self.dependencies.status.borrow().leader.map(Target::Peer);
         };
         match raft.as_leader() {
             // A damaged ledger gives no replies, and its time is stale.
-            Ok(_) if self.parts.metrics.repairs.is_under_way() => None,
+            Ok(_) if self.dependencies.metrics.repairs.is_under_way() => None,
             // Raft would refuse the batch, but a caller whose deadline falls within the attempt
             // could not be told that.
-            Ok(_) if !self.parts.status.borrow().quorum => None,
-            Ok(leader) => Some(Target::Here {
+            Ok(_) if !self.dependencies.status.borrow().quorum => None,
+            Ok(leader) => Some(Target::LocalLog {
                 raft: raft.clone(),
                 term: leader.term(),
             }),
             Err(forward) => forward
                 .leader_id
-                .filter(|leader| *leader != self.parts.id)
+                .filter(|leader| *leader != self.dependencies.id)
                 .map(Target::Peer),
         }
     }
 
     /// Rejects queued proposals from other nodes, so that they ask the current leader instead.
-    fn refuse_foreign(&mut self) {
-        if !self.queue.iter().any(|proposal| proposal.here) {
+    fn refuse_forwarded(&mut self) {
+        if !self.queue.iter().any(|proposal| proposal.is_forwarded) {
             return;
         }
-        let leader = self.parts.status.borrow().leader;
+        let leader = self.dependencies.status.borrow().leader;
         for proposal in std::mem::take(&mut self.queue) {
-            if proposal.here {
+            if proposal.is_forwarded {
                 refuse(proposal, leader);
             } else {
                 self.queue.push_back(proposal);
@@ -322,37 +334,41 @@ impl Loop {
 
     /// Requeues proposals for another attempt. The next attempt starts at once if it goes to
     /// another node, and after a delay if it would go to the same one.
-    fn again(&mut self, proposals: Vec<Proposal>, asked: NodeId) {
-        let next = self.target().map(|target| match target {
-            Target::Here { .. } => self.parts.id,
+    fn requeue(&mut self, proposals: Vec<Proposal>, recipient: NodeId) {
+        let next = self.find_target().map(|target| match target {
+            Target::LocalLog { .. } => self.dependencies.id,
             Target::Peer(leader) => leader,
         });
-        if next.is_none_or(|next| next == asked) {
-            self.pause = Some(Instant::now() + PAUSE);
+        if next.is_none_or(|next| next == recipient) {
+            self.retry_at = Some(Instant::now() + RETRY_DELAY);
         }
-        let leader = self.parts.status.borrow().leader;
+        let leader = self.dependencies.status.borrow().leader;
+
+        // In reverse, so that they keep their order at the front of the queue.
         for proposal in proposals.into_iter().rev() {
             proposal
-                .exposed
-                .store(proposal.uncertain, Ordering::Release);
-            if proposal.here {
+                .may_be_applied
+                .store(proposal.has_uncertain_attempt, Ordering::Release);
+            if proposal.is_forwarded {
                 refuse(proposal, leader);
-            } else if !proposal.abandoned() {
+            } else if !proposal.is_abandoned() {
                 self.queue.push_front(proposal);
             }
         }
     }
 
-    /// Takes a batch from the queue and starts an attempt.
-    fn dispatch(&mut self, target: Target, slot: OwnedSemaphorePermit) {
-        while self.queue.len() < QUEUE {
+    /// Takes as many proposals from the queue as fit into a batch.
+    fn take_batch(&mut self) -> Vec<Proposal> {
+        while self.queue.len() < MAX_QUEUED {
             match self.waiting.try_recv() {
                 Ok(proposal) => self.queue.push_back(proposal),
                 Err(_) => break,
             }
         }
+
         let mut proposals = Vec::new();
-        let (mut count, mut bytes) = (0, 0);
+        let mut count = 0;
+        let mut bytes = 0;
         while let Some(next) = self.queue.front() {
             let fits =
                 count + next.commands.len() <= MAX_COMMANDS && bytes + next.size <= MAX_BYTES;
@@ -362,34 +378,46 @@ impl Loop {
             let Some(next) = self.queue.pop_front() else {
                 break;
             };
-            if next.abandoned() {
+            if next.is_abandoned() {
                 continue;
             }
             count += next.commands.len();
             bytes += next.size;
             proposals.push(next);
         }
-        let parts = self.parts.clone();
+        proposals
+    }
+
+    /// Takes a batch from the queue and starts an attempt.
+    fn start_attempt(&mut self, target: Target, slot: OwnedSemaphorePermit) {
+        let mut proposals = self.take_batch();
+        let dependencies = self.dependencies.clone();
         match target {
-            Target::Here { raft, term } => {
-                proposals.retain(Proposal::expose);
-                if proposals.is_empty() && !self.scheduling {
+            Target::LocalLog { raft, term } => {
+                proposals.retain(Proposal::begin_sending);
+                if proposals.is_empty() && !self.is_batch_requested {
                     return;
                 }
-                self.scheduling = false;
-                if parts.metrics.figures.is_new() {
+                self.is_batch_requested = false;
+
+                if dependencies.metrics.figures.is_new() {
                     // Any of the batches in flight may become the first one.
-                    let deadline = Instant::now() + parts.time_limit;
+                    let deadline = Instant::now() + dependencies.time_limit;
                     proposals.insert(0, Proposal::first(deadline));
                 }
                 self.attempts
-                    .spawn(write(parts, raft, term, proposals, slot));
+                    .spawn(write_batch(dependencies, raft, term, proposals, slot));
             }
             Target::Peer(_) if proposals.is_empty() => {}
             Target::Peer(leader) => {
                 let forwarder = self.forwarder.clone();
-                self.attempts
-                    .spawn(forward(parts, forwarder, leader, proposals, slot));
+                self.attempts.spawn(forward_batch(
+                    dependencies,
+                    forwarder,
+                    leader,
+                    proposals,
+                    slot,
+                ));
             }
         }
     }
@@ -402,7 +430,7 @@ async fn sleep_until(until: Option<Instant>) {
 }
 
 fn refuse(proposal: Proposal, leader: Option<NodeId>) {
-    let refusal = if proposal.uncertain {
+    let refusal = if proposal.has_uncertain_attempt {
         Refusal::Unknown
     } else {
         Refusal::NotLeader(leader)

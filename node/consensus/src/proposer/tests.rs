@@ -67,11 +67,16 @@ async fn refused_proposal_is_not_sent_with_the_rest_of_its_batch() {
     let leader = TcpListener::bind("127.0.0.1:0").unwrap();
     let (proposer, _status) = start_follower(&leader);
     let submit = async |command: Vec<u8>, time: Duration| {
-        let exposed = Arc::default();
+        let may_be_applied = Arc::default();
         let result = proposer
-            .submit(vec![command.into()], Instant::now() + time, false, &exposed)
+            .submit(
+                vec![command.into()],
+                Instant::now() + time,
+                false,
+                &may_be_applied,
+            )
             .await;
-        (result, exposed.load(Ordering::SeqCst))
+        (result, may_be_applied.load(Ordering::SeqCst))
     };
 
     // The peer echoes commands. An echo of the first would be a malformed reply, and cause a retry.

@@ -45,7 +45,7 @@ pub(super) async fn answer(
         ));
     }
     let deadline = Instant::now() + Duration::from_millis(message.deadline_ms).min(MAX_DEADLINE);
-    let result = match proposer.propose_here(commands, deadline).await {
+    let result = match proposer.propose_forwarded(commands, deadline).await {
         Ok(replies) => Outcome::Replies(v1::Replies {
             replies: replies
                 .iter()

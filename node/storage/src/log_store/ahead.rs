@@ -154,6 +154,7 @@ impl WriteAhead {
         record[16..24].copy_from_slice(&sum.to_be_bytes());
         let sum = xxh3_64_with_seed(&record[..24], self.key);
         record[24..HEAD].copy_from_slice(&sum.to_be_bytes());
+
         if self.is_full(record.len()) {
             self.active = 1 - self.active;
             self.end = 0;

@@ -107,6 +107,7 @@ impl Behind {
         if end >= next_index(self.state.last().as_ref()) {
             return Ok(());
         }
+
         self.pending.retain(|entry| entry.index < end);
         while let Some((first, extent)) = self.records.last_key_value().map(|(f, e)| (*f, *e)) {
             if extent.last < end {
@@ -126,7 +127,8 @@ impl Behind {
                 break;
             }
         }
-        self.count();
+
+        self.recount_pending();
         let purged = self.state.purged();
         if end > next_index(purged.as_ref()) {
             self.state.set_last(after);
@@ -141,8 +143,10 @@ impl Behind {
         if purged.is_some_and(|purged| purged.index >= upto.index) {
             return;
         }
+
         self.state.set_purged(Some(*upto));
         self.batch.insert(HISTORY_KEY, history.as_slice());
+
         let gone = self
             .pending
             .partition_point(|entry| entry.index <= upto.index);
@@ -157,6 +161,7 @@ impl Behind {
             self.changed.insert(*entry.key(), None);
             self.garbage.push_back(entry.remove());
         }
+
         let last = self.state.last();
         if last.is_none_or(|last| last.index <= upto.index) {
             self.state.set_last(Some(*upto));
@@ -164,11 +169,11 @@ impl Behind {
         if self.pending.is_empty() && self.records.is_empty() {
             self.before = 0;
         }
-        self.count();
+        self.recount_pending();
     }
 
     /// Determines the values that depend on the pending entries.
-    fn count(&mut self) {
+    fn recount_pending(&mut self) {
         self.state.chain = self.pending.iter().fold(self.before, record::chain);
         self.pending_bytes = self.pending.iter().map(|entry| entry.bytes.len()).sum();
     }
@@ -192,11 +197,12 @@ impl Behind {
         let pending = std::mem::take(&mut self.pending);
         self.pack(&pending);
         self.pending_bytes = 0;
-        let most = MIN_REMOVALS.max(2 * self.batch.len());
+
+        let max_removals = MIN_REMOVALS.max(2 * self.batch.len());
         let mut removals = 0;
         while let Some(extent) = self.garbage.front() {
             removals += extent.parts as usize;
-            if removals > most.max(extent.parts as usize) {
+            if removals > max_removals.max(extent.parts as usize) {
                 break;
             }
             for key in extent.keys() {
@@ -204,11 +210,13 @@ impl Behind {
             }
             self.garbage.pop_front();
         }
+
         if let Some(committed) = self.committed {
             let committed = codec::encode(&DiskLogId::from(committed));
             self.batch.insert(COMMITTED_KEY, committed);
         }
         self.batch.insert(STATE_KEY, self.state.encode());
+
         let batch = std::mem::take(&mut self.batch);
         if batch.only_adds() {
             // The state is last in the batch. Without it the records before it do not count, and

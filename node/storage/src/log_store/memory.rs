@@ -149,7 +149,7 @@ impl Inner {
     }
 
     /// Takes over which records were written to the database and removed from it.
-    pub(super) fn keep(&mut self, changed: Changed) {
+    pub(super) fn update_records(&mut self, changed: Changed) {
         for (first, extent) in changed {
             match extent {
                 Some(extent) => self.records.insert(first, extent),
@@ -160,7 +160,7 @@ impl Inner {
 
     /// Drops the oldest entries that are in the database while the tail is larger than
     /// [`MAX_TAIL_BYTES`].
-    pub(super) fn shrink(&mut self, stored: u64) {
+    pub(super) fn shrink_tail(&mut self, stored: u64) {
         while self.tail_bytes > MAX_TAIL_BYTES
             && self
                 .tail

@@ -131,6 +131,7 @@ impl LogStore {
             records = inner.records.len(),
             "log opened"
         );
+
         let shared = Arc::new(Shared {
             disk: RwLock::new(Some(disk)),
             durable: watch::Sender::new(next_index(inner.last.as_ref())),
@@ -149,6 +150,7 @@ impl LogStore {
                 covered: None,
             });
         }
+
         let (ops, waiting) = WriterQueue::new();
         let writer = thread::Builder::new()
             .name(format!("log-writer-{}", location.node))
@@ -252,15 +254,15 @@ impl LogStore {
     }
 
     /// Returns an error if the writer has failed.
-    fn check(&self) -> io::Result<()> {
+    fn check_writer(&self) -> io::Result<()> {
         match &*self.shared.failure.borrow() {
             Some(failure) => Err(io::Error::other(failure.clone())),
             None => Ok(()),
         }
     }
 
-    fn hand_over(&self, op: Op) -> io::Result<()> {
-        self.check()?;
+    fn send_to_writer(&self, op: Op) -> io::Result<()> {
+        self.check_writer()?;
         self.ops.send(op)
     }
 
@@ -269,16 +271,20 @@ impl LogStore {
     pub async fn read(&self, range: impl RangeBounds<u64>, limit: usize) -> io::Result<Vec<Entry>> {
         let mut entries: Vec<Entry> = Vec::new();
         let mut truncations = None;
-        let mut missed = None;
+        let mut missing_index = None;
         loop {
+            // The lock is not held while the disk is read, so each round checks the log anew.
             let (next, end, extents) = {
                 let inner = self.shared.inner.lock();
                 let (start, end) = inner.clip(&range);
+
+                // After a truncation, other entries may have replaced those that were read.
                 if truncations.replace(inner.truncations) != Some(inner.truncations) {
                     entries.clear();
                 }
                 // Drop entries that were purged while others were read from disk.
                 entries.retain(|entry| entry.id.index >= start);
+
                 let next = entries.last().map_or(start, |entry| entry.id.index + 1);
                 let size: usize = entries.iter().map(entry_size).sum();
                 if next >= end || (size >= limit && !entries.is_empty()) {
@@ -288,15 +294,16 @@ impl LogStore {
                     entries.extend(inner.read_tail(next, end, limit - size));
                     return Ok(entries);
                 }
-                if missed == Some(next) {
-                    return Err(missing(next));
+                if missing_index == Some(next) {
+                    return Err(missing_entry(next));
                 }
                 (next, end.min(inner.tail_first()), inner.extents(next, end))
             };
+
             let shared = self.shared.clone();
             let read = blocking(move || shared.read_records(&extents, next, end, limit)).await??;
             if read.is_empty() {
-                missed = Some(next); // unless it was purged meanwhile
+                missing_index = Some(next); // unless it was purged meanwhile
             }
             entries.extend(read);
         }
@@ -308,10 +315,11 @@ impl LogStore {
             let mut inner = self.shared.inner.lock();
             inner.latest_term = inner.latest_term.max(vote.term);
         }
+
         let (sender, receiver) = oneshot::channel();
         // The caller may have stopped waiting.
         let done = Box::new(move |result| drop(sender.send(result)));
-        self.hand_over(Op::Change(Change::Vote(vote), Some(done)))?;
+        self.send_to_writer(Op::Change(Change::Vote(vote), Some(done)))?;
         receiver
             .await
             .map_err(|_| io::Error::other("the log is closed"))?
@@ -319,7 +327,7 @@ impl LogStore {
 
     /// Notes that the entries up to `committed` are committed.
     pub fn set_committed(&self, committed: Option<LogId>) -> io::Result<()> {
-        self.check()?;
+        self.check_writer()?;
         // The writer stores the position with the next change. Nobody waits for that, so the writer
         // is not woken.
         self.shared.inner.lock().committed = committed;
@@ -349,7 +357,8 @@ impl LogStore {
             }
             append.last = inner.last;
         }
-        self.hand_over(Op::Change(Change::Append(append), Some(done)))
+
+        self.send_to_writer(Op::Change(Change::Append(append), Some(done)))
     }
 
     /// Removes the entries after `last`.
@@ -365,8 +374,9 @@ impl LogStore {
                 lower
             });
         }
+
         let truncate = Truncate { last };
-        self.hand_over(Op::Change(Change::Truncate(truncate), None))
+        self.send_to_writer(Op::Change(Change::Truncate(truncate), None))
     }
 
     /// Removes the entries up to `upto`. If the log ends before it, it is empty afterwards and
@@ -379,16 +389,17 @@ impl LogStore {
                 upto.index
             )));
         }
+
         let history = {
             let mut inner = self.shared.inner.lock();
             inner.purge(upto);
             inner.history.encode()
         };
-        self.hand_over(Op::Change(Change::Purge(Purge { upto, history }), None))
+        self.send_to_writer(Op::Change(Change::Purge(Purge { upto, history }), None))
     }
 }
 
-fn missing(index: u64) -> io::Error {
+fn missing_entry(index: u64) -> io::Error {
     io::Error::new(
         io::ErrorKind::InvalidData,
         format!("the log should hold entry {index}, but it is not there"),

@@ -110,7 +110,7 @@ pub(super) fn open(location: &Location) -> Result<Opened, Error> {
                 WriteAhead::create(&path, behind.state.key)?
             }
         };
-        inner.keep(behind.store(&disk)?);
+        inner.update_records(behind.store(&disk)?);
         disk.sync()?;
         ahead.restart()?;
         watermark.write(&behind.state)?;

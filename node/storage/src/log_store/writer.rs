@@ -20,7 +20,7 @@ const MAX_OPS: usize = 4096;
 /// Size of entries at which no more operations are added to a write, in bytes.
 const MAX_BYTES: usize = 2 << 20;
 /// Duration of a write above which a warning is logged.
-const SLOW: Duration = Duration::from_millis(250);
+const SLOW_WRITE: Duration = Duration::from_millis(250);
 
 /// Pause before garbage is removed while the database is synced.
 const SYNC_PAUSE: Duration = Duration::from_millis(5);
@@ -71,7 +71,7 @@ impl Op {
     }
 }
 
-fn copy(error: &io::Error) -> io::Error {
+fn copy_error(error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), error.to_string())
 }
 
@@ -122,8 +122,10 @@ impl Writer {
         }
     }
 
+    /// Writes batches of operations until the log is closed.
     pub(super) fn run(mut self, waiting: &mpsc::Receiver<Op>) {
         loop {
+            // Block only if the database has no work left, which is otherwise done while idle.
             let is_behind = self.behind.pending_bytes() >= self.ahead.slack();
             let first = if self.failed || !(is_behind || self.behind.has_garbage()) {
                 match waiting.recv() {
@@ -142,6 +144,8 @@ impl Writer {
                     Err(mpsc::RecvTimeoutError::Disconnected) => return,
                 }
             };
+
+            // Everything that waits shares one sync.
             let mut ops = Vec::new();
             let mut size = 0;
             let mut next = first;
@@ -153,11 +157,12 @@ impl Writer {
                 }
                 next = waiting.try_recv().ok();
             }
+
             let idle = ops.is_empty();
             let close = ops.iter().any(|op| matches!(op, Op::Close));
-            let written = self.write(ops);
-            self.settle(written);
-            self.follow(idle, close);
+            let written = self.write_batch(ops);
+            self.sync_and_acknowledge(written);
+            self.update_database(idle, close);
             if close {
                 return;
             }
@@ -174,12 +179,12 @@ impl Writer {
             while waiting.recv_many(&mut ops, MAX_OPS).await > 0 {
                 let ops = std::mem::take(&mut ops);
                 let close = ops.iter().any(|op| matches!(op, Op::Close));
-                let written = self.write(ops);
+                let written = self.write_batch(ops);
                 #[cfg(feature = "bugs")]
-                let written = self.answer_early(written);
+                let written = self.acknowledge_early(written);
                 let result = crate::simulation::sync(&data_dir).await.and(written.result);
-                self.settle(Written { result, ..written });
-                self.follow(self.behind.has_garbage(), close);
+                self.sync_and_acknowledge(Written { result, ..written });
+                self.update_database(self.behind.has_garbage(), close);
                 if close {
                     return;
                 }
@@ -189,7 +194,7 @@ impl Writer {
     }
 
     /// Writes a batch to the write-ahead file. Until it is synced, a crash may lose it.
-    fn write(&mut self, ops: Vec<Op>) -> Written {
+    fn write_batch(&mut self, ops: Vec<Op>) -> Written {
         let started = Instant::now();
         let mut changes = Changes::default();
         let mut waiters = Vec::new();
@@ -199,6 +204,7 @@ impl Writer {
                 waiters.extend(done);
             }
         }
+
         let mut operation = None;
         let result = if self.failed {
             // Report the reason of the first failure to callers that have not heard of it.
@@ -222,11 +228,16 @@ impl Writer {
 
     fn write_ahead(&mut self, mut changes: Changes) -> io::Result<()> {
         /// Maximum size of the committed position, which may still be added.
-        const MORE: usize = 64;
-        let needed = self.ahead.overwritten_by(changes.encoded_len() + MORE);
+        const COMMITTED_BYTES: usize = 64;
+
+        // A write-ahead file may be reused only when the database has its changes on disk.
+        let needed = self
+            .ahead
+            .overwritten_by(changes.encoded_len() + COMMITTED_BYTES);
         if self.synced < needed {
-            self.sync_behind(needed)?;
+            self.sync_database(needed)?;
         }
+
         let disk = self.shared.disk()?;
         for change in changes.iter() {
             self.behind.apply(change, &disk)?;
@@ -235,6 +246,7 @@ impl Writer {
             self.behind.committed = Some(committed);
             changes.push(Change::Committed(committed));
         }
+
         let state = &mut self.behind.state;
         state.change += 1;
         self.ahead.write(state.change, state.chain, &changes)
@@ -257,17 +269,18 @@ impl Writer {
     }
 
     /// Syncs a batch and answers the callers that wait for it.
-    fn settle(&mut self, written: Written) {
+    fn sync_and_acknowledge(&mut self, written: Written) {
         #[cfg(feature = "bugs")]
-        let written = self.answer_early(written);
+        let written = self.acknowledge_early(written);
         let Written {
             started,
             operation,
             waiters,
             result,
         } = written;
-        let synced = result.and_then(|any| {
-            if any {
+
+        let synced = result.and_then(|has_changes| {
+            if has_changes {
                 self.ahead.sync()?;
                 self.watermark.write(&self.behind.state)?;
                 self.shared.appends.since(started);
@@ -275,6 +288,7 @@ impl Writer {
             Ok(())
         });
         drop(operation);
+
         match synced {
             Ok(()) => {
                 {
@@ -289,14 +303,14 @@ impl Writer {
                 }
                 waiters.into_iter().for_each(|done| done(Ok(())));
                 let took = started.elapsed();
-                if took > SLOW {
+                if took > SLOW_WRITE {
                     tracing::warn!(?took, "writing the log is slow");
                 }
             }
             Err(error) => {
                 self.fail(&error);
                 for done in waiters {
-                    done(Err(copy(&error)));
+                    done(Err(copy_error(&error)));
                 }
             }
         }
@@ -312,7 +326,7 @@ impl Writer {
 
     /// Deliberate bug for tests: acknowledges changes before they are synced.
     #[cfg(feature = "bugs")]
-    fn answer_early(&self, mut written: Written) -> Written {
+    fn acknowledge_early(&self, mut written: Written) -> Written {
         if written.result.is_ok() && quorun_ledger::bugs::Bug::AckBeforeSync.is_on() {
             let last = next_index(self.behind.state.last().as_ref());
             self.shared.durable.send_replace(last);
@@ -325,18 +339,19 @@ impl Writer {
 
     /// Lets the database follow the write-ahead files: when there is enough to write, when there is
     /// nothing else to do, and completely at the end.
-    fn follow(&mut self, idle: bool, close: bool) {
+    fn update_database(&mut self, idle: bool, close: bool) {
         if self.failed {
             if close {
                 // The database stays open until its sync ends.
-                let _ = self.join();
+                let _ = self.wait_for_sync();
             }
             return;
         }
+
         let followed = if close {
             self.behind.committed = self.newly_committed().or(self.behind.committed);
-            self.store()
-                .and_then(|()| self.join())
+            self.write_to_database()
+                .and_then(|()| self.wait_for_sync())
                 .and_then(|()| self.shared.disk()?.sync())
                 .and_then(|()| self.watermark.sync())
         } else if self.is_syncing() {
@@ -344,7 +359,7 @@ impl Writer {
             // one write to it is not on disk.
             Ok(())
         } else if idle || self.behind.pending_bytes() >= self.ahead.slack() {
-            self.store().and_then(|()| self.start_sync())
+            self.write_to_database().and_then(|()| self.start_sync())
         } else {
             Ok(())
         };
@@ -354,13 +369,13 @@ impl Writer {
     }
 
     /// Writes all changes to the database, without waiting for the disk.
-    fn store(&mut self) -> io::Result<()> {
+    fn write_to_database(&mut self) -> io::Result<()> {
         let changed = self.behind.store(&self.shared.disk()?)?;
         self.stored = self.behind.state.change;
         let mut inner = self.shared.inner.lock();
-        inner.keep(changed);
+        inner.update_records(changed);
         if inner.truncations == self.behind.truncations {
-            inner.shrink(next_index(self.behind.state.last().as_ref()));
+            inner.shrink_tail(next_index(self.behind.state.last().as_ref()));
         }
         Ok(())
     }
@@ -377,12 +392,13 @@ impl Writer {
         if crate::simulation::active() {
             let sync = crate::simulation::random(|rng| rand::RngExt::random_bool(rng, 0.5));
             return match sync {
-                Some(true) => self.sync_behind(self.stored),
+                Some(true) => self.sync_database(self.stored),
                 _ => Ok(()),
             };
         }
-        self.join()?;
-        let (disk, shared) = (self.shared.disk()?, self.shared.clone());
+        self.wait_for_sync()?;
+        let disk = self.shared.disk()?;
+        let shared = self.shared.clone();
         let syncing = thread::Builder::new()
             .name("log-sync".to_owned())
             .spawn(move || disk.sync().inspect_err(|error| shared.fail(error)))?;
@@ -391,7 +407,7 @@ impl Writer {
     }
 
     /// Waits for the running sync of the database.
-    fn join(&mut self) -> io::Result<()> {
+    fn wait_for_sync(&mut self) -> io::Result<()> {
         if let Some((syncing, upto)) = self.syncing.take() {
             let panicked = |_| Err(io::Error::other("the sync of its database has panicked"));
             syncing.join().unwrap_or_else(panicked)?;
@@ -401,11 +417,11 @@ impl Writer {
     }
 
     /// Returns when the database has the changes up to `needed` on disk.
-    fn sync_behind(&mut self, needed: u64) -> io::Result<()> {
-        self.join()?;
+    fn sync_database(&mut self, needed: u64) -> io::Result<()> {
+        self.wait_for_sync()?;
         if self.synced < needed {
             if self.stored < needed {
-                self.store()?;
+                self.write_to_database()?;
             }
             self.shared.disk()?.sync()?;
             self.synced = self.stored;

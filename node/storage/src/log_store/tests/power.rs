@@ -57,7 +57,7 @@ async fn live(log: &LogStore, mut content: Content, term: u64) -> Vec<Content> {
             2 => {
                 let vote = vote(term, random(9));
                 content.vote = Some(vote);
-                log.hand_over(Op::Change(Change::Vote(vote), done.take()))
+                log.send_to_writer(Op::Change(Change::Vote(vote), done.take()))
                     .unwrap();
             }
             kind => {
