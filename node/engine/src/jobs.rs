@@ -13,7 +13,6 @@ mod waiting_for;
 pub mod watchers;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 use std::time::Instant;
 
 use futures::Stream;
@@ -73,9 +72,7 @@ struct Inner {
     retry_estimator: RetryEstimator,
     throughput: Throughput,
     registry: LanguageRegistry,
-    /// Number and approximate size in bytes of the submissions that this node is processing. The
-    /// ledger does not count them yet.
-    under_way: Arc<(AtomicU64, AtomicU64)>,
+    in_flight: Arc<submit::InFlight>,
 }
 
 /// Parts of the node that [`Jobs`] uses.
@@ -119,7 +116,7 @@ impl Jobs {
                 retry_estimator: RetryEstimator::default(),
                 throughput: parts.throughput,
                 registry: parts.registry,
-                under_way: Arc::default(),
+                in_flight: Arc::default(),
             }),
         }
     }

@@ -110,7 +110,7 @@ impl Jobs {
         mut jobs: Vec<(JobSpec, Option<IdempotencyKey>)>,
     ) -> BoxFuture<'_, Result<Vec<Accepted>, Error>> {
         Box::pin(async move {
-            permit.set_owners(&mut jobs);
+            permit.apply_caller_to_all(&mut jobs);
             let inner = self.inner.clone();
             inner.metrics.http.since(permit.began);
             let task = tokio::spawn(async move {
@@ -181,14 +181,14 @@ impl Jobs {
         mut jobs: Vec<(JobSpec, Option<IdempotencyKey>)>,
     ) -> BoxFuture<'_, Result<Vec<Result<Accepted, Error>>, Error>> {
         Box::pin(async move {
-            permit.set_owners(&mut jobs);
+            permit.apply_caller_to_all(&mut jobs);
             let inner = self.inner.clone();
             inner.metrics.http.since(permit.began);
             let task = tokio::spawn(async move {
                 // Propose all jobs at once. The proposer batches what is there, in this order.
                 let submitted = join_all(
                     jobs.into_iter()
-                        .map(|(spec, key)| inner.submit(spec, key, None)),
+                        .map(|(spec, key)| inner.propose_submission(spec, key, None)),
                 );
                 let submitted = submitted.await;
                 for error in submitted.iter().filter_map(|item| item.as_ref().err()) {

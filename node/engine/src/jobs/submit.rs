@@ -40,10 +40,18 @@ impl Accepted {
 
 /// Session that is created together with a job, its first run.
 pub struct NewSession {
-    /// Its settings.
+    /// Settings of the session.
     pub settings: SessionSettings,
     /// Maximum number of the owner's sessions.
     pub max_sessions: u64,
+}
+
+/// Submissions that this node is processing. The ledger does not count them yet.
+#[derive(Debug, Default)]
+pub(super) struct InFlight {
+    jobs: AtomicU64,
+    /// Approximate total size.
+    bytes: AtomicU64,
 }
 
 /// Reservation for a submission on its way to the queue. It is held from the arrival of the
@@ -60,7 +68,7 @@ pub struct SubmissionPermit {
     requires: Vec<String>,
     body: Permit,
     trace: Option<Context>,
-    under_way: Arc<(AtomicU64, AtomicU64)>,
+    in_flight: Arc<InFlight>,
 }
 
 impl SubmissionPermit {
@@ -69,7 +77,7 @@ impl SubmissionPermit {
     ///
     /// Call it only after the fingerprint of the idempotency key was taken. Otherwise an owner
     /// could not repeat a request after its limits have changed.
-    fn set_owner(&self, spec: &mut JobSpec, key: Option<&mut IdempotencyKey>) {
+    fn apply_caller(&self, spec: &mut JobSpec, key: Option<&mut IdempotencyKey>) {
         spec.owner.clone_from(&self.owner);
         if self.end_user.is_some() {
             spec.end_user.clone_from(&self.end_user);
@@ -77,6 +85,7 @@ impl SubmissionPermit {
         if spec.end_user.is_some() {
             spec.end_user_max_jobs = self.end_user_max_jobs;
         }
+
         // The key of a run has its scope already.
         if let Some(key) = key
             && spec.session.is_none()
@@ -104,20 +113,22 @@ impl SubmissionPermit {
     pub fn set_job_count(&mut self, jobs: u64) {
         let more = jobs.saturating_sub(self.jobs);
         self.jobs += more;
-        self.under_way.0.fetch_add(more, Ordering::Relaxed);
+        self.in_flight.jobs.fetch_add(more, Ordering::Relaxed);
     }
 
-    pub(super) fn set_owners(&self, jobs: &mut [(JobSpec, Option<IdempotencyKey>)]) {
+    pub(super) fn apply_caller_to_all(&self, jobs: &mut [(JobSpec, Option<IdempotencyKey>)]) {
         for (spec, key) in jobs {
-            self.set_owner(spec, key.as_mut());
+            self.apply_caller(spec, key.as_mut());
         }
     }
 }
 
 impl Drop for SubmissionPermit {
     fn drop(&mut self) {
-        self.under_way.0.fetch_sub(self.jobs, Ordering::Relaxed);
-        self.under_way.1.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.in_flight.jobs.fetch_sub(self.jobs, Ordering::Relaxed);
+        self.in_flight
+            .bytes
+            .fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
@@ -147,15 +158,18 @@ impl Jobs {
         session: Option<NewSession>,
     ) -> BoxFuture<'_, Result<Accepted, Error>> {
         Box::pin(async move {
-            permit.set_owner(&mut spec, key.as_mut());
+            permit.apply_caller(&mut spec, key.as_mut());
             let inner = self.inner.clone();
             inner.metrics.http.since(permit.began);
+
+            // A task of its own goes on if the client disconnects.
             let task = tokio::spawn(async move {
                 let _span = permit.trace.map(|trace| trace.span("commit submission"));
-                let submitted = inner.submit(spec, key, session).await;
+                let submitted = inner.propose_submission(spec, key, session).await;
                 drop(permit);
                 submitted
             });
+
             let submitted = task.await.unwrap_or(Err(Error::Stopped));
             if let Err(error) = &submitted {
                 self.inner.count_failure(error);
@@ -181,19 +195,20 @@ impl Jobs {
         body: Permit,
     ) -> BoxFuture<'a, Result<SubmissionPermit, Error>> {
         Box::pin(async move {
-            let (owner, max_priority) = (caller.owner(), caller.max_priority());
+            let owner = caller.owner();
             let key = key.map(|key| key_of_end_user(caller.end_user(), key));
             let granted = self
                 .inner
-                .admit(owner.as_ref(), key.as_deref(), bytes)
+                .check_capacity(owner.as_ref(), key.as_deref(), bytes)
                 .await;
             if let Err(error) = granted {
                 self.inner.count_failure(&error);
                 return Err(error);
             }
-            let under_way = Arc::clone(&self.inner.under_way);
-            under_way.0.fetch_add(1, Ordering::Relaxed);
-            under_way.1.fetch_add(bytes, Ordering::Relaxed);
+
+            let in_flight = Arc::clone(&self.inner.in_flight);
+            in_flight.jobs.fetch_add(1, Ordering::Relaxed);
+            in_flight.bytes.fetch_add(bytes, Ordering::Relaxed);
             Ok(SubmissionPermit {
                 began,
                 jobs: 1,
@@ -201,11 +216,11 @@ impl Jobs {
                 owner,
                 end_user: caller.end_user().map(str::to_owned),
                 end_user_max_jobs: caller.end_user_max_jobs(),
-                max_priority,
+                max_priority: caller.max_priority(),
                 requires: caller.requires().to_vec(),
                 body,
                 trace: traces::REQUEST.try_with(|request| *request).ok(),
-                under_way,
+                in_flight,
             })
         })
     }
@@ -228,7 +243,8 @@ impl Jobs {
 }
 
 impl Inner {
-    async fn admit(
+    /// Checks that the disk, the queue and the owner's share have room for `bytes` more bytes.
+    async fn check_capacity(
         &self,
         owner: Option<&Owner>,
         key: Option<&str>,
@@ -237,10 +253,11 @@ impl Inner {
         if let Some(low) = self.disk.low() {
             return Err(low.into());
         }
+
         let figures = &self.consensus.metrics().figures;
-        let jobs = figures.queued() + self.under_way.0.load(Ordering::Relaxed);
-        let held = figures.queued_bytes() + self.under_way.1.load(Ordering::Relaxed);
-        let mut rejection = self.queue.refuses(jobs, held, bytes);
+        let queued = figures.queued() + self.in_flight.jobs.load(Ordering::Relaxed);
+        let queued_bytes = figures.queued_bytes() + self.in_flight.bytes.load(Ordering::Relaxed);
+        let mut rejection = self.queue.refuses(queued, queued_bytes, bytes);
         if rejection.is_none()
             && let Some(owner) = owner
             && (owner.max_jobs.is_some() || owner.queue_percent.is_some())
@@ -253,13 +270,15 @@ impl Inner {
         let Some(rejection) = rejection else {
             return Ok(());
         };
+
+        // A retry joins its job, so it needs no room.
         if let Some(key) = key.map(ToOwned::to_owned) {
-            let whose = owner.map(|owner| owner.name.clone());
+            let owner_name = owner.map(|owner| owner.name.clone());
             let known = ledger::read(&self.consensus, move |view| {
-                let whose = whose.as_deref();
+                let owner_name = owner_name.as_deref();
                 // In a batch, the first job has the key in this form.
-                Ok(view.key(whose, &key)?.is_some()
-                    || view.key(whose, &key_of_item(&key, 0))?.is_some())
+                Ok(view.key(owner_name, &key)?.is_some()
+                    || view.key(owner_name, &key_of_item(&key, 0))?.is_some())
             });
             if known.await? {
                 return Ok(());
@@ -268,29 +287,30 @@ impl Inner {
         Err(Error::of_queue(&rejection, owner, self.retry_s()).unwrap_or(Error::NoLeader))
     }
 
-    pub(super) async fn submit(
+    /// Proposes a job, and returns when the ledger has accepted or rejected it.
+    pub(super) async fn propose_submission(
         &self,
         spec: JobSpec,
         key: Option<IdempotencyKey>,
         session: Option<NewSession>,
     ) -> Result<Accepted, Error> {
         self.check_language(&spec, key.as_ref()).await?;
+
+        // The ID is part of the command, so the ledger recognizes a proposal that arrives twice.
         let id = JobId::new(new_id(&self.consensus));
         let language = spec.language.clone();
         let owner = spec.owner.clone();
         let watch = self.watchers.watch(id);
-        let reply = match session {
-            Some(session) => {
-                let command = Command::CreateSession {
-                    first: Box::new(Submission { id, spec, key }),
-                    settings: Box::new(session.settings),
-                    max_sessions: session.max_sessions,
-                };
-                self.propose(command, id).await?
-            }
-            None => self.propose(Command::Submit { id, spec, key }, id).await?,
+        let command = match session {
+            Some(session) => Command::CreateSession {
+                first: Box::new(Submission { id, spec, key }),
+                settings: Box::new(session.settings),
+                max_sessions: session.max_sessions,
+            },
+            None => Command::Submit { id, spec, key },
         };
-        match reply {
+
+        match self.propose(command, id).await? {
             Reply::Submitted { job, joined } => {
                 // A retried proposal finds its own id. That is this submission and not an earlier
                 // one.
@@ -350,6 +370,7 @@ impl Inner {
         if self.has_key(spec.owner_name(), key).await? {
             return Ok(());
         }
+
         let language = spec.provider().to_owned();
         Err(match refused {
             Refused::Disabled => Error::LanguageDisabled(language),

@@ -12,11 +12,16 @@ use quorun_consensus::{Handle, Subscriptions};
 use quorun_ledger::JobId;
 use tokio::sync::watch;
 
-type Watched = HashMap<JobId, (watch::Sender<News>, usize)>;
+/// A job with at least one [`Watch`].
+#[derive(Debug, Default)]
+struct WatchedJob {
+    sender: watch::Sender<Notifications>,
+    watch_count: usize,
+}
 
 /// Numbers of notifications about a job.
 #[derive(Clone, Copy, Debug, Default)]
-struct News {
+struct Notifications {
     /// Notifications that the job has changed in some way.
     changes: u64,
     /// Notifications that the job has finished, or may have finished.
@@ -25,8 +30,8 @@ struct News {
     finished: Option<Instant>,
 }
 
-impl News {
-    const fn missed(&mut self) {
+impl Notifications {
+    const fn note_possible_end(&mut self) {
         self.changes += 1;
         self.ends += 1;
     }
@@ -35,7 +40,7 @@ impl News {
 /// Watchers of all jobs.
 #[derive(Clone, Debug, Default)]
 pub struct Watchers {
-    jobs: Arc<Mutex<Watched>>,
+    jobs: Arc<Mutex<HashMap<JobId, WatchedJob>>>,
     /// Set on an executor node, which gets the events only of jobs that it asks for.
     subscriptions: Arc<OnceLock<Subscriptions>>,
 }
@@ -48,7 +53,7 @@ impl Watchers {
         }
     }
 
-    fn subscribe(&self, job: JobId, is_watched: bool) {
+    fn set_subscription(&self, job: JobId, is_watched: bool) {
         if let Some(subscriptions) = self.subscriptions.get() {
             subscriptions.set(job, is_watched);
         }
@@ -58,54 +63,53 @@ impl Watchers {
     #[must_use]
     pub fn watch(&self, job: JobId) -> Watch {
         let mut jobs = self.jobs.lock().unwrap_or_else(PoisonError::into_inner);
-        let (sender, count) = jobs
-            .entry(job)
-            .or_insert_with(|| (watch::Sender::new(News::default()), 0));
-        *count += 1;
-        if *count == 1 {
-            self.subscribe(job, true);
+        let watched = jobs.entry(job).or_default();
+        watched.watch_count += 1;
+        if watched.watch_count == 1 {
+            self.set_subscription(job, true);
         }
-        let seen = *sender.borrow();
+
+        let seen = *watched.sender.borrow();
         Watch {
             job,
             seen,
-            news: sender.subscribe(),
+            receiver: watched.sender.subscribe(),
             watchers: self.clone(),
         }
     }
 
     /// Notifies the watchers of a job that it has changed.
     pub fn changed(&self, job: JobId) {
-        self.tell(job, |news| news.changes += 1);
+        self.notify_watchers(job, |notifications| notifications.changes += 1);
     }
 
     /// Notifies the watchers of a job that it has finished. `at` is the time at which the ledger
     /// showed it.
     pub fn finished(&self, job: JobId, at: Instant) {
-        self.tell(job, |news| {
-            news.changes += 1;
-            news.ends += 1;
-            news.finished = Some(at);
+        self.notify_watchers(job, |notifications| {
+            notifications.changes += 1;
+            notifications.ends += 1;
+            notifications.finished = Some(at);
         });
     }
 
     /// Notifies the watchers of a job that it may have changed or finished.
     pub fn missed(&self, job: JobId) {
-        self.tell(job, News::missed);
+        self.notify_watchers(job, Notifications::note_possible_end);
     }
 
-    fn tell(&self, job: JobId, news: impl FnOnce(&mut News)) {
+    fn notify_watchers(&self, job: JobId, update: impl FnOnce(&mut Notifications)) {
         let jobs = self.jobs.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((sender, _)) = jobs.get(&job) {
-            sender.send_modify(news);
+        if let Some(watched) = jobs.get(&job) {
+            watched.sender.send_modify(update);
         }
     }
 
     /// Notifies the watchers of all jobs.
     pub fn all_changed(&self) {
         let jobs = self.jobs.lock().unwrap_or_else(PoisonError::into_inner);
-        for (sender, _) in jobs.values() {
-            sender.send_modify(News::missed);
+        for watched in jobs.values() {
+            watched.sender.send_modify(Notifications::note_possible_end);
         }
     }
 
@@ -123,9 +127,9 @@ impl Watchers {
 #[derive(Debug)]
 pub struct Watch {
     job: JobId,
-    news: watch::Receiver<News>,
+    receiver: watch::Receiver<Notifications>,
     /// State at the last call.
-    seen: News,
+    seen: Notifications,
     watchers: Watchers,
 }
 
@@ -133,26 +137,28 @@ impl Watch {
     /// Waits until the job has changed since the last call, or since the watch began.
     pub async fn changed(&mut self) {
         let before = self.seen.changes;
-        self.wait(|news| news.changes != before).await;
+        self.wait(|notifications| notifications.changes != before)
+            .await;
     }
 
     /// Waits until the job has finished, or may have finished, since the last call or since the
     /// watch began. Other changes do not wake the caller.
     pub async fn ended(&mut self) {
         let before = self.seen.ends;
-        self.wait(|news| news.ends != before).await;
+        self.wait(|notifications| notifications.ends != before)
+            .await;
     }
 
-    async fn wait(&mut self, until: impl FnMut(&News) -> bool) {
+    async fn wait(&mut self, until: impl FnMut(&Notifications) -> bool) {
         // The sender stays in the map as long as this watch is counted there.
-        if let Ok(news) = self.news.wait_for(until).await {
-            self.seen = *news;
+        if let Ok(notifications) = self.receiver.wait_for(until).await {
+            self.seen = *notifications;
         }
     }
 
     /// Returns the time since which the ledger shows the job as finished, if it was notified.
     pub fn finished(&self) -> Option<Instant> {
-        self.news.borrow().finished
+        self.receiver.borrow().finished
     }
 }
 
@@ -160,11 +166,11 @@ impl Drop for Watch {
     fn drop(&mut self) {
         let jobs = self.watchers.jobs.lock();
         let mut jobs = jobs.unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, count)) = jobs.get_mut(&self.job) {
-            *count -= 1;
-            if *count == 0 {
+        if let Some(watched) = jobs.get_mut(&self.job) {
+            watched.watch_count -= 1;
+            if watched.watch_count == 0 {
                 jobs.remove(&self.job);
-                self.watchers.subscribe(self.job, false);
+                self.watchers.set_subscription(self.job, false);
             }
         }
     }

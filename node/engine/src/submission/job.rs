@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorun_languages::frameworks::{self, replaces};
-use quorun_ledger::{Calls, Commands, Content, JobSpec, Language, Priority};
+use quorun_ledger::{Calls, Commands, Content, JobSpec, Language, Priority, SourceFile, UnitTests};
 
 use super::calls::check_judged;
 use super::containers::ContainerNeed;
@@ -32,29 +32,38 @@ impl Rules<'_> {
     /// # Errors
     /// Returns the first mistake in the draft.
     pub fn check(&self, mut draft: Draft) -> Result<JobSpec, Invalid> {
-        let named = self.apply_problem(&mut draft)?;
+        let problem = self.apply_problem(&mut draft)?;
+        let manifest = problem.as_ref().map(|(_, manifest)| manifest);
         let known = self.known(&draft.language)?;
         let language = &known.language;
+
+        // The program, and how it is started.
         let files = draft.take_files();
         let (files, entrypoint) = self.program(draft.source, files, draft.entrypoint, language)?;
         let has_tests = draft.judging.tests.is_some();
-        let stdin = self.stdin(draft.stdin, has_tests, draft.interactive)?;
+        let stdin = self.check_stdin(draft.stdin, has_tests, draft.interactive)?;
         words("args", &draft.args)?;
-        let is_problem = named.as_ref().is_some_and(|(named, _)| !named.tests_only);
-        let commands = commands(draft.commands, is_problem)?;
-        compile_args(&draft.compile_args, commands.as_deref(), language)?;
-        variables(&draft.env)?;
-        labels(&draft.labels)?;
-        draft.end_user.as_deref().map_or(Ok(()), check_end_user)?;
+        let has_problem = problem
+            .as_ref()
+            .is_some_and(|(problem, _)| !problem.tests_only);
+        let commands = check_commands(draft.commands, has_problem)?;
+        check_compile_args(&draft.compile_args, commands.as_deref(), language)?;
+        check_variables(&draft.env)?;
+
+        // The job's record.
+        check_labels(&draft.labels)?;
+        if let Some(end_user) = &draft.end_user {
+            check_end_user(end_user)?;
+        }
         if let Some(key) = &draft.isolation_key {
-            isolation_key(key)?;
+            check_isolation_key(key)?;
         }
         let retention_ms = self.retention_ms(draft.retention_s, draft.callback.is_some())?;
+
+        // The limits come before the test cases, which are checked against them.
         let runs = draft.judging.tests.as_ref().map_or(1, Vec::len);
         let has_unit_tests = draft.judging.unit_tests.is_some()
-            || named
-                .iter()
-                .any(|(_, manifest)| manifest.judging.checker.unit_tests().is_some());
+            || manifest.is_some_and(|manifest| manifest.judging.checker.unit_tests().is_some());
         if has_unit_tests && (commands.is_some() || draft.interactive) {
             return Err(Invalid::new(
                 "unit_tests",
@@ -74,6 +83,7 @@ impl Rules<'_> {
             parallel,
             stop_on_failure,
         } = self.judging(draft.judging, &draft.outputs, &limits)?;
+
         let callback = draft
             .callback
             .map(|callback| callback::check(callback, self.private_callbacks))
@@ -84,47 +94,52 @@ impl Rules<'_> {
             let wall_ms = interactive::WALL_MS.min(self.ceilings.limits.wall_ms);
             limits.wall_ms = limits.wall_ms.max(wall_ms);
         }
-        let (cases, judged_by, repeats) =
-            match named.as_ref().map(|(_, manifest)| &manifest.judging) {
-                Some(judging) => (&judging.tests, &judging.checker, judging.passes),
-                None => (&tests, &checker, passes),
-            };
+
+        // A job only refers to its problem, so the problem's cases and checker are in the manifest.
+        let stored = manifest.map(|manifest| &manifest.judging);
+        let effective_tests = stored.map_or(&tests, |judging| &judging.tests);
+        let effective_checker = stored.map_or(&checker, |judging| &judging.checker);
+        let effective_passes = stored.map_or(passes, |judging| judging.passes);
         if draft.limits.wall_ms.is_none() {
-            self.fit_wall(cases, judged_by, &mut limits, repeats);
+            self.fit_wall(
+                effective_tests,
+                effective_checker,
+                &mut limits,
+                effective_passes,
+            );
         }
-        self.check_wall(cases, judged_by, &limits, repeats)?;
-        if let Some(calls) = judged_by.calls() {
+        self.check_wall(
+            effective_tests,
+            effective_checker,
+            &limits,
+            effective_passes,
+        )?;
+
+        if let Some(calls) = effective_checker.calls() {
             check_calls(calls, language, commands.is_some())?;
             if quorun_languages::joins_assertion(language, calls) {
                 check_joined(language, tests.len())?;
             }
         }
-        if let Some(tests) = judged_by.unit_tests() {
-            frameworks::check_language(language, tests).map_err(|fault| {
-                Invalid::new("language", fault.to_string()).with_value(language.name.as_str())
-            })?;
-            if files
-                .iter()
-                .all(|own| tests.files.iter().any(|file| replaces(file, &own.name)))
-            {
-                let detail = format!(
-                    "the unit tests have their own {entrypoint}, so that nothing of the submission would be tested"
-                );
-                return Err(Invalid::new("files", detail));
-            }
+        if let Some(tests) = effective_checker.unit_tests() {
+            check_unit_tests(tests, language, &files, &entrypoint)?;
         }
-        let grader = named
-            .as_ref()
-            .and_then(|(_, manifest)| manifest.judging.grader.as_deref());
-        let judges = [judged_by.program(), grader];
+
+        // The node that runs the job must be able to run its judges too.
+        let grader = manifest.and_then(|manifest| manifest.judging.grader.as_deref());
+        let judges = [effective_checker.program(), grader];
         let requires = self.requirements(&draft.requires, language, judges)?;
         let need_of_judges = self.need_of_judges(judges)?;
+
         // A visible case without an expected value serves to show the result.
         check_judged(&tests, &checker, |case| case.hidden)?;
-        if let (Some(custom), Some((_, manifest))) = (draft.custom_tests, &named) {
+        if let Some(custom) = draft.custom_tests
+            && let Some(manifest) = manifest
+        {
             tests = self.custom_tests(custom, manifest, &limits)?;
         }
-        let network = self.network(&draft.network, language, is_problem)?;
+        let network = self.network(&draft.network, language, has_problem)?;
+
         let mut spec = JobSpec {
             language: language.name.clone(),
             definition: registry::pinned(known),
@@ -154,12 +169,12 @@ impl Rules<'_> {
             } else {
                 MAX_ATTEMPTS
             },
-            priority: priority(draft.priority.as_deref())?,
+            priority: parse_priority(draft.priority.as_deref())?,
             callback,
             interactive: draft.interactive,
             terminal,
-            environment: environment::of_job(draft.environment, named.as_ref())?,
-            problem: named.map(|(problem, _)| Box::new(problem)),
+            environment: environment::of_job(draft.environment, problem.as_ref())?,
+            problem: problem.map(|(problem, _)| Box::new(problem)),
             fresh_interpreter: draft.fresh_interpreter,
             requires,
             commands,
@@ -190,14 +205,15 @@ impl Rules<'_> {
     /// Returns the time for which the finished job is kept, in milliseconds.
     pub(super) fn retention_ms(
         &self,
-        asked_s: Option<u64>,
+        requested_s: Option<u64>,
         has_callback: bool,
     ) -> Result<u64, Invalid> {
-        let retention_s = asked_s.unwrap_or(self.retention.as_secs());
+        let retention_s = requested_s.unwrap_or(self.retention.as_secs());
         let longest = self.longest_retention_s();
         if retention_s > longest {
             return Err(Invalid::over_limit("retention_s", retention_s, longest));
         }
+
         let mut retention_s = retention_s.max(MIN_RETENTION.as_secs());
         if has_callback {
             // The receiver of the callback may fetch the job, and the callback itself needs the job
@@ -208,7 +224,7 @@ impl Rules<'_> {
     }
 
     /// Validates the standard input of a job.
-    fn stdin(
+    fn check_stdin(
         &self,
         stdin: Option<Data>,
         has_tests: bool,
@@ -234,24 +250,30 @@ impl Rules<'_> {
 
 /// Validates the commands of a submission. A problem may permit only some languages, which other
 /// commands could get around.
-fn commands(asked: Option<Commands>, has_problem: bool) -> Result<Option<Box<Commands>>, Invalid> {
-    let Some(asked) = asked else { return Ok(None) };
+fn check_commands(
+    requested: Option<Commands>,
+    has_problem: bool,
+) -> Result<Option<Box<Commands>>, Invalid> {
+    let Some(requested) = requested else {
+        return Ok(None);
+    };
     if has_problem {
         let detail = "commands cannot be combined with problem; submissions use the commands of their language";
         return Err(Invalid::new("commands", detail));
     }
-    let command = |field: &str, command: &[String]| {
+
+    let check_command = |field: &str, command: &[String]| {
         if command.first().is_none_or(String::is_empty) {
             let detail = format!("{field} should begin with the name of a program");
             return Err(Invalid::new(field, detail));
         }
         words(field, command)
     };
-    if let Some(compile) = &asked.compile {
-        command("commands.compile", compile)?;
+    if let Some(compile) = &requested.compile {
+        check_command("commands.compile", compile)?;
     }
-    command("commands.run", &asked.run)?;
-    Ok(Some(Box::new(asked)))
+    check_command("commands.run", &requested.run)?;
+    Ok(Some(Box::new(requested)))
 }
 
 /// Checks that a harness can make the calls of a job.
@@ -267,9 +289,31 @@ fn check_calls(calls: &Calls, language: &Language, has_commands: bool) -> Result
     })
 }
 
-/// Checks that a job whose assertion becomes a part of its source has one, and has it by itself.
-fn check_joined(language: &Language, own_cases: usize) -> Result<(), Invalid> {
-    if own_cases == 1 {
+/// Checks that unit tests fit the language, and do not replace every submitted file.
+fn check_unit_tests(
+    tests: &UnitTests,
+    language: &Language,
+    files: &[SourceFile],
+    entrypoint: &str,
+) -> Result<(), Invalid> {
+    frameworks::check_language(language, tests).map_err(|fault| {
+        Invalid::new("language", fault.to_string()).with_value(language.name.as_str())
+    })?;
+
+    let is_replaced = |name: &str| tests.files.iter().any(|file| replaces(file, name));
+    if files.iter().all(|file| is_replaced(&file.name)) {
+        let detail = format!(
+            "the unit tests have their own {entrypoint}, so that nothing of the submission would be tested"
+        );
+        return Err(Invalid::new("files", detail));
+    }
+    Ok(())
+}
+
+/// Checks that a job has exactly one test case of its own, for a language that compiles the
+/// assertion into the source.
+fn check_joined(language: &Language, submitted_cases: usize) -> Result<(), Invalid> {
+    if submitted_cases == 1 {
         return Ok(());
     }
     let name = &language.name;
@@ -279,12 +323,12 @@ fn check_joined(language: &Language, own_cases: usize) -> Result<(), Invalid> {
 }
 
 /// Validates the arguments of the compiler, which only a job with a compile step can have.
-pub(super) fn compile_args(
+pub(super) fn check_compile_args(
     args: &[String],
     commands: Option<&Commands>,
     language: &Language,
 ) -> Result<(), Invalid> {
-    let compile = commands.map_or(&language.compile, |own| &own.compile);
+    let compile = commands.map_or(&language.compile, |commands| &commands.compile);
     if !args.is_empty() && compile.is_none() {
         let name = &language.name;
         let detail = format!(
@@ -296,7 +340,7 @@ pub(super) fn compile_args(
     words("compile_args", args)
 }
 
-pub(super) fn labels(labels: &[String]) -> Result<(), Invalid> {
+pub(super) fn check_labels(labels: &[String]) -> Result<(), Invalid> {
     for (n, label) in labels.iter().enumerate() {
         if label.is_empty() || label.len() > MAX_LABEL || label.contains(char::is_control) {
             let field = format!("labels[{n}]");
@@ -310,7 +354,7 @@ pub(super) fn labels(labels: &[String]) -> Result<(), Invalid> {
 
 /// Validates an isolation key. Keys are compared byte by byte, so only ASCII is allowed: keys that
 /// look the same are then the same.
-fn isolation_key(key: &str) -> Result<(), Invalid> {
+fn check_isolation_key(key: &str) -> Result<(), Invalid> {
     let printable = key.bytes().all(|byte| matches!(byte, b' '..=b'~'));
     if printable && (1..=MAX_ISOLATION_KEY).contains(&key.len()) {
         return Ok(());
@@ -326,7 +370,7 @@ fn isolation_key(key: &str) -> Result<(), Invalid> {
 }
 
 /// Parses a priority, which is `normal` by default.
-fn priority(word: Option<&str>) -> Result<Priority, Invalid> {
+fn parse_priority(word: Option<&str>) -> Result<Priority, Invalid> {
     let Some(word) = word else {
         return Ok(Priority::Normal);
     };
@@ -338,7 +382,7 @@ fn priority(word: Option<&str>) -> Result<Priority, Invalid> {
 ///
 /// # Errors
 /// Returns an error if no process can have one of them.
-pub fn variables(env: &BTreeMap<String, String>) -> Result<(), Invalid> {
+pub fn check_variables(env: &BTreeMap<String, String>) -> Result<(), Invalid> {
     for (name, value) in env {
         let field = format!("env.{name}");
         if name.is_empty() || name.contains('=') {

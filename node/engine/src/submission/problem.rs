@@ -11,7 +11,7 @@ use quorun_text::statement::{FORMATS, PICTURES, is_picture};
 use super::calls::check_judged;
 use super::draft::{Data, Draft, DraftFile, DraftTest, ProblemDraft};
 use super::error::{Invalid, InvalidKind};
-use super::job::compile_args;
+use super::job::check_compile_args;
 use super::judging::Judging;
 use super::rules::{Rules, not_printable, words};
 use super::solution::usable_solution;
@@ -120,7 +120,7 @@ impl Rules<'_> {
             .iter()
             .filter_map(|name| self.languages.find(name))
         {
-            compile_args(&draft.compile_args, None, &known.language)?;
+            check_compile_args(&draft.compile_args, None, &known.language)?;
             if let Some(calls) = checker.calls()
                 && (calls.signature.is_some() || calls.result_argument.is_some())
             {

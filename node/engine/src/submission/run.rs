@@ -7,7 +7,7 @@ use quorun_ledger::{JobSpec, Limits};
 
 use super::draft::DraftFile;
 use super::error::Invalid;
-use super::job::{MAX_ATTEMPTS, labels, variables};
+use super::job::{MAX_ATTEMPTS, check_labels, check_variables};
 use super::limits::limit;
 use super::rules::Rules;
 use super::source_files::data_files;
@@ -60,9 +60,9 @@ impl Rules<'_> {
         let RunDraft { run, settings, .. } = &draft;
         let known = self.known(&run.provider.language)?;
         let provider = &known.language;
-        variables(&run.env)?;
-        variables(&settings.env)?;
-        labels(&draft.labels)?;
+        check_variables(&run.env)?;
+        check_variables(&settings.env)?;
+        check_labels(&draft.labels)?;
         // The input of a lost attempt cannot be repeated.
         let is_once = run.repeat == Repeat::Never || run.input() != Input::Closed;
         Ok(JobSpec {

@@ -84,7 +84,7 @@ impl Submissions {
         self.rules().longest_retention_s()
     }
 
-    /// Returns the rules that apply now. They know no problems.
+    /// Returns the current rules of validation, without any stored problem.
     #[must_use]
     pub fn rules(&self) -> Rules<'_> {
         Rules {
@@ -97,7 +97,7 @@ impl Submissions {
         }
     }
 
-    /// Returns the rules that apply now, with those of the named problems that the caller has.
+    /// Returns the current rules of validation, with the named problems that the caller may use.
     ///
     /// # Errors
     /// Returns an error if the cluster cannot be reached, or a manifest cannot be read.
@@ -116,6 +116,7 @@ impl Submissions {
                         let manifest = problems.manifest(problem.content.manifest).await?;
                         rules.problems.insert(name, (problem, manifest));
                     }
+                    // Validation reports this, with the field that names the problem.
                     Err(files::Error::NoProblem(_)) => {}
                     Err(error) => return Err(error.into()),
                 }
@@ -186,6 +187,7 @@ impl Submissions {
         Box::pin(self.prepare_with_key(caller, draft, None))
     }
 
+    /// Moves large contents to stored files, validates the draft, and resolves its references.
     async fn prepare_with_key(
         &self,
         caller: &Principal,
@@ -197,16 +199,18 @@ impl Submissions {
             self.store_oversized(caller, &mut draft).await?;
             self.store_large_cases(caller, &mut draft.judging).await?;
         }
-        let names = draft
+
+        let problem_names = draft
             .problem
             .iter()
             .chain(&draft.test_set)
             .cloned()
             .collect();
         let mut spec = self
-            .rules_with_problems(caller, names)
+            .rules_with_problems(caller, problem_names)
             .await?
             .check_for(caller, draft)?;
+
         released::write_flags(&mut spec, self.inner.consensus.rules());
         self.resolve(caller, &mut spec, key).await?;
         Ok(spec)
@@ -239,8 +243,8 @@ impl Submissions {
         // The other half is for paths and variables.
         let mut room = limit / 2;
         let files = spec.files.iter_mut().map(|file| &mut file.content);
-        let of_run = spec.run.iter_mut().flat_map(|run| run.contents_mut());
-        for content in Vec::from_iter(files.chain(of_run)) {
+        let run_contents = spec.run.iter_mut().flat_map(|run| run.contents_mut());
+        for content in Vec::from_iter(files.chain(run_contents)) {
             let size = content.size();
             let Content::Inline(bytes) = content else {
                 continue;
@@ -253,6 +257,7 @@ impl Submissions {
                 }
             }
         }
+
         let limit = limit.max(MAX_RUN_DESCRIPTION);
         if spec.payload_size() > limit {
             let error = Invalid::too_large("env", limit).with_value(spec.payload_size());
@@ -275,6 +280,7 @@ impl Submissions {
     ) -> BoxFuture<'a, Result<(), Error>> {
         Box::pin(async move {
             spec.end_user = end_user_of(caller, spec.end_user.as_deref())?;
+
             let mut found = self.find_files(caller, spec.stored_files_mut()).await;
             if found.is_ok() {
                 found = self.pin_environment(caller, spec).await;
@@ -290,6 +296,7 @@ impl Submissions {
                 return Ok(());
             }
             found?;
+
             self.check_stored_cases(spec).await?;
             self.check_source_size(spec).await
         })

@@ -266,7 +266,7 @@ impl Stages<'_> {
     }
 
     fn set(&mut self, new: &Variables) -> Result<(), Error> {
-        submission::variables(new)?;
+        submission::check_variables(new)?;
         self.state.variables.extend(new.clone());
         match self.state.variables.len() {
             ..=MAX_PARTS => Ok(()),

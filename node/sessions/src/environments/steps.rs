@@ -84,7 +84,7 @@ impl Steps<'_> {
                     .iter()
                     .map(|(name, value)| Ok((name.clone(), self.expand(value)?)));
                 let new = new.collect::<Result<_, Error>>()?;
-                submission::variables(&new)?;
+                submission::check_variables(&new)?;
                 self.point.settings.env.extend(new);
                 self.builder.note_step();
                 return Ok(None);

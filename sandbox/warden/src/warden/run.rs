@@ -24,6 +24,8 @@ use crate::user::User;
 use crate::zygote::WaitingZygote;
 
 impl Warden {
+    /// Sets up a job and writes its program into the box. Its first step starts when all files have
+    /// arrived.
     pub(super) fn start(&mut self, run: Run) -> io::Result<()> {
         if self.sending.is_some() {
             return Err(io::Error::other("told to run before what is held was sent"));
@@ -32,19 +34,22 @@ impl Warden {
         if let Some(confinement) = &mut self.confinement {
             confinement.note_job();
         }
-        let mut waiting = self.claim(&run)?;
+
+        // A job that claims a zygote takes over its stdin and its user, because it runs already.
+        let mut waiting_zygote = self.claim(&run)?;
         let forked = self.prepare_template(&run)?;
-        let input = match &mut waiting {
-            Some(waiting) => waiting.take_input(),
+        let input = match &mut waiting_zygote {
+            Some(zygote) => zygote.take_input(),
             None if stdin_file::is_file(&run) => Some(StdinFile::new(
                 self.options.uids.is_some() && stdin_file::can_be_named(&run),
             )?),
             None => None,
         };
-        let user = match &waiting {
-            Some(waiting) => waiting.user(),
+        let user = match &waiting_zygote {
+            Some(zygote) => zygote.user(),
             None => self.take_user(),
         };
+
         let Run {
             program,
             compile,
@@ -59,6 +64,8 @@ impl Warden {
             zygote,
             template: _,
         } = run;
+
+        // Files whose remaining bytes the node sends after this request.
         let mut incomplete = Vec::new();
         if let Some(input) = &input {
             let file = input.fill(&stdin)?;
@@ -77,6 +84,7 @@ impl Warden {
                 "the rest of stdin is too large for a file",
             ));
         }
+
         self.next_zygote = zygote.filter(|_| !self.no_zygotes);
         if matches!(program, Program::Files(_)) {
             self.drop_archive();
@@ -97,11 +105,12 @@ impl Warden {
             before: pattern::Found::new(),
             stdin: StdinBuffer::new(stdin, close_stdin, terminal.is_some()),
             active: None,
-            zygote: waiting,
+            zygote: waiting_zygote,
             forked,
             arriving: None,
             cancelled: false,
         });
+
         match self.fill_box(user, &program) {
             Ok(files) => incomplete.extend(files),
             Err(error) => return self.reject_files(error),
@@ -109,12 +118,15 @@ impl Warden {
         if matches!(program, Program::Loaded) {
             self.drop_archive();
         }
+
         // The files are no longer needed. The program's measured memory starts from what the warden
         // has at the fork.
         drop(program);
         self.receive_files(incomplete, Next::Steps(compile.map(Box::new)))
     }
 
+    /// Writes the program's files, or restores them from the archive. Returns those that are still
+    /// incomplete.
     fn fill_box(
         &mut self,
         user: Option<User>,
@@ -157,15 +169,19 @@ impl Warden {
         files::write(&self.options.work, data)
     }
 
+    /// Prepares the box for the run step, after the compile step if there is one.
     pub(super) fn start_run(&mut self) -> io::Result<()> {
         let Some(job) = &mut self.job else {
             return Ok(());
         };
         let (user, hold) = (job.user, job.hold.take());
         let data = std::mem::take(&mut job.data);
+
+        // The archive comes first, so that later runs do not find the data of this one.
         if let Some(limit) = hold {
             self.make_archive(user, limit)?;
         }
+
         if data.is_empty() {
             return self.start_program();
         }
@@ -180,6 +196,7 @@ impl Warden {
         }
     }
 
+    /// Starts the run step, or ends a job that only compiles.
     pub(super) fn start_program(&mut self) -> io::Result<()> {
         let Some(job) = &self.job else {
             return Ok(());
@@ -188,6 +205,8 @@ impl Warden {
         let Some(step) = step else {
             return self.finish(End::Compiled);
         };
+
+        // Patterns collect only new and changed files, so note those that match already.
         if let Some(job) = &mut self.job {
             let names = job.collect.names.iter();
             let patterns: Vec<_> = names.filter(|name| protocol::is_pattern(name)).collect();
@@ -199,35 +218,42 @@ impl Warden {
                     .collect();
             }
         }
+
         self.start_step(StepKind::Run, &step)
     }
 
+    /// Starts the process of a step: releases a zygote, forks a template, or spawns a new one.
     pub(super) fn start_step(&mut self, kind: StepKind, step: &Step) -> io::Result<()> {
-        let waiting = match (&mut self.job, kind) {
+        let waiting_zygote = match (&mut self.job, kind) {
             (Some(job), StepKind::Run) => job.zygote.take(),
             _ => None,
         };
         self.limit_programs(step);
-        let claimed = waiting.is_some();
-        let mut before = StartCounters::now(&self.meters);
-        let released = waiting.and_then(WaitingZygote::release);
+
+        // If a zygote or a template fails, the counters are read again, so that the step is not
+        // charged for the cleanup.
+        let has_claimed_zygote = waiting_zygote.is_some();
+        let mut counters = StartCounters::now(&self.meters);
+        let released = waiting_zygote.and_then(WaitingZygote::release);
         let zygote = released.is_some();
-        if claimed && !zygote {
+        if has_claimed_zygote && !zygote {
             self.disable_zygotes("has ended while it waited");
             self.end_all()?;
-            before = StartCounters::now(&self.meters);
+            counters = StartCounters::now(&self.meters);
         }
+
         let Some(job) = &self.job else {
             return Ok(());
         };
-        let is_fork = job.forked && kind == StepKind::Run;
-        let fork = if is_fork { self.fork(step)? } else { None };
+        let should_fork = job.forked && kind == StepKind::Run;
+        let fork = if should_fork { self.fork(step)? } else { None };
         let forked = fork.is_some();
-        if is_fork && !forked {
+        if should_fork && !forked {
             self.disable_templates("does not fork")?;
             self.end_all()?;
-            before = StartCounters::now(&self.meters);
+            counters = StartCounters::now(&self.meters);
         }
+
         let Some(job) = &self.job else {
             return Ok(());
         };
@@ -244,6 +270,7 @@ impl Warden {
                 spawn::spawn(&context, step, &[])
             }
         };
+
         let Some(job) = &mut self.job else {
             return Ok(());
         };
@@ -255,7 +282,8 @@ impl Warden {
                     StepKind::Run => std::mem::take(&mut job.stdin),
                 };
                 let limits = step.limits;
-                let active = RunningStep::new(kind, limits, program, &before, &self.meters, stdin);
+                let active =
+                    RunningStep::new(kind, limits, program, &counters, &self.meters, stdin);
                 let active = job.active.insert(active);
                 if !job.interactive && job.terminal.is_none() {
                     active.stdout.read_in_batches();
@@ -315,11 +343,13 @@ impl Warden {
                     }
                 }
             }
+
             let now = Instant::now();
             active.check(&self.meters, now);
             if !active.is_over() && !active.is_stuck(now) {
                 return Ok(());
             }
+
             // No process can write any more, so the pipes contain the rest of the output.
             self.forward_output(Stream::Stdout, usize::MAX)?;
             self.forward_output(Stream::Stderr, usize::MAX)?;
@@ -329,13 +359,18 @@ impl Warden {
             let (kind, report) = (active.kind, active.report(&self.meters));
             self.finish_step(kind, report)?;
         }
+
         // No job is running, but processes may be left from a job that could not be killed.
         loop {
             let reaped = match processes::reap()? {
                 Reap::One(reaped) => reaped,
                 Reap::Later | Reap::Nobody => return Ok(()),
             };
-            if self.zygote.take_if(|w| w.pid() == reaped.pid).is_some() {
+            if self
+                .zygote
+                .take_if(|zygote| zygote.pid() == reaped.pid)
+                .is_some()
+            {
                 self.disable_zygotes("has ended by itself");
             }
             if is_among(reaped.pid, &self.meters.templates) {
@@ -379,6 +414,7 @@ impl Warden {
         };
         // Interpreters that start ahead belong to the next job.
         supervision::limit(None);
+
         let has_succeeded = matches!(
             end,
             End::Ran(Report {
@@ -391,6 +427,7 @@ impl Warden {
         if job.interactive || self.network.is_some() || !(job.is_repeated && has_succeeded) {
             self.out.flush()?;
         }
+
         if job.zygote.is_some() {
             self.end_all()?;
         }
@@ -402,6 +439,7 @@ impl Warden {
         self.clean_and_report(user)
     }
 
+    /// Returns the next user of the range in turn, or `None` if jobs have no users of their own.
     pub(super) fn take_user(&mut self) -> Option<User> {
         let range = self.options.uids.as_ref()?;
         let uid = self.next_uid?;

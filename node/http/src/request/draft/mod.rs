@@ -25,7 +25,7 @@ use serde_json::json;
 
 /// Converts a submission.
 pub fn job(request: JobRequest) -> Result<Draft, Invalid> {
-    let stdin = Encoded {
+    let stdin = EncodedContent {
         text: request.stdin,
         base64: request.stdin_base64,
         sha256: request.stdin_sha256,
@@ -42,22 +42,27 @@ pub fn job(request: JobRequest) -> Result<Draft, Invalid> {
         samples_only: request.samples_only,
         custom_tests: request
             .custom_tests
-            .map(|tests| tests.0.into_iter().map(custom_test).collect()),
+            .map(|tests| tests.0.into_iter().map(convert_custom_test).collect()),
         judging: DraftJudging {
-            checker: request.checker.map(checker).transpose()?,
+            checker: request.checker.map(convert_checker).transpose()?,
             interactor: request
                 .interactor
-                .map(|own| judge("interactor.", *own))
+                .map(|interactor| convert_judge("interactor.", *interactor))
                 .transpose()?,
-            tests: request.tests.map(tests).transpose()?,
+            tests: request.tests.map(convert_tests).transpose()?,
             groups: request.groups.map(|groups| groups.0),
             passes: request.passes,
-            unit_tests: request.unit_tests.map(|own| unit_tests(*own)).transpose()?,
+            unit_tests: request
+                .unit_tests
+                .map(|tests| convert_unit_tests(*tests))
+                .transpose()?,
             parallel: request.parallel,
             stop_on_failure: request.stop_on_failure,
             calls: DraftCalls {
                 function: request.function,
-                signature: request.signature.map(|own| json!(own).to_string()),
+                signature: request
+                    .signature
+                    .map(|signature| json!(signature).to_string()),
                 result_argument: request.result_argument,
                 setup: request.setup,
                 tolerance: request.tolerance,
@@ -80,7 +85,7 @@ pub fn job(request: JobRequest) -> Result<Draft, Invalid> {
         isolation_key: request.isolation_key,
         retention_s: request.retention_s,
         priority: request.priority,
-        callback: request.callback.map(callback),
+        callback: request.callback.map(convert_callback),
         interactive: request.interactive,
         terminal: request.terminal,
         fresh_interpreter: request.fresh_interpreter,
@@ -96,36 +101,42 @@ pub fn job(request: JobRequest) -> Result<Draft, Invalid> {
 /// Converts a problem.
 pub fn problem(request: ProblemRequest) -> Result<ProblemDraft, Invalid> {
     let included = request.included.0.into_iter().map(|(language, files)| {
-        let files = files_in(&format!("included.{language}"), files)?;
+        let files = convert_files(&format!("included.{language}"), files)?;
         Ok((language, files))
     });
     Ok(ProblemDraft {
         title: request.title,
         statement: request.statement,
         statement_format: request.statement_format,
-        starter: files_in("starter", request.starter)?,
-        pictures: files_in("pictures", request.pictures)?,
+        starter: convert_files("starter", request.starter)?,
+        pictures: convert_files("pictures", request.pictures)?,
         grader: request
             .grader
-            .map(|own| judge("grader.", *own))
+            .map(|grader| convert_judge("grader.", *grader))
             .transpose()?,
         shared_with: request.shared_with.0.into_iter().collect(),
         judging: DraftJudging {
-            checker: request.checker.map(checker).transpose()?,
+            checker: request.checker.map(convert_checker).transpose()?,
             interactor: request
                 .interactor
-                .map(|own| judge("interactor.", *own))
+                .map(|interactor| convert_judge("interactor.", *interactor))
                 .transpose()?,
-            tests: Some(tests(request.tests)?)
+            // A problem with unit tests needs no test cases.
+            tests: Some(convert_tests(request.tests)?)
                 .filter(|tests| !tests.is_empty() || request.unit_tests.is_none()),
             groups: request.groups.map(|groups| groups.0),
             passes: request.passes,
-            unit_tests: request.unit_tests.map(|own| unit_tests(*own)).transpose()?,
+            unit_tests: request
+                .unit_tests
+                .map(|tests| convert_unit_tests(*tests))
+                .transpose()?,
             parallel: request.parallel,
             stop_on_failure: request.stop_on_failure,
             calls: DraftCalls {
                 function: request.function,
-                signature: request.signature.map(|own| json!(own).to_string()),
+                signature: request
+                    .signature
+                    .map(|signature| json!(signature).to_string()),
                 result_argument: request.result_argument,
                 setup: request.setup,
                 tolerance: request.tolerance,
@@ -143,17 +154,20 @@ pub fn problem(request: ProblemRequest) -> Result<ProblemDraft, Invalid> {
         included: included.collect::<Result<_, Invalid>>()?,
         answers: request.answers,
         compile_args: request.compile_args.0,
-        solution: request.solution.map(|own| solution(*own)).transpose()?,
+        solution: request
+            .solution
+            .map(|solution| convert_solution(*solution))
+            .transpose()?,
         keep_solution: request.keep_solution,
         fill_expected: request.fill_expected,
     })
 }
 
-fn solution(request: SolutionRequest) -> Result<Box<Draft>, Invalid> {
+fn convert_solution(request: SolutionRequest) -> Result<Box<Draft>, Invalid> {
     Ok(Box::new(Draft {
         language: request.language,
         source: request.source,
-        files: files_in("solution.files", request.files)?,
+        files: convert_files("solution.files", request.files)?,
         entrypoint: request.entrypoint,
         ..Draft::default()
     }))
@@ -161,7 +175,7 @@ fn solution(request: SolutionRequest) -> Result<Box<Draft>, Invalid> {
 
 /// Converts the field `files` of a request.
 pub fn files(files: FilesRequest) -> Result<Vec<DraftFile>, Invalid> {
-    files_in("files", files)
+    convert_files("files", files)
 }
 
 /// Returns the calls that add the files of a request to a session.
@@ -172,9 +186,10 @@ pub fn added_files(added: Option<FilesRequest>) -> Result<Vec<FileCall>, Invalid
     quorun_engine::submission::adding(added.map(files).transpose()?.unwrap_or_default())
 }
 
-fn files_in(field: &str, BoundedVec(files): FilesRequest) -> Result<Vec<DraftFile>, Invalid> {
+/// Converts a list of files. Errors name it as `field`.
+fn convert_files(field: &str, BoundedVec(files): FilesRequest) -> Result<Vec<DraftFile>, Invalid> {
     let files = files.into_iter().enumerate().map(|(n, file)| {
-        let content = Encoded {
+        let content = EncodedContent {
             text: file.content,
             base64: file.content_base64,
             sha256: file.sha256,
@@ -189,20 +204,20 @@ fn files_in(field: &str, BoundedVec(files): FilesRequest) -> Result<Vec<DraftFil
     files.collect()
 }
 
-fn tests(BoundedVec(tests): TestsRequest) -> Result<Vec<DraftTest>, Invalid> {
+fn convert_tests(BoundedVec(tests): TestsRequest) -> Result<Vec<DraftTest>, Invalid> {
     let tests = tests.into_iter().enumerate();
     tests
-        .map(|(n, case)| test(&format!("tests[{n}]."), case))
+        .map(|(n, case)| convert_test(&format!("tests[{n}]."), case))
         .collect()
 }
 
-fn test(prefix: &str, test: TestRequest) -> Result<DraftTest, Invalid> {
-    let stdin = Encoded {
+fn convert_test(prefix: &str, test: TestRequest) -> Result<DraftTest, Invalid> {
+    let stdin = EncodedContent {
         text: test.stdin,
         base64: test.stdin_base64,
         sha256: test.stdin_sha256,
     };
-    let expected = Encoded {
+    let expected = EncodedContent {
         text: test.expected,
         base64: test.expected_base64,
         sha256: test.expected_sha256,
@@ -220,12 +235,12 @@ fn test(prefix: &str, test: TestRequest) -> Result<DraftTest, Invalid> {
         wall_ms: test.limits.wall_ms,
         group: test.group,
         args: test.args.0,
-        files: files_in(&format!("{prefix}files"), test.files.unwrap_or_default())?,
+        files: convert_files(&format!("{prefix}files"), test.files.unwrap_or_default())?,
         checker_args: test.checker_args.map(|args| args.0),
     })
 }
 
-fn custom_test(test: CustomTest) -> DraftTest {
+fn convert_custom_test(test: CustomTest) -> DraftTest {
     DraftTest {
         stdin: test.stdin.map(Data::Text),
         expected: test.expected.map(Data::Text),
@@ -235,7 +250,7 @@ fn custom_test(test: CustomTest) -> DraftTest {
     }
 }
 
-fn checker(request: CheckerRequest) -> Result<Box<DraftChecker>, Invalid> {
+fn convert_checker(request: CheckerRequest) -> Result<Box<DraftChecker>, Invalid> {
     let object = match request {
         CheckerRequest::Name(kind) => CheckerObject {
             kind,
@@ -262,7 +277,8 @@ fn checker(request: CheckerRequest) -> Result<Box<DraftChecker>, Invalid> {
     }))
 }
 
-fn judge(prefix: &str, request: InteractorRequest) -> Result<Box<DraftJudge>, Invalid> {
+/// Converts an interactor or a grader. Errors name its fields with `prefix`.
+fn convert_judge(prefix: &str, request: InteractorRequest) -> Result<Box<DraftJudge>, Invalid> {
     let files = request.files.map(files).transpose();
     Ok(Box::new(DraftJudge {
         language: Some(request.language),
@@ -274,10 +290,10 @@ fn judge(prefix: &str, request: InteractorRequest) -> Result<Box<DraftJudge>, In
     }))
 }
 
-fn unit_tests(request: UnitTestsRequest) -> Result<Box<DraftUnitTests>, Invalid> {
+fn convert_unit_tests(request: UnitTestsRequest) -> Result<Box<DraftUnitTests>, Invalid> {
     Ok(Box::new(DraftUnitTests {
-        files: files_in("unit_tests.files", request.files)?,
-        hidden_files: files_in("unit_tests.hidden_files", request.hidden_files)?,
+        files: convert_files("unit_tests.files", request.files)?,
+        hidden_files: convert_files("unit_tests.hidden_files", request.hidden_files)?,
         framework: request.framework,
         command: request.command.0,
         report: request.report,
@@ -289,7 +305,7 @@ fn unit_tests(request: UnitTestsRequest) -> Result<Box<DraftUnitTests>, Invalid>
     }))
 }
 
-fn callback(request: CallbackRequest) -> Callback {
+fn convert_callback(request: CallbackRequest) -> Callback {
     let headers = request.headers.0.into_iter();
     Callback {
         url: request.url,
@@ -302,13 +318,13 @@ fn callback(request: CallbackRequest) -> Callback {
 }
 
 /// The fields in which one content can be sent.
-struct Encoded {
+struct EncodedContent {
     text: Option<String>,
     base64: Option<String>,
     sha256: Option<String>,
 }
 
-impl Encoded {
+impl EncodedContent {
     /// Decodes the field that was sent, if there is one. The names of the three fields are `name`,
     /// `{name}_base64` and `hash_name`, each behind `prefix`.
     fn decode(self, prefix: &str, name: &str, hash_name: &str) -> Result<Option<Data>, Invalid> {

@@ -92,35 +92,42 @@ pub async fn submit(
 ) -> Result<Response, ApiError> {
     let parameters = Parameters::new(query)?;
     let timeout = wait_time(parameters.one("wait")?)?;
-    let encoding = encoding(&parameters)?;
+    let encoding = read_encoding(&parameters)?;
     let include = Include::read(&parameters)?.allowed_for(&requester)?;
+
+    // Admission comes before the body is read, so that an overloaded node refuses cheaply.
     let waits = timeout.is_some();
     let (admission, bytes) = requester.admit_json(&headers, body, waits).await?;
     let request: JobRequest = body::json(&bytes)?;
     let key = idempotency(&headers, || {
         canonical(&bytes, &submissions.rules().languages)
     })?;
+    // The request may wait for minutes, and should not hold its body meanwhile.
     drop(bytes);
+
     let draft = draft::job(request)?;
     requester.count_end_user(draft.end_user.as_deref())?;
     let caller = requester.principal();
     let mut accepted = submissions
         .submit(&caller, admission.place, draft, key)
         .await?;
+
+    // The job is committed. If the wait ends without a result, the client gets a 202 and can poll.
     if let Some(timeout) = timeout {
         let finished = waiter.jobs.finish(&mut accepted, Instant::now() + timeout);
         if let Some(details) = waiter.unless_closing(finished).await? {
             let job = renderer
                 .one(&requester, &details, encoding, include)
                 .await?;
-            return Ok(answer(StatusCode::OK, accepted.job, job));
+            return Ok(respond_with_job(StatusCode::OK, accepted.job, job));
         }
     }
+
     let details = waiter.jobs.accepted(&mut accepted).await?;
     let job = renderer
         .one(&requester, &details, encoding, include)
         .await?;
-    Ok(answer(StatusCode::ACCEPTED, accepted.job, job))
+    Ok(respond_with_job(StatusCode::ACCEPTED, accepted.job, job))
 }
 
 /// Get a job
@@ -149,26 +156,28 @@ pub async fn get(
     let id = job_id(&path(id)?)?;
     let stale = allows_stale(&parameters)?;
     let timeout = wait_time(parameters.one("wait")?)?;
-    let encoding = encoding(&parameters)?;
+    let encoding = read_encoding(&parameters)?;
     let include = Include::read(&parameters)?.allowed_for(&requester)?;
+
     let mut details = waiter.jobs.get(id, stale).await?;
     if let Some(timeout) = timeout
         && details.job.state != JobState::Finished
     {
-        let _waits = requester.waiting_slot()?;
+        let _waiting_slot = requester.waiting_slot()?;
         let finished = waiter.jobs.wait(id, Instant::now() + timeout);
         details = match waiter.unless_closing(finished).await? {
             Some(details) => details,
             None => waiter.jobs.get(id, stale).await?,
         };
     }
+
     let job = renderer
         .one(&requester, &details, encoding, include)
         .await?;
     Ok(Json(job).into_response())
 }
 
-fn answer(status: StatusCode, id: JobId, job: Job) -> Response {
+fn respond_with_job(status: StatusCode, id: JobId, job: Job) -> Response {
     let mut response = (status, Json(job)).into_response();
     if let Ok(location) = HeaderValue::from_str(&format!("/v1/jobs/{id}")) {
         response.headers_mut().insert(header::LOCATION, location);
@@ -176,7 +185,7 @@ fn answer(status: StatusCode, id: JobId, job: Job) -> Response {
     response
 }
 
-fn encoding(parameters: &Parameters) -> Result<Encoding, ApiError> {
+fn read_encoding(parameters: &Parameters) -> Result<Encoding, ApiError> {
     match parameters.word("encoding")?.as_deref() {
         None | Some("text") => Ok(Encoding::Text),
         Some("base64") => Ok(Encoding::Base64),
@@ -201,7 +210,7 @@ mod tests {
     fn submission(query: &http::Uri) -> Result<(), ApiError> {
         let parameters = Parameters::new(Query::try_from_uri(query))?;
         wait_time(parameters.one("wait")?)?;
-        encoding(&parameters)?;
+        read_encoding(&parameters)?;
         Include::read(&parameters).map(drop)
     }
 
@@ -209,7 +218,7 @@ mod tests {
         let parameters = Parameters::new(Query::try_from_uri(query))?;
         allows_stale(&parameters)?;
         wait_time(parameters.one("wait")?)?;
-        encoding(&parameters)?;
+        read_encoding(&parameters)?;
         Include::read(&parameters).map(drop)
     }
 
