@@ -37,11 +37,6 @@ with_exit_code() { # TEXT COMMAND...
     exit $code
 }
 
-# A request carries no file modes.
-while IFS= read -r name; do
-    if IFS= read -r -N 2 start < "$name" && [[ $start == '#!' ]]; then chmod +x -- "$name"; fi
-done < "$QUORUN_HARNESSES/test_files"
-
 if [[ -e $QUORUN_HARNESSES/unit_tester.sh ]]; then
     install -D "$QUORUN_HARNESSES/unit_tester.sh" "$QUORUN_HARNESSES/bin/quorun-tester"
     PATH+=:$QUORUN_HARNESSES/bin

@@ -96,6 +96,7 @@ pub(super) fn job(load: &Load, weight: usize) -> JobSpec {
         files: vec![SourceFile {
             name: "main".to_owned(),
             content: vec![b'#'; weight].into(),
+            executable: false,
         }],
         entrypoint: "main".to_owned(),
         retention_ms: load.retention.as_millis() as u64,

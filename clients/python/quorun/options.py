@@ -31,6 +31,7 @@ class File(TypedDict, total=False):
     content: str
     content_base64: str
     sha256: str
+    executable: bool
 
 
 class _Input(TypedDict, total=False):

@@ -179,7 +179,7 @@ class Job(_Judged):
     source: str | None = None
     source_base64: str | None = None
     entrypoint: str | None = None
-    source_files: list[dict[str, str]] | None = None
+    source_files: list[dict[str, Any]] | None = None
     compile_args: list[str] | None = None
     submission: dict[str, Any] | None = None
 

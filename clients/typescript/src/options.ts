@@ -27,6 +27,7 @@ export interface SourceFile {
   content?: string;
   content_base64?: string;
   sha256?: string;
+  executable?: boolean;
 }
 
 interface Input {

@@ -31,6 +31,9 @@ pub struct FileRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(pattern = "^[0-9A-Fa-f]{64}$")]
     pub sha256: Option<String>,
+    /// Gives the file the mode 755 in place of 644, so that programs can start it. Not for sessions.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub executable: bool,
 }
 
 /// The files of a program.

@@ -77,6 +77,7 @@ impl Node {
             files: vec![SourceFile {
                 name: "main.py".to_owned(),
                 content: source.clone().into(),
+                executable: false,
             }],
             entrypoint: "main.py".to_owned(),
             stdin: Content::default(),

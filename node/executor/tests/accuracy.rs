@@ -191,6 +191,7 @@ impl Programs {
         task.spec.files.push(SourceFile {
             name: "bare".to_owned(),
             content: fs::read(self.path("bare")).unwrap().into(),
+            executable: false,
         });
         task
     }

@@ -97,6 +97,7 @@ fn add(task: &mut Task, path: &Path, name: &str) {
         task.spec.files.push(SourceFile {
             name: name.into(),
             content: std::fs::read(path).unwrap().into(),
+            executable: false,
         });
     }
 }

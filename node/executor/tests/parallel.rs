@@ -109,6 +109,7 @@ pub(crate) fn checked(mut task: Task, source: &str, interactor: bool) -> Task {
         files: vec![SourceFile {
             name: "main".into(),
             content: source.to_owned().into(),
+            executable: false,
         }],
         entrypoint: "main".into(),
         limits: common::limits(),

@@ -25,6 +25,7 @@ fn source(path: &Path) -> SourceFile {
     SourceFile {
         name: path.file_name().unwrap().to_str().unwrap().to_owned(),
         content: std::fs::read(path).unwrap().into(),
+        executable: false,
     }
 }
 

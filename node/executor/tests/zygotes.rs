@@ -100,6 +100,7 @@ fn compare(
                     task.spec.files.push(SourceFile {
                         name: (*name).into(),
                         content: (*content).into(),
+                        executable: false,
                     });
                 }
                 let mut fresh = task.clone();
@@ -282,6 +283,7 @@ fn job_environment_reaches_interpreter() {
                     task.spec.files.push(SourceFile {
                         name: name.into(),
                         content: (*content).into(),
+                        executable: false,
                     });
                 }
             };

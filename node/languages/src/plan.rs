@@ -62,6 +62,7 @@ pub fn file(name: &str, content: impl Into<Bytes>) -> SourceFile {
     SourceFile {
         name: name.to_owned(),
         content: Content::Inline(content.into()),
+        executable: false,
     }
 }
 

@@ -217,6 +217,7 @@ mod tests {
             .map(|name| quorun_ledger::job::SourceFile {
                 name: name.into(),
                 content: quorun_ledger::Content::default(),
+                executable: false,
             })
             .to_vec();
         let command = check(&plan, 1, error).unwrap();

@@ -107,6 +107,7 @@ fn spec(source: &[u8]) -> JobSpec {
         files: vec![SourceFile {
             name: "main.py".to_owned(),
             content: source.to_vec().into(),
+            executable: false,
         }],
         entrypoint: "main.py".to_owned(),
         stdin: Content::default(),

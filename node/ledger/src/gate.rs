@@ -27,13 +27,14 @@ use crate::job::{
 use crate::language::{Language, Pinned};
 use crate::owner::Owner;
 use crate::priority::Priority;
-use crate::problem::ProblemContent;
+use crate::problem::{Manifest, ProblemContent};
 use crate::program::{Commands, Limits, SourceFile, StepLimits};
 use crate::rejudging::{NewJob, Selection};
 use crate::session::{InSession, Recorded, SessionLimits, SessionSettings};
 use crate::settings::Settings;
 use crate::versions::{
-    RULES_FAIR_QUEUE, RULES_FILES, RULES_HEALTH, RULES_KEEPING, RULES_RECORDS, RULES_TEMPLATES,
+    RULES_ATTEMPTS, RULES_FAIR_QUEUE, RULES_FILES, RULES_HEALTH, RULES_KEEPING, RULES_RECORDS,
+    RULES_TEMPLATES,
 };
 
 /// The rules of what every released version knows.
@@ -374,6 +375,14 @@ impl Gated for JobProblem {
     }
 }
 
+impl Manifest {
+    /// Returns the rules that must have begun before a problem with this manifest is stored.
+    #[must_use]
+    pub fn needed_rules(&self) -> u32 {
+        newest(self.included.values().map(Gated::rules)).max(self.judging.needed_rules())
+    }
+}
+
 impl Gated for ProblemContent {
     fn rules(&self) -> u32 {
         let Self {
@@ -401,8 +410,12 @@ impl Gated for Content {
 
 impl Gated for SourceFile {
     fn rules(&self) -> u32 {
-        let Self { name: _, content } = self;
-        content.rules()
+        let Self {
+            name: _,
+            content,
+            executable,
+        } = self;
+        content.rules().max(if_used(*executable, RULES_ATTEMPTS))
     }
 }
 
@@ -480,7 +493,7 @@ impl Gated for Calls {
 impl Gated for UnitTests {
     fn rules(&self) -> u32 {
         let Self {
-            files: _,
+            files,
             hidden: _,
             framework: _,
             command,
@@ -491,6 +504,9 @@ impl Gated for UnitTests {
             success,
             submitted_files,
         } = self;
+        if files.iter().any(|file| file.executable) {
+            return RULES_ATTEMPTS;
+        }
         // An older node would decode these two, and then give every submission 0.
         let needs_new_harness = report.as_deref() == Some(Self::STDOUT)
             || command.iter().any(|word| word.contains(Self::TESTER));

@@ -304,6 +304,7 @@ mod tests {
             .map(|name| SourceFile {
                 name: (*name).to_owned(),
                 content: crate::content::Content::default(),
+                executable: false,
             })
             .collect();
         Language::command(&template, entrypoint, &files)

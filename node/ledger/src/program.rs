@@ -12,6 +12,9 @@ pub struct SourceFile {
     pub name: String,
     /// Content of the file.
     pub content: Content,
+    /// True if the file has the mode 755 in the sandbox, and not 644.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub executable: bool,
 }
 
 /// Commands of a job that replace those of its language. They have the placeholders of

@@ -138,6 +138,9 @@ pub(crate) fn write(root: &Path, files: &[File]) -> Result<Vec<Incomplete>, Writ
         let written = create(&root_fd, &parts)
             .map_err(io::Error::from)
             .and_then(|fd| {
+                if file.executable {
+                    rustix::fs::fchmod(&fd, Mode::from_raw_mode(0o755))?;
+                }
                 let mut written = fs::File::from(fd);
                 written.write_all(&file.content)?;
                 Ok(written)
@@ -418,6 +421,7 @@ mod tests {
             name: name.to_owned(),
             content: content.to_vec(),
             rest: 0,
+            executable: false,
         }
     }
 

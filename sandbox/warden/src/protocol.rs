@@ -56,7 +56,7 @@ pub use frame::{Decoder, FrameError, HEADER, MAX_FRAME, encode};
 use network::Traffic;
 
 /// Version of the protocol. It changes whenever one of its types changes.
-pub const VERSION: u32 = 17;
+pub const VERSION: u32 = 18;
 
 /// Environment variable with a token and the path of a socket, separated by a blank. The warden sends
 /// the token there, and receives a connection ([`handover`]) that it uses in place of its stdin and
@@ -291,6 +291,8 @@ pub struct File {
     pub content: Vec<u8>,
     /// Number of bytes that follow [`Self::content`] when the warden asks for them.
     pub rest: u64,
+    /// True for the mode 755 in place of 644.
+    pub executable: bool,
 }
 
 /// Returns the maximum size in bytes of an input that a program reads from a file, which takes memory

@@ -97,6 +97,7 @@ fn job() -> Run {
             name: "main.sh".into(),
             content: b"read word; echo \"$word\"; exit 7".to_vec(),
             rest: 0,
+            executable: false,
         }]),
         compile: None,
         hold: None,
@@ -258,6 +259,7 @@ fn bash_job(folder: &std::path::Path, program: &str, hook: &str) -> Run {
         name: "main.sh".into(),
         content: program.as_bytes().to_vec(),
         rest: 0,
+        executable: false,
     }]);
     let waited = folder.join("waited").display().to_string();
     let step = Step {
@@ -437,6 +439,7 @@ fn zygote_can_rewind_stdin() {
         name: "main.sh".into(),
         content: b"stat -L -c %F /dev/fd/0; cat | wc -c".to_vec(),
         rest: 0,
+        executable: false,
     }]);
     let (ahead, printed, _) = warden.run(job);
     assert_eq!((ahead, printed.as_str()), (false, "fifo\n34603008\n"));
@@ -507,6 +510,7 @@ fn files_follow_the_run() {
         name: name.into(),
         content: content.to_vec(),
         rest,
+        executable: false,
     };
     let part = |data: &[u8]| Request::Part {
         data: data.to_vec(),

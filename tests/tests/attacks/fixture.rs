@@ -202,6 +202,7 @@ impl Job {
         self.files.push(SourceFile {
             name: name.into(),
             content: Bytes::into(content.into()),
+            executable: false,
         });
         self
     }

@@ -4,6 +4,7 @@ mod evidence;
 mod exports;
 mod frameworks;
 mod handins;
+mod modes;
 mod records;
 mod sharing;
 mod trial;

@@ -55,6 +55,7 @@ fn spec(number: u64) -> JobSpec {
         files: vec![SourceFile {
             name: "main.py".to_owned(),
             content: vec![byte; size].into(),
+            executable: false,
         }],
         entrypoint: "main.py".to_owned(),
         limits: Limits {

@@ -210,6 +210,7 @@ impl Jobs {
             files: vec![SourceFile {
                 name: "main.c".to_owned(),
                 content: self.source.clone().into(),
+                executable: false,
             }],
             entrypoint: "main.c".to_owned(),
             stdin: Content::default(),

@@ -55,6 +55,7 @@ pub fn submit(number: u64, size: usize) -> Command {
             files: vec![SourceFile {
                 name: "main.py".to_owned(),
                 content: noise(number, size).into(),
+                executable: false,
             }],
             entrypoint: "main.py".to_owned(),
             limits: Limits {

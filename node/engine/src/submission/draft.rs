@@ -101,13 +101,19 @@ pub struct DraftFile {
     pub name: String,
     /// Content of the file.
     pub data: Data,
+    /// True if programs can start the file.
+    pub executable: bool,
 }
 
 impl DraftFile {
-    /// Creates a file.
+    /// Creates a file that is not executable.
     pub fn new(name: impl Into<String>, data: Data) -> Self {
         let name = name.into();
-        Self { name, data }
+        Self {
+            name,
+            data,
+            executable: false,
+        }
     }
 
     /// Creates a file of any size. See [`Data::Spill`].

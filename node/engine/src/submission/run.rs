@@ -44,6 +44,12 @@ pub struct RunDraft<'a> {
 /// # Errors
 /// Returns an error if a name is not a relative path, or two files cannot both be there.
 pub fn adding(files: Vec<DraftFile>) -> Result<Vec<FileCall>, Invalid> {
+    if let Some(n) = files.iter().position(|file| file.executable) {
+        return Err(Invalid::new(
+            &format!("files[{n}].executable"),
+            "executable is for the files of jobs and problems; in a session, run chmod +x",
+        ));
+    }
     let calls = data_files("files", files)?
         .into_iter()
         .map(|file| FileCall {

@@ -49,6 +49,7 @@ impl Rules<'_> {
             (Some(source), None) => vec![SourceFile {
                 name: language.source.clone(),
                 content: text::unix(source).into(),
+                executable: false,
             }],
             (None, Some(files)) => {
                 let mut named = Vec::with_capacity(files.len());
@@ -71,6 +72,7 @@ impl Rules<'_> {
                     named.push(SourceFile {
                         name: file.name,
                         content,
+                        executable: file.executable,
                     });
                 }
                 named
@@ -107,7 +109,11 @@ pub fn data_files(field: &str, files: Vec<DraftFile>) -> Result<Vec<SourceFile>,
         file_name(&format!("{field}.name"), &file.name)?;
         let (name, content) = (file.name, file.data.into_content());
         check_distinct(&format!("{field}.name"), &named, &name)?;
-        named.push(SourceFile { name, content });
+        named.push(SourceFile {
+            name,
+            content,
+            executable: file.executable,
+        });
     }
     Ok(named)
 }

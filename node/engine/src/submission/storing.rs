@@ -65,7 +65,7 @@ impl Submissions {
             draft.requires.extend_from_slice(caller.requires());
             let mut manifest = self.rules().problem(draft)?;
             // An older node could not read the manifest, or would ignore a part of it.
-            let rules = manifest.judging.needed_rules();
+            let rules = manifest.needed_rules();
             wait_for_rules(&self.inner.consensus, rules).await?;
             self.find_files(caller, manifest.stored_files_mut()).await?;
             self.check_stored_cases(&manifest.judging).await?;

@@ -42,7 +42,10 @@ impl Rules<'_> {
             let converted = files
                 .into_iter()
                 .map(|file| match is_code(&file, &command) {
-                    true => DraftFile::new(file.name, file.data.with_unix_lines()),
+                    true => DraftFile {
+                        data: file.data.with_unix_lines(),
+                        ..file
+                    },
                     false => file,
                 });
             data_files(field, converted.collect())

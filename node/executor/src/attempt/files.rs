@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
-use quorun_ledger::{Content, FileHash, JobSpec, OutputFile, StoredContent};
+use quorun_ledger::{Content, FileHash, JobSpec, OutputFile, SourceFile, StoredContent};
 use quorun_warden::protocol::{File, MAX_OUTPUT};
 use tokio::sync::mpsc;
 
@@ -123,6 +123,17 @@ impl JobFiles {
             offset,
             opened: None,
             read: Bytes::new(),
+        }
+    }
+
+    /// Returns the first piece of a content.
+    pub(crate) async fn read_beginning(&self, content: &Content) -> Result<Bytes, String> {
+        match content {
+            Content::Inline(bytes) => Ok(bytes.clone()),
+            Content::Stored(stored) => {
+                let _step = Step::brief();
+                self.open(stored.hash).await?.read(0).await
+            }
         }
     }
 
@@ -244,14 +255,15 @@ impl Pieces<'_> {
 pub(crate) type FilePiece = Result<Bytes, String>;
 
 /// Converts a file for the warden. The content of a stored file follows later.
-pub(crate) fn announced(name: &str, content: &Content) -> File {
-    let (content, rest) = match content {
+pub(crate) fn announced(file: &SourceFile) -> File {
+    let (content, rest) = match &file.content {
         Content::Inline(bytes) => (bytes.to_vec(), 0),
         Content::Stored(stored) => (Vec::new(), stored.size),
     };
     File {
-        name: name.to_owned(),
+        name: file.name.clone(),
         content,
         rest,
+        executable: file.executable,
     }
 }

@@ -231,6 +231,7 @@ fn own_task(mut language: Language, content: Content) -> Option<Task> {
             files: vec![SourceFile {
                 name: language.source.clone(),
                 content,
+                executable: false,
             }],
             entrypoint: language.source.clone(),
             limits: language.limits,

@@ -74,6 +74,7 @@ impl ArtefactKey {
         }
         for file in &spec.files {
             part(file.name.as_bytes());
+            part(&[file.executable.into()]);
             match &file.content {
                 Content::Inline(content) => part(content),
                 // Nobody can store another file with this hash.

@@ -313,10 +313,7 @@ impl<'a> JobProgram<'a> {
         input.announce(files, announced);
         let stored = data.iter().filter_map(|file| file.content.stored());
         input.announce(files, stored.copied().collect());
-        run.data = data
-            .iter()
-            .map(|file| files::announced(&file.name, &file.content))
-            .collect();
+        run.data = data.iter().map(files::announced).collect();
 
         run.close_stdin = !input.is_open();
         if let Some(step) = &mut run.run {

@@ -82,9 +82,7 @@ pub(crate) fn compared_bytes(limits: &job::Limits, expected: u64) -> u64 {
 
 /// Returns the submitted files as the content of the box.
 pub(crate) fn source(task: &Task) -> Program {
-    let files = task.spec.files.iter();
-    let files = files.map(|file| announced(&file.name, &file.content));
-    Program::Files(files.collect())
+    Program::Files(task.spec.files.iter().map(announced).collect())
 }
 
 /// Returns the stored files among the submitted ones. The warden asks for their content.

@@ -160,6 +160,7 @@ fn small_job() -> Run {
         name: "probe".to_owned(),
         content: b"exit 0\n".to_vec(),
         rest: 0,
+        executable: false,
     };
     Run {
         run: Some(Step {

@@ -158,6 +158,7 @@ pub fn task(language: Language, source: impl Into<Bytes>) -> Task {
             files: vec![SourceFile {
                 name: "main".to_owned(),
                 content: Content::Inline(source.into()),
+                executable: false,
             }],
             entrypoint: "main".to_owned(),
             stdin: Content::default(),

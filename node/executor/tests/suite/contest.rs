@@ -21,8 +21,7 @@ macro_rules! contest {
                 language: language.name.clone(),
                 files: vec![SourceFile {
                     name: "main".into(),
-                    content: source.to_owned().into(),
-                }],
+                    content: source.to_owned().into(), executable: false }],
                 entrypoint: "main".into(),
                 limits: common::limits(),
                 protocol: Protocol::Kattis,

@@ -62,8 +62,7 @@ macro_rules! files {
                 let mut task = common::task(common::c(), program);
                 let file = |name: &str, content: &Content| SourceFile {
                     name: name.into(),
-                    content: content.clone(),
-                };
+                    content: content.clone(), executable: false };
                 task.spec.files.push(file("small.h", &stored(b'\n', 10)));
                 task.spec.files.push(file("data/small", &small));
                 task.spec.files.push(file("data/large", &large));

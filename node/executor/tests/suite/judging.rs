@@ -14,8 +14,7 @@ macro_rules! judging {
             let mut task = task;
             let file = SourceFile {
                 name: "main".into(),
-                content: source.to_owned().into(),
-            };
+                content: source.to_owned().into(), executable: false };
             task.spec.tests = common::cases(cases);
             task.spec.checker = Checker::Program(Box::new(CheckerProgram {
                 language: language.name.clone(),

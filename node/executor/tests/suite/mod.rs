@@ -89,8 +89,7 @@ macro_rules! suite {
                 let mut task = common::task(common::perl(), source);
                 task.spec.files.push(SourceFile {
                     name: "data/in.txt".into(),
-                    content: "file ".into(),
-                });
+                    content: "file ".into(), executable: false });
                 task.spec.args = vec!["one".into(), "two words".into()];
                 task.language.env.insert("A".into(), " a".into());
                 task.language.env.insert("B".into(), " b".into());
@@ -315,8 +314,7 @@ macro_rules! suite {
                     let mut task = common::task(common::bash(), "echo ran");
                     task.spec.files.push(SourceFile {
                         name: name.into(),
-                        content: "".into(),
-                    });
+                        content: "".into(), executable: false });
                     let result = common::run(&executor, task).await;
                     assert_eq!(result.outcome.verdict, Verdict::RuntimeError, "{result:?}");
                     assert!(result.outcome.message.unwrap().contains("name"));

@@ -129,6 +129,7 @@ pub fn files(files: &[SourceFile]) -> FilesRequest {
         let (content, content_base64, sha256) = text(&file.content);
         FileRequest {
             name: file.name.clone(),
+            executable: file.executable,
             content,
             content_base64,
             sha256,

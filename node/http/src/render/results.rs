@@ -68,6 +68,7 @@ pub fn add_program(job: &mut Job, show: &ViewOptions) {
     let files = files.iter().map(|file| {
         let (content, content_base64, sha256) = file_fields(&file.content, show.encoding);
         SubmittedFile {
+            executable: file.executable,
             content,
             content_base64,
             sha256,

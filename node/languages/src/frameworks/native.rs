@@ -143,6 +143,7 @@ fn rename_main(source: &mut SourceFile) -> Option<SourceFile> {
         moved = Some(SourceFile {
             name,
             content: source.content.clone(),
+            executable: false,
         });
         directive.into_bytes()
     };

@@ -132,7 +132,8 @@ fn stored_c_loses_its_main() {
     assert!(text.starts_with("#define main") && text.contains("#include \"a.c.stored\""));
     assert!(files.contains(&SourceFile {
         name: "src/a.c.stored".into(),
-        content: stored()
+        content: stored(),
+        executable: false
     }));
 }
 

@@ -192,6 +192,7 @@ pub fn spec(language: &str) -> JobSpec {
         files: vec![SourceFile {
             name: "main".to_owned(),
             content: "print(1)".into(),
+            executable: false,
         }],
         entrypoint: "main".to_owned(),
         stdin: Content::default(),

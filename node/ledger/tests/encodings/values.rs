@@ -20,10 +20,12 @@ pub fn full_spec() -> JobSpec {
             SourceFile {
                 name: "main.py".to_owned(),
                 content: "print(1)\n".into(),
+                executable: false,
             },
             SourceFile {
                 name: "lib/data".to_owned(),
                 content: Bytes::from_static(&[0, 255, 10]).into(),
+                executable: false,
             },
         ],
         entrypoint: "main.py".to_owned(),
@@ -120,6 +122,7 @@ pub fn judged_spec() -> JobSpec {
         files: vec![SourceFile {
             name: "check.c".to_owned(),
             content: "int main;".into(),
+            executable: false,
         }],
         entrypoint: "check.c".to_owned(),
         limits: full_spec().limits,

@@ -218,3 +218,29 @@ fn machines_need_the_newest_rules() {
         [RULES_KEEPING; 2]
     );
 }
+
+#[test]
+fn executable_files_wait_for_their_rules() {
+    let files = vec![quorun_ledger::SourceFile {
+        name: "tool".to_owned(),
+        content: Content::default(),
+        executable: true,
+    }];
+    let tests = quorun_ledger::job::UnitTests {
+        files: files.clone(),
+        ..Default::default()
+    };
+    let checker = Checker::UnitTests(Box::new(tests));
+    for spec in [
+        JobSpec {
+            files,
+            ..JobSpec::default()
+        },
+        JobSpec {
+            checker,
+            ..JobSpec::default()
+        },
+    ] {
+        assert_eq!(spec.needed_rules(), quorun_ledger::RULES_ATTEMPTS);
+    }
+}

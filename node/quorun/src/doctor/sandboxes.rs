@@ -223,6 +223,7 @@ async fn run(executor: &Executor, language: &Language) -> anyhow::Result<JobResu
             files: vec![SourceFile {
                 name: language.source.clone(),
                 content: language.example.clone().into_bytes().into(),
+                executable: false,
             }],
             entrypoint: language.source.clone(),
             limits,

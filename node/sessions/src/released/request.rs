@@ -219,6 +219,7 @@ mod tests {
             let file = |name: &str, content: &'static str| SourceFile {
                 name: name.to_owned(),
                 content: content.into(),
+                executable: false,
             };
             let mut spec = JobSpec {
                 language: "data".to_owned(),

@@ -267,7 +267,11 @@ impl Sessions {
                 .find(|file| file.name == name && name != STATE);
             let content = details.output.whole_file(&name);
             let content = content.or_else(|| before.map(|file| file.content.clone()))?;
-            Some(SourceFile { name, content })
+            Some(SourceFile {
+                name,
+                content,
+                executable: false,
+            })
         };
         Ok(parts.and_then(|parts| {
             let parts = parts.keys().map(|part| format!("{PARTS}{part}"));

@@ -165,6 +165,7 @@ mod tests {
                 name: "src/main.py".into(),
                 content: vec![0xff; 70_000],
                 rest: 0,
+                executable: false,
             }]),
             compile: None,
             hold: Some(1 << 20),
@@ -310,6 +311,7 @@ mod tests {
             name: name.clone(),
             content: data.clone(),
             rest: 1,
+            executable: false,
         });
         let traffic = Traffic {
             connection: 1,

@@ -245,6 +245,7 @@ mod tests {
                 |(name, text)| SourceFile {
                     name: name.to_owned(),
                     content: Content::Inline(text.into()),
+                    executable: false,
                 },
             )),
             entrypoint: "main.py".to_owned(),

@@ -33,6 +33,7 @@ impl Feedback {
             return vec![SourceFile {
                 name: path("judgemessage.txt"),
                 content: Content::default(),
+                executable: false,
             }];
         }
         self.0.clone()
@@ -48,6 +49,7 @@ impl Feedback {
             self.0.push(SourceFile {
                 name: file.name,
                 content: file.content.into(),
+                executable: false,
             });
         }
         Ok(())

@@ -405,5 +405,6 @@ fn file(name: &str, content: Content) -> SourceFile {
     SourceFile {
         name: name.to_owned(),
         content,
+        executable: false,
     }
 }

@@ -6,6 +6,7 @@
 //! problem's owner sees them.
 
 mod grading;
+mod modes;
 mod round;
 mod run;
 
@@ -22,9 +23,10 @@ use crate::sandboxes::health::Unavailable;
 /// Judges a task by its unit tests.
 pub(crate) async fn judge_unit_tests(
     runner: &ProgramRunner,
-    task: Task,
+    mut task: Task,
     cancel: &CancellationToken,
 ) -> Result<JobResult, Unavailable> {
+    modes::mark_executables(&mut task).await?;
     let Some(tests) = task.spec.checker.unit_tests() else {
         return Ok(JobResult::internal_error("the task lacks unit tests"));
     };

@@ -102,6 +102,8 @@ fn request(task: &Task) -> Option<Bytes> {
         // Its `javac` would run beyond the limits and the end of the job.
         || task.is_in_environment()
         || spec.isolation_key.is_some()
+        // Its archives have no modes.
+        || spec.files.iter().any(|file| file.executable)
         || request::compile_memory_kb(task) < MEMORY_KB
     {
         return None;
@@ -251,6 +253,7 @@ fn start() -> Run {
             name: java_server::FILE.into(),
             content: java_server::SOURCE.into(),
             rest: 0,
+            executable: false,
         }]),
         run: Some(Step {
             argv: java_server::COMMAND.map(str::to_owned).into(),

@@ -199,7 +199,11 @@ fn convert_files(field: &str, BoundedVec(files): FilesRequest) -> Result<Vec<Dra
             let detail = format!("{field} needs content, content_base64 or sha256");
             return Err(Invalid::new(&field, detail));
         };
-        Ok(DraftFile::new(file.name, data))
+        Ok(DraftFile {
+            name: file.name,
+            data,
+            executable: file.executable,
+        })
     });
     files.collect()
 }

@@ -109,6 +109,7 @@ impl JobRenderer {
                 let file = ledger::SourceFile {
                     name: name.clone(),
                     content: source.clone(),
+                    executable: false,
                 };
                 options.program = include
                     .source

@@ -37,6 +37,7 @@ fn submit(number: u64, size: usize) -> Command {
             files: vec![SourceFile {
                 name: "main.py".to_owned(),
                 content: vec![byte; size].into(),
+                executable: false,
             }],
             entrypoint: "main.py".to_owned(),
             stdin: Content::default(),
