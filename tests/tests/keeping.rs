@@ -185,6 +185,8 @@ async fn history_gives_way_to_new_runs() {
         runs.push(run(&session, rewrite).await);
     }
     assert_eq!(runs[0]["notice"], Value::Null);
+    assert_eq!(runs[7]["notices"][0]["kind"], "checkpoints_dropped");
+    assert_eq!(runs[7]["notices"][0]["count"], 1);
     assert!(
         runs[7]["notice"].to_string().contains("1 earlier run"),
         "{}",

@@ -17,6 +17,7 @@ async fn waits(client: &Client, job: &Value, expected: &str) -> String {
     eventually(&what, async || {
         let shown = client.job(&id).await;
         if shown["state"] == "queued" && shown["waiting_for"] == expected {
+            assert_eq!(shown["waiting"]["kind"], "node", "{shown}");
             Ok(())
         } else {
             Err(shown)

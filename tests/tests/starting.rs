@@ -164,7 +164,8 @@ async fn waits(client: &Client, id: &str, images: &Images) {
     eventually("the job says why it waits", async || {
         let shown = client.job(id).await;
         assert_ne!(shown["state"], "finished", "{shown}");
-        (shown["waiting_for"] == expected)
+        let typed = json!({ "kind": "image", "image": images.standard(), "text": expected });
+        (shown["waiting_for"] == expected && shown["waiting"] == typed)
             .then_some(())
             .ok_or(shown)
     })
@@ -218,6 +219,10 @@ async fn base_image_serves_until_the_standard_image_arrives() {
     let failed = client.run(&job("python", "1/0")).await;
     assert_eq!(failed["verdict"], "runtime_error", "{failed}");
     assert_has(&failed["message"], &images.base());
+    let notice = &failed["notices"][0];
+    assert_eq!(notice["kind"], "image_replaced", "{failed}");
+    assert_eq!(notice["image"], images.base());
+    assert_eq!(notice["wanted_image"], images.standard());
     let piston = json!({ "language": "bash", "version": "*", "files": [{ "content": "echo 1" }] });
     let piston = client.post_json("/api/v2/execute", &piston).await;
     assert_has(&piston.expect(200)["run"]["message"], &images.base());

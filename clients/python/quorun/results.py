@@ -140,6 +140,27 @@ class Judgement(TypedDict, total=False):
     tests_total: int | None
 
 
+class Notice(_Answer):
+    """A fact about a result that its verdict does not show. Newer nodes can send further kinds."""
+
+    kind: str
+    text: str
+    in_message: bool = False
+    """Whether the job's `message` contains the text too."""
+    image: str | None = None
+    wanted_image: str | None = None
+    count: int | None = None
+
+
+class Waiting(_Answer):
+    """Reason why a job waits. Newer nodes can send further kinds."""
+
+    kind: str
+    text: str
+    image: str | None = None
+    node: int | None = None
+
+
 class Job(_Judged):
     id: str
     state: str
@@ -147,7 +168,9 @@ class Job(_Judged):
     attempts: int
     labels: list[str] = []
     queue_position: int | None = None
+    waiting: Waiting | None = None
     waiting_for: str | None = None
+    notices: list[Notice] = []
     compile: Compilation | None
     files: list[OutputFile]
     tests: list[CaseResult]
@@ -457,6 +480,7 @@ class StateChanged(_Answer):
     state: str
     node: int | None
     attempt: int = 0
+    waiting: Waiting | None = None
     waiting_for: str | None = None
 
 

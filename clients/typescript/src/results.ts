@@ -104,6 +104,25 @@ export interface Connections {
   received: number;
 }
 
+/** A fact about a result that its verdict does not show. Newer nodes can send further kinds. */
+export interface Notice {
+  kind: string;
+  text: string;
+  /** True if the job's `message` contains the text too. */
+  in_message: boolean;
+  image?: string;
+  wanted_image?: string;
+  count?: number;
+}
+
+/** Reason why a job waits. Newer nodes can send further kinds. */
+export interface Waiting {
+  kind: string;
+  text: string;
+  image?: string;
+  node?: number;
+}
+
 type Phase = "commit" | "queued" | "attempt" | "compile" | "run" | "overhead" | "total";
 
 export interface Job extends Judged {
@@ -111,7 +130,9 @@ export interface Job extends Judged {
   state: "queued" | "running" | "finished";
   node: number | null;
   attempts: number;
+  waiting?: Waiting;
   waiting_for?: string;
+  notices?: Notice[];
   compile: Compilation | null;
   files: OutputFile[];
   tests: CaseResult[];
@@ -289,6 +310,7 @@ export interface StateChanged {
   state: Job["state"];
   node: number | null;
   attempt: number;
+  waiting?: Waiting;
   waiting_for?: string;
 }
 

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::job::Cause;
+use super::job::{Cause, Waiting};
 use super::words::{JobState, Stream, Verdict};
 
 /// Data of a `state` event: current state of the job.
@@ -13,7 +13,11 @@ pub struct StateEvent {
     #[schema(required = true)]
     pub node: Option<u64>,
     pub state: JobState,
-    /// Image that the job is waiting for, while it is being downloaded or built.
+    /// Reason why the job is waiting, if that is an image or memory for its session.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub waiting: Option<Waiting>,
+    /// The `text` of `waiting`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub waiting_for: Option<String>,

@@ -11,7 +11,10 @@ use uuid::Uuid;
 
 use super::judging::GroupResult;
 use super::rejudging::Judgement;
-use super::words::{ConnectionOutcome, DeliveryState, JobState, Party, Priority, Reason, Verdict};
+use super::words::{
+    ConnectionOutcome, DeliveryState, JobState, NoticeKind, Party, Priority, Reason, Verdict,
+    WaitingKind,
+};
 use super::{Nullable, present};
 
 /// A job: one submitted program, with its state and result.
@@ -97,6 +100,9 @@ pub struct Job {
     /// Node that runs the job or ran it last.
     #[schema(required = true)]
     pub node: Option<u64>,
+    /// Facts about the result that its verdict does not show; absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notices: Vec<Notice>,
     /// Owner (tenant) of the job, if authentication is enabled.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -196,9 +202,12 @@ pub struct Job {
     )]
     #[schema(value_type = Option<u64>)]
     pub wait_estimate_ms: Option<Nullable<u64>>,
-    /// Reason why the job is waiting, other than its queue position: it needs a node with certain
-    /// labels, an available node, an image, or the file storage. A running job can also wait for
-    /// the last two. Omitted in lists.
+    /// Reason why the job is waiting, other than its queue position. A running job can wait too.
+    /// Omitted in lists.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub waiting: Option<Waiting>,
+    /// The `text` of `waiting`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub waiting_for: Option<String>,
@@ -209,6 +218,45 @@ pub struct Job {
 /// Schema of a submission. The server defines it, because only the server reads one.
 fn submission() -> RefOr<Schema> {
     Ref::from_schema_name("Submission").into()
+}
+
+/// A fact about a result that its verdict does not show. Show the `text` of an unknown `kind`.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize, ToSchema)]
+pub struct Notice {
+    /// With `checkpoints_dropped`: number of earlier runs that have lost their checkpoints.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub count: Option<u32>,
+    /// With `image_replaced`: the image in which the job ran. With `environment_outdated`: the image
+    /// that has changed since the build.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub image: Option<String>,
+    /// True if the job's `message` contains the text too.
+    pub in_message: bool,
+    pub kind: NoticeKind,
+    /// Explanation for people. Its wording can change.
+    pub text: String,
+    /// With `image_replaced`: the image that the node lacks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub wanted_image: Option<String>,
+}
+
+/// Reason why a job waits. Show the `text` of an unknown `kind`.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize, ToSchema)]
+pub struct Waiting {
+    /// With `image`: its name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub image: Option<String>,
+    pub kind: WaitingKind,
+    /// With `session_memory`: the node that lacks it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub node: Option<u64>,
+    /// Explanation for people, which follows the words "waiting for". Its wording can change.
+    pub text: String,
 }
 
 /// A job's connections with the same host, port and outcome.
@@ -254,7 +302,7 @@ pub struct JobSummary;
 
 impl JobSummary {
     /// Fields that only a whole job has.
-    const WHOLE: [&str; 21] = [
+    const WHOLE: [&str; 22] = [
         "callback",
         "compile",
         "compile_args",
@@ -275,6 +323,7 @@ impl JobSummary {
         "timings",
         "truncated",
         "wait_estimate_ms",
+        "waiting",
         "waiting_for",
     ];
 }

@@ -83,6 +83,17 @@ words! {
 }
 
 words! {
+    /// Subject of a notice. Later versions can add kinds.
+    NoticeKind { ImageReplaced, EnvironmentOutdated, CheckpointsDropped }
+}
+
+words! {
+    /// What a job waits for: a suitable `node`, an `image` that is on its way, memory for its session,
+    /// or the file storage. Later versions can add kinds.
+    WaitingKind { Node, Image, SessionMemory, FileStorage }
+}
+
+words! {
     /// How a connection to a host ended. It was `refused` if the job or the node does not allow the
     /// host or its address, and `over_limit` when the job reached its traffic limit.
     #[derive(Default)]

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 use quorun_api::job::Job;
 use quorun_api::words::Verdict;
 
-use super::NOT_RUN;
 use super::table::cell;
+use super::{NOT_RUN, printable};
 
 /// Exit code after a time limit, as in `timeout`.
 const TIMED_OUT: u8 = 124;
@@ -42,12 +42,9 @@ pub fn words(job: &Job) -> String {
     let message = job.message.as_deref().unwrap_or_default();
     let mut words = compiler(job);
     match verdict(job) {
-        Verdict::Accepted if message.starts_with("ran in the image ") => {
-            words += &format!("quorun: {message}\n");
-        }
-        Verdict::Accepted => {}
         // The exit code is enough.
-        Verdict::RuntimeError if message.is_empty() => {}
+        Verdict::Accepted | Verdict::RuntimeError if message.is_empty() => {}
+        Verdict::Accepted => words += &format!("quorun: {message}\n"),
         Verdict::Cancelled => {
             let reason = match message {
                 "" | "cancelled" => String::new(),
@@ -57,6 +54,7 @@ pub fn words(job: &Job) -> String {
         }
         verdict => words += &format!("quorun: {verdict}: {message}\n"),
     }
+    words += &notices_beside_message(job);
     let truncated = job.truncated.unwrap_or_default();
     for (stream, cut) in [("stdout", truncated.stdout), ("stderr", truncated.stderr)] {
         if cut {
@@ -64,6 +62,15 @@ pub fn words(job: &Job) -> String {
         }
     }
     words
+}
+
+/// Returns a line for each notice that the job's message does not contain.
+pub fn notices_beside_message(job: &Job) -> String {
+    let mut lines = String::new();
+    for notice in job.notices.iter().filter(|notice| !notice.in_message) {
+        lines += &format!("quorun: {}\n", printable::line(&notice.text));
+    }
+    lines
 }
 
 /// Returns a message for a finished job that printed nothing and for which [`words`] is empty.
@@ -215,5 +222,28 @@ mod tests {
             silence(&quiet),
             format!("quorun: job {id} ended with exit code 0 and printed nothing\n")
         );
+    }
+
+    #[test]
+    fn every_notice_is_printed_once() {
+        let outdated = "the environment was built on another version of a:1; build it again";
+        let notices = serde_json::json!([
+            { "kind": "environment_outdated", "image": "a:1", "text": outdated, "in_message": true },
+            { "kind": "of_a_newer_node", "data": [1], "text": "news", "in_message": false },
+        ]);
+        for (verdict, prefix) in [
+            (Verdict::Accepted, ""),
+            (Verdict::RuntimeError, "runtime_error: "),
+        ] {
+            let job = Job {
+                message: Some(outdated.to_owned()),
+                notices: serde_json::from_value(notices.clone()).unwrap(),
+                ..job(verdict)
+            };
+            assert_eq!(
+                words(&job),
+                format!("quorun: {prefix}{outdated}\nquorun: news\n")
+            );
+        }
     }
 }

@@ -2,7 +2,6 @@
 //! program was judged or not.
 
 use quorun_engine::jobs::Details;
-use quorun_engine::languages::images::wording;
 use quorun_ledger::{Cause, Compile, Outcome, Output, Party, Reason, Verdict};
 
 /// A program that has ended.
@@ -19,8 +18,8 @@ pub struct Ended<'a> {
     pub stderr_truncated: bool,
     /// Compile step, if there was one.
     pub compile: Option<&'a Compile>,
-    /// Sentence about the image, if another one has replaced that of the language.
-    pub notice: Option<&'a str>,
+    /// Outcome of the whole job, if this result carries its notices.
+    pub job_outcome: Option<&'a Outcome>,
 }
 
 impl<'a> Ended<'a> {
@@ -36,7 +35,6 @@ impl<'a> Ended<'a> {
     /// no step before it.
     pub fn new(whole: &'a Outcome, output: &'a Output) -> Self {
         let compile = output.compile.as_ref();
-        let notice = wording::notice(whole);
         if whole.cause() == Some(Cause::SYNTAX_ERROR) {
             let shown = compile.filter(|_| output.stderr.is_empty());
             return Self {
@@ -48,7 +46,7 @@ impl<'a> Ended<'a> {
                 stdout_truncated: output.stdout_truncated,
                 stderr_truncated: shown.map_or(output.stderr_truncated, |shown| shown.truncated),
                 compile: None,
-                notice,
+                job_outcome: Some(whole),
             };
         }
         let ran = output.tests.iter().rfind(|test| !test.skipped);
@@ -62,7 +60,7 @@ impl<'a> Ended<'a> {
                 stdout_truncated: test.stdout_truncated,
                 stderr_truncated: test.stderr_truncated,
                 compile,
-                notice,
+                job_outcome: Some(whole),
             },
             None => Self {
                 verdict: whole.verdict,
@@ -73,7 +71,7 @@ impl<'a> Ended<'a> {
                 stdout_truncated: output.stdout_truncated,
                 stderr_truncated: output.stderr_truncated,
                 compile,
-                notice,
+                job_outcome: Some(whole),
             },
         }
     }
@@ -119,7 +117,7 @@ impl<'a> Ended<'a> {
     }
 
     /// Returns a message that consists of `first`, a sentence for each output that was cut, and the
-    /// notice about the image.
+    /// job's notices.
     pub fn with_cuts(&self, first: impl IntoIterator<Item = String>) -> Option<String> {
         let mut parts: Vec<String> = first.into_iter().collect();
         for (name, is_cut, kept) in [
@@ -131,9 +129,19 @@ impl<'a> Ended<'a> {
         if self.compile.is_some_and(|compile| compile.truncated) {
             parts.push("the output of the compiler was truncated".to_owned());
         }
-        let is_new = |notice: &&str| !parts.iter().any(|part| part.contains(notice));
-        let notice = self.notice.filter(is_new);
-        parts.extend(notice.map(str::to_owned));
+        self.with_notices(parts)
+    }
+
+    /// Returns a message that consists of `first` and the job's notices.
+    pub fn with_notices(&self, first: impl IntoIterator<Item = String>) -> Option<String> {
+        let mut parts: Vec<String> = first.into_iter().collect();
+        for notice in self.job_outcome.into_iter().flat_map(Outcome::notices) {
+            let text = notice.to_string();
+            // A part may quote the job's message, which repeats some notices.
+            if !parts.iter().any(|part| part.contains(&text)) {
+                parts.push(text);
+            }
+        }
         (!parts.is_empty()).then(|| parts.join("; "))
     }
 

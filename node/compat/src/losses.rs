@@ -1,7 +1,6 @@
 //! Sentences about what a run of a session has lost, for the APIs that have no fields for it.
 
 use quorun_engine::jobs::Details;
-use quorun_engine::languages::images::wording;
 use quorun_executor::Stream;
 use quorun_http::render;
 use quorun_sessions::{Error, RunReport, Sessions};
@@ -12,9 +11,7 @@ pub fn of(report: &RunReport, details: &Details) -> Vec<String> {
     let mut notes = restored
         .map(|restored| restored.notes())
         .unwrap_or_default();
-    let image = details.job.outcome.as_ref().and_then(wording::notice);
-    notes.extend(image.map(str::to_owned));
-    notes.extend(details.history_notice());
+    notes.extend(details.notices().iter().map(ToString::to_string));
     let output = &details.output;
     let gaps = report.gaps.unwrap_or_default();
     for (name, gap, is_cut, kept) in [

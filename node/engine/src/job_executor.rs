@@ -13,7 +13,6 @@ use quorun_ledger::{FileHash, JobResult, JobSpec, Outcome, Output, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use crate::files::{Content, Error, Files, StorageWatch};
-use crate::languages::images::wording;
 use crate::network::{JobNetwork, Proxy};
 use crate::problems::Problems;
 use crate::session_host::{NoLayer, SessionHost};
@@ -150,7 +149,7 @@ impl JobExecutor for ExecutorWithFiles {
             }
             let mut result = result?;
             if let Some(notice) = layer.as_ref().and_then(JobLayer::notice) {
-                wording::add_message(&mut result.outcome, notice);
+                result.outcome.add_notice(notice.clone());
             }
             if let Some(network) = network {
                 result.output.network = network.connections();

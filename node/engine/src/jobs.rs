@@ -22,7 +22,7 @@ use quorun_ledger::job::MACHINE;
 use quorun_ledger::language::needed;
 use quorun_ledger::{
     Command, Job, JobFilter, JobId, JobPage, JobSpec, JobState, NodeId, Output, QueueBound,
-    Rejection, Reply,
+    Rejection, Reply, Resource,
 };
 use quorun_opaque::OpaqueArc;
 
@@ -30,7 +30,6 @@ use crate::admission::disk_space::DiskSpace;
 use crate::admission::retry_after::RetryEstimator;
 use crate::jobs::throughput::Throughput;
 use crate::jobs::watchers::{Watch, Watchers};
-use crate::languages::images::wording;
 use crate::languages::registry::LanguageRegistry;
 use crate::ledger;
 use crate::limits::MIN_RETENTION;
@@ -249,9 +248,9 @@ impl Jobs {
         })
     }
 
-    /// Describes the image for which a job waits, while that is on its way.
-    pub async fn awaited_image(&self, job: JobId) -> Option<String> {
-        self.inner.local(job).await.ok()??.awaited_image
+    /// Returns the resource for which a job waits.
+    pub async fn awaited(&self, job: JobId) -> Option<Resource> {
+        self.inner.local(job).await.ok()??.awaited
     }
 
     /// Returns the submission of a job that is in this node's ledger.
@@ -491,7 +490,7 @@ impl Inner {
                 return Ok(None);
             }
             Ok(Some(Details {
-                awaited_image: wording::awaited_by(&job).map(str::to_owned),
+                awaited: job.awaited(),
                 job,
                 output,
                 waits: None,
@@ -500,15 +499,13 @@ impl Inner {
             }))
         });
         let mut details = details.await?;
-        if let Some(Details {
-            job, awaited_image, ..
-        }) = &mut details
+        if let Some(Details { job, awaited, .. }) = &mut details
             && job.state == JobState::Queued
         {
             let languages = self.registry.current();
             let needs = needed(job.provider(), job.definition);
             if languages.runners(&needs).next().is_none() {
-                *awaited_image = languages.awaited_image(&needs);
+                *awaited = languages.awaited_image(&needs);
             }
         }
         if let Some(details) = &mut details

@@ -143,6 +143,7 @@ fn complete(number: u64) -> Command {
                 memory_kb: 9_216,
                 message: None,
                 judged: None,
+                recorded_notices: None,
             },
             output: Output {
                 stdout: Bytes::from_static(b"hello\n"),

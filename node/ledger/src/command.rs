@@ -14,7 +14,7 @@ use crate::checkpoint::Saved;
 use crate::environment::Environment;
 use crate::file::FileHash;
 pub use crate::job::IdempotencyKey;
-use crate::job::{JobId, JobResult, JobSpec};
+use crate::job::{JobId, JobResult, JobSpec, Resource};
 use crate::language::Language;
 use crate::node::NodeId;
 use crate::problem::ProblemContent;
@@ -132,7 +132,8 @@ pub enum Command {
         /// Maximum number of jobs.
         limit: u32,
     },
-    /// Frees the slot of an attempt whose output files are still being stored, or that waits for a person.
+    /// Frees the slot of an attempt whose output files are still being stored, or that waits for a
+    /// resource or a person.
     Vacate {
         /// The job.
         job: JobId,
@@ -142,6 +143,9 @@ pub enum Command {
         node: NodeId,
         /// Same as in `Defer`, if it waits for the storage.
         reason: Option<String>,
+        /// The resource, if it waits for one. See [`Command::await_resource`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        awaited: Option<Resource>,
     },
     /// Cancels a job that has not finished.
     Cancel {

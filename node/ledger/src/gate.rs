@@ -21,10 +21,12 @@ use crate::environment::{Build, BuildState, Environment};
 use crate::job::network::{ConnectionOutcome, Connections};
 use crate::job::{
     Aggregation, Calls, Cause, Checker, CheckerProgram, Compile, GroupResult, JobEnvironment,
-    JobProblem, JobResult, JobSpec, Judged, Outcome, Output, OutputFile, Party, PinnedBuild,
-    Protocol, Reason, Terminal, TestCase, TestGroup, TestResult, UnitTests, Verdict, Words,
+    JobId, JobProblem, JobResult, JobSpec, Judged, Notice, Outcome, Output, OutputFile, Party,
+    PinnedBuild, Protocol, Reason, Resource, Terminal, TestCase, TestGroup, TestResult, UnitTests,
+    Verdict, Words,
 };
 use crate::language::{Language, Pinned};
+use crate::node_id::NodeId;
 use crate::owner::Owner;
 use crate::priority::Priority;
 use crate::problem::{Manifest, ProblemContent};
@@ -170,6 +172,26 @@ impl Gated for Saved {
 }
 
 impl Command {
+    /// Returns the command that vacates the slot of an attempt and records the resource for which it
+    /// waits, or that it waits no longer. Older `rules` get the resource as text.
+    #[must_use]
+    pub fn await_resource(
+        job: JobId,
+        attempt: u32,
+        node: NodeId,
+        mut awaited: Option<Resource>,
+        rules: u32,
+    ) -> Self {
+        let too_new = awaited.take_if(|resource| resource.rules() > rules);
+        Self::Vacate {
+            job,
+            attempt,
+            node,
+            reason: too_new.map(|resource| resource.to_string()),
+            awaited,
+        }
+    }
+
     /// Returns the rules that must have begun before the command is proposed.
     #[must_use]
     #[rustfmt::skip] // one line for each command
@@ -224,8 +246,10 @@ impl Command {
             | Self::ForgetFiles { files: _, until_ms: _ }
             | Self::Identify { identity: _ }
             | Self::RemoveSession { id: _, limit: _ }
-            | Self::Resume { limit: _ }
-            | Self::Vacate { job: _, attempt: _, node: _, reason: _ } => RULES_KEEPING,
+            | Self::Resume { limit: _ } => RULES_KEEPING,
+            Self::Vacate { job: _, attempt: _, node: _, reason: _, awaited } => {
+                awaited.rules().max(RULES_KEEPING)
+            }
             Self::Decline { job: _, attempt: _, node: _, reason: _ }
             | Self::NodeSilent { node: _, incarnation: _ } => RULES_HEALTH,
             Self::OfferMachines { node: _, memory_mb: _, millicpus, cached: _ } => {
@@ -690,8 +714,8 @@ impl JobResult {
             stdout: _, stderr: _, stdout_truncated: _, stderr_truncated: _, compile, tests,
             groups, files, attempt_us: _, order: _, network, saved: _, framework, total_cpu_us,
         } = output;
-        *total_cpu_us = None;
         if rules < RULES_HEALTH {
+            *total_cpu_us = None;
             *framework = None;
         }
         restrict(outcome, rules);
@@ -733,13 +757,37 @@ impl JobResult {
 fn restrict(outcome: &mut Outcome, rules: u32) {
     let Outcome {
         verdict, recorded_cause, exit_code: _, signal: _, cpu_us: _, wall_us: _, memory_kb: _,
-        message: _, judged,
+        message: _, judged, recorded_notices,
     } = outcome;
     // An older node cannot decode a new verdict, so the worker must not report one.
     debug_assert!(verdict.rules() <= rules);
     recorded_cause.take_if(|cause| cause.rules() > rules);
+    if rules < RULES_ATTEMPTS {
+        *recorded_notices = None;
+    }
+    if let Some(notices) = recorded_notices {
+        notices.retain(|notice| notice.rules() <= rules);
+    }
     if let Some(judged) = judged {
         let Judged { passed: _, total: _, score: _, earned: _ } = judged;
+    }
+}
+
+impl Gated for Notice {
+    fn rules(&self) -> u32 {
+        match self {
+            Self::ImageReplaced { wanted: _, used: _ }
+            | Self::EnvironmentOutdated { image: _ }
+            | Self::CheckpointsDropped { count: _ } => RULES_ATTEMPTS,
+        }
+    }
+}
+
+impl Gated for Resource {
+    fn rules(&self) -> u32 {
+        match self {
+            Self::Image(_) | Self::SessionMemory(_) => RULES_ATTEMPTS,
+        }
     }
 }
 

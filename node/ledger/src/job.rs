@@ -6,8 +6,10 @@ mod cause;
 mod groups;
 mod judging;
 pub mod network;
+mod notice;
 mod references;
 pub(crate) mod released;
+mod resource;
 mod result;
 pub(crate) mod run;
 mod spec;
@@ -27,10 +29,12 @@ pub use self::judging::{
     Argument, Calls, Checker, CheckerProgram, Judged, OutputFile, Protocol, Score, TestCase,
     TestResult, Tolerance, UnitTests, Words,
 };
+pub use self::notice::Notice;
 pub use self::references::{
     IdempotencyKey, JobEnvironment, JobProblem, Judgement, PinnedBuild, Rejudge, RejudgingId,
     Replacement,
 };
+pub use self::resource::Resource;
 pub use self::result::{Compile, JobResult, Outcome, Output, Verdict};
 use self::run::{MachineRun, Run, RunId};
 pub use self::spec::{JobSpec, Terminal};
@@ -227,6 +231,10 @@ pub struct Job {
     /// Reason why the job waits for the file storage, before its run or after it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_wait: Option<String>,
+    /// Resource for which the current attempt waits. Read it with [`awaited`](Self::awaited),
+    /// because `storage_wait` has its text before [`RULES_ATTEMPTS`](crate::RULES_ATTEMPTS).
+    #[serde(rename = "awaited", default, skip_serializing_if = "Option::is_none")]
+    pub recorded_resource: Option<Resource>,
     /// True if it only tries the samples of its problem, and so is no submission to it.
     #[serde(default, skip_serializing_if = "is_false")]
     pub samples_only: bool,
@@ -248,6 +256,15 @@ impl Job {
     #[must_use]
     pub const fn used_attempts(&self) -> u32 {
         self.attempt.saturating_sub(self.deferrals + self.declines)
+    }
+
+    /// Returns the resource for which the current attempt waits on its node.
+    #[must_use]
+    pub fn awaited(&self) -> Option<Resource> {
+        match &self.storage_wait {
+            Some(reason) => released::recover_resource(reason),
+            None => self.recorded_resource.clone(),
+        }
     }
 
     /// Returns whether placement prefers any other node to this one.

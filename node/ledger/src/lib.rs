@@ -104,9 +104,9 @@ pub use file::{FileHash, FileTotals, StoredFile};
 pub use hash::StateHash;
 pub use job::{
     Aggregation, Calls, Cause, Checker, CheckerProgram, Compile, Earned, GroupResult, GroupTree,
-    Job, JobId, JobResult, JobSpec, JobState, Judged, Outcome, Output, OutputFile, Party, Points,
-    Protocol, Reason, Score, Terminal, TestCase, TestGroup, TestResult, Tolerance, UnitTests,
-    Verdict, Words, action,
+    Job, JobId, JobResult, JobSpec, JobState, Judged, Notice, Outcome, Output, OutputFile, Party,
+    Points, Protocol, Reason, Resource, Score, Terminal, TestCase, TestGroup, TestResult,
+    Tolerance, UnitTests, Verdict, Words, action,
 };
 pub use language::{Definition, Language, LanguageEntry, Pinned};
 pub use node::{Admission, Node, NodeId};

@@ -45,6 +45,7 @@ async fn owner_that_fills_the_memory_waits_and_gives_way() {
         }
     }
     let waiting = waiting.expect("a run without room");
+    assert_eq!(waiting["waiting"]["kind"], "session_memory", "{waiting}");
     let reason = waiting["waiting_for"].to_string();
     assert!(reason.contains("--session-memory-mb"), "{reason}");
     let cancel = format!("/v1/jobs/{}", waiting["id"].as_str().expect("an id"));

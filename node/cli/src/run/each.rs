@@ -307,6 +307,7 @@ impl Batch<'_> {
         let (mut json, result) = match graded {
             Ok(graded) => {
                 notes.extend(graded.notes);
+                notes.extend(graded.job.notices.iter().map(|notice| notice.text.clone()));
                 (graded.json, Ok(graded.job))
             }
             Err(error) if self.grader.is_of_handin(&error) => {

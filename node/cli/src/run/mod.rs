@@ -425,6 +425,7 @@ async fn run_handin(
 fn finish(args: &RunArgs, request: &Value, judging: &Value, job: &Job) -> anyhow::Result<()> {
     if !args.case.is_empty() {
         eprint!("{}", printable::lines(&outcome::compiler(job)));
+        eprint!("{}", outcome::notices_beside_message(job));
         // `judging` is the job with the inputs and expected outputs of its cases.
         let details = case_details::all(&client::parse(judging)?);
         return out::write((details + &cases::report(job)).as_bytes());
@@ -630,6 +631,7 @@ pub fn show_end(job: &Job, judging: &Value) -> anyhow::Result<()> {
             cases::first_difference(job, judging).unwrap_or_default()
         );
     }
+    eprint!("{}", outcome::notices_beside_message(job));
     out::write((case_details::unchecked_calls(job) + &cases::report(job)).as_bytes())
 }
 

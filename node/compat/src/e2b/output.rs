@@ -196,10 +196,10 @@ impl Followed {
                     }
                 }
                 JobEvent::State {
-                    awaited_image: Some(image),
+                    awaited: Some(resource),
                     ..
                 } => {
-                    let text = note(&format!("the run waits for {image}"));
+                    let text = note(&format!("the run waits for {resource}"));
                     return Event::Output(Std::Stderr, text.into());
                 }
                 JobEvent::State { state, attempt, .. } if state != JobState::Queued => {

@@ -209,7 +209,7 @@ fn field(name: &str, details: &Details, base64: bool) -> Result<Value, NotText> 
         "message" => match ended
             .zip(end)
             .and_then(|(ended, end)| ended.explain(end.message))
-            .or_else(|| Some(format!("waits for {}", details.awaited_image.as_ref()?)))
+            .or_else(|| Some(format!("waits for {}", details.awaited.as_ref()?)))
         {
             Some(message) => text(message.as_bytes(), base64)?,
             None => Value::Null,

@@ -251,8 +251,8 @@ fn task(details: &quorun_engine::jobs::Details) -> Value {
         "ttlMs": job.retention_ms,
         "pollIntervalMs": 500,
     });
-    if let Some(image) = &details.awaited_image {
-        task["statusMessage"] = format!("it waits for {image}").into();
+    if let Some(resource) = &details.awaited {
+        task["statusMessage"] = format!("it waits for {resource}").into();
     }
     if job.state == JobState::Finished {
         let cancelled = job.outcome.as_ref().map(|outcome| outcome.verdict)

@@ -4,7 +4,6 @@
 //! so each says everything.
 
 use quorun_engine::jobs::Details;
-use quorun_engine::languages::images::wording;
 use quorun_ledger::Verdict;
 use quorun_sessions::RunReport;
 use serde::Serialize;
@@ -82,9 +81,9 @@ impl Report {
             traceback: None,
             notes: Vec::from_iter(
                 details
-                    .awaited_image
+                    .awaited
                     .iter()
-                    .map(|image| format!("it waits for {image}")),
+                    .map(|resource| format!("it waits for {resource}")),
             ),
         }
     }
@@ -126,10 +125,12 @@ impl Report {
 /// Returns the result of a program that has run.
 pub fn of_job(details: &Details) -> Value {
     let mut report = Report::new(details);
-    let image = details.job.outcome.as_ref().and_then(wording::notice);
-    // The text of a failure includes its message.
-    let image = image.filter(|_| !report.has_failed());
-    report.notes.extend(image.map(str::to_owned));
+    for notice in details.notices() {
+        // The text of a failure includes its message.
+        if !(report.has_failed() && notice.is_in_message()) {
+            report.notes.push(notice.to_string());
+        }
+    }
     report.into_result()
 }
 

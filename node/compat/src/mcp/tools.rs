@@ -389,9 +389,9 @@ impl Call {
             Some(details) => Ok(Answer::Result(of_job(&details))),
             None if self.until.is_none() => {
                 let job = accepted.job;
-                let image = self.services.jobs.awaited_image(job).await;
-                let why = image
-                    .map(|image| format!("; it waits for {image}"))
+                let resource = self.services.jobs.awaited(job).await;
+                let why = resource
+                    .map(|resource| format!("; it waits for {resource}"))
                     .unwrap_or_default();
                 let late = format!(
                     "the program has not ended within {TIMEOUT:?}, and goes on as job {job}{why}"

@@ -214,6 +214,7 @@ fn result(runtime: &Runtime, details: &Details) -> Value {
             memory_kb: compile.memory_kb,
             message: ended.outcome.message.clone().filter(|_| failed),
             judged: None,
+            recorded_notices: None,
         };
         answer["compile"] = stage(&Ended {
             verdict,
@@ -224,7 +225,7 @@ fn result(runtime: &Runtime, details: &Details) -> Value {
             stdout_truncated: false,
             stderr_truncated: false,
             compile: Some(compile),
-            notice: None,
+            job_outcome: None,
         });
         if failed {
             answer["run"] = answer["compile"].clone();
@@ -279,7 +280,7 @@ fn stage(ended: &Ended<'_>) -> Value {
     };
     let message = match ended.verdict {
         // These messages name the limit already.
-        Verdict::OutputLimit => message,
+        Verdict::OutputLimit => ended.with_notices(message),
         Verdict::MemoryLimit if code.is_none() => ended.with_cuts(message),
         _ => ended.explain(message),
     };

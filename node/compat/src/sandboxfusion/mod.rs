@@ -271,11 +271,11 @@ async fn run(
     if let Some(details) = finished {
         return Ok(details);
     }
-    let image = waiter.jobs.awaited_image(job).await;
+    let resource = waiter.jobs.awaited(job).await;
     // The client runs the program again, so nobody needs this result.
     let _ = waiter.jobs.cancel(job).await;
-    Err(image.map_or_else(too_late, |image| {
-        let detail = format!("no result in time: the program waits for {image}");
+    Err(resource.map_or_else(too_late, |resource| {
+        let detail = format!("no result in time: the program waits for {resource}");
         Refusal::own(StatusCode::GATEWAY_TIMEOUT, json!({ "detail": detail }))
     }))
 }

@@ -248,6 +248,7 @@ impl Jobs {
                 memory_kb: 3456,
                 message: None,
                 judged: None,
+                recorded_notices: None,
             },
             output: Output {
                 stdout: Bytes::from_static(b"ok\n"),

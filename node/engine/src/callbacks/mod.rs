@@ -363,7 +363,7 @@ fn details(job: Job, output: quorun_ledger::Output, delivery: Delivery, spec: Jo
         job,
         output,
         waits: None,
-        awaited_image: None,
+        awaited: None,
         callback: Some(delivery),
     }
 }

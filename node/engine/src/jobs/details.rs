@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorun_executor::Stream as Std;
-use quorun_ledger::{Delivery, Job, JobSpec, Output, Verdict};
+use quorun_ledger::{Delivery, Job, JobSpec, Notice, Outcome, Output, Resource, Verdict};
 
 /// A job with its output.
 #[derive(Clone, Debug)]
@@ -16,8 +16,8 @@ pub struct Details {
     /// Queue position and expected wait. Only [`Jobs::get`](super::Jobs::get) sets it, for a queued
     /// job.
     pub waits: Option<QueueWait>,
-    /// Description of the image for which the job waits, while that is on its way.
-    pub awaited_image: Option<String>,
+    /// Resource for which the job waits, in the queue or on its node.
+    pub awaited: Option<Resource>,
     /// State of the job's callback, if it has one.
     pub callback: Option<Delivery>,
     /// Parts of the submission that are always shown with the job.
@@ -27,15 +27,18 @@ pub struct Details {
 impl Details {
     /// Returns the notice of a run about the history that has given way to newer files.
     #[must_use]
-    pub fn history_notice(&self) -> Option<String> {
-        let lost = match self.output.saved.as_ref()?.dropped_checkpoints {
-            0 => return None,
-            1 => "1 earlier run has lost its checkpoint".to_owned(),
-            count => format!("{count} earlier runs have lost their checkpoints"),
-        };
-        Some(format!(
-            "the owner's quota of files was full, so {lost} for fork, rewind and diff"
-        ))
+    pub fn history_notice(&self) -> Option<Notice> {
+        match self.output.saved.as_ref()?.dropped_checkpoints {
+            0 => None,
+            count => Some(Notice::CheckpointsDropped { count }),
+        }
+    }
+
+    /// Returns all notices of the job.
+    #[must_use]
+    pub fn notices(&self) -> Vec<Notice> {
+        let of_outcome = self.job.outcome.iter().flat_map(Outcome::notices);
+        of_outcome.chain(self.history_notice()).collect()
     }
 }
 

@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
 use quorun_executor::{CaseEnded, Chunk, LogChunk, Stream as Std};
-use quorun_ledger::{JobId, JobState, NodeId, TestResult, codec};
+use quorun_ledger::{JobId, JobState, NodeId, Resource, TestResult, codec};
 use quorun_proto::v1::{Stream as WireStream, WatchRequest, watch_reply::Event};
 use tokio::time::Instant;
 use tracing::debug;
@@ -45,8 +45,8 @@ pub enum JobEvent {
         attempt: u32,
         /// Node that runs the attempt.
         node: Option<NodeId>,
-        /// Description of the image for which the job waits.
-        awaited_image: Option<String>,
+        /// Resource for which the job waits.
+        awaited: Option<Resource>,
     },
     /// The program has printed something.
     Output {
@@ -110,7 +110,7 @@ struct Follower {
     ready: VecDeque<StreamEvent>,
     cursor: StreamCursor,
     until: FollowUntil,
-    last: Option<(JobState, u32, Option<String>)>,
+    last: Option<(JobState, u32, Option<Resource>)>,
     /// Output of the current attempt.
     log: Option<LogStream>,
     /// Number of the attempt whose output log was opened last.
@@ -265,14 +265,14 @@ impl Follower {
         if let Some(replaced) = self.cursor.switch_to(attempt) {
             self.emit(JobEvent::Replaced(replaced));
         }
-        let state = Some((job.state, job.attempt, details.awaited_image.clone()));
+        let state = Some((job.state, job.attempt, details.awaited.clone()));
         if self.last != state {
             self.last = state;
             self.emit(JobEvent::State {
                 state: job.state,
                 attempt: job.attempt,
                 node: job.node,
-                awaited_image: details.awaited_image.clone(),
+                awaited: details.awaited.clone(),
             });
         }
         match (job.state, job.node) {

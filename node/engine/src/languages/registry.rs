@@ -13,11 +13,10 @@ use quorun_api::cluster::DOCKER_LABEL;
 use quorun_consensus::Handle;
 use quorun_executor::own_images;
 use quorun_ledger::language::{Definition, LanguageEntry, needed};
-use quorun_ledger::{JobSpec, Language, Node, NodeId, Pinned};
+use quorun_ledger::{JobSpec, Language, Node, NodeId, Pinned, Resource};
 use tokio::sync::watch;
 
 use crate::languages::executors::{Executors, has_label, without_versions};
-use crate::languages::images::wording;
 use crate::ledger;
 
 /// Addition to a language among those in a node's record. No job needs one, so the ledger and nodes
@@ -228,12 +227,12 @@ impl Snapshot {
         self.runners(needs).filter(is_full)
     }
 
-    /// Describes the image of a requirement if no node has it and it is on its way.
-    pub fn awaited_image(&self, needs: &str) -> Option<String> {
+    /// Returns the image of a requirement if no node has it and it is on its way.
+    pub fn awaited_image(&self, needs: &str) -> Option<Resource> {
         self.marked(Mark::Coming, needs).next()?;
         let known = self.known.iter().find(|known| known.needs() == needs)?;
         let is_awaited = self.full_runners(needs).next().is_none();
-        is_awaited.then(|| wording::on_its_way(&known.image))
+        is_awaited.then(|| Resource::Image(own_images::current(&known.image)))
     }
 
     /// Returns whether a lost node would meet a requirement if it came back.

@@ -18,7 +18,6 @@ use crate::admission::AdmissionControl;
 use crate::cluster::membership::Membership;
 use crate::files::Files;
 use crate::jobs::Error;
-use crate::languages::images::wording::awaited_by;
 use crate::ledger::{self, ReadFailed};
 use crate::metrics::Metrics;
 
@@ -103,8 +102,7 @@ impl Exporter {
             for job in view.nodes()?.into_iter().flat_map(|node| node.storing) {
                 // It may be at a prompt, or wait for its image.
                 let has_other_reason = view.job(job)?.is_some_and(|job| {
-                    job.outcome.is_none()
-                        && (job.storage_wait.is_none() || awaited_by(&job).is_some())
+                    job.outcome.is_none() && (job.storage_wait.is_none() || job.awaited().is_some())
                 });
                 storing += u64::from(!has_other_reason);
             }

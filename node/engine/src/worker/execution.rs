@@ -16,7 +16,6 @@ use tracing::warn;
 use super::image::ImageSearch;
 use super::{Controls, Inner, NotRun, Report, SHUTTING_DOWN};
 use crate::files;
-use crate::languages::images::wording;
 use crate::ledger;
 use crate::metrics::Abort;
 use crate::streams::output_log::Attempt;
@@ -317,8 +316,8 @@ impl Inner {
         }
         match result {
             Ok(mut result) => {
-                if let Some((wanted, used)) = &search.replaced {
-                    wording::add_notice(&mut result.outcome, wanted, used);
+                if let Some(notice) = search.notice {
+                    result.outcome.add_notice(notice);
                 }
                 Report::Result(Box::new(result))
             }

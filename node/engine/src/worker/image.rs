@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use quorun_executor::deadline::Step;
 use quorun_executor::{Absence, Location, PULL_TIMEOUT, own_images};
-use quorun_ledger::{Command, JobResult, JobSpec, Language};
+use quorun_ledger::{Command, JobResult, JobSpec, Language, Notice, Resource};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use super::{Attempt, Inner, Report};
-use crate::languages::images::{base, wording};
+use crate::languages::images::base;
 use crate::ledger;
 
 /// Interval at which a waiting attempt looks for its image.
@@ -47,8 +47,8 @@ pub(super) struct ImageSearch<'a> {
     pub(super) cancel: &'a CancellationToken,
     /// Held once the attempt has vacated its slot.
     place: Option<SemaphorePermit<'a>>,
-    /// The image that the job names and the one that it gets, if its result must name them.
-    pub(super) replaced: Option<(String, String)>,
+    /// Notice for the result, if the job gets another image than it names.
+    pub(super) notice: Option<Notice>,
 }
 
 impl<'a> ImageSearch<'a> {
@@ -62,7 +62,7 @@ impl<'a> ImageSearch<'a> {
             attempt,
             cancel,
             place: None,
-            replaced: None,
+            notice: None,
         }
     }
 
@@ -79,8 +79,10 @@ impl<'a> ImageSearch<'a> {
             let absence = match self.cancel.run_until_cancelled(locating).await?? {
                 Location::Here { name, .. } => {
                     if own_images::successor(&language.image).as_ref() == Some(&name) {
-                        self.replaced
-                            .get_or_insert_with(|| (language.image.clone(), name.clone()));
+                        self.notice.get_or_insert_with(|| Notice::ImageReplaced {
+                            wanted: language.image.clone(),
+                            used: name.clone(),
+                        });
                     }
                     language.image = name;
                     return None;
@@ -200,7 +202,7 @@ impl<'a> ImageSearch<'a> {
     fn use_base(&mut self, language: &mut Language, absence: Absence) {
         if let Some((name, _)) = absence.base {
             let wanted = std::mem::replace(&mut language.image, name.clone());
-            self.replaced = Some((wanted, name));
+            self.notice = Some(Notice::ImageReplaced { wanted, used: name });
         }
     }
 
@@ -210,19 +212,16 @@ impl<'a> ImageSearch<'a> {
             && let Ok(place) = self.worker.vacated.places.try_acquire()
         {
             self.place = Some(place);
-            self.vacate(Some(wording::on_its_way(image))).await;
+            let image = Resource::Image(own_images::current(image));
+            self.vacate(Some(image)).await;
         }
     }
 
-    async fn vacate(&self, reason: Option<String>) {
+    async fn vacate(&self, awaited: Option<Resource>) {
         let (job, attempt) = self.attempt;
         let node = self.worker.node;
-        let command = Command::Vacate {
-            job,
-            attempt,
-            node,
-            reason,
-        };
+        let rules = self.worker.read_rules().await;
+        let command = Command::await_resource(job, attempt, node, awaited, rules);
         self.worker.report(command).await;
     }
 

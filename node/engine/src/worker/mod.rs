@@ -25,8 +25,8 @@ use futures::future::BoxFuture;
 use quorun_consensus::{Handle, ProposeError};
 use quorun_executor::{JobStreams, OutputLog, Task, Unavailable};
 use quorun_ledger::{
-    Command, Completion, JobId, JobResult, JobSpec, JobState, NodeId, RULES_HEALTH, RULES_RECORDS,
-    Reply, Verdict, View,
+    Command, Completion, JobId, JobResult, JobSpec, JobState, NodeId, RULES, RULES_HEALTH,
+    RULES_RECORDS, Reply, Verdict, View,
 };
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -385,7 +385,7 @@ impl Inner {
             }
         };
         let report = match report {
-            Report::Decline(reason) if !self.has_rules(RULES_HEALTH).await => {
+            Report::Decline(reason) if self.read_rules().await < RULES_HEALTH => {
                 Report::Release(reason)
             }
             report => report,
@@ -394,9 +394,8 @@ impl Inner {
         let completion = match report {
             Report::Result(mut result) => {
                 // A leader of the last release refuses a command with a field that it does not know.
-                if !self.has_rules(RULES_HEALTH).await {
-                    result.restrict_to(RULES_RECORDS);
-                }
+                result.outcome.seal_notices();
+                result.restrict_to(self.read_rules().await.max(RULES_RECORDS));
                 let ended = Ended::of(&result, Instant::now());
                 let verdict = ended.verdict;
                 let _commit = span.as_mut().map(|span| {
@@ -461,15 +460,15 @@ impl Inner {
             .is_some_and(|outcome| outcome.verdict == Verdict::InternalError)
     }
 
-    /// Returns whether these rules have begun in the ledger.
-    async fn has_rules(&self, rules: u32) -> bool {
-        if self.known_rules.load(Ordering::Relaxed) < rules
+    /// Returns the rules that have begun in the ledger.
+    async fn read_rules(&self) -> u32 {
+        if self.known_rules.load(Ordering::Relaxed) < RULES
             && let Ok(counters) = ledger::read_few(&self.consensus, View::counters).await
         {
             self.known_rules
                 .fetch_max(counters.rules, Ordering::Relaxed);
         }
-        self.known_rules.load(Ordering::Relaxed) >= rules
+        self.known_rules.load(Ordering::Relaxed)
     }
 
     /// Counts and logs an attempt that is about to be given back.

@@ -32,6 +32,7 @@ impl Inner {
             attempt,
             node: self.node,
             reason: None,
+            awaited: None,
         };
         // Not in a queue, where a job that never fits would hold up the others.
         loop {

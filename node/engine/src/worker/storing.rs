@@ -123,6 +123,7 @@ impl Inner {
             attempt,
             node: self.node,
             reason: Some("it has not confirmed the output files of the job yet".to_owned()),
+            awaited: None,
         };
         self.report(vacate).await;
         std::future::pending().await

@@ -9,6 +9,7 @@ use quorun_ledger::{self as ledger, Compile, Output};
 use uuid::{Uuid, uuid};
 
 use super::delivery;
+use super::notices::{notice, waiting};
 use super::results::{self, ViewOptions};
 use super::values::{Encoding, cause, priority, state, time, us_to_ms, verdict, whole_ms};
 
@@ -23,6 +24,8 @@ pub fn summary(job: &ledger::Job) -> Job {
     let judged = outcome.and_then(|o| o.judged);
     let scored = outcome.and_then(|o| results::scored(o.verdict, o.judged));
     let earned = scored.and_then(|j| j.earned);
+    let notices = outcome.map(ledger::Outcome::notices).unwrap_or_default();
+
     Job {
         attempts: job.attempt,
         cause: outcome.and_then(cause),
@@ -37,6 +40,7 @@ pub fn summary(job: &ledger::Job) -> Job {
         memory_kb: outcome.map(|o| o.memory_kb),
         message: outcome.and_then(|o| o.public_message().map(str::to_owned)),
         node: job.node,
+        notices: notices.iter().map(notice).collect(),
         owner: job.owner.clone(),
         points: earned.map(|earned| earned.points.get()),
         priority: priority(job.priority),
@@ -140,7 +144,7 @@ pub fn details_as(details: &Details, show: &ViewOptions) -> Job {
         job,
         output,
         waits,
-        awaited_image,
+        awaited: _,
         callback,
         submitted,
     } = details;
@@ -157,6 +161,8 @@ pub fn details_as(details: &Details, show: &ViewOptions) -> Job {
         Some(outcome) if !has_score(outcome.verdict) => Vec::new(),
         _ => results::groups(&output.groups),
     };
+    let waiting = waiting(details);
+
     let mut shown = Job {
         callback: callback.as_ref().map(delivery::show),
         compile: Some(compile.map(|compile| compile_step(compile, show.encoding))),
@@ -165,6 +171,7 @@ pub fn details_as(details: &Details, show: &ViewOptions) -> Job {
         files: Some(results::files(files, show)),
         framework: output.framework.as_deref().map(str::to_owned),
         groups,
+        notices: details.notices().iter().map(notice).collect(),
         queue_position: waits.as_ref().map(|waits| waits.position),
         stderr,
         stderr_base64,
@@ -182,11 +189,8 @@ pub fn details_as(details: &Details, show: &ViewOptions) -> Job {
             stdout: output.stdout_truncated,
         }),
         wait_estimate_ms: waits.as_ref().map(|waits| waits.estimate.map(whole_ms)),
-        waiting_for: match (awaited_image, &job.storage_wait) {
-            (Some(image), _) => Some(image.clone()),
-            (None, Some(reason)) => Some(format!("the file storage: {reason}")),
-            (None, None) => waits.as_ref().and_then(|waits| waits.waiting_for.clone()),
-        },
+        waiting_for: waiting.as_ref().map(|waiting| waiting.text.clone()),
+        waiting,
         ..summary(job)
     };
     results::add_program(&mut shown, show);

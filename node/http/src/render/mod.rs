@@ -5,6 +5,7 @@ pub(crate) mod etag;
 pub mod job;
 pub mod json;
 pub mod language;
+pub(crate) mod notices;
 pub(crate) mod resubmission;
 pub(crate) mod results;
 pub(crate) mod token;

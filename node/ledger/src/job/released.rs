@@ -1,11 +1,15 @@
-//! Messages of released versions, and the causes that they stand for.
+//! Messages of released versions, and the values that they stand for.
 //!
 //! An outcome has no recorded cause if it was stored before the rules
 //! [`RULES_KEEPING`](crate::RULES_KEEPING) began. This module recovers the cause from its message, and
 //! is the only code that reads one. The texts are frozen, because they exist on disks. While a
 //! cluster can have rules 5, the executor must keep them too, which its tests verify.
+//!
+//! The same holds for notices and awaited resources before [`RULES_ATTEMPTS`](crate::RULES_ATTEMPTS).
 
 use super::cause::{Cause, Party, Reason};
+use super::notice::Notice;
+use super::resource::Resource;
 use super::result::{Outcome, Verdict};
 
 /// Message of a cancelled job. It must never change, because all nodes must write the same record.
@@ -30,6 +34,16 @@ impl Outcome {
         self.recorded_cause.or_else(|| recover(self))
     }
 
+    /// Returns the notices of a job's outcome, in the order in which they were added.
+    #[must_use]
+    pub fn notices(&self) -> Vec<Notice> {
+        match (&self.recorded_notices, &self.message) {
+            (Some(notices), _) => notices.clone(),
+            (None, Some(message)) => recover_notices(message),
+            (None, None) => Vec::new(),
+        }
+    }
+
     /// Returns the message for clients. The stored message of a cancelled job names the submitter,
     /// but an admin may have cancelled it.
     #[must_use]
@@ -39,6 +53,41 @@ impl Outcome {
             message => message,
         })
     }
+}
+
+/// Returns the notices at the end of a message. That about the image is the last one.
+fn recover_notices(mut message: &str) -> Vec<Notice> {
+    let mut notices = Vec::new();
+    if let Some((before, images)) = message.rsplit_once("ran in the image ")
+        && let Some((used, wanted)) = images.split_once(", because the node lacks ")
+    {
+        notices.push(Notice::ImageReplaced {
+            wanted: wanted.to_owned(),
+            used: used.to_owned(),
+        });
+        message = before.trim_end_matches("; ");
+    }
+
+    if let Some(rest) = message.strip_suffix("; build it again")
+        && let Some((_, image)) =
+            rest.rsplit_once("the environment was built on another version of ")
+    {
+        let image = image.to_owned();
+        notices.insert(0, Notice::EnvironmentOutdated { image });
+    }
+    notices
+}
+
+/// Returns the resource that a reason for waiting names, or `None` if it is about the file storage.
+pub(super) fn recover_resource(reason: &str) -> Option<Resource> {
+    if let Some(rest) = reason.strip_prefix("the image ") {
+        let image = rest.strip_suffix(", which is on its way")?;
+        return Some(Resource::Image(image.to_owned()));
+    }
+
+    let rest = reason.strip_prefix("room for its session on node ")?;
+    let (node, _) = rest.split_once(',')?;
+    node.parse().ok().map(Resource::SessionMemory)
 }
 
 fn recover(outcome: &Outcome) -> Option<Cause> {

@@ -7,6 +7,7 @@ use super::cause::{Cause, Party, Reason};
 use super::groups::GroupResult;
 use super::judging::{Judged, OutputFile, TestResult};
 use super::network::Connections;
+use super::notice::Notice;
 use crate::checkpoint::Saved;
 use crate::codec::is_false;
 use crate::content::{Content, StoredContent};
@@ -132,6 +133,10 @@ pub struct Outcome {
     /// Summary of the test cases, if the job has any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub judged: Option<Judged>,
+    /// Notices of the job. Read them with [`notices`](Self::notices), because the ledger records
+    /// them only under the rules [`RULES_ATTEMPTS`](crate::RULES_ATTEMPTS).
+    #[serde(rename = "notices", default, skip_serializing_if = "Option::is_none")]
+    pub recorded_notices: Option<Vec<Notice>>,
 }
 
 impl Outcome {
@@ -151,6 +156,32 @@ impl Outcome {
         self.message = Some(message.into());
     }
 
+    /// Adds a notice to the outcome of a job, unless that was cancelled. The notices of a test
+    /// case's outcome are not shown.
+    pub fn add_notice(&mut self, notice: Notice) {
+        if self.verdict == Verdict::Cancelled {
+            return;
+        }
+
+        if notice.is_in_message() {
+            self.message = Some(match (&self.message, self.exit_code) {
+                (Some(message), _) => format!("{message}; {notice}"),
+                (None, None | Some(0)) => notice.to_string(),
+                // Clients show the exit code of a failure only if it has no message.
+                (None, Some(code)) => format!("exit code {code}; {notice}"),
+            });
+        }
+        self.recorded_notices.get_or_insert_default().push(notice);
+    }
+
+    /// Records that the outcome has all its notices, so that none is recovered from a message that
+    /// quotes the program.
+    pub fn seal_notices(&mut self) {
+        if self.message.is_some() {
+            self.recorded_notices.get_or_insert_default();
+        }
+    }
+
     /// Creates an outcome without measurements and without a cause. For a failure, use
     /// [`failed`](Self::failed).
     #[must_use]
@@ -165,6 +196,7 @@ impl Outcome {
             memory_kb: 0,
             message: Some(message.into()),
             judged: None,
+            recorded_notices: None,
         }
     }
 }

@@ -163,6 +163,7 @@ pub(super) fn finish<S: Store>(
 ) -> Result<(), StoreError> {
     usage::count_job(tx, &job, result.used_cpu_us())?;
     result.restrict_to(tx.counters.rules);
+    result.output.total_cpu_us = None;
     match job.state {
         JobState::Queued => {
             let had_turn = job.turn.is_some();
@@ -187,6 +188,7 @@ pub(super) fn finish<S: Store>(
     }
     job.state = JobState::Finished;
     job.storage_wait = None;
+    job.recorded_resource = None;
     job.finished_ms = Some(tx.counters.time_ms);
     job.steady_ms = tx.counters.steady_stamp();
     job.weight += if tx.counters.has_older_rules() {
@@ -233,6 +235,7 @@ pub(super) fn requeue<S: Store>(
 ) -> Result<(), StoreError> {
     tx.counters.running -= 1;
     job.storage_wait = storage_wait;
+    job.recorded_resource = None;
     job.node = None;
     job.started_ms = None;
     enqueue_front(tx, job)

@@ -125,7 +125,8 @@ fn apply<S: Store>(
             attempt,
             node,
             reason,
-        } => storage_wait::vacate(tx, job, attempt, node, reason),
+            awaited,
+        } => storage_wait::vacate(tx, job, attempt, node, reason, awaited),
         Command::Cancel { job } => cancel::cancel(tx, job),
         Command::NodeUp {
             node,

@@ -4,10 +4,10 @@
 //!   the [needs](crate::Job::needs) [`STORAGE`] that no node meets. The leader *resumes* such jobs
 //!   when the storage answers.
 //! - An attempt whose output files are not stored yet *vacates* its slot. It remains the current
-//!   attempt, because its result exists only on its node.
+//!   attempt, because its result exists only on its node. So does one that waits for a [`Resource`].
 
 use crate::command::{Completion, Reply};
-use crate::job::{JobId, JobState, STORAGE};
+use crate::job::{JobId, JobState, Resource, STORAGE};
 use crate::keys;
 use crate::node::NodeId;
 use crate::store::{Store, StoreError};
@@ -55,6 +55,7 @@ pub(super) fn vacate<S: Store>(
     attempt: u32,
     node: NodeId,
     reason: Option<String>,
+    awaited: Option<Resource>,
 ) -> Result<Reply, StoreError> {
     // The command can arrive after the result, which is not a fenced report.
     if tx.view().attempt(node, id)? != Some(attempt) {
@@ -70,6 +71,7 @@ pub(super) fn vacate<S: Store>(
         && job.state == JobState::Running
     {
         job.storage_wait = reason;
+        job.recorded_resource = awaited;
         tx.put(keys::job(id), &job)?;
     }
     Ok(Reply::Completed(Completion::Committed))

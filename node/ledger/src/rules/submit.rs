@@ -306,6 +306,7 @@ fn create_job<S: Store>(
         failed_on: [].into(),
         declined_by: [].into(),
         storage_wait: None,
+        recorded_resource: None,
         samples_only: spec
             .problem
             .as_ref()

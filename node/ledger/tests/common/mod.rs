@@ -262,6 +262,7 @@ pub fn result(text: &str) -> JobResult {
             memory_kb: 30,
             message: None,
             judged: None,
+            recorded_notices: None,
         },
         output: Output {
             stdout: Bytes::copy_from_slice(text.as_bytes()),

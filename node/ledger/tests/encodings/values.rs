@@ -83,6 +83,7 @@ pub fn full_result() -> JobResult {
         memory_kb: 3,
         message: Some("over the CPU time".to_owned()),
         judged: None,
+        recorded_notices: None,
     };
     JobResult {
         outcome: outcome.clone(),

@@ -77,7 +77,7 @@ fn command() -> impl Strategy<Value = Command> {
         }),
         1 => (0..3_u32).prop_map(|limit| Command::Resume { limit }),
         2 => (job.clone(), attempt.clone(), node.clone()).prop_map(|(n, attempt, node)| Command::Vacate {
-            job: id(n), attempt, node, reason: Some("slow".to_owned()),
+            job: id(n), attempt, node, reason: Some("slow".to_owned()), awaited: None,
         }),
         2 => (job.clone(), attempt, node.clone()).prop_map(|(n, attempt, node)| Command::Release {
             job: id(n), attempt, node, reason: "no engine".to_owned(),

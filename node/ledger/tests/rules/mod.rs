@@ -11,6 +11,7 @@ mod lists;
 mod machines;
 mod members;
 mod needed_files;
+mod notices;
 mod problems;
 mod queue;
 mod rejudgings;

@@ -28,6 +28,7 @@ fn vacate(n: u8) -> Command {
         attempt: 1,
         node: 1,
         reason: Some("slow".to_owned()),
+        awaited: None,
     }
 }
 

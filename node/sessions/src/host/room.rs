@@ -13,11 +13,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorun_engine::languages::images::wording;
 use quorun_engine::worker::NotRun;
 use quorun_executor::Task;
 use quorun_executor::deadline::Step;
-use quorun_ledger::Command;
+use quorun_ledger::{Command, Resource};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tracing::debug;
@@ -187,7 +186,7 @@ impl Host {
                     break;
                 }
                 if must_wait && !std::mem::replace(&mut is_announced, true) {
-                    self.announce(task, Some(wording::room(self.0.node.node)))
+                    self.announce(task, Some(Resource::SessionMemory(self.0.node.node)))
                         .await;
                 }
                 tokio::time::sleep(POLL_INTERVAL).await;
@@ -201,13 +200,10 @@ impl Host {
         waited.map_err(|_| NotRun::Node(NO_MEMORY.to_owned()))
     }
 
-    async fn announce(&self, task: &Task, reason: Option<String>) {
-        let command = Command::Vacate {
-            job: task.job,
-            attempt: task.attempt,
-            node: self.0.node.node,
-            reason,
-        };
+    async fn announce(&self, task: &Task, awaited: Option<Resource>) {
+        let node = self.0.node.node;
+        let rules = self.0.node.consensus.rules();
+        let command = Command::await_resource(task.job, task.attempt, node, awaited, rules);
         if let Err(error) = self.propose(command).await {
             debug!(%error, "the reason why a run waits was not recorded");
         }

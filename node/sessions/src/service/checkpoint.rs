@@ -86,8 +86,8 @@ impl Sessions {
 
     /// Returns the error for a run that has not begun or ended in time.
     pub(super) async fn late(&self, job: JobId) -> Error {
-        match self.node.jobs.awaited_image(job).await {
-            Some(image) => Error::AwaitsImage(job, image),
+        match self.node.jobs.awaited(job).await {
+            Some(resource) => Error::AwaitsImage(job, resource.to_string()),
             None => Error::Busy(job),
         }
     }

@@ -188,7 +188,7 @@ impl Sessions {
 
     /// Returns if a run waits for its image or for room, and otherwise never.
     pub async fn held_up(&self, run: Run) {
-        while self.node.jobs.awaited_image(run.job).await.is_none() {
+        while self.node.jobs.awaited(run.job).await.is_none() {
             sleep(RETRY_AFTER).await;
         }
     }

@@ -19,6 +19,7 @@ import { Button, CopyButton } from "../ui/controls";
 import { Question } from "../ui/dialog";
 import { FileList } from "../ui/FileList";
 import { Measures } from "../ui/Measures";
+import { Notices } from "../ui/Notices";
 import { usePoll } from "../ui/poll";
 import { Empty, JobBadge, Loading } from "../ui/status";
 import { TestResults } from "../ui/TestResults";
@@ -100,6 +101,7 @@ function Details({ job, onChange }: { job: Job; onChange: () => void }) {
         </p>
       )}
       {message && <p class="message">{message}</p>}
+      {isNews && <Notices job={job} showsMessage />}
       <Timeline job={job} />
       <div class="columns">
         <div>

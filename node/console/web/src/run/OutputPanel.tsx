@@ -8,6 +8,7 @@ import { texts } from "../texts";
 import { Button } from "../ui/controls";
 import { FileList } from "../ui/FileList";
 import { Measures } from "../ui/Measures";
+import { Notices } from "../ui/Notices";
 import { Badge, JobBadge } from "../ui/status";
 import { isUnchecked, TestResults } from "../ui/TestResults";
 import { execution, run, terminalSize } from "./current";
@@ -52,6 +53,7 @@ export function OutputPanel() {
             }}
           />
           {current?.isInteractive && <Problem execution={current} />}
+          {current?.isInteractive && current.job.value && <Notices job={current.job.value} />}
         </>
       ) : (
         <div class="scroll">
@@ -177,6 +179,7 @@ function JobNotes({ job, hasOutput }: { job: Job; hasOutput: boolean }) {
       {(truncated.stdout || truncated.stderr) && <p class="note">{texts.run.truncated}</p>}
       {isSilent && <p class="note">{texts.run.silent}</p>}
       {message && verdict !== "accepted" && <p class="note">{sentence(message)}</p>}
+      <Notices job={job} showsMessage={verdict !== "accepted"} />
     </>
   );
 }

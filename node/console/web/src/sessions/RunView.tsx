@@ -11,6 +11,7 @@ import { texts } from "../texts";
 import { Button } from "../ui/controls";
 import { Measures } from "../ui/Measures";
 import { Menu } from "../ui/menu";
+import { Notices } from "../ui/Notices";
 import { NEVER, usePoll } from "../ui/poll";
 import { JobBadge } from "../ui/status";
 import { copy, type Act } from "./actions";
@@ -140,6 +141,7 @@ function Content({ run, follows, onEnd }: ContentProps) {
       {changed.length > 0 && <p class="note">{names.changed(changed.join(", "))}</p>}
       {processes.length > 0 && <p class="note">{names.ended(processes.join(", "))}</p>}
       {notSaved && <p class="note">{names.notSaved(notSaved)}</p>}
+      <Notices job={job} />
     </>
   );
 }

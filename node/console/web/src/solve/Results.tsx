@@ -4,6 +4,7 @@ import { sentence } from "../format";
 import type { Calls } from "../problems/signature";
 import { CompilerOutput, Status } from "../run/OutputPanel";
 import { texts } from "../texts";
+import { Notices } from "../ui/Notices";
 import { TestResults } from "../ui/TestResults";
 import type { Attempt, Part } from "./attempt";
 
@@ -61,6 +62,7 @@ export function Judgement({ job, kind, calls }: JudgementProps) {
       {hasRun && <TestResults job={job} calls={calls} nameOf={caseNames[kind]} />}
       <CompilerOutput job={job} />
       {!hasRun && job.message && <p class="note">{sentence(job.message)}</p>}
+      {!hasRun && <Notices job={job} showsMessage />}
     </>
   );
 }

@@ -7,6 +7,7 @@ import { texts } from "../texts";
 import { CallDetails } from "./CallDetails";
 import { Button } from "./controls";
 import { diff, diffOfBeginning, fold } from "./diff";
+import { Notices } from "./Notices";
 import { Badge, JobBadge } from "./status";
 import { Text } from "./values";
 
@@ -38,6 +39,7 @@ export function TestResults({ job, calls, nameOf = texts.run.test.name }: TestRe
   const { tests, tests_passed: passed, tests_total: total, score } = job;
   const areOwn = Boolean(job.submission?.custom_tests);
   const firstFailure = tests.findIndex(({ verdict }) => verdict && verdict !== "accepted");
+  const showsMessage = firstFailure < 0 || job.verdict === "internal_error";
   const hasSum = total !== null && !areOwn && job.verdict !== "internal_error";
   const [showsAll, setShowsAll] = useState(false);
   const skipped = showsAll || !hasSum || firstFailure <= LEADING ? 0 : firstFailure;
@@ -71,9 +73,8 @@ export function TestResults({ job, calls, nameOf = texts.run.test.name }: TestRe
             />
           ),
       )}
-      {job.message && (firstFailure < 0 || job.verdict === "internal_error") && (
-        <p class="note">{sentence(job.message)}</p>
-      )}
+      {job.message && showsMessage && <p class="note">{sentence(job.message)}</p>}
+      <Notices job={job} showsMessage={showsMessage} />
       {job.stderr && (
         <div class="test-details">
           <Text title={texts.results.framework} text={job.stderr} />

@@ -21,7 +21,6 @@ pub mod base;
 mod pull;
 mod trials;
 mod versions;
-pub mod wording;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicBool;
@@ -33,7 +32,7 @@ use quorun_consensus::Handle;
 use quorun_executor::{Absence, Executor, Health, Image, Location, Presence, Trial, own_images};
 use quorun_ledger::job::MACHINE;
 use quorun_ledger::requirement::parts_of_needs;
-use quorun_ledger::{JobFilter, JobState, Language, NodeId};
+use quorun_ledger::{JobFilter, JobState, Language, NodeId, Resource};
 use quorun_opaque::OpaqueArc;
 use quorun_proto::v1::LanguageReport;
 use tokio::sync::{Notify, Semaphore, watch};
@@ -680,7 +679,7 @@ impl Inner {
                 ("pulling", Some("about to be pulled".to_owned()))
             }
             (None, Some(_), _) if state.is_coming => {
-                let image = wording::on_its_way(&target.language.image);
+                let image = Resource::Image(own_images::current(&target.language.image));
                 ("pulling", Some(format!("jobs wait for {image}{meanwhile}")))
             }
             (None, Some(reason), _) => (FAILED, Some(format!("{reason}{meanwhile}"))),

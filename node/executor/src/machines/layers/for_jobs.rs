@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use quorun_ledger::checkpoint::Checkpoint;
-use quorun_ledger::{FileHash, Language};
+use quorun_ledger::{FileHash, Language, Notice};
 use quorun_warden::protocol::machine::HOME;
 use serde_json::Value;
 use tokio::task::spawn_blocking;
@@ -64,7 +64,7 @@ pub(super) struct Surroundings {
     variables: BTreeMap<String, String>,
     /// Programs that the environment has added or replaced, [without versions](without_version).
     programs: BTreeSet<String>,
-    notice: Option<String>,
+    notice: Option<Notice>,
 }
 
 /// A layer for jobs. It stays on the engine while this value exists.
@@ -90,8 +90,8 @@ impl JobLayer {
 
     /// Returns what the results of its jobs must mention.
     #[must_use]
-    pub fn notice(&self) -> Option<&str> {
-        self.surroundings.notice.as_deref()
+    pub fn notice(&self) -> Option<&Notice> {
+        self.surroundings.notice.as_ref()
     }
 
     fn adapt(&self, language: &mut Language) {
@@ -204,10 +204,9 @@ async fn make(
     let image_variables = config.and_then(|config| config.env).unwrap_or_default();
     let mut notice = None;
     if !spec.checkpoint.image.is_empty() && !image.is(&spec.checkpoint.image) {
-        notice = Some(format!(
-            "the environment was built on another version of {}; build it again",
-            spec.image
-        ));
+        notice = Some(Notice::EnvironmentOutdated {
+            image: spec.image.clone(),
+        });
     }
     let surroundings = Arc::new(Surroundings {
         build: spec.build,

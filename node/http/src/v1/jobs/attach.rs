@@ -53,6 +53,7 @@ use crate::access::authenticator::Denial;
 use crate::app::Shutdown;
 use crate::error::{ApiError, ErrorType};
 use crate::render::json::text;
+use crate::render::notices::waiting_for_resource;
 use crate::render::{self, values};
 use crate::request::path_parameters::{job_id, path};
 use crate::request::query::RawQuery;
@@ -264,7 +265,7 @@ async fn send_output(
                 state,
                 attempt,
                 node,
-                awaited_image,
+                awaited,
             } => {
                 if let (JobState::Running, Some(node)) = (state, node) {
                     // A repeated state of the same attempt must not interrupt the client's input.
@@ -279,7 +280,8 @@ async fn send_output(
                         attempt,
                         node,
                         state: values::state(state),
-                        waiting_for: awaited_image,
+                        waiting: awaited.as_ref().map(waiting_for_resource),
+                        waiting_for: awaited.map(|resource| resource.to_string()),
                     };
                     sink.send(frame(STATE, text(&message).as_bytes()))
                         .await

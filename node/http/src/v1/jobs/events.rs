@@ -2,7 +2,7 @@
 //!
 //! The events and their data are:
 //!
-//! - `state`: `{state, attempt, node}`, and `waiting_for` while the job waits for an image
+//! - `state`: `{state, attempt, node}`, and `waiting` while the job waits for an image or for memory
 //! - `output`: `{attempt, stream, offset, text}`, with `base64` instead of `text` if the bytes are
 //!   not UTF-8
 //! - `test`: `{attempt, index, verdict, …}`
@@ -34,6 +34,7 @@ use quorun_ledger::JobState;
 use crate::error::ApiError;
 use crate::render;
 use crate::render::json::text;
+use crate::render::notices::waiting_for_resource;
 use crate::render::results;
 use crate::render::values::{Encoding, state, stream};
 use crate::request::Requester;
@@ -177,14 +178,15 @@ fn name_and_data(followed: JobEvent) -> (&'static str, String) {
             state: word,
             attempt,
             node,
-            awaited_image,
+            awaited,
         } => {
             let state = state(word);
             let event = StateEvent {
                 attempt,
                 node,
                 state,
-                waiting_for: awaited_image,
+                waiting: awaited.as_ref().map(waiting_for_resource),
+                waiting_for: awaited.map(|resource| resource.to_string()),
             };
             ("state", text(&event))
         }

@@ -16,7 +16,6 @@ use quorun_api::words;
 use quorun_engine::admission::Permit;
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent};
 use quorun_engine::jobs::{Details, Error, Jobs};
-use quorun_engine::languages::images::wording;
 use quorun_engine::streams::cursor::StreamCursor;
 use quorun_engine::submission::{Data, Draft, SOURCE_SETTING, Submissions, empty_source};
 use quorun_executor::Stream as Std;
@@ -102,7 +101,7 @@ pub fn read(query: RawQuery) -> Result<Params, ApiError> {
                 ("Quorun-Wall-Ms" = Option<u64>, description = "Wall-clock time of the run"),
                 ("Quorun-Memory-Kb" = Option<u64>, description = "Memory of the run"),
                 ("Quorun-Node" = Option<u64>, description = "The node that ran it"),
-                ("Quorun-Notice" = Option<String>, description = "The image that it ran in, if the node lacks that of its language"),
+                ("Quorun-Notice" = Option<String>, description = "Texts of the job's notices, if it has any"),
             ), example = json!("42\n"))),
     extensions(("x-problems" = json!([
         "unknown-language", "empty-source", "not-utf8", "language-disabled", "language-not-ready", "language-unavailable", "idempotency-conflict",
@@ -175,9 +174,9 @@ pub async fn run(
     match waited {
         Some(details) => Ok(answer(&details, params.only_stdout)),
         None => {
-            let image = waiter.jobs.awaited_image(job).await;
-            let why = image
-                .map(|image| format!(", because it waits for {image}"))
+            let resource = waiter.jobs.awaited(job).await;
+            let why = resource
+                .map(|resource| format!(", because it waits for {resource}"))
                 .unwrap_or_default();
             let detail = format!(
                 "job {job} was accepted but has not finished in {TIMEOUT:?}{why}; fetch its result later at /v1/jobs/{job}"
@@ -303,8 +302,9 @@ fn figures(details: &Details) -> HeaderMap {
     if let Some(node) = details.job.node {
         put(&mut headers, NODE, &node);
     }
-    if let Some(notice) = wording::notice(outcome) {
-        put(&mut headers, NOTICE, &notice);
+    let notices = Vec::from_iter(details.notices().iter().map(ToString::to_string));
+    if !notices.is_empty() {
+        put(&mut headers, NOTICE, &notices.join("; "));
     }
     headers
 }

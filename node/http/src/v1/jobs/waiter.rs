@@ -42,10 +42,10 @@ impl Waiter {
 
     /// Returns the error for a job that [`finish_here`](Self::finish_here) has not seen end.
     pub async fn unfinished(&self, job: JobId) -> ApiError {
-        match self.jobs.awaited_image(job).await {
-            Some(image) => ApiError::new(
+        match self.jobs.awaited(job).await {
+            Some(resource) => ApiError::new(
                 ErrorType::NotFinished,
-                format!("job {job} waits for {image}"),
+                format!("job {job} waits for {resource}"),
             ),
             None => ApiError::new(
                 ErrorType::NodeEnding,

@@ -41,7 +41,7 @@ async fn render_run(
         }),
         job: render::job::details(details),
         not_saved: report.not_saved,
-        notice: details.history_notice(),
+        notice: details.history_notice().map(|notice| notice.to_string()),
         pid: report.pid,
         restored: report.restored.map(render::job::restored),
         value: report.value,

@@ -78,6 +78,7 @@ pub(super) fn copy_jobs(
     for mut job in queued {
         job.turn = None;
         job.storage_wait = None;
+        job.recorded_resource = None;
         jobs::enqueue_back(tx, job)?;
     }
     for job in running.into_iter().rev() {

@@ -79,6 +79,7 @@ fn runs_neither_take_nor_free_slots() {
         attempt: 1,
         node: 1,
         reason: Some("slow".to_owned()),
+        awaited: None,
     });
     cluster.complete(&first, saved((1, 1), &[]));
     assert_eq!(

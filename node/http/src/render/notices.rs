@@ -1,0 +1,70 @@
+//! Notices of a job, and its reason for waiting.
+
+use quorun_api::job::{Notice, Waiting};
+use quorun_api::words::{NoticeKind, WaitingKind};
+use quorun_engine::jobs::Details;
+use quorun_ledger::{self as ledger, Resource};
+
+/// Returns a notice with its kind, its data and its text.
+pub fn notice(notice: &ledger::Notice) -> Notice {
+    let without_data = |kind| Notice {
+        count: None,
+        image: None,
+        in_message: notice.is_in_message(),
+        kind,
+        text: notice.to_string(),
+        wanted_image: None,
+    };
+    match notice {
+        ledger::Notice::ImageReplaced { wanted, used } => Notice {
+            image: Some(used.clone()),
+            wanted_image: Some(wanted.clone()),
+            ..without_data(NoticeKind::ImageReplaced)
+        },
+        ledger::Notice::EnvironmentOutdated { image } => Notice {
+            image: Some(image.clone()),
+            ..without_data(NoticeKind::EnvironmentOutdated)
+        },
+        ledger::Notice::CheckpointsDropped { count } => Notice {
+            count: Some(*count),
+            ..without_data(NoticeKind::CheckpointsDropped)
+        },
+    }
+}
+
+/// Returns why a job waits, unless it only waits for its turn.
+pub fn waiting(details: &Details) -> Option<Waiting> {
+    if let Some(resource) = &details.awaited {
+        return Some(waiting_for_resource(resource));
+    }
+    if let Some(failure) = &details.job.storage_wait {
+        let text = format!("the file storage: {failure}");
+        return Some(waiting_without_data(WaitingKind::FileStorage, text));
+    }
+    let text = details.waits.as_ref()?.waiting_for.clone()?;
+    Some(waiting_without_data(WaitingKind::Node, text))
+}
+
+/// Returns the reason of a job that waits for a resource.
+pub fn waiting_for_resource(resource: &Resource) -> Waiting {
+    let text = resource.to_string();
+    match resource {
+        Resource::Image(image) => Waiting {
+            image: Some(image.clone()),
+            ..waiting_without_data(WaitingKind::Image, text)
+        },
+        Resource::SessionMemory(node) => Waiting {
+            node: Some(*node),
+            ..waiting_without_data(WaitingKind::SessionMemory, text)
+        },
+    }
+}
+
+const fn waiting_without_data(kind: WaitingKind, text: String) -> Waiting {
+    Waiting {
+        image: None,
+        kind,
+        node: None,
+        text,
+    }
+}

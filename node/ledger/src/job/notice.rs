@@ -1,0 +1,72 @@
+//! Notices: facts about a result that its verdict does not show.
+//!
+//! To add a kind, add a variant and pass it to [`add_notice`](crate::Outcome::add_notice). The
+//! compiler then asks for its text, its rules and its form in the API. Clients show the text of any
+//! kind.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// A fact that the reader of a result should know. It is displayed as a sentence for people.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Notice {
+    /// The node lacks the job's image, and has used another one.
+    ImageReplaced {
+        /// The image that the job names.
+        wanted: String,
+        /// The image in which it ran.
+        used: String,
+    },
+    /// The job's environment was built on another version of its image.
+    EnvironmentOutdated {
+        /// Name of the image.
+        image: String,
+    },
+    /// Earlier runs of the session have lost their checkpoints to the owner's quota of files.
+    CheckpointsDropped {
+        /// Number of these runs.
+        count: u32,
+    },
+}
+
+impl Notice {
+    /// Returns whether the outcome's message repeats the text, for programs that know no notices.
+    #[must_use]
+    pub const fn is_in_message(&self) -> bool {
+        matches!(
+            self,
+            Self::ImageReplaced { .. } | Self::EnvironmentOutdated { .. }
+        )
+    }
+}
+
+impl fmt::Display for Notice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::ImageReplaced { wanted, used } => {
+                write!(
+                    f,
+                    "ran in the image {used}, because the node lacks {wanted}"
+                )
+            }
+            Self::EnvironmentOutdated { image } => {
+                write!(
+                    f,
+                    "the environment was built on another version of {image}; build it again"
+                )
+            }
+            Self::CheckpointsDropped { count } => {
+                let lost = match count {
+                    1 => "1 earlier run has lost its checkpoint".to_owned(),
+                    _ => format!("{count} earlier runs have lost their checkpoints"),
+                };
+                write!(
+                    f,
+                    "the owner's quota of files was full, so {lost} for fork, rewind and diff"
+                )
+            }
+        }
+    }
+}
