@@ -59,7 +59,7 @@ impl RecordingExecutor {
 }
 
 impl JobExecutor for RecordingExecutor {
-    fn execute(
+    fn execute_task(
         &self,
         mut task: Task,
         streams: JobStreams,
@@ -74,7 +74,7 @@ impl JobExecutor for RecordingExecutor {
                 task.spec.stdin = self.script(&task).encode().into();
             }
 
-            let result = self.executor.execute(task, streams, cancel).await?;
+            let result = self.executor.execute_task(task, streams, cancel).await?;
             if result.outcome.verdict == Verdict::Accepted {
                 let printed = String::from_utf8_lossy(&result.output.stdout).into_owned();
                 let mut history = self.history.lock().unwrap();
@@ -92,8 +92,11 @@ impl JobExecutor for RecordingExecutor {
         self.executor.image_of_machine(session)
     }
 
-    fn complete<'a>(&'a self, spec: &'a mut JobSpec) -> BoxFuture<'a, Result<(), files::Error>> {
-        self.executor.complete(spec)
+    fn load_stored_parts<'a>(
+        &'a self,
+        spec: &'a mut JobSpec,
+    ) -> BoxFuture<'a, Result<(), files::Error>> {
+        self.executor.load_stored_parts(spec)
     }
 
     fn store_outputs<'a>(

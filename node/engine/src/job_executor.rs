@@ -8,7 +8,9 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorun_executor::deadline::Step;
 use quorun_executor::machines::JobLayer;
-use quorun_executor::{Executor, JobFiles, JobStreams, OutputStore, StoredFile, StoredFiles, Task};
+use quorun_executor::{
+    Executor, JobFiles, JobStreams, OutputStore, StoredFile, StoredFiles, Task, Work,
+};
 use quorun_ledger::{FileHash, JobResult, JobSpec, Outcome, Output, Verdict};
 use tokio_util::sync::CancellationToken;
 
@@ -35,15 +37,16 @@ pub struct ExecutorWithFiles {
 }
 
 impl JobExecutor for ExecutorWithFiles {
-    fn complete<'a>(&'a self, spec: &'a mut JobSpec) -> BoxFuture<'a, Result<(), Error>> {
+    fn load_stored_parts<'a>(&'a self, spec: &'a mut JobSpec) -> BoxFuture<'a, Result<(), Error>> {
         Box::pin(async move {
             // The manifest may be in memory although its file is lost.
             if let Some(problem) = &spec.problem
-                && let Err(error) = self.download(problem.manifest.hash).await
+                && let Err(error) = self.download_file(problem.manifest.hash).await
                 && error.is_outage()
             {
                 return Err(error);
             }
+
             self.host.convert_released(spec).await?;
             self.problems.complete(spec).await
         })
@@ -69,97 +72,119 @@ impl JobExecutor for ExecutorWithFiles {
         self.files.report_within()
     }
 
-    fn execute(
+    fn execute_task(
         &self,
         mut task: Task,
         streams: JobStreams,
         cancel: CancellationToken,
     ) -> BoxFuture<'_, Result<JobResult, NotRun>> {
         Box::pin(async move {
-            let refers_to_files = task.spec.stored_files().next().is_some();
-            if refers_to_files {
-                let found = tokio::select! {
-                    found = self.find(&mut task) => found,
-                    // The executor reports the cancellation.
-                    () = cancel.cancelled() => Ok(()),
-                };
-                match found {
-                    Ok(()) => {}
-                    Err((field, error @ Error::NotFound(_))) => {
-                        return Ok(JobResult::internal_error(format!("{field}: {error}")));
+            // The executor reports a cancellation.
+            if let Some(Err(UnreadFile { field, error })) = cancel
+                .run_until_cancelled(self.fetch_files(&mut task))
+                .await
+            {
+                return match error {
+                    Error::NotFound(_) => {
+                        Ok(JobResult::internal_error(format!("{field}: {error}")))
                     }
-                    Err((field, error)) => return Err(NotRun::reading(&field, &error)),
+                    _ => Err(NotRun::reading(&field, &error)),
+                };
+            }
+            let inputs = self.attach_files(&mut task);
+
+            match task.work {
+                Work::SessionRun => self.host.execute(task, streams, cancel).await,
+                Work::Plain | Work::Interactive | Work::Cases(_) | Work::UnitTests => {
+                    self.execute_in_sandbox(task, inputs.as_deref(), streams, cancel)
+                        .await
                 }
             }
-
-            let opened = refers_to_files.then(|| {
-                Arc::new(OpenedFiles {
-                    storage: self.storage.clone(),
-                    outage: OnceLock::new(),
-                    are_test_data: !task.spec.tests.is_empty(),
-                })
-            });
-            let stored = opened.clone().map(|opened| opened as Arc<dyn StoredFiles>);
-            let mut outputs = None;
-            if !task.spec.outputs.is_empty()
-                || task.spec.session.is_some()
-                || task.spec.collects_answers
-            {
-                let owner = task.spec.owner_name().unwrap_or_default().to_owned();
-                outputs = Some(Arc::new(self.files.outputs(owner)) as Arc<dyn OutputStore>);
-            }
-            task.files = JobFiles::new(stored, outputs);
-
-            if task.spec.session.is_some() {
-                return self.host.execute(task, streams, cancel).await;
-            }
-
-            let layer = tokio::select! {
-                biased;
-                entered = self.enter_environment(&mut task) => match entered {
-                    Ok(layer) => layer,
-                    Err(NoLayer::Unusable(reason)) => return Ok(JobResult::internal_error(reason)),
-                    Err(NoLayer::NotHere(not_run)) => return Err(not_run),
-                },
-                () = cancel.cancelled() => return Ok(JobResult {
-                    outcome: Outcome::without_run(Verdict::Cancelled, "cancelled before it ran"),
-                    output: Output::default(),
-                }),
-            };
-
-            let network = self.proxy.of_job(&task.spec);
-            for (name, value) in network.iter().flat_map(JobNetwork::variables) {
-                task.language.env.entry(name).or_insert(value);
-            }
-            task.network = network.as_ref().map(JobNetwork::for_executor);
-
-            let is_repeatable = task.spec.max_attempts > 1;
-            let result = self.executor.execute(task, streams, cancel).await;
-            let has_failed = |result: &JobResult| result.outcome.verdict == Verdict::InternalError;
-            if let Some(reason) = opened.as_ref().and_then(|opened| opened.outage.get())
-                && result
-                    .as_ref()
-                    .map_or(true, |r| is_repeatable && has_failed(r))
-            {
-                return Err(NotRun::Storage(reason.clone()));
-            }
-
-            if let (Some(layer), Err(_)) = (&layer, &result) {
-                self.executor.machines().forget_if_removed(layer).await;
-            }
-            let mut result = result?;
-            if let Some(notice) = layer.as_ref().and_then(JobLayer::notice) {
-                result.outcome.add_notice(notice.clone());
-            }
-            if let Some(network) = network {
-                result.output.network = network.connections();
-            }
-            Ok(result)
         })
     }
 }
 
 impl ExecutorWithFiles {
+    /// Executes a job in a sandbox, with its environment and its network.
+    async fn execute_in_sandbox(
+        &self,
+        mut task: Task,
+        inputs: Option<&OpenedFiles>,
+        streams: JobStreams,
+        cancel: CancellationToken,
+    ) -> Result<JobResult, NotRun> {
+        let layer = tokio::select! {
+            biased;
+            entered = self.enter_environment(&mut task) => match entered {
+                Ok(layer) => layer,
+                Err(NoLayer::Unusable(reason)) => return Ok(JobResult::internal_error(reason)),
+                Err(NoLayer::NotHere(not_run)) => return Err(not_run),
+            },
+            () = cancel.cancelled() => return Ok(JobResult {
+                outcome: Outcome::without_run(Verdict::Cancelled, "cancelled before it ran"),
+                output: Output::default(),
+            }),
+        };
+        let network = self.attach_network(&mut task);
+
+        let is_repeatable = task.spec.max_attempts > 1;
+        let result = self.executor.execute(task, streams, cancel).await;
+
+        // A job that an outage of the storage has spoiled waits for it, unless it must not run twice.
+        let may_wait = match &result {
+            Ok(result) => is_repeatable && result.outcome.verdict == Verdict::InternalError,
+            Err(_) => true,
+        };
+        if may_wait && let Some(reason) = inputs.and_then(|inputs| inputs.outage.get()) {
+            return Err(NotRun::Storage(reason.clone()));
+        }
+        if let (Some(layer), Err(_)) = (&layer, &result) {
+            self.executor.machines().forget_if_removed(layer).await;
+        }
+
+        let mut result = result?;
+        if let Some(notice) = layer.as_ref().and_then(JobLayer::notice) {
+            result.outcome.add_notice(notice.clone());
+        }
+        if let Some(network) = network {
+            result.output.network = network.connections();
+        }
+        Ok(result)
+    }
+
+    /// Lets a task read its stored files and store its outputs. Returns the former, if it has any.
+    fn attach_files(&self, task: &mut Task) -> Option<Arc<OpenedFiles>> {
+        let spec = &task.spec;
+        let mut inputs = None;
+        if spec.stored_files().next().is_some() {
+            inputs = Some(Arc::new(OpenedFiles {
+                storage: self.storage.clone(),
+                outage: OnceLock::new(),
+                are_test_data: !spec.tests.is_empty(),
+            }));
+        }
+
+        let mut outputs = None;
+        if task.work == Work::SessionRun || !spec.outputs.is_empty() || spec.collects_answers {
+            let owner = spec.owner_name().unwrap_or_default().to_owned();
+            outputs = Some(Arc::new(self.files.outputs(owner)) as Arc<dyn OutputStore>);
+        }
+
+        let stored = inputs.clone().map(|inputs| inputs as Arc<dyn StoredFiles>);
+        task.files = JobFiles::new(stored, outputs);
+        inputs
+    }
+
+    /// Connects a task to the proxy, if its job has a network.
+    fn attach_network(&self, task: &mut Task) -> Option<JobNetwork> {
+        let network = self.proxy.of_job(&task.spec)?;
+        for (name, value) in network.variables() {
+            task.language.env.entry(name).or_insert(value);
+        }
+        task.network = Some(network.for_executor());
+        Some(network)
+    }
+
     /// Lets a task run in its environment, if it has one. The layer stays while the result exists.
     async fn enter_environment(&self, task: &mut Task) -> Result<Option<JobLayer>, NoLayer> {
         let Some(environment) = &task.spec.environment else {
@@ -187,17 +212,20 @@ impl ExecutorWithFiles {
     }
 
     /// Brings a file to this node.
-    async fn download(&self, hash: FileHash) -> Result<(), Error> {
+    async fn download_file(&self, hash: FileHash) -> Result<(), Error> {
         let _step = Step::brief();
         self.storage.open(hash).await.map(drop)
     }
 
-    /// Checks that the job's owner still has its files, and brings them to this node. An error comes
-    /// with the field that refers to the file.
-    async fn find(&self, task: &mut Task) -> Result<(), (String, Error)> {
+    /// Checks that the job's owner still has its files, and brings them to this node.
+    async fn fetch_files(&self, task: &mut Task) -> Result<(), UnreadFile> {
+        if task.spec.stored_files().next().is_none() {
+            return Ok(());
+        }
+
         // A submission to a shared problem has no stored files of its own.
         let owner = task.spec.owner_of_tests().to_owned();
-        let is_run = task.spec.session.is_some();
+        let is_run = task.work == Work::SessionRun;
         let mut found = std::collections::HashSet::new();
         for (field, stored) in task.spec.stored_files_mut() {
             if !found.insert(stored.hash) {
@@ -210,12 +238,19 @@ impl ExecutorWithFiles {
                 } else {
                     self.files.get(Some(&owner), stored.hash).await?;
                 }
-                self.download(stored.hash).await
+                self.download_file(stored.hash).await
             };
-            check.await.map_err(|error| (field, error))?;
+            check.await.map_err(|error| UnreadFile { field, error })?;
         }
         Ok(())
     }
+}
+
+/// A stored file of a job that could not be brought to this node.
+struct UnreadFile {
+    /// Field of the submission that refers to it.
+    field: String,
+    error: Error,
 }
 
 /// The files of a job that have been found. One that has left the cache since is downloaded again.

@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use quorun_ledger::Command;
 use tracing::warn;
 
 use super::{Inner, REPORT_DEADLINE, Worker};
@@ -76,7 +75,8 @@ impl Inner {
     }
 
     async fn compare(&self) -> Option<Difference> {
-        let (node, incarnation) = (self.node, self.incarnation);
+        let node = self.node;
+        let incarnation = self.incarnation;
         let assigned = ledger::read(&self.consensus, move |view| {
             let is_known = view
                 .node(node)?
@@ -91,18 +91,12 @@ impl Inner {
 
     fn repair(self: &Arc<Self>, Difference { lost, void }: Difference) {
         for (job, attempt) in lost {
-            let reason = "the ledger had assigned it, but it did not run".to_owned();
+            let reason = "the ledger had assigned it, but it did not run";
             warn!(%job, attempt, reason, "attempt aborted");
             self.metrics.aborted(Abort::Lost);
-            let (inner, node) = (Arc::clone(self), self.node);
-            let release = Command::Release {
-                job,
-                attempt,
-                node,
-                reason,
-            };
-            self.tasks.spawn(async move { inner.report(release).await });
+            self.release_idle_attempt((job, attempt), reason);
         }
+
         for (job, (attempt, cancel)) in self.running().iter() {
             if void.contains(&(*job, *attempt)) && !cancel.is_cancelled() {
                 warn!(%job, attempt, "cancelling an attempt that the ledger does not know");

@@ -11,9 +11,8 @@ use quorun_executor::{Absence, Location, PULL_TIMEOUT, own_images};
 use quorun_ledger::{Command, JobResult, JobSpec, Language, Notice, Resource};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
-use uuid::Uuid;
 
-use super::{Attempt, Inner, Report};
+use super::{Assignment, Attempt, Inner, Report};
 use crate::languages::images::base;
 use crate::ledger;
 
@@ -48,19 +47,15 @@ pub(super) struct ImageSearch<'a> {
     /// Held once the attempt has vacated its slot.
     place: Option<SemaphorePermit<'a>>,
     /// Notice for the result, if the job gets another image than it names.
-    pub(super) notice: Option<Notice>,
+    notice: Option<Notice>,
 }
 
 impl<'a> ImageSearch<'a> {
-    pub(super) const fn new(
-        worker: &'a Inner,
-        attempt: Attempt,
-        cancel: &'a CancellationToken,
-    ) -> Self {
+    pub(super) const fn new(worker: &'a Inner, assignment: &'a Assignment) -> Self {
         Self {
             worker,
-            attempt,
-            cancel,
+            attempt: assignment.attempt,
+            cancel: &assignment.cancel,
             place: None,
             notice: None,
         }
@@ -68,7 +63,7 @@ impl<'a> ImageSearch<'a> {
 
     /// Gives a language the image that this node uses for it. If that is missing and not on its way,
     /// returns what the node has instead. The search also ends if `is_enough` accepts that.
-    pub(super) async fn find(
+    pub(super) async fn locate_image(
         &mut self,
         language: &mut Language,
         is_enough: impl Fn(&Absence, &Language) -> bool,
@@ -92,10 +87,11 @@ impl<'a> ImageSearch<'a> {
                 Location::Unknown(_) if self.place.is_some() && self.pause().await => continue,
                 Location::Unknown(_) => return None,
             };
+
             if !absence.is_coming || is_enough(&absence, language) {
                 return Some(absence);
             }
-            self.announce(&language.image).await;
+            self.announce_wait(&language.image).await;
             if !self.pause().await {
                 return Some(absence);
             }
@@ -108,48 +104,43 @@ impl<'a> ImageSearch<'a> {
         self.cancel.run_until_cancelled(pause).await.is_some() && self.worker.images.has_engine()
     }
 
-    /// Gives the language of a job or a run its image. A missing one is left for the executor to
-    /// report.
-    pub(super) async fn of_spec(
-        &mut self,
-        spec: &JobSpec,
-        language: &mut Language,
-    ) -> Result<(), Report> {
-        if let Some(session) = &spec.session {
-            return self.of_run(session.id, spec, language).await;
-        }
+    /// Gives the language of a job its image. A missing one is left for the executor to report.
+    pub(super) async fn choose_job_image(&mut self, spec: &JobSpec, language: &mut Language) {
         if let Some(build) = spec.environment_build() {
             language.image.clone_from(&build.image);
             // Any other image is pulled when the layer is made.
             if own_images::is_own(&build.image) {
-                self.find(language, |_, _| false).await;
+                self.locate_image(language, |_, _| false).await;
             }
-            return Ok(());
+            return;
         }
 
         let fits = |absence: &Absence, language: &Language| {
             absence.base.is_some() && base::fits(spec, language)
         };
-        if let Some(absence) = self.find(language, fits).await
+        if let Some(absence) = self.locate_image(language, fits).await
             && fits(&absence, language)
         {
             self.use_base(language, absence);
         }
-        Ok(())
     }
 
     /// Gives the language of a run the image of its session.
-    async fn of_run(
+    pub(super) async fn choose_session_image(
         &mut self,
-        id: Uuid,
         spec: &JobSpec,
         language: &mut Language,
     ) -> Result<(), Report> {
+        let Some(id) = spec.session.as_ref().map(|session| session.id) else {
+            return Err(Report::internal_error("the run has no session".to_owned()));
+        };
+
         let worker = self.worker;
         let failed = |error: ledger::ReadFailed| Report::Release(error.to_string());
         let session = ledger::read_few(&worker.consensus, move |view| view.session(id));
         let session = session.await.map_err(failed)?;
         let settings = session.map(|session| session.settings).unwrap_or_default();
+
         // A run in the image of a language has that language, whose image can have another name here.
         let is_of_provider = spec.run.as_ref().is_some_and(|run| run.provider.is_named);
         let session_image = settings
@@ -179,16 +170,15 @@ impl<'a> ImageSearch<'a> {
             })
         };
 
-        match self.find(language, fits).await {
+        match self.locate_image(language, fits).await {
             Some(absence) if fits(&absence, language) => self.use_base(language, absence),
             _ if self.cancel.is_cancelled() => {}
             // An attempt that is given back would cost the session its machine.
             Some(absence) if live.is_some() => {
-                let result = JobResult::internal_error(absence.reason);
-                return Err(Report::Result(Box::new(result)));
+                return Err(Report::internal_error(absence.reason));
             }
             Some(_) if may_pull && worker.images.pulls_for_sessions(&language.image) => {
-                self.announce(&language.image).await;
+                self.announce_wait(&language.image).await;
                 let _step = Step::begin(PULL_TIMEOUT);
                 let pull = worker.images.pull_for_session(&language.image);
                 let pulled = self.cancel.run_until_cancelled(pull).await;
@@ -207,31 +197,42 @@ impl<'a> ImageSearch<'a> {
     }
 
     /// Vacates the slot and records the reason, unless that is done or not possible.
-    async fn announce(&mut self, image: &str) {
+    async fn announce_wait(&mut self, image: &str) {
         if self.place.is_none()
             && let Ok(place) = self.worker.vacated.places.try_acquire()
         {
             self.place = Some(place);
             let image = Resource::Image(own_images::current(image));
-            self.vacate(Some(image)).await;
+            self.vacate_slot(Some(image)).await;
         }
     }
 
-    async fn vacate(&self, awaited: Option<Resource>) {
+    async fn vacate_slot(&self, awaited: Option<Resource>) {
         let (job, attempt) = self.attempt;
         let node = self.worker.node;
         let rules = self.worker.read_rules().await;
         let command = Command::await_resource(job, attempt, node, awaited, rules);
-        self.worker.report(command).await;
+        self.worker.commit_command(command).await;
     }
 
-    /// Ends the wait. If the attempt has vacated a slot that it needs, returns its turn to run.
-    pub(super) async fn finish(&self, needs_slot: bool) -> Option<SemaphorePermit<'a>> {
-        self.place.as_ref()?;
-        self.vacate(None).await;
-        if !needs_slot {
-            return None;
+    /// Records that the attempt waits no longer, if it has waited.
+    pub(super) async fn end_wait(&self) {
+        if self.place.is_some() {
+            self.vacate_slot(None).await;
         }
+    }
+
+    /// Adds a notice to the result if the job got another image than it names.
+    pub(super) fn add_notice(self, mut result: JobResult) -> JobResult {
+        if let Some(notice) = self.notice {
+            result.outcome.add_notice(notice);
+        }
+        result
+    }
+
+    /// Waits for the turn to run, if the attempt has vacated its slot.
+    pub(super) async fn wait_for_turn(&self) -> Option<SemaphorePermit<'a>> {
+        self.place.as_ref()?;
         let _step = Step::begin(TURN_LIMIT);
         let turn = self.worker.vacated.turn.acquire();
         self.cancel.run_until_cancelled(turn).await?.ok()

@@ -1,9 +1,16 @@
 //! The worker: executes the attempts that the ledger assigns to this node, and repeats each report
 //! until it is committed.
 //!
+//! `handle_assignment` takes an attempt through these modules:
+//!
+//! 1. `supervision` guards the next two against hangs and panics.
+//! 2. `execution` takes the path of a batch job, an interactive job or a run of a session.
+//! 3. `preparation` makes the task that each path hands to the [`JobExecutor`].
+//! 4. `reporting` commits the result, or gives the attempt back.
+//!
 //! Every attempt ends, and its slot comes back:
 //!
-//! - `execution` runs it under a [deadline](quorun_executor::deadline).
+//! - It runs under a [deadline](quorun_executor::deadline).
 //! - It does not wait for the file storage in its slot. It is deferred before its run, and vacates
 //!   the slot after it, see `storing`.
 //! - It waits for an image only while that is on its way, and without its slot, see `image`.
@@ -13,25 +20,26 @@ mod audit;
 mod execution;
 mod image;
 mod leaving;
+mod preparation;
 mod prompts;
+mod reporting;
 mod storing;
+mod supervision;
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
-use quorun_consensus::{Handle, ProposeError};
+use quorun_consensus::Handle;
 use quorun_executor::{JobStreams, OutputLog, Task, Unavailable};
-use quorun_ledger::{
-    Command, Completion, JobId, JobResult, JobSpec, JobState, NodeId, RULES, RULES_HEALTH,
-    RULES_RECORDS, Reply, Verdict, View,
-};
+use quorun_ledger::{Command, JobId, JobResult, JobSpec, JobState, NodeId};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tracing::{Instrument, debug, info, info_span, warn};
+use tracing::{Instrument, debug, info, info_span};
 
+use self::reporting::record_span;
 use self::storing::WaitingResults;
 use crate::cluster::membership::Membership;
 use crate::files;
@@ -78,7 +86,7 @@ impl From<Unavailable> for NotRun {
 /// Runs jobs. The simulation of a cluster replaces the sandboxes.
 pub trait JobExecutor: Send + Sync {
     /// Runs a task until it ends or is cancelled.
-    fn execute(
+    fn execute_task(
         &self,
         task: Task,
         streams: JobStreams,
@@ -94,7 +102,10 @@ pub trait JobExecutor: Send + Sync {
     }
 
     /// Adds to a job what its problem has, and converts a run of a released version.
-    fn complete<'a>(&'a self, _spec: &'a mut JobSpec) -> BoxFuture<'a, Result<(), files::Error>> {
+    fn load_stored_parts<'a>(
+        &'a self,
+        _spec: &'a mut JobSpec,
+    ) -> BoxFuture<'a, Result<(), files::Error>> {
         Box::pin(async { Ok(()) })
     }
 
@@ -145,40 +156,49 @@ struct Inner {
 }
 
 /// Outcome of an attempt, as it is reported to the ledger.
-#[derive(Clone)]
 enum Report {
+    /// The job ends with this result.
     Result(Box<JobResult>),
     /// This node cannot execute the job now. The text is the reason.
     Release(String),
-    /// The same, for an attempt that has not begun.
+    /// The same, for an attempt that has not begun, and so does not count as one of the job's.
     Decline(String),
     /// The job must wait for the file storage. The text is the reason.
     Defer(String),
 }
 
-/// Cancellation and output log of an execution.
-#[derive(Clone, Default)]
-struct Controls {
-    cancel: CancellationToken,
-    output: OutputLog,
+impl Report {
+    /// Returns the report of a job that no further attempt would help.
+    fn internal_error(message: String) -> Self {
+        Self::Result(Box::new(JobResult::internal_error(message)))
+    }
 }
 
-/// Figures of a result, for the metrics and the log.
-struct Ended {
-    verdict: Verdict,
-    ran: Duration,
-    executed: Duration,
-    at: Instant,
-}
-
-impl Ended {
-    fn of(result: &JobResult, at: Instant) -> Self {
-        Self {
-            verdict: result.outcome.verdict,
-            ran: Duration::from_micros(result.outcome.wall_us),
-            executed: Duration::from_micros(result.output.attempt_us.unwrap_or(0)),
-            at,
+impl From<NotRun> for Report {
+    fn from(not_run: NotRun) -> Self {
+        match not_run {
+            NotRun::Node(reason) => Self::Release(reason),
+            NotRun::Storage(reason) => Self::Defer(reason),
         }
+    }
+}
+
+/// An attempt that the ledger has assigned to this node.
+struct Assignment {
+    attempt: Attempt,
+    /// Time at which this node's ledger showed it.
+    seen_at: Instant,
+    cancel: CancellationToken,
+    /// Output so far, for clients that follow the job.
+    output: OutputLog,
+    /// Context of the attempt's span, if the job is traced.
+    trace: Option<Context>,
+}
+
+impl Assignment {
+    /// Begins a span within that of the attempt. It ends when it is dropped.
+    fn begin_span(&self, name: &str) -> Option<Span> {
+        self.trace.map(|trace| trace.span(name))
     }
 }
 
@@ -254,7 +274,7 @@ impl Worker {
         // While the log is replayed after a start, assignments to earlier incarnations appear
         // again.
         if node == self.inner.node && incarnation == self.inner.incarnation {
-            self.start(job, attempt, at);
+            self.start_attempt(job, attempt, at);
         }
     }
 
@@ -276,11 +296,15 @@ impl Worker {
     /// # Errors
     /// Returns an error if the ledger cannot be read.
     pub async fn reconcile(&self) -> Result<(), ledger::ReadFailed> {
-        let (me, incarnation) = (self.inner.node, self.inner.incarnation);
+        let node = self.inner.node;
+        let incarnation = self.inner.incarnation;
         let attempts = ledger::read(&self.inner.consensus, move |view| {
             let mut attempts = Vec::new();
-            if view.node(me)?.is_some_and(|n| n.incarnation == incarnation) {
-                for (job, attempt) in view.attempts(me)? {
+            if view
+                .node(node)?
+                .is_some_and(|n| n.incarnation == incarnation)
+            {
+                for (job, attempt) in view.attempts(node)? {
                     let record = view.job(job)?;
                     let runs = record.is_some_and(|j| j.state == JobState::Running);
                     attempts.push((job, attempt, runs));
@@ -289,6 +313,7 @@ impl Worker {
             Ok(attempts)
         })
         .await?;
+
         let mut wanted = HashMap::new();
         for (job, attempt, runs) in attempts {
             if runs {
@@ -296,27 +321,18 @@ impl Worker {
             } else if !self.inner.running().contains_key(&job) {
                 // The job was cancelled before this node noticed the assignment. Nothing runs,
                 // but the slot is still taken.
-                let inner = Arc::clone(&self.inner);
-                self.inner.tasks.spawn(async move {
-                    let reason = "cancelled before it was started".to_owned();
-                    let node = inner.node;
-                    let command = Command::Release {
-                        job,
-                        attempt,
-                        node,
-                        reason,
-                    };
-                    inner.report(command).await;
-                });
+                self.inner
+                    .release_idle_attempt((job, attempt), "cancelled before it was started");
             }
         }
+
         for (job, (attempt, cancel)) in self.inner.running().iter() {
             if wanted.get(job) != Some(attempt) {
                 cancel.cancel();
             }
         }
         for (job, attempt) in wanted {
-            self.start(job, attempt, Instant::now());
+            self.start_attempt(job, attempt, Instant::now());
         }
         Ok(())
     }
@@ -327,7 +343,8 @@ impl Worker {
         self.inner.running().len()
     }
 
-    fn start(&self, job: JobId, attempt: u32, assigned: Instant) {
+    /// Spawns the task of an attempt, unless that attempt or a later one runs already.
+    fn start_attempt(&self, job: JobId, attempt: u32, seen_at: Instant) {
         let mut running = self.inner.running();
         if running
             .get(&job)
@@ -335,25 +352,34 @@ impl Worker {
         {
             return;
         }
-        let controls = Controls::default();
+
+        let assignment = Assignment {
+            attempt: (job, attempt),
+            seen_at,
+            cancel: CancellationToken::new(),
+            output: OutputLog::default(),
+            trace: None,
+        };
         // An older attempt of the same job on this node is void.
-        if let Some((_, old)) = running.insert(job, (attempt, controls.cancel.clone())) {
+        if let Some((_, old)) = running.insert(job, (attempt, assignment.cancel.clone())) {
             old.cancel();
         }
         drop(running);
+
         // Open the output log now, so that a follower that learns of the assignment finds the
         // attempt. The log lives until the report is settled, so that a follower finds either the
         // log or the result.
         let log = self
             .inner
             .outputs
-            .open((job, attempt), controls.output.clone());
+            .open((job, attempt), assignment.output.clone());
+
         let inner = Arc::clone(&self.inner);
         let span = info_span!("attempt", %job, attempt);
         self.inner.tasks.spawn(
             async move {
                 let _entry = Entry(&inner, (job, attempt));
-                inner.attempt((job, attempt), assigned, controls).await;
+                inner.handle_assignment(assignment).await;
                 drop(log);
             }
             .instrument(span),
@@ -366,168 +392,66 @@ impl Inner {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn attempt(&self, (job, attempt): Attempt, assigned: Instant, controls: Controls) {
+    /// Gives back an attempt that has a slot in the ledger, but does not run.
+    fn release_idle_attempt(self: &Arc<Self>, (job, attempt): Attempt, reason: &str) {
+        let release = Command::Release {
+            job,
+            attempt,
+            node: self.node,
+            reason: reason.to_owned(),
+        };
+        let inner = Arc::clone(self);
+        self.tasks
+            .spawn(async move { inner.commit_command(release).await });
+    }
+
+    /// Takes an attempt from its assignment to its committed report.
+    async fn handle_assignment(&self, mut assignment: Assignment) {
         debug!("attempt started");
-        let node = self.node;
-        let found = ledger::read_few(&self.consensus, move |view| view.spec(job));
-        let (mut span, cancel) = (None, controls.cancel.clone());
-        let report = match found.await {
-            Ok(Some(spec)) => {
-                span = self.trace(job, &spec).await;
-                let trace = span.as_ref().map(|span| span.context);
-                self.run((job, attempt), spec, assigned, controls, trace)
-                    .await
-            }
-            Ok(None) => Report::Release("its submission is not in the ledger".to_owned()),
+        let spec = match self.read_spec(&assignment).await {
+            Ok(spec) => spec,
+            Err(report) => return self.send_report(&assignment, report).await,
+        };
+
+        let mut span = self.begin_trace(assignment.attempt, &spec).await;
+        assignment.trace = span.as_ref().map(|span| span.context);
+
+        let report = self.supervise_attempt(&assignment, spec).await;
+        if let Some(span) = &mut span {
+            record_span(span, &report);
+        }
+        self.send_report(&assignment, report).await;
+    }
+
+    /// Reads the submission of an attempt from this node's ledger.
+    async fn read_spec(&self, assignment: &Assignment) -> Result<JobSpec, Report> {
+        let (job, _) = assignment.attempt;
+        let reason = match ledger::read_few(&self.consensus, move |view| view.spec(job)).await {
+            Ok(Some(spec)) => return Ok(spec),
+            Ok(None) => "its submission is not in the ledger".to_owned(),
             Err(error) => {
-                controls.cancel.cancel();
-                Report::Release(error.to_string())
+                assignment.cancel.cancel();
+                error.to_string()
             }
         };
-        let report = match report {
-            Report::Decline(reason) if self.read_rules().await < RULES_HEALTH => {
-                Report::Release(reason)
-            }
-            report => report,
-        };
-        let is_given_back = matches!(report, Report::Release(_) | Report::Decline(_));
-        let completion = match report {
-            Report::Result(mut result) => {
-                // A leader of the last release refuses a command with a field that it does not know.
-                result.outcome.seal_notices();
-                result.restrict_to(self.read_rules().await.max(RULES_RECORDS));
-                let ended = Ended::of(&result, Instant::now());
-                let verdict = ended.verdict;
-                let _commit = span.as_mut().map(|span| {
-                    span.set("quorun.verdict", verdict.as_str());
-                    span.set("quorun.wall_us", result.outcome.wall_us);
-                    span.has_failed = verdict == Verdict::InternalError;
-                    span.context.span("commit result")
-                });
-                let completion = self.report_result((job, attempt), result, &cancel).await;
-                self.ended(&ended, completion);
-                completion
-            }
-            Report::Defer(reason) => {
-                info!(reason, "attempt deferred");
-                if let Some(span) = &mut span {
-                    span.set("quorun.deferred", reason.as_str());
-                }
-                let command = Command::Defer {
-                    job,
-                    attempt,
-                    node,
-                    reason,
-                };
-                self.report(command).await
-            }
-            Report::Release(reason) => {
-                self.giving_back(&reason, span.as_mut()).await;
-                self.report(Command::Release {
-                    job,
-                    attempt,
-                    node,
-                    reason,
-                })
-                .await
-            }
-            Report::Decline(reason) => {
-                self.giving_back(&reason, span.as_mut()).await;
-                self.report(Command::Decline {
-                    job,
-                    attempt,
-                    node,
-                    reason,
-                })
-                .await
-            }
-        };
-        if completion == Some(Completion::Fenced) {
-            info!("the report was fenced: the job has another attempt or has ended");
-        } else if is_given_back && self.was_given_up((job, attempt)).await {
-            self.metrics.ended(Verdict::InternalError, completion);
-        }
-    }
-
-    /// Returns whether the ledger has ended a job after this node gave its attempt back.
-    async fn was_given_up(&self, (job, attempt): Attempt) -> bool {
-        if self.membership.draining() || ledger::catch_up(&self.consensus).await.is_err() {
-            return false;
-        }
-        let record = ledger::read_few(&self.consensus, move |view| view.job(job)).await;
-        let last = record.ok().flatten().filter(|job| job.attempt == attempt);
-        last.and_then(|job| job.outcome)
-            .is_some_and(|outcome| outcome.verdict == Verdict::InternalError)
-    }
-
-    /// Returns the rules that have begun in the ledger.
-    async fn read_rules(&self) -> u32 {
-        if self.known_rules.load(Ordering::Relaxed) < RULES
-            && let Ok(counters) = ledger::read_few(&self.consensus, View::counters).await
-        {
-            self.known_rules
-                .fetch_max(counters.rules, Ordering::Relaxed);
-        }
-        self.known_rules.load(Ordering::Relaxed)
-    }
-
-    /// Counts and logs an attempt that is about to be given back.
-    async fn giving_back(&self, reason: &str, span: Option<&mut Span>) {
-        warn!(reason, "attempt given back");
-        self.metrics.given_back();
-        if let Some(span) = span {
-            span.set("quorun.given_back", reason);
-            span.has_failed = true;
-        }
-        // The leader must know that this node accepts no work before the job can be assigned again.
-        self.membership.report_now(REPORT_DEADLINE).await;
-    }
-
-    /// Counts and logs a result after it was reported.
-    fn ended(&self, ended: &Ended, completion: Option<Completion>) {
-        self.metrics.program.took(ended.ran);
-        if completion.is_some() {
-            self.metrics.result.since(ended.at);
-            self.metrics.ended(ended.verdict, completion);
-        }
-        info!(
-            verdict = ended.verdict.as_str(),
-            ?completion,
-            executed = ?ended.executed,
-            "attempt ended"
-        );
+        Err(Report::Release(reason))
     }
 
     /// Records how long a traced job has waited, and begins the span of its attempt.
-    async fn trace(&self, job: JobId, spec: &JobSpec) -> Option<Span> {
+    async fn begin_trace(&self, (job, _): Attempt, spec: &JobSpec) -> Option<Span> {
         let request = Context::parse(spec.trace.as_ref()?)?;
         let record = ledger::read_few(&self.consensus, move |view| view.job(job))
             .await
             .ok()??;
+
+        // A span ends when it is dropped, so this one reaches from the submission until now.
         request.span("wait").began -=
             Duration::from_millis(record.started_ms?.saturating_sub(record.submitted_ms));
+
         let mut span = request.span("attempt");
         span.set("quorun.job", job.to_string());
         span.set("quorun.attempt", record.attempt);
         span.set("quorun.language", record.language);
         Some(span)
-    }
-
-    /// Proposes a report until it is committed or fenced. Returns `None` if the node shuts down
-    /// before that, or after an unexpected reply. In the first case the job is requeued when the
-    /// node's next incarnation announces itself.
-    async fn report(&self, command: Command) -> Option<Completion> {
-        loop {
-            let deadline = tokio::time::Instant::now() + REPORT_DEADLINE;
-            match self.consensus.propose(command.clone(), deadline).await {
-                Ok(Reply::Completed(completion)) => return Some(completion),
-                Ok(other) => {
-                    warn!(?other, "a report was answered with something else");
-                    return None;
-                }
-                Err(ProposeError::Stopped) => return None,
-                Err(error) => warn!(%error, "report not committed yet, proposing it again"),
-            }
-        }
     }
 }

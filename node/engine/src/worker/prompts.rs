@@ -9,8 +9,12 @@ use tokio::time::timeout;
 
 use super::{Attempt, Inner};
 
-/// Silence after which a program counts as waiting: at its start, when it may still be compiled, and after output.
-const SILENCE: [Duration; 2] = [Duration::from_secs(2), Duration::from_millis(200)];
+/// Silence after which a program counts as waiting at its start, when it may still be compiled.
+const SILENCE_AT_START: Duration = Duration::from_secs(2);
+/// Silence after which a program that has printed something counts as waiting.
+const SILENCE_AFTER_OUTPUT: Duration = Duration::from_millis(200);
+/// Interval at which a waiting program asks for a place.
+const RETRY_EVERY: Duration = Duration::from_secs(2);
 /// Memory limit for which a job takes one place among those that wait, in KiB.
 const PLACE_KB: u64 = 512 << 10;
 
@@ -22,11 +26,13 @@ impl Inner {
         output: &OutputLog,
         memory_kb: u64,
     ) -> Infallible {
-        let (mut reader, mut silence) = (output.read([0; 2], 0), SILENCE[0]);
+        let mut reader = output.read([0; 2], 0);
+        let mut silence = SILENCE_AT_START;
         while let Ok(Some(_)) = timeout(silence, reader.next()).await {
-            silence = SILENCE[1];
+            silence = SILENCE_AFTER_OUTPUT;
         }
         drop(reader);
+
         let vacate = Command::Vacate {
             job,
             attempt,
@@ -40,10 +46,10 @@ impl Inner {
                 .prompts
                 .try_acquire_many(memory_kb.div_ceil(PLACE_KB) as u32)
             {
-                self.report(vacate).await;
+                self.commit_command(vacate).await;
                 return std::future::pending().await;
             }
-            tokio::time::sleep(SILENCE[0]).await;
+            tokio::time::sleep(RETRY_EVERY).await;
         }
     }
 }

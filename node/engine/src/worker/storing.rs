@@ -5,12 +5,12 @@ use std::convert::Infallible;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use quorun_ledger::{Command, Completion, JobResult};
+use quorun_ledger::{Command, Completion, JobResult, JobSpec};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::{Inner, SHUTTING_DOWN};
+use super::{Inner, Report, SHUTTING_DOWN};
 use crate::files;
 use crate::jobs;
 use crate::streams::output_log::Attempt;
@@ -36,7 +36,7 @@ impl WaitingResults {
         Waiting(self)
     }
 
-    pub(super) fn is_full(&self) -> bool {
+    fn is_full(&self) -> bool {
         self.0.load(Ordering::Relaxed) >= MAX_WAITING
     }
 }
@@ -57,8 +57,18 @@ fn has_checkpoint(result: &JobResult) -> bool {
 }
 
 impl Inner {
-    /// Reports a result as [`Self::report`] does, once its output files are stored.
-    pub(super) async fn report_result(
+    /// Defers a job that would store files while too many results wait for the storage.
+    pub(super) fn check_room_for_outputs(&self, spec: &JobSpec) -> Result<(), Report> {
+        let stores_files = spec.session.is_some() || !spec.outputs.is_empty();
+        if stores_files && self.waiting_results.is_full() {
+            let reason = "it has not confirmed the output files of earlier jobs";
+            return Err(Report::Defer(reason.to_owned()));
+        }
+        Ok(())
+    }
+
+    /// Commits a result as [`Self::commit_command`] does, once its output files are stored.
+    pub(super) async fn store_and_commit_result(
         &self,
         (job, attempt): Attempt,
         mut result: Box<JobResult>,
@@ -75,13 +85,14 @@ impl Inner {
             let stored = tokio::select! {
                 biased;
                 stored = self.executor.store_outputs(&mut result, STORE_TIMEOUT) => stored,
-                never = self.vacate((job, attempt)) => match never {},
+                never = self.vacate_while_storing((job, attempt)) => match never {},
                 () = cancelled => {
                     // In all other cases the job has ended or has another attempt.
                     let reason = SHUTTING_DOWN.to_owned();
-                    return self.report(Command::Release { job, attempt, node, reason }).await;
+                    return self.commit_command(Command::Release { job, attempt, node, reason }).await;
                 }
             };
+
             if had_checkpoint && !has_checkpoint(&result) {
                 self.metrics.checkpoint_failed();
             }
@@ -93,6 +104,8 @@ impl Inner {
                     continue;
                 }
             };
+
+            // If the commit takes too long, the files may have been swept, and are stored again.
             let command = Command::CompleteWithFiles {
                 job,
                 attempt,
@@ -101,11 +114,12 @@ impl Inner {
                 max_bytes,
             };
             let limit = self.executor.report_within();
-            if let Ok(reported) = timeout(limit, self.report(command)).await {
+            if let Ok(reported) = timeout(limit, self.commit_command(command)).await {
                 return reported;
             }
         }
-        self.report(Command::Complete {
+
+        self.commit_command(Command::Complete {
             job,
             attempt,
             node,
@@ -115,7 +129,7 @@ impl Inner {
     }
 
     /// Gives up the slot of an attempt after a moment. Never returns.
-    async fn vacate(&self, (job, attempt): Attempt) -> Infallible {
+    async fn vacate_while_storing(&self, (job, attempt): Attempt) -> Infallible {
         sleep(VACATE_AFTER).await;
         let _waiting = self.waiting_results.add();
         let vacate = Command::Vacate {
@@ -125,7 +139,7 @@ impl Inner {
             reason: Some("it has not confirmed the output files of the job yet".to_owned()),
             awaited: None,
         };
-        self.report(vacate).await;
+        self.commit_command(vacate).await;
         std::future::pending().await
     }
 }

@@ -21,24 +21,24 @@ pub fn id(id: ledger::JobId) -> Uuid {
 /// Returns a job without its output, as in lists.
 pub fn summary(job: &ledger::Job) -> Job {
     let outcome = job.outcome.as_ref();
-    let judged = outcome.and_then(|o| o.judged);
-    let scored = outcome.and_then(|o| results::scored(o.verdict, o.judged));
-    let earned = scored.and_then(|j| j.earned);
+    let judged = outcome.and_then(|outcome| outcome.judged);
+    let scored = outcome.and_then(|outcome| results::scored(outcome.verdict, outcome.judged));
+    let earned = scored.and_then(|judged| judged.earned);
     let notices = outcome.map(ledger::Outcome::notices).unwrap_or_default();
 
     Job {
         attempts: job.attempt,
         cause: outcome.and_then(cause),
-        cpu_ms: outcome.map(|o| us_to_ms(o.cpu_us)),
+        cpu_ms: outcome.map(|outcome| us_to_ms(outcome.cpu_us)),
         end_user: job.end_user.clone(),
-        exit_code: outcome.and_then(|o| o.exit_code),
+        exit_code: outcome.and_then(|outcome| outcome.exit_code),
         finished_at: job.finished_ms.map(time),
         id: id(job.id),
         labels: job.labels.clone(),
         language: job.language.clone(),
         max_points: earned.map(|earned| earned.most.get()),
-        memory_kb: outcome.map(|o| o.memory_kb),
-        message: outcome.and_then(|o| o.public_message().map(str::to_owned)),
+        memory_kb: outcome.map(|outcome| outcome.memory_kb),
+        message: outcome.and_then(|outcome| outcome.public_message().map(str::to_owned)),
         node: job.node,
         notices: notices.iter().map(notice).collect(),
         owner: job.owner.clone(),
@@ -56,16 +56,173 @@ pub fn summary(job: &ledger::Job) -> Job {
             let result = judgement(new.job, Some(&new.result));
             Box::new(result)
         }),
-        score: scored.map(|j| results::score(j.score)),
-        signal: outcome.and_then(|o| o.signal),
+        score: scored.map(|judged| results::score(judged.score)),
+        signal: outcome.and_then(|outcome| outcome.signal),
         started_at: job.started_ms.map(time),
         state: state(job.state),
         submitted_at: time(job.submitted_ms),
-        tests_passed: judged.map(|j| j.passed),
-        tests_total: judged.map(|j| j.total),
-        verdict: outcome.map(|o| verdict(o.verdict)),
-        wall_ms: outcome.map(|o| us_to_ms(o.wall_us)),
+        tests_passed: judged.map(|judged| judged.passed),
+        tests_total: judged.map(|judged| judged.total),
+        verdict: outcome.map(|outcome| verdict(outcome.verdict)),
+        wall_ms: outcome.map(|outcome| us_to_ms(outcome.wall_us)),
         ..Job::default()
+    }
+}
+
+/// Returns the whole job with the default parts and encoding.
+pub fn details(details: &Details) -> Job {
+    details_as(details, &ViewOptions::default())
+}
+
+/// Returns the whole job with the requested parts and encoding.
+pub fn details_as(details: &Details, options: &ViewOptions) -> Job {
+    let Details {
+        job,
+        output,
+        waits,
+        awaited: _,
+        callback,
+        submitted,
+    } = details;
+
+    let (stderr, stderr_base64) = options.encoding.output(&output.stderr);
+    let (stdout, stdout_base64) = options.encoding.output(&output.stdout);
+    let compile = output.compile.as_ref();
+
+    // A run of a session has no other outputs than the session's state.
+    let files = if job.run.is_some() {
+        &[][..]
+    } else {
+        &output.files
+    };
+    let groups = match &job.outcome {
+        Some(outcome) if !has_score(outcome.verdict) => Vec::new(),
+        _ => results::groups(&output.groups),
+    };
+    let waiting = waiting(details);
+
+    let mut rendered = Job {
+        callback: callback.as_ref().map(delivery::show),
+        compile: Some(compile.map(|compile| compile_step(compile, options.encoding))),
+        compile_args: submitted.compile_args.clone(),
+        connections: output.network.iter().map(results::connections).collect(),
+        files: Some(results::files(files, options)),
+        framework: output.framework.as_deref().map(str::to_owned),
+        groups,
+        notices: details.notices().iter().map(notice).collect(),
+        queue_position: waits.as_ref().map(|waits| waits.position),
+        stderr,
+        stderr_base64,
+        stdout,
+        stdout_base64,
+        tests: Some(results::tests(
+            &output.tests,
+            &output.groups,
+            &submitted.not_run,
+            options,
+        )),
+        timings: Some(timings(job, output)),
+        truncated: Some(Truncated {
+            stderr: output.stderr_truncated,
+            stdout: output.stdout_truncated,
+        }),
+        wait_estimate_ms: waits.as_ref().map(|waits| waits.estimate.map(whole_ms)),
+        waiting_for: waiting.as_ref().map(|waiting| waiting.text.clone()),
+        waiting,
+        ..summary(job)
+    };
+    results::add_program(&mut rendered, options);
+    rendered
+}
+
+/// Returns what a run has learned of its session's restore.
+pub fn restored(restored: quorun_sessions::Restored) -> Restored {
+    Restored {
+        from_run: restored.from_run,
+        files: restored.files,
+        state: match restored.state {
+            quorun_sessions::Completeness::Full => RestoredState::Full,
+            quorun_sessions::Completeness::Partial => RestoredState::Partial,
+        },
+        lost: restored.lost,
+        changed: restored.changed,
+        processes: restored.processes,
+    }
+}
+
+/// Returns the time spent in each phase of a job; null if unknown.
+fn timings(job: &ledger::Job, output: &Output) -> Timings {
+    // Time until the last attempt was assigned. A job that was never assigned queued until its end.
+    let dequeued_ms = job.started_ms.or(job.finished_ms);
+
+    let compile_us = output.compile.as_ref().map(|compile| compile.wall_us);
+    let run_us = job.outcome.as_ref().map(|outcome| {
+        let cases = output.tests.iter().map(|test| test.outcome.wall_us);
+        cases.sum::<u64>().max(outcome.wall_us)
+    });
+    let attempt = output.attempt_us.map(us_to_ms);
+    let overhead_us = output.attempt_us.map(|attempt| {
+        let programs = compile_us.unwrap_or(0) + run_us.unwrap_or(0);
+        attempt.saturating_sub(programs)
+    });
+
+    // Leaders stamp both times; the worker measures the duration of the attempt.
+    let commit = match (job.started_ms, job.finished_ms, attempt) {
+        (Some(started), Some(finished), Some(attempt)) => {
+            Some(finished.saturating_sub(started).saturating_sub(attempt))
+        }
+        _ => None,
+    };
+
+    Timings {
+        attempt_ms: attempt,
+        commit_ms: commit,
+        compile_ms: compile_us.map(us_to_ms),
+        overhead_ms: overhead_us.map(us_to_ms),
+        queued_ms: dequeued_ms.map(|dequeued| dequeued.saturating_sub(job.submitted_ms)),
+        run_ms: run_us.filter(|_| attempt.is_some()).map(us_to_ms),
+        // A run of a session may begin before its submission.
+        total_ms: job.finished_ms.map(|end| {
+            end.saturating_sub(job.submitted_ms)
+                .max(attempt.unwrap_or(0))
+        }),
+    }
+}
+
+fn compile_step(compile: &Compile, encoding: Encoding) -> Compilation {
+    let (stderr, stderr_base64) = encoding.output(&compile.stderr);
+    let (stdout, stdout_base64) = encoding.output(&compile.stdout);
+    Compilation {
+        cached: compile.cached,
+        cpu_ms: us_to_ms(compile.cpu_us),
+        exit_code: compile.exit_code,
+        memory_kb: compile.memory_kb,
+        signal: compile.signal,
+        stderr,
+        stderr_base64,
+        stdout,
+        stdout_base64,
+        truncated: compile.truncated,
+        wall_ms: us_to_ms(compile.wall_us),
+    }
+}
+
+/// Returns the compared part of a job's result.
+pub fn judgement(
+    job: quorun_ledger::JobId,
+    result: Option<&quorun_ledger::rejudging::Judgement>,
+) -> quorun_api::rejudging::Judgement {
+    let judged = result.and_then(|result| result.judged);
+    let scored = result.and_then(|result| results::scored(result.verdict, result.judged));
+    let earned = scored.and_then(|judged| judged.earned);
+    quorun_api::rejudging::Judgement {
+        id: id(job),
+        max_points: earned.map(|earned| earned.most.get()),
+        points: earned.map(|earned| earned.points.get()),
+        score: scored.map(|judged| results::score(judged.score)),
+        tests_passed: judged.map(|judged| judged.passed),
+        tests_total: judged.map(|judged| judged.total),
+        verdict: result.map(|result| verdict(result.verdict)),
     }
 }
 
@@ -130,157 +287,5 @@ pub fn example_in_list() -> Job {
         verdict: Some(words::Verdict::Accepted),
         wall_ms: Some(17),
         ..Job::default()
-    }
-}
-
-/// Returns the whole job with the default parts and encoding.
-pub fn details(details: &Details) -> Job {
-    details_as(details, &ViewOptions::default())
-}
-
-/// Returns the whole job with the requested parts and encoding.
-pub fn details_as(details: &Details, show: &ViewOptions) -> Job {
-    let Details {
-        job,
-        output,
-        waits,
-        awaited: _,
-        callback,
-        submitted,
-    } = details;
-    let (stderr, stderr_base64) = show.encoding.output(&output.stderr);
-    let (stdout, stdout_base64) = show.encoding.output(&output.stdout);
-    let compile = output.compile.as_ref();
-    // A run of a session has no other outputs than the session's state.
-    let files = if job.run.is_some() {
-        &[][..]
-    } else {
-        &output.files
-    };
-    let groups = match &job.outcome {
-        Some(outcome) if !has_score(outcome.verdict) => Vec::new(),
-        _ => results::groups(&output.groups),
-    };
-    let waiting = waiting(details);
-
-    let mut shown = Job {
-        callback: callback.as_ref().map(delivery::show),
-        compile: Some(compile.map(|compile| compile_step(compile, show.encoding))),
-        compile_args: submitted.compile_args.clone(),
-        connections: output.network.iter().map(results::connections).collect(),
-        files: Some(results::files(files, show)),
-        framework: output.framework.as_deref().map(str::to_owned),
-        groups,
-        notices: details.notices().iter().map(notice).collect(),
-        queue_position: waits.as_ref().map(|waits| waits.position),
-        stderr,
-        stderr_base64,
-        stdout,
-        stdout_base64,
-        tests: Some(results::tests(
-            &output.tests,
-            &output.groups,
-            &submitted.not_run,
-            show,
-        )),
-        timings: Some(timings(job, output)),
-        truncated: Some(Truncated {
-            stderr: output.stderr_truncated,
-            stdout: output.stdout_truncated,
-        }),
-        wait_estimate_ms: waits.as_ref().map(|waits| waits.estimate.map(whole_ms)),
-        waiting_for: waiting.as_ref().map(|waiting| waiting.text.clone()),
-        waiting,
-        ..summary(job)
-    };
-    results::add_program(&mut shown, show);
-    shown
-}
-
-/// Returns what a run has learned of its session's restore.
-pub fn restored(restored: quorun_sessions::Restored) -> Restored {
-    Restored {
-        from_run: restored.from_run,
-        files: restored.files,
-        state: match restored.state {
-            quorun_sessions::Completeness::Full => RestoredState::Full,
-            quorun_sessions::Completeness::Partial => RestoredState::Partial,
-        },
-        lost: restored.lost,
-        changed: restored.changed,
-        processes: restored.processes,
-    }
-}
-
-/// Returns the time spent in each phase of a job; null if unknown.
-fn timings(job: &ledger::Job, output: &Output) -> Timings {
-    // Time until the last attempt was assigned. A job that was never assigned queued until its end.
-    let began = job.started_ms.or(job.finished_ms);
-    let compile_us = output.compile.as_ref().map(|compile| compile.wall_us);
-    let run_us = job.outcome.as_ref().map(|outcome| {
-        let cases = output.tests.iter().map(|test| test.outcome.wall_us);
-        cases.sum::<u64>().max(outcome.wall_us)
-    });
-    let attempt = output.attempt_us.map(us_to_ms);
-    let overhead_us = output.attempt_us.map(|attempt| {
-        let programs = compile_us.unwrap_or(0) + run_us.unwrap_or(0);
-        attempt.saturating_sub(programs)
-    });
-    // Leaders stamp both times; the worker measures the duration of the attempt.
-    let commit = match (job.started_ms, job.finished_ms, attempt) {
-        (Some(started), Some(finished), Some(attempt)) => {
-            Some(finished.saturating_sub(started).saturating_sub(attempt))
-        }
-        _ => None,
-    };
-    Timings {
-        attempt_ms: attempt,
-        commit_ms: commit,
-        compile_ms: compile_us.map(us_to_ms),
-        overhead_ms: overhead_us.map(us_to_ms),
-        queued_ms: began.map(|began| began.saturating_sub(job.submitted_ms)),
-        run_ms: run_us.filter(|_| attempt.is_some()).map(us_to_ms),
-        // A run of a session may begin before its submission.
-        total_ms: job.finished_ms.map(|end| {
-            end.saturating_sub(job.submitted_ms)
-                .max(attempt.unwrap_or(0))
-        }),
-    }
-}
-
-fn compile_step(compile: &Compile, encoding: Encoding) -> Compilation {
-    let (stderr, stderr_base64) = encoding.output(&compile.stderr);
-    let (stdout, stdout_base64) = encoding.output(&compile.stdout);
-    Compilation {
-        cached: compile.cached,
-        cpu_ms: us_to_ms(compile.cpu_us),
-        exit_code: compile.exit_code,
-        memory_kb: compile.memory_kb,
-        signal: compile.signal,
-        stderr,
-        stderr_base64,
-        stdout,
-        stdout_base64,
-        truncated: compile.truncated,
-        wall_ms: us_to_ms(compile.wall_us),
-    }
-}
-
-/// Returns the compared part of a job's result.
-pub fn judgement(
-    job: quorun_ledger::JobId,
-    result: Option<&quorun_ledger::rejudging::Judgement>,
-) -> quorun_api::rejudging::Judgement {
-    let judged = result.and_then(|result| result.judged);
-    let scored = result.and_then(|result| results::scored(result.verdict, result.judged));
-    let earned = scored.and_then(|judged| judged.earned);
-    quorun_api::rejudging::Judgement {
-        id: id(job),
-        max_points: earned.map(|earned| earned.most.get()),
-        points: earned.map(|earned| earned.points.get()),
-        score: scored.map(|judged| results::score(judged.score)),
-        tests_passed: judged.map(|judged| judged.passed),
-        tests_total: judged.map(|judged| judged.total),
-        verdict: result.map(|result| verdict(result.verdict)),
     }
 }
