@@ -5,6 +5,7 @@ mod cli;
 mod cli_ends;
 mod cli_files;
 mod cli_input;
+mod cli_notices;
 mod cli_session;
 mod live;
 

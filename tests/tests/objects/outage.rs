@@ -13,7 +13,9 @@ async fn waits(client: &Client, id: &str, state: &str) {
         let job = client.job(id).await;
         assert_ne!(job["state"], "finished", "{job}");
         let reason = job["waiting_for"].as_str().unwrap_or_default();
-        let waits = job["state"] == state && reason.starts_with("the file storage: ");
+        let waits = job["state"] == state
+            && reason.starts_with("the file storage: ")
+            && job["waiting"]["kind"] == "file_storage";
         waits.then_some(()).ok_or(job)
     })
     .await;

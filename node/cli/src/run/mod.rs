@@ -342,25 +342,35 @@ async fn run_job(
     unfinished.ids().push(id.clone());
     let silent = args.target.json;
     let goes = async {
-        match stdin {
+        let (body, signal) = match stdin {
             Some(stdin) => {
                 let options = AttachOptions {
                     stdin,
                     streamed,
                     silent,
                 };
-                attach_to_job(client, &id, options, args.output.is_some()).await
+                let job = attach::attach(client, &id, options).await?;
+                if !silent && args.output.is_none() {
+                    return Ok((job, None));
+                }
+                // The job at the end of an attachment lacks its output.
+                let path = format!("/v1/jobs/{id}");
+                (client.ask(Method::GET, &path, None).await?, None)
             }
-            None => watch(client, &id, silent).await,
+            None => watch(client, &id, silent).await?,
+        };
+        let job: Job = client::parse(&body)?;
+        if silent {
+            out::write(format!("{body:#}\n").as_bytes())?;
         }
+        anyhow::Ok((job, signal))
     };
-    let (body, signal) = tokio::select! {
+    let (job, signal) = tokio::select! {
         ended = goes => ended?,
         never = unfinished.explain_wait(client), if !silent => match never {},
     };
-    let job: Job = client::parse(&body)?;
     if silent {
-        out::write(format!("{body:#}\n").as_bytes())?;
+        // The JSON has everything.
     } else if streamed || args.interactive {
         eprint!("{}", outcome::words(&job));
     } else {
@@ -455,23 +465,6 @@ fn finish(args: &RunArgs, request: &Value, judging: &Value, job: &Job) -> anyhow
         );
     }
     Ok(())
-}
-
-/// Connects stdin to a job until the job ends. Returns the job, with its output only if `whole` is
-/// true or the conversation is silent.
-async fn attach_to_job(
-    client: &Client,
-    id: &str,
-    options: AttachOptions,
-    whole: bool,
-) -> anyhow::Result<(Value, Option<i32>)> {
-    let whole = whole || options.silent;
-    let job = attach::attach(client, id, options).await?;
-    if !whole {
-        return Ok((json!(job), None));
-    }
-    let path = format!("/v1/jobs/{id}");
-    Ok((client.ask(Method::GET, &path, None).await?, None))
 }
 
 /// Runs the program now and after every change of a file, until it is interrupted.
