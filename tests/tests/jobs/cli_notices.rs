@@ -48,6 +48,7 @@ async fn serve_job(job: Value) -> String {
             get(([("content-type", "text/event-stream")], events)),
         )
         .route("/v1/jobs/{id}/attach", get(attach))
+        .route("/v1/languages", get(Json(json!({ "languages": [] }))))
         .fallback(Json(job));
 
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");

@@ -231,7 +231,7 @@ async fn typescript_example_compiles_and_runs() {
 }
 
 /// Returns programs of all kinds, so that their answers cover every member of the schema.
-fn programs() -> Vec<Value> {
+fn programs(callback: &str) -> Vec<Value> {
     vec![
         json!({
             "language": "bash", "source": "echo ok 1",
@@ -241,7 +241,7 @@ fn programs() -> Vec<Value> {
             },
         }),
         json!({ "language": "bash", "source": "echo out; echo err >&2; printf '\\377'", "labels": ["a"],
-            "callback": { "url": "https://example.com/hook" } }),
+            "callback": { "url": callback } }),
         json!({ "language": "bash", "source": "kill -9 $$", "priority": "high", "isolation_key": "k", "end_user": "ada" }),
         json!({ "language": "bash", "source": "echo 1,2 > a.csv; printf '\\0\\377' > b.bin",
             "outputs": ["a.csv", "b.bin", "none"] }),
@@ -262,10 +262,31 @@ fn programs() -> Vec<Value> {
     ]
 }
 
+/// Fills the quota of files with checkpoints, and returns the job of a run that displaces one.
+async fn job_with_notice(client: &Client) -> Value {
+    let session = client
+        .post_json("/v1/sessions", &json!({}))
+        .await
+        .expect(201);
+    let runs = format!(
+        "/v1/sessions/{}/runs",
+        session["id"].as_str().expect("an id")
+    );
+    let rewrite = json!({ "command": "head -c 400000 /dev/urandom > f" });
+    let mut run = Value::Null;
+    for _ in 0..8 {
+        run = client.post_json(&runs, &rewrite).await.expect(200);
+    }
+    client.job(run["id"].as_str().expect("an id")).await
+}
+
 #[test]
 async fn job_answers_match_openapi_schema() {
     let python = Python::find();
     let plan = Plan::new(Executor::Process).nodes(1);
+    let plan = plan
+        .arg("--files-per-owner-mb=2")
+        .arg("--callback-allow-private");
     let cluster = Cluster::start(plan).await;
     let client = cluster.any();
     let mut answers = Vec::new();
@@ -282,7 +303,7 @@ async fn job_answers_match_openapi_schema() {
     let job = client.get(&format!("/v1/jobs/{id}")).await.expect(200);
     assert!(job["waiting_for"].is_string(), "{job}");
     answers.push(("Job", job));
-    for job in programs() {
+    for job in programs(&format!("{}/no-hook", client.url())) {
         let id = client.submit(&job).await;
         client.finished(&id).await;
         for query in [
@@ -312,6 +333,7 @@ async fn job_answers_match_openapi_schema() {
         }
     }
     answers.extend(rejudged(client).await);
+    answers.push(("Job", job_with_notice(client).await));
     for (schema, path) in [
         ("JobList", "/v1/jobs"),
         ("LanguageList", "/v1/languages"),
