@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorun_consensus::{ClusterId, Handle, Member, Notice};
+use quorun_consensus::{ClusterId, Handle, LedgerChange, Member};
 use quorun_engine::admission::disk_space;
 use quorun_engine::cluster::liveness::Liveness;
 use quorun_engine::cluster::membership::{self, Membership};
@@ -331,12 +331,12 @@ async fn watch_readiness(node: Rc<Node>, membership: Membership) {
 /// Records the events of the ledger on their way to the dispatcher.
 async fn dispatch(
     node: Rc<Node>,
-    mut notices: mpsc::UnboundedReceiver<Notice>,
+    mut notices: mpsc::UnboundedReceiver<LedgerChange>,
     dispatcher: Dispatcher,
     history: Shared,
 ) {
     while let Some(mut notice) = notices.recv().await {
-        if let Notice::Events(events, _) = &mut notice {
+        if let LedgerChange::Events(events, _) = &mut notice {
             events.retain(|event| observe(&node, &dispatcher.consensus, &history, event));
         }
         if let Err(error) = dispatcher.notice(notice).await

@@ -16,7 +16,7 @@ use crate::metrics::Metrics;
 use crate::network::Peers;
 use crate::options::Options;
 use crate::startup_check::{Formation, PeerProgress};
-use crate::state_machine::Notice;
+use crate::state_machine::LedgerChange;
 use crate::status::Status;
 use crate::{proposer, read};
 
@@ -27,7 +27,7 @@ pub(crate) fn start(
     peers: Arc<Peers>,
     shutdown: watch::Sender<bool>,
     ended: watch::Receiver<()>,
-) -> (Handle, mpsc::UnboundedReceiver<Notice>) {
+) -> (Handle, mpsc::UnboundedReceiver<LedgerChange>) {
     let (id, time_limit) = (options.id, 2 * options.election_max);
     let appends = Arc::new(Histogram::of_times());
     let metrics = Arc::new(Metrics::new(appends, Arc::new(Clocks::new(id))));

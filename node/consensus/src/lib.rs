@@ -7,7 +7,7 @@
 //! which packs the waiting commands into a [`Batch`](quorun_ledger::Batch), one entry of the log.
 //! Raft replicates the entry. It is committed once a majority has it on disk (`log_storage`), and
 //! every node then applies it to its ledger (`state_machine`). The reply comes from the leader's
-//! ledger. Every node receives the events as [`Notice`]s.
+//! ledger. Every node receives the events as [`LedgerChange`]s.
 //!
 //! # Reads
 //!
@@ -114,5 +114,5 @@ pub use peer_access::{PeerAccess, Secrets};
 pub use peer_tls::{NAME as PEER_CERTIFICATE_NAME, PeerCertificates, PeerTls};
 // Types of the stores that are part of this crate's interface.
 pub use quorun_storage::{Backup, ClusterId, Member, oldest_ledger_read};
-pub use state_machine::Notice;
+pub use state_machine::LedgerChange;
 pub use status::Status;

@@ -29,7 +29,7 @@ use crate::repair::{Repairer, open_stores};
 use crate::service::Service;
 use crate::snapshot_policy::SnapshotTransfers;
 use crate::startup_check::{Formation, PeerProgress, StartupCheck};
-use crate::state_machine::{Notice, Raft, StateMachine};
+use crate::state_machine::{LedgerChange, Raft, StateMachine};
 use crate::status::{Progress, Status};
 use crate::{executor_start, proposer, read, snapshot_policy, status};
 
@@ -73,7 +73,7 @@ pub async fn start(
 }
 
 /// Handle of a running node and the channel with its notices, or the reason why it did not start.
-pub type Started = Result<(Handle, mpsc::UnboundedReceiver<Notice>), Error>;
+pub type Started = Result<(Handle, mpsc::UnboundedReceiver<LedgerChange>), Error>;
 
 /// Creates the additional services on the peer port.
 type Services = Box<dyn FnOnce(&Handle) -> Routes + Send>;
@@ -187,7 +187,7 @@ async fn launch<I, IO>(
     eligible: watch::Receiver<BTreeSet<NodeId>>,
     runtime: tokio::runtime::Handle,
     ended: watch::Receiver<()>,
-) -> Result<(Running, Handle, mpsc::UnboundedReceiver<Notice>), Error>
+) -> Result<(Running, Handle, mpsc::UnboundedReceiver<LedgerChange>), Error>
 where
     I: Stream<Item = std::io::Result<IO>> + Send + 'static,
     IO: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
@@ -345,7 +345,7 @@ struct Opened {
     feeds: Arc<Feeds>,
     transfers: SnapshotTransfers,
     skipped: watch::Receiver<u64>,
-    notices: mpsc::UnboundedReceiver<Notice>,
+    notices: mpsc::UnboundedReceiver<LedgerChange>,
 }
 
 /// Opens the stores and builds Raft, which applies the entries that the ledger lacks.
@@ -412,7 +412,7 @@ async fn open(
     }
     if resumed {
         // The receiver still exists in this function.
-        let _ = notify.send(Notice::Resumed);
+        let _ = notify.send(LedgerChange::Resumed);
     }
 
     Ok(Opened {

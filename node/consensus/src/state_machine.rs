@@ -35,7 +35,7 @@ pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
 /// Change of the local ledger.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Notice {
+pub enum LedgerChange {
     /// Events in log order, and the moment since which the ledger shows them.
     Events(Vec<Event>, Instant),
     /// A snapshot replaced the ledger. Receivers must rebuild all state that they derived from it.
@@ -58,7 +58,7 @@ pub(crate) struct StateMachine {
     store: LedgerStore,
     /// Index after the last entry that the log has on disk.
     durable: watch::Receiver<u64>,
-    notices: mpsc::UnboundedSender<Notice>,
+    notices: mpsc::UnboundedSender<LedgerChange>,
     /// Receives the first failure. openraft itself may report only that its state machine is gone.
     failure: watch::Sender<Option<String>>,
     metrics: Arc<Metrics>,
@@ -72,7 +72,7 @@ impl StateMachine {
     pub(crate) fn new(
         store: LedgerStore,
         durable: watch::Receiver<u64>,
-        notices: mpsc::UnboundedSender<Notice>,
+        notices: mpsc::UnboundedSender<LedgerChange>,
     ) -> Self {
         Self {
             feeds: Arc::new(Feeds::new(store.clone())),
@@ -173,7 +173,7 @@ impl StateMachine {
             feeds.reset().map_err(io::Error::other)?;
             // There may be no receiver. The notice is sent here because consensus may be stopped as
             // soon as the ledger shows its new state.
-            let _ = notices.send(Notice::Reset);
+            let _ = notices.send(LedgerChange::Reset);
             metrics.follow(&store).map_err(io::Error::other)
         })
         .await?
@@ -238,7 +238,9 @@ impl StateMachine {
         }
         if !events.is_empty() {
             // There may be no receiver.
-            let _ = self.notices.send(Notice::Events(events, Instant::now()));
+            let _ = self
+                .notices
+                .send(LedgerChange::Events(events, Instant::now()));
         }
         Ok(())
     }
@@ -415,7 +417,7 @@ mod tests {
         let mut machine = applying.await.unwrap();
         assert_eq!(machine.applied_state().await.unwrap().0, Some(id(1)));
         let notice = notices.try_recv().unwrap();
-        assert!(matches!(notice, Notice::Events(events, _) if events.len() == 2));
+        assert!(matches!(notice, LedgerChange::Events(events, _) if events.len() == 2));
 
         let snapshot = machine.get_current_snapshot().await.unwrap();
         assert!(snapshot.is_none(), "nothing is in an SSTable yet");
@@ -423,7 +425,7 @@ mod tests {
         let Snapshot { meta, snapshot } = builder.build_snapshot().await.unwrap();
         assert_eq!(meta.last_log_id, Some(id(1)));
         machine.install_snapshot(&meta, snapshot).await.unwrap();
-        assert_eq!(notices.try_recv(), Ok(Notice::Reset));
+        assert_eq!(notices.try_recv(), Ok(LedgerChange::Reset));
         store.close();
         store.view().counters().unwrap_err();
     }

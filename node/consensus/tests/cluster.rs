@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorun_consensus::{Error, Notice, ProposeError, ReadError, Secrets};
+use quorun_consensus::{Error, LedgerChange, ProposeError, ReadError, Secrets};
 use quorun_ledger::{Command, Event, JobState, RULES, RULES_HEALTH, Reply};
 use quorun_proto::v1;
 use quorun_storage::Error as StorageError;
@@ -233,7 +233,7 @@ async fn snapshot_catches_up_distant_follower() {
     let node = cluster.nodes.get_mut(&away).unwrap();
     let mut resets = 0;
     while let Ok(notice) = node.notices.try_recv() {
-        resets += usize::from(notice == Notice::Reset);
+        resets += usize::from(notice == LedgerChange::Reset);
     }
     assert!(resets > 0, "the log alone has brought it up");
 
@@ -338,7 +338,7 @@ async fn one_slow_snapshot_suffices_under_load() {
             let last = cluster.nodes[&leader].status().last_log_index;
             let node = cluster.nodes.get_mut(&AWAY).unwrap();
             while let Ok(notice) = node.notices.try_recv() {
-                if notice == Notice::Reset {
+                if notice == LedgerChange::Reset {
                     snapshots += 1;
                     target = Some(last);
                 }
@@ -376,7 +376,7 @@ async fn events_until(node: &mut Node, last: u64) -> Vec<Event> {
     let finished = Event::Finished { job: job(last) };
     while events.last() != Some(&finished) {
         match timeout(TIMEOUT, node.notices.recv()).await {
-            Ok(Some(Notice::Events(more, _))) => {
+            Ok(Some(LedgerChange::Events(more, _))) => {
                 // The ledger must already show what an event reports.
                 for event in &more {
                     if let Event::Finished { job } = event {
@@ -427,7 +427,7 @@ async fn eligible_nodes_get_jobs_and_all_nodes_events() {
     let mut seen = Vec::new();
     while !seen.contains(&assigned) {
         match timeout(TIMEOUT, node.notices.recv()).await {
-            Ok(Some(Notice::Events(more, _))) => seen.extend(more),
+            Ok(Some(LedgerChange::Events(more, _))) => seen.extend(more),
             other => panic!("{other:?} behind {seen:?}"),
         }
     }

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use quorun_consensus::{Handle, Member, Notice, Options};
+use quorun_consensus::{Handle, LedgerChange, Member, Options};
 use tokio::sync::watch;
 use tonic::service::Routes;
 
@@ -34,7 +34,7 @@ async fn start(data_dir: &Path) -> (Handle, bool) {
     let (_, eligible) = watch::channel(BTreeSet::new());
     let started = quorun_consensus::start(options, listener, |_| Routes::default(), eligible).await;
     let (handle, mut notices) = started.unwrap();
-    let resumed = notices.try_recv() == Ok(Notice::Resumed);
+    let resumed = notices.try_recv() == Ok(LedgerChange::Resumed);
     handle.bootstrap().await.unwrap();
     (handle, resumed)
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use futures::future::BoxFuture;
-use quorun_consensus::{Handle, Notice};
+use quorun_consensus::{Handle, LedgerChange};
 use quorun_ledger::Event;
 use tokio::sync::{Notify, mpsc};
 use tracing::{debug, info, warn};
@@ -45,7 +45,7 @@ pub struct Dispatcher {
 
 impl Dispatcher {
     /// Runs until the consensus ends.
-    pub fn run(self, mut notices: mpsc::UnboundedReceiver<Notice>) -> BoxFuture<'static, ()> {
+    pub fn run(self, mut notices: mpsc::UnboundedReceiver<LedgerChange>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             while let Some(notice) = notices.recv().await {
                 if let Err(error) = self.notice(notice).await {
@@ -56,9 +56,9 @@ impl Dispatcher {
     }
 
     /// Passes one notice on.
-    pub async fn notice(&self, notice: Notice) -> Result<(), ReadFailed> {
+    pub async fn notice(&self, notice: LedgerChange) -> Result<(), ReadFailed> {
         match notice {
-            Notice::Events(events, at) => {
+            LedgerChange::Events(events, at) => {
                 let mut result = Ok(());
                 for event in events {
                     self.count(&event, at);
@@ -66,15 +66,15 @@ impl Dispatcher {
                 }
                 result
             }
-            Notice::Nodes => {
+            LedgerChange::Nodes => {
                 let known = self.membership.all_changed().await;
                 known.and(self.registry.changed(&self.consensus).await)
             }
-            Notice::Watching(jobs) => {
+            LedgerChange::Watching(jobs) => {
                 jobs.into_iter().for_each(|job| self.watchers.missed(job));
                 Ok(())
             }
-            Notice::Omitted(omitted) => {
+            LedgerChange::Omitted(omitted) => {
                 let (throughput, now) = (&self.throughput, Instant::now());
                 throughput.count(Counted::Started, omitted.assigned, now);
                 throughput.count(Counted::Finished, omitted.finished, now);
@@ -83,11 +83,11 @@ impl Dispatcher {
                 self.metrics.finished(omitted.finished);
                 Ok(())
             }
-            Notice::Reset => {
+            LedgerChange::Reset => {
                 info!("the ledger was replaced by a snapshot");
                 self.all_changed().await
             }
-            Notice::Resumed => self.all_changed().await,
+            LedgerChange::Resumed => self.all_changed().await,
         }
     }
 

@@ -403,7 +403,11 @@ impl Manifest {
     /// Returns the rules that must have begun before a problem with this manifest is stored.
     #[must_use]
     pub fn needed_rules(&self) -> u32 {
-        newest(self.included.values().map(Gated::rules)).max(self.judging.needed_rules())
+        let files = self
+            .included
+            .values()
+            .chain([&self.starter, &self.pictures]);
+        newest(files.map(Gated::rules)).max(self.judging.needed_rules())
     }
 }
 

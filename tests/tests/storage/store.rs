@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
-use quorun_consensus::{ClusterId, Handle, Member, Notice, Options, ProposeError};
+use quorun_consensus::{ClusterId, Handle, LedgerChange, Member, Options, ProposeError};
 use quorun_ledger as ledger;
 use quorun_ledger::{JobId, JobSpec, Limits, SourceFile};
 use quorun_tests::{LONG, Shim};
@@ -132,7 +132,7 @@ async fn follow(dir: &Path) {
     handle.shutdown().await;
     // Notices of applied entries arrive a little later, and end when consensus stops.
     while let Ok(Some(notice)) = timeout(SOON, notices.recv()).await {
-        if notice == Notice::Reset {
+        if notice == LedgerChange::Reset {
             say("reset");
         }
     }

@@ -16,7 +16,6 @@ use serde_json::{Map, Value, json};
 use tokio::sync::OnceCell;
 
 use super::{RunArgs, file_name, input, outputs};
-use crate::system;
 use crate::uploads::{LARGE, Uploads};
 
 /// Name of a program on stdin in error messages. A submission needs a file name for anything but
@@ -148,7 +147,6 @@ pub async fn request(
             Ok(file(&name_of(path)?, content, text.as_deref()))
         });
         request["files"] = files.collect::<anyhow::Result<Vec<_>>>()?.into();
-        mark_executables(&mut request["files"], args);
     }
     if let Some(path) = args.stdin.as_ref().filter(|path| !input::is_stdin(path)) {
         match uploads.large_file(path).await? {
@@ -166,20 +164,6 @@ pub async fn request(
         request[name] = value.clone();
     }
     Ok(request)
-}
-
-/// Marks the files that the command line names beside the program's own, if they are executable here.
-fn mark_executables(files: &mut Value, args: &RunArgs) {
-    for path in args.files.iter().skip(1) {
-        let mode = path.metadata().and_then(|found| system::mode(path, &found));
-        let mut files = files.as_array_mut().into_iter().flatten();
-        if mode.is_ok_and(|mode| mode & 0o100 != 0)
-            && let Ok(name) = name_of(path)
-            && let Some(file) = files.find(|file| file["name"] == name)
-        {
-            file["executable"] = true.into();
-        }
-    }
 }
 
 /// Rejects sources in Go that are a library or its tests. The compiler would make no program of them.

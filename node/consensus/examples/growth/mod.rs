@@ -11,7 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use quorun_consensus::{ClusterId, Handle, Member, Notice, Options, ProposeError, start};
+use quorun_consensus::{ClusterId, Handle, LedgerChange, Member, Options, ProposeError, start};
 use quorun_ledger::{
     Command, Content, JobId, JobResult, JobSpec, Limits, NodeId, Outcome, Output, Reply,
     SourceFile, Verdict,
@@ -114,7 +114,7 @@ pub async fn node(
     ports: &[(NodeId, u16)],
     data_dir: PathBuf,
     snapshot_after: u64,
-) -> (Handle, mpsc::UnboundedReceiver<Notice>) {
+) -> (Handle, mpsc::UnboundedReceiver<LedgerChange>) {
     let own = ports.iter().find(|(node, _)| *node == id).expect("a port");
     let members: BTreeMap<_, _> = ports
         .iter()
@@ -340,7 +340,7 @@ pub struct Pauses(Arc<Mutex<Vec<Instant>>>);
 
 impl Pauses {
     /// Records the notices of a node, on a separate thread.
-    pub fn listen(mut notices: mpsc::UnboundedReceiver<Notice>) -> Self {
+    pub fn listen(mut notices: mpsc::UnboundedReceiver<LedgerChange>) -> Self {
         let pauses = Self::default();
         let applied = pauses.0.clone();
         thread::spawn(move || {

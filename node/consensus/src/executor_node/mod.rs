@@ -6,7 +6,7 @@
 //! following invariants:
 //!
 //! - No read shows an older ledger than an earlier read or event did, whichever member answers it.
-//! - Events that may have been missed between two feeds are followed by [`Notice::Resumed`].
+//! - Events that may have been missed between two feeds are followed by [`LedgerChange::Resumed`].
 //! - The node leaves an upstream that has not kept up with the leader for [`TIMEOUT`].
 //! - It returns to the member that its id names once that one answers.
 
@@ -30,7 +30,7 @@ pub use self::records::Records;
 use crate::feeds::{self, TICK};
 use crate::metrics::Metrics;
 use crate::network::{ConsensusClient, Peers};
-use crate::state_machine::Notice;
+use crate::state_machine::LedgerChange;
 use crate::status::Status;
 
 /// Time in which an upstream must show what the leader has applied.
@@ -50,7 +50,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub struct Subscriptions(mpsc::UnboundedSender<(JobId, bool)>);
 
 impl Subscriptions {
-    /// Begins or ends the events of a job. [`Notice::Watching`] confirms the beginning.
+    /// Begins or ends the events of a job. [`LedgerChange::Watching`] confirms the beginning.
     pub fn set(&self, job: JobId, is_watched: bool) {
         // Consensus may have ended.
         let _ = self.0.send((job, is_watched));
@@ -91,7 +91,7 @@ pub(crate) struct Dependencies {
     pub(crate) metrics: Arc<Metrics>,
     /// Initially it has the members that are asked first.
     pub(crate) status: watch::Sender<Status>,
-    pub(crate) notices: mpsc::UnboundedSender<Notice>,
+    pub(crate) notices: mpsc::UnboundedSender<LedgerChange>,
 }
 
 /// Creates the connection and the future that drives it.
@@ -230,7 +230,7 @@ impl Follower {
                     if is_first {
                         tracing::info!(upstream = node, "following the ledger");
                         self.upstream.client.send_replace(Some(client.clone()));
-                        self.notify(Notice::Resumed);
+                        self.notify(LedgerChange::Resumed);
                     }
                 }
                 Ok(()) = leader_index.changed() => {
@@ -285,21 +285,23 @@ impl Follower {
         if !news.events.is_empty() {
             let events = news.events.iter().map(|event| Event::from_record(event));
             let events = events.collect::<Result<_, _>>()?;
-            self.notify(Notice::Events(events, std::time::Instant::now()));
+            self.notify(LedgerChange::Events(events, std::time::Instant::now()));
         }
         if !news.watching.is_empty() {
-            self.notify(Notice::Watching(feeds::jobs(&news.watching).collect()));
+            self.notify(LedgerChange::Watching(
+                feeds::jobs(&news.watching).collect(),
+            ));
         }
         if let Some(omitted) = news.omitted {
-            self.notify(Notice::Omitted(omitted));
+            self.notify(LedgerChange::Omitted(omitted));
         }
         if news.nodes_changed {
-            self.notify(Notice::Nodes);
+            self.notify(LedgerChange::Nodes);
         }
         Ok(())
     }
 
-    fn notify(&self, notice: Notice) {
+    fn notify(&self, notice: LedgerChange) {
         // There may be no receiver.
         let _ = self.parts.notices.send(notice);
     }

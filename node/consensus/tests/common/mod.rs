@@ -10,7 +10,9 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorun_consensus::{ClusterId, Error, Handle, Member, Notice, Options, PeerAccess, Status};
+use quorun_consensus::{
+    ClusterId, Error, Handle, LedgerChange, Member, Options, PeerAccess, Status,
+};
 use quorun_ledger::{
     Command, Completion, JobId, JobResult, JobSpec, Limits, NodeId, Outcome, Output, Reply,
     SourceFile, StateHash, Verdict,
@@ -104,7 +106,7 @@ pub const COMMITTED: Reply = Reply::Completed(Completion::Committed);
 pub struct Node {
     pub id: NodeId,
     pub handle: Handle,
-    pub notices: mpsc::UnboundedReceiver<Notice>,
+    pub notices: mpsc::UnboundedReceiver<LedgerChange>,
     pub eligible: watch::Sender<BTreeSet<NodeId>>,
 }
 

@@ -1,4 +1,4 @@
-//! The three paths of an attempt: a batch job, an interactive job, and a run of a session.
+//! The three paths of an attempt: an unattended job, an interactive job, and a run of a session.
 //!
 //! Each finds its image, prepares a task and hands it to the [`JobExecutor`](super::JobExecutor). A
 //! step that ends the attempt without the executor's result returns the [`Report`] as its error.
@@ -7,30 +7,30 @@ use quorun_executor::{JobStreams, Work};
 use quorun_ledger::{JobResult, JobSpec, Node, Outcome, Party, Verdict};
 
 use super::image::ImageSearch;
-use super::preparation::{CompleteJob, language_needs};
+use super::preparation::{ResolvedJob, language_needs};
 use super::{Assignment, Inner, Report};
 use crate::ledger;
 
 impl Inner {
-    /// Completes a submission, and executes it on the path of its kind.
+    /// Resolves a submission, and executes it on the path of its kind.
     pub(super) async fn execute_spec(
         &self,
         assignment: &Assignment,
         mut spec: JobSpec,
     ) -> Result<JobResult, Report> {
         self.check_room_for_outputs(&spec)?;
-        self.complete_spec(&mut spec, &assignment.cancel).await?;
+        self.resolve_spec(&mut spec, &assignment.cancel).await?;
         let language = self.find_language(&spec)?;
 
         let work = Work::of(&spec);
-        let job = CompleteJob {
+        let job = ResolvedJob {
             work,
             spec,
             language,
         };
         match work {
             Work::Plain | Work::Cases(_) | Work::UnitTests => {
-                self.execute_batch_job(assignment, job).await
+                self.execute_unattended_job(assignment, job).await
             }
             Work::Interactive => Box::pin(self.execute_interactive_job(assignment, job)).await,
             Work::SessionRun => Box::pin(self.execute_session_run(assignment, job)).await,
@@ -38,10 +38,10 @@ impl Inner {
     }
 
     /// Executes a job whose input is all in its submission.
-    async fn execute_batch_job(
+    async fn execute_unattended_job(
         &self,
         assignment: &Assignment,
-        mut job: CompleteJob,
+        mut job: ResolvedJob,
     ) -> Result<JobResult, Report> {
         let needs = language_needs(&job.spec);
         let mut search = ImageSearch::new(self, assignment);
@@ -67,7 +67,7 @@ impl Inner {
     async fn execute_interactive_job(
         &self,
         assignment: &Assignment,
-        mut job: CompleteJob,
+        mut job: ResolvedJob,
     ) -> Result<JobResult, Report> {
         let Assignment {
             attempt,
@@ -107,7 +107,7 @@ impl Inner {
     async fn execute_session_run(
         &self,
         assignment: &Assignment,
-        mut job: CompleteJob,
+        mut job: ResolvedJob,
     ) -> Result<JobResult, Report> {
         // Any run can be interrupted, so its input stays open without a client.
         let (_input, interaction) = self.inputs.open(assignment.attempt, job.spec.terminal);

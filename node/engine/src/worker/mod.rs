@@ -4,7 +4,7 @@
 //! `handle_assignment` takes an attempt through these modules:
 //!
 //! 1. `supervision` guards the next two against hangs and panics.
-//! 2. `execution` takes the path of a batch job, an interactive job or a run of a session.
+//! 2. `execution` takes the path of an unattended job, an interactive job or a run of a session.
 //! 3. `preparation` makes the task that each path hands to the [`JobExecutor`].
 //! 4. `reporting` commits the result, or gives the attempt back.
 //!
@@ -159,7 +159,8 @@ struct Inner {
 enum Report {
     /// The job ends with this result.
     Result(Box<JobResult>),
-    /// This node cannot execute the job now. The text is the reason.
+    /// This node cannot execute the job now. The text is the reason. If no program has begun,
+    /// `supervision` turns this into `Decline`.
     Release(String),
     /// The same, for an attempt that has not begun, and so does not count as one of the job's.
     Decline(String),

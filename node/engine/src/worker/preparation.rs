@@ -14,7 +14,7 @@ use crate::files;
 use crate::submission::{ContainerNeed, released};
 
 /// A submission that has the tests of its problem, so that its kind is known.
-pub(super) struct CompleteJob {
+pub(super) struct ResolvedJob {
     pub work: Work,
     pub spec: JobSpec,
     pub language: Language,
@@ -28,7 +28,7 @@ pub(super) fn language_needs(spec: &JobSpec) -> String {
 
 impl Inner {
     /// Adds to a submission what is stored outside the ledger.
-    pub(super) async fn complete_spec(
+    pub(super) async fn resolve_spec(
         &self,
         spec: &mut JobSpec,
         cancel: &CancellationToken,
@@ -62,10 +62,10 @@ impl Inner {
     pub(super) async fn prepare_task(
         &self,
         assignment: &Assignment,
-        job: CompleteJob,
+        job: ResolvedJob,
         search: &mut ImageSearch<'_>,
     ) -> Result<Task, Report> {
-        let CompleteJob {
+        let ResolvedJob {
             work,
             mut spec,
             language,

@@ -1,4 +1,4 @@
-//! The belongings of an attempt, which all floors use: its deadline, its CPU time, its stored files,
+//! The belongings of an attempt, which all other modules use: its deadline, its CPU time, its stored files,
 //! its input and its output.
 
 pub mod cpu_meter;

@@ -1,8 +1,8 @@
-//! First floor: the back ends, which create and remove sandboxes.
+//! The back ends, which create and remove sandboxes.
 //!
 //! A sandbox is a container ([`docker`]) or a child process ([`process`]) in which the [`warden`]
 //! waits for programs. Every [`Backend`] returns it as a link to that warden ([`warden_client`]), so
-//! the floors above treat all sandboxes alike. This floor knows no jobs.
+//! other modules treat all sandboxes alike. Back ends know no jobs.
 
 mod backend;
 pub(crate) mod docker;

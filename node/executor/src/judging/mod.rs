@@ -1,4 +1,4 @@
-//! Fourth floor: how a program with tests gets its verdict. The two ways in are [`judge_test_cases`]
+//! Judging: how a program with tests gets its verdict. The two ways in are [`judge_test_cases`]
 //! and [`judge_unit_tests`].
 //!
 //! # What is judged

@@ -16,8 +16,8 @@ use crate::running::verdict::counted_wall_us;
 use crate::running::work::CaseKind;
 use crate::sandboxes::run_lock::{Access, RunLock};
 
-/// Number of second runs of a job, and of those among them that fail or are not alone. They hold up the
-/// node.
+/// Maximum number of second runs for each slot and try, and of those among them that fail or are not
+/// alone. They hold up the node.
 const MAX_SECOND_RUNS: u32 = 10;
 const MAX_IN_VAIN: u32 = 2;
 
@@ -79,8 +79,8 @@ impl Timing {
         params.has_further_runs = true;
     }
 
-    /// Waits until the next run may begin. A second run has the node to itself.
-    pub(crate) async fn lock_node(
+    /// Waits until the next run may begin. A second run waits a while to have the node to itself.
+    pub(crate) async fn wait_for_run_permit(
         &mut self,
         run_lock: &RunLock,
         cancel: &CancellationToken,

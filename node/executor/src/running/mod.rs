@@ -1,4 +1,4 @@
-//! Third floor: compiles and runs one program. This floor decides nothing about its answers.
+//! Compiles and runs one program. This module decides nothing about its answers.
 //!
 //! The [`runner`] leases a sandbox for a [`task`] and provides its [`program`], from the compiler cache
 //! ([`artefacts`]) if possible. Each run is one [`request`] to the warden, whose report becomes an

@@ -1,4 +1,4 @@
-//! Second floor: the node's supply of sandboxes.
+//! The node's supply of sandboxes.
 //!
 //! The [`pool`] creates them in advance, leases each to one job at a time, and discards those whose
 //! state is in doubt. [`health`] and its [`probe`] say whether sandboxes work on this node at all.

@@ -2,7 +2,7 @@
 //!
 //! To add a kind, add a variant and pass it to [`add_notice`](crate::Outcome::add_notice). The
 //! compiler then asks for its text, its rules and its form in the API. Clients show the text of any
-//! kind.
+//! kind. Only [`Notice::CheckpointsDropped`] is not stored, but derived when a job is read.
 
 use std::fmt;
 

@@ -2,8 +2,8 @@
 //!
 //! | the attempt | costs | placement then |
 //! | --- | --- | --- |
-//! | was on a node that drains, as in an orderly stop | nothing | is as before |
-//! | never began | nothing | avoids the node |
+//! | was on a node that drains, as in an orderly stop | nothing, unless the job may run only once | is as before |
+//! | was declined by its node before it began | nothing | avoids the node |
 //! | failed, or was lost with its node | one attempt | avoids the node |
 //!
 //! Nothing tells a job that kills its nodes from one that is unlucky. So a job is given up when it
@@ -52,7 +52,7 @@ pub(super) fn end<S: Store>(
     let is_exhausted = if tx.counters.rules >= RULES_ATTEMPTS {
         charge(tx, &mut job, node, ending)
     } else {
-        charge_as_released(tx.counters.rules, &mut job, node, ending)
+        charge_by_older_rules(tx.counters.rules, &mut job, node, ending)
     };
     // A node that is lost loses each of its runs anyway.
     let mut siblings = Vec::new();
@@ -62,7 +62,7 @@ pub(super) fn end<S: Store>(
 
     match ending {
         Ending::Declined => begin_again(tx, job, is_exhausted, why)?,
-        Ending::Released | Ending::Lost => repeat(tx, job, is_exhausted, why)?,
+        Ending::Released | Ending::Lost => requeue_or_give_up(tx, job, is_exhausted, why)?,
     }
 
     for mut sibling in siblings {
@@ -147,6 +147,7 @@ fn charge<S>(tx: &Transaction<S>, job: &mut Job, node: NodeId, ending: Ending) -
         // Its input cannot be replayed, or its client wants no repetition.
         _ if job.max_attempts <= 1 => true,
         _ if is_orderly => {
+            // Like a wait for the file storage, this is taken off the used attempts.
             job.deferrals += 1;
             false
         }
@@ -173,7 +174,7 @@ fn able_nodes<S>(tx: &Transaction<S>, job: &Job) -> impl Iterator<Item = NodeId>
 }
 
 /// Counterpart of [`charge`] for the entries that released versions have written.
-fn charge_as_released(rules: u32, job: &mut Job, node: NodeId, ending: Ending) -> bool {
+fn charge_by_older_rules(rules: u32, job: &mut Job, node: NodeId, ending: Ending) -> bool {
     if ending == Ending::Declined {
         job.declines += 1;
         let is_new_node = job.failed_on.insert(node);
@@ -191,7 +192,7 @@ fn charge_as_released(rules: u32, job: &mut Job, node: NodeId, ending: Ending) -
 }
 
 /// Queues a job whose attempt may have had an effect, unless it must not run again.
-pub(super) fn repeat<S: Store>(
+pub(super) fn requeue_or_give_up<S: Store>(
     tx: &mut Transaction<S>,
     job: Job,
     is_exhausted: bool,

@@ -46,7 +46,7 @@ pub(super) fn complete<S: Store>(
             jobs::finish(tx, job, result)?;
             Completion::Committed
         }
-        Some(job) if is_repeated(&job, attempt, node, &result) => Completion::Committed,
+        Some(job) if is_duplicate_report(&job, attempt, node, &result) => Completion::Committed,
         _ => fence_report(tx),
     };
 
@@ -107,7 +107,7 @@ fn is_current(job: &Job, attempt: u32, node: NodeId) -> bool {
 
 /// Returns whether the job has this result already. Causes are not compared, because the first report
 /// may have lost its cause to older rules.
-fn is_repeated(job: &Job, attempt: u32, node: NodeId, result: &JobResult) -> bool {
+fn is_duplicate_report(job: &Job, attempt: u32, node: NodeId, result: &JobResult) -> bool {
     let without_cause = |outcome: &Outcome| Outcome {
         recorded_cause: None,
         ..outcome.clone()

@@ -68,7 +68,7 @@ impl<S: Store> Transaction<S> {
             job.deferrals += 1;
         }
         let is_only_once = job.in_machine().is_some() && job.max_attempts == 1;
-        attempts::repeat(self, job, is_only_once, why)
+        attempts::requeue_or_give_up(self, job, is_only_once, why)
     }
 
     /// Extends the retention of finished jobs and of files that would expire before `until_ms` to

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::Context;
-use quorun_consensus::{Handle, Member, Notice};
+use quorun_consensus::{Handle, LedgerChange, Member};
 use quorun_engine::admission::disk_space::{self, DiskSpace};
 use quorun_engine::cluster::liveness::Liveness;
 use quorun_engine::compilations;
@@ -32,7 +32,7 @@ use crate::join;
 const START_GRACE: Duration = Duration::from_secs(10);
 
 /// Changes of the ledger, in order.
-pub type Notices = mpsc::UnboundedReceiver<Notice>;
+pub type Notices = mpsc::UnboundedReceiver<LedgerChange>;
 
 /// Parts that the engine's services are built on.
 pub struct Base {

@@ -33,7 +33,8 @@
 //! Several cases can share a run, which has the limits of a single one. If the run ends early, the next
 //! one begins with the first case that has no record. So only the first case of a run can be blamed for
 //! its end, and each run decides at least one case. After each case the harness prints a separator, by
-//! which the node divides the output.
+//! which the node divides the output. A run that fails after its last record loses that record, so that
+//! some case always bears the failure.
 
 pub(crate) mod bytecode;
 mod function;

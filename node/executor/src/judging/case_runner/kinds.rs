@@ -92,7 +92,7 @@ impl<'a> CaseRunner<'a> {
 
         let permit = self
             .timing
-            .lock_node(&self.runner.run_lock, self.cancel)
+            .wait_for_run_permit(&self.runner.run_lock, self.cancel)
             .await;
         let (transcript, mut dialogue) = interaction::run_dialogue(
             &mut self.program,
@@ -190,7 +190,7 @@ impl<'a> CaseRunner<'a> {
     ) -> Result<Transcript, Obstacle> {
         let _permit = self
             .timing
-            .lock_node(&self.runner.run_lock, self.cancel)
+            .wait_for_run_permit(&self.runner.run_lock, self.cancel)
             .await;
         let mut input = Input::none();
         let transcript = self
