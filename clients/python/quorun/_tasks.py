@@ -105,7 +105,8 @@ class TaskSession:
     async def _reject_losses(self, run: Run) -> None:
         if run.not_saved:
             raise JobError(f"the session's files were not saved: {run.not_saved}", run)
-        if has_not_started(run) and "the session is not ready" in (run.message or ""):
+        # Nodes of version 0.3.0 say it only in the message.
+        if run.not_ready or (has_not_started(run) and "the session is not ready" in (run.message or "")):
             raise JobError(str(run.message), run)
         # With `ready`, the task itself says what must be back, and the run has waited for it.
         if run.restored and run.restored.processes and not (await self.session.info()).ready:

@@ -240,6 +240,7 @@ class Run(Job):
     value: int | None = None
     error: CodeError | None
     restored: Restored | None
+    not_ready: bool = False
     not_saved: str | None = None
     notice: str | None = None
 

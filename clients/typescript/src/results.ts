@@ -198,6 +198,7 @@ export interface Run extends Job {
     changed: string[];
     processes: string[];
   } | null;
+  not_ready?: boolean;
   not_saved?: string;
   notice?: string;
 }

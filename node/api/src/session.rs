@@ -396,6 +396,9 @@ pub struct SessionRun {
     pub error: Option<CodeError>,
     #[serde(flatten)]
     pub job: Job,
+    /// True if the run did not begin, because the check `ready` of its session has failed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub not_ready: bool,
     /// Reason why the files or the variables after this run were not saved with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]

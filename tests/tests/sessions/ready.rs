@@ -65,6 +65,7 @@ async fn session_that_is_not_ready_can_be_repaired() {
     let copy = fork(client, &session).await;
     let failed = command(client, &copy, "touch ran").await;
     assert_eq!(failed["cause"]["reason"], "not_started", "{failed}");
+    assert_eq!(failed["not_ready"], true, "{failed}");
     let message = failed["message"].to_string();
     assert!(message.contains("within 1 s; it has not ended"), "{failed}");
     printed(client, &copy, "[ ! -e ran ]").await;

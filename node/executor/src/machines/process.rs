@@ -109,6 +109,7 @@ impl Clock {
     }
 
     /// Adds the time since the last call. Returns the wall-clock time that is left, or the outcome.
+    #[expect(clippy::result_large_err, reason = "called once for each measurement")]
     fn advance(&mut self, cpu_us: u64) -> Result<Duration, Outcome> {
         let part = usize::from(self.is_upkeep);
         let now = Instant::now();

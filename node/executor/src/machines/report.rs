@@ -21,6 +21,9 @@ pub struct RunReport {
     /// Set if the run began with a restore.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restored: Option<Restored>,
+    /// True if the run did not begin, because the servers of the session were not ready.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub not_ready: bool,
     /// Reason why its files or its variables are not saved.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub not_saved: Option<String>,

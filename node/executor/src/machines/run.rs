@@ -271,6 +271,7 @@ impl Run<'_> {
             NOT_READY_ADVICE
         };
         let message = format!("the session is not ready: {reason}{advice}");
+        self.report.not_ready = true;
         Ok(Some(self.refused(&message)))
     }
 

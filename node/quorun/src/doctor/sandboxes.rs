@@ -109,7 +109,7 @@ pub(super) async fn programs(report: &mut Report, config: &Config) -> anyhow::Re
         report.problem(
             "runtime",
             &reason,
-            if reason.contains("runtime") {
+            if config.settings.runtime.is_some() {
                 remedy
             } else {
                 ""

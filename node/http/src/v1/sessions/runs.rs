@@ -40,6 +40,7 @@ async fn render_run(
             value: error.value,
         }),
         job: render::job::details(details),
+        not_ready: report.not_ready,
         not_saved: report.not_saved,
         notice: details.history_notice().map(|notice| notice.to_string()),
         pid: report.pid,
