@@ -37,6 +37,7 @@ fn run(source: usize) -> Request {
             name: "main.py".to_owned(),
             content: vec![b'x'; source],
             rest: 0,
+            executable: false,
         }]),
         compile: None,
         hold: None,
