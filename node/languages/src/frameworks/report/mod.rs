@@ -15,13 +15,15 @@ const SKIPPED: &str = "skipped";
 /// A test of a report.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ReportedTest {
-    /// Its name, which can be empty.
+    /// Its name, which no other test of the report has. A repeated name gets ` (2)` and so on, and
+    /// a test without one has its number. It is empty only if the report does not show which test
+    /// this is: a planned one that was not reached, or a total without tests.
     pub name: String,
     /// How it has ended.
     pub end: End,
     /// Reason of a failure.
     pub message: String,
-    /// Weight that its own file gives it.
+    /// Weight that its own file gives it. A failed entry without points has 0.
     pub weight: Option<f64>,
     /// Share of its weight that it has earned, if the test says so itself.
     pub score: Option<f64>,
@@ -101,6 +103,13 @@ pub struct Report {
     pub lacks_maximum: bool,
     /// Share of all points, if the report states another one than that of its tests.
     pub score: Option<f64>,
+    /// Place and reason, if the text breaks the rules of its format. The report is then not whole.
+    /// It quotes nothing of the text.
+    pub error: Option<String>,
+    /// Text for the student that belongs to no test.
+    pub remarks: String,
+    /// True if what the run has printed is only for the owner of the tests.
+    pub hides_output: bool,
 }
 
 /// Reader of a format. It adds the tests, and returns `None` unless the text shows that these are all.
