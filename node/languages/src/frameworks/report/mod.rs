@@ -2,15 +2,22 @@
 
 mod gradescope;
 mod tap;
+#[cfg(test)]
+mod tests;
 mod xml;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use quorun_text::pattern::fixed;
 use quorun_text::report::is_named;
+
+use self::gradescope::Start;
 
 /// Maximum number of tests in a report.
 pub const MAX_TESTS: usize = 2000;
 const SKIPPED: &str = "skipped";
+/// Identity of an object as Python and Java print it. It would give a test another name in each run.
+const ADDRESS: &str = r" at 0x[0-9a-f]{8,}|(?:/0x[0-9a-f]+)?@[0-9a-f]{5,8}\b";
 
 /// A test of a report.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -21,7 +28,7 @@ pub struct ReportedTest {
     pub name: String,
     /// How it has ended.
     pub end: End,
-    /// Reason of a failure.
+    /// Reason of a failure, or what a grader says about a success.
     pub message: String,
     /// Weight that its own file gives it. A failed entry without points has 0.
     pub weight: Option<f64>,
@@ -112,9 +119,6 @@ pub struct Report {
     pub hides_output: bool,
 }
 
-/// Reader of a format. It adds the tests, and returns `None` unless the text shows that these are all.
-type Format = fn(&mut Report, &str) -> Option<()>;
-
 impl Report {
     /// Reads as much of a report as is there.
     #[must_use]
@@ -122,20 +126,30 @@ impl Report {
         let text = text.trim_start_matches('\u{feff}');
 
         // Other output can come first, so the first line of any format decides.
-        let mut rest = text;
+        let mut offset = 0;
+        let mut damaged = None;
         for line in text.split_inclusive('\n') {
             if tap::begins(line) {
-                break;
+                return Self::read(|report| tap::read(report, text));
             }
             if xml::begins(line) {
-                return Self::read(xml::read, rest);
+                return Self::read(|report| xml::read(report, text, offset));
             }
-            if gradescope::begins(rest) {
-                return Self::read(gradescope::read, rest);
+            match Start::of(&text[offset..]) {
+                // An entry of a damaged report looks like a report without tests.
+                Start::Report(results, _) if damaged.is_none() || results["tests"].is_array() => {
+                    return Self::read(|report| gradescope::read(report, text, offset));
+                }
+                Start::Damaged(_) => damaged = damaged.or(Some(offset)),
+                Start::Report(..) | Start::Other => {}
             }
-            rest = &rest[line.len()..];
+            offset += line.len();
         }
-        Self::read(tap::read, rest)
+
+        Self::read(|report| match damaged {
+            Some(offset) => gradescope::read(report, text, offset),
+            None => tap::read(report, text),
+        })
     }
 
     /// Returns whether a test has passed, or has earned a part of its points.
@@ -146,14 +160,21 @@ impl Report {
             .any(|test| test.end == End::Passed || test.score > Some(0.0))
     }
 
-    fn read(format: Format, text: &str) -> Self {
+    /// Calls the reader of a format, which returns `None` unless the text shows that it has all tests.
+    fn read(format: impl FnOnce(&mut Self) -> Option<()>) -> Self {
         let mut report = Self::default();
-        let has_ended = format(&mut report, text).is_some();
+        let has_ended = format(&mut report).is_some();
+
+        let address = fixed(ADDRESS);
+        for test in &mut report.tests {
+            test.name = address.replace_all(&test.name, "").into_owned();
+        }
+        report.distinguish_names();
 
         let tests = &mut report.tests;
         tests.iter_mut().for_each(ReportedTest::reconcile);
         let count: usize = tests.iter().map(|test| test.subtests.len().max(1)).sum();
-        report.is_too_long = count > MAX_TESTS;
+        report.is_too_long |= count > MAX_TESTS;
         if report.is_too_long {
             for test in &mut *tests {
                 test.subtests.clear();
@@ -165,141 +186,47 @@ impl Report {
         report
     }
 
-    /// Adds a test. Returns nothing if there are too many.
-    fn add(&mut self, name: String, end: End, message: &str) -> Option<()> {
-        self.tests.push(ReportedTest {
-            name,
-            end,
-            message: message.to_owned(),
-            ..ReportedTest::default()
-        });
-        (self.tests.len() <= MAX_TESTS).then_some(())
+    /// Adds a test, unless there are too many already.
+    fn add(&mut self, test: ReportedTest) {
+        if !self.is_too_long {
+            self.tests.push(test);
+            self.is_too_long = self.tests.len() > MAX_TESTS;
+        }
+    }
+
+    /// Numbers the tests that share a name. Tests that are joined from several reports get the
+    /// names that they would have in one.
+    pub fn distinguish_names(&mut self) {
+        distinguish(&mut self.tests);
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+fn distinguish(tests: &mut [ReportedTest]) {
+    let mut taken = BTreeSet::new();
+    let mut counts = BTreeMap::new();
+    for test in tests.iter_mut().filter(|test| !test.name.is_empty()) {
+        distinguish(&mut test.subtests);
 
-    fn read(text: &str) -> String {
-        let report = Report::parse(text);
-        let tests = report
-            .tests
-            .iter()
-            .map(|test| format!("{} {:?} {}; ", test.name, test.end, test.message.trim()));
-        format!("{}{}", String::from_iter(tests), report.is_whole)
-    }
-
-    #[test]
-    fn tap_is_whole_only_with_its_plan() {
-        for (text, expected) in [
-            (
-                "ok 1 - a \\# skip\r\nnot ok 2 b\n  ---\n  got: 1\n  ...\nokay\n1..2",
-                "a # skip Passed ; b Failed got: 1; true",
-            ),
-            (
-                "1..2\n    ok 1 - inner\nok 1 # Skipped\n",
-                " Failed skipped;  NotReached ; true",
-            ),
-            (
-                "# test: a\n# test: b\nok - b",
-                "b Passed ; a NotReached ; true",
-            ),
-            ("ok - a", "a Passed ; false"),
-            ("1..1\nok - a\nok - b", "a Passed ; b Passed ; false"),
-            ("1..0", "false"),
-            ("1..2\nok 1\nok 1", " Passed ;  NotReached ; true"),
-            ("ok 1\n1..1\n1..1\nok 1", " Passed ;  Passed ; true"),
-            (
-                "1..2\nnot ok 1 # TODO x\nnot ok 2\n# timeout",
-                " LeftOut ;  TimedOut ; true",
-            ),
-        ] {
-            assert_eq!(read(text), expected);
-        }
-        assert!(!Report::parse("1..99999999999").is_whole);
-    }
-
-    #[test]
-    fn subtests_must_explain_their_test() {
-        let parts = |text: &str| {
-            let test = Report::parse(text).tests.remove(0);
-            let ends = Vec::from_iter(test.subtests.iter().map(|own| own.end));
-            (test.end, ends)
+        let numbered = test
+            .name
+            .strip_suffix(')')
+            .and_then(|rest| rest.rsplit_once(" ("));
+        let stem = match numbered {
+            Some((stem, number)) if number.parse::<usize>().is_ok() => stem.to_owned(),
+            _ => test.name.clone(),
         };
-        let mixed = (End::Failed, vec![End::Passed, End::Failed]);
-        let first = "# subtest: ok - x\n";
-        assert_eq!(
-            parts(&format!("not ok\n{first}# subtest: not ok - y")),
-            mixed
-        );
-        assert_eq!(
-            parts(&format!("ok\n{first}# subtest: ok - y # SKIP")),
-            mixed
-        );
-        assert_eq!(parts(&format!("not ok\n{first}")), (End::Failed, vec![]));
-        let report = Report::parse(&format!("1..1\nok\n{}", first.repeat(MAX_TESTS + 1)));
-        assert!(report.is_too_long && !report.is_whole);
-    }
-
-    #[test]
-    fn xml_is_whole_only_with_its_end() {
-        let text = r#"<?xml version="1.0"?><testsuite name="s"><testcase name="a"><system-out>x</system-out></testcase>
-            <testcase classname="C" name="b"><error>1 &lt; <![CDATA[2]]></error></testcase><testcase name="c"><skipped/></testcase></testsuite>"#;
-        assert_eq!(
-            read(text),
-            "s.a Passed ; C.b Failed 1 < 2; s.c Failed skipped; true"
-        );
-        assert_eq!(
-            read("<testcase name='a' status='notrun'/>"),
-            "a LeftOut ; true"
-        );
-        assert!((0..text.len()).all(|end| !Report::parse(&text[..end]).is_whole));
-    }
-
-    #[test]
-    fn other_output_can_precede_a_report() {
-        for report in [
-            "1..1\nok - a",
-            "<testsuite><testcase name='a'/></testsuite>",
-            r#"{"tests": [{"name": "a", "status": "passed"}]}"#,
-        ] {
-            assert_eq!(
-                read(&format!("<Node 1>\n{{\"a\": 1}}\n{report}\ndone")),
-                "a Passed ; true"
-            );
+        let count = counts.entry(stem.clone()).or_insert(1_usize);
+        while !taken.insert(test.name.clone()) {
+            *count += 1;
+            test.name = format!("{stem} ({count})");
         }
-        assert!(Report::parse("1..0").is_empty && !Report::parse("hello").is_empty);
     }
+}
 
-    #[test]
-    fn gradescope_gives_the_points() {
-        let tests = r#""tests": [{"name": "note"}, {"name": "a", "score": 3, "max_score": 3},
-            {"name": "b", "score": "0.5", "max_score": 1, "output": "half", "visibility": "hidden"}]"#;
-        let text = format!("{{{tests}}}");
-        assert_eq!(read(&text), "a Passed ; b Failed half; true");
-        assert!((0..text.len()).all(|end| !Report::parse(&text[..end]).is_whole));
-
-        let report = Report::parse(&text);
-        let half = &report.tests[1];
-        assert_eq!(
-            (half.weight, half.score, half.is_hidden),
-            (Some(1.0), Some(0.5), true)
-        );
-        assert_eq!(report.score, None);
-        assert_eq!(
-            Report::parse(&format!("{{\"score\": 1, {tests}}}")).score,
-            Some(0.25)
-        );
-    }
-
-    #[test]
-    fn gradescope_needs_a_maximum_unless_nothing_is_earned() {
-        assert_eq!(
-            read(r#"{"score": 0, "output": "no file"}"#),
-            " Failed no file; true"
-        );
-        let report = Report::parse(r#"{"score": 7}"#);
-        assert!(report.lacks_maximum && !report.is_whole);
-    }
+/// Returns the number of the line that has the byte at an offset.
+fn line_at(text: &str, offset: usize) -> usize {
+    text[..text.floor_char_boundary(offset)]
+        .matches('\n')
+        .count()
+        + 1
 }
