@@ -1,10 +1,10 @@
 package __quorun__;
 
-import java.io.PrintStream;
+import java.io.*;
 import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.*;
-import java.util.regex.Pattern;
 import org.junit.platform.engine.FilterResult;
 import org.junit.platform.engine.TestExecutionResult;
 import org.junit.platform.engine.UniqueId;
@@ -31,12 +31,13 @@ public class Unit implements TestExecutionListener {
     public static void main(String[] files) {
         Unit listener = new Unit();
         System.setOut(System.err);
-        StringJoiner names = new StringJoiner("|", "(.*\\.)?(", ")(\\$.*)?");
-        for (String file : files) names.add(Pattern.quote(file.replaceAll(".*/|\\.java$", "")));
+        Set<String> sources = new HashSet<>();
+        for (String file : files) sources.add(file.replaceAll(".*/", ""));
         LauncherDiscoveryRequestBuilder request = LauncherDiscoveryRequestBuilder.request()
                 .selectors(DiscoverySelectors.selectClasspathRoots(Set.of(Path.of("").toAbsolutePath())))
-                .filters(ClassNameFilter.includeClassNamePatterns(names.toString()))
-                .filters((ClassNameFilter) name -> FilterResult.includedIf(!isSuite(name)))
+                .filters((ClassNameFilter) name -> FilterResult.includedIf(sources.contains(sourceOf(name)) && !isSuite(name)))
+                // A process that goes on after a crash needs the same order.
+                .configurationParameter("junit.jupiter.execution.order.random.seed", "1")
                 .configurationParameter("junit.jupiter.execution.parallel.enabled", "false");
         Launcher launcher = LauncherFactory.create();
         listener.collect(launcher.discover(request.build()));
@@ -56,6 +57,57 @@ public class Unit implements TestExecutionListener {
         System.exit(0);
     }
 
+    /** Returns the name of the source file that the compiler has recorded in a class, or else the usual one. */
+    private static String sourceOf(String name) {
+        String source = name.replaceAll(".*\\.|\\$.*", "") + ".java";
+        Path path = Path.of(name.replace('.', '/') + ".class");
+        try (DataInputStream in = new DataInputStream(new ByteArrayInputStream(Files.readAllBytes(path)))) {
+            in.skipBytes(8); // magic number and version
+            String[] texts = readConstants(in);
+            in.skipBytes(6); // flags, class and superclass
+            in.skipBytes(2 * in.readUnsignedShort()); // interfaces
+            skipMembers(in); // fields
+            skipMembers(in); // methods
+            for (int left = in.readUnsignedShort(); left > 0; left--) {
+                String attribute = texts[in.readUnsignedShort()];
+                int length = in.readInt();
+                if (attribute.equals("SourceFile")) return texts[in.readUnsignedShort()];
+                in.skipBytes(length);
+            }
+            return source;
+        } catch (IOException error) {
+            return source;
+        }
+    }
+
+    /** Returns the texts of a constant pool. Section 4.4 of the JVM's specification has the tags and their sizes. */
+    private static String[] readConstants(DataInputStream in) throws IOException {
+        String[] texts = new String[in.readUnsignedShort()];
+        for (int index = 1; index < texts.length; index++) {
+            switch (in.readUnsignedByte()) {
+                case 1 -> texts[index] = in.readUTF();
+                case 5, 6 -> {
+                    in.skipBytes(8);
+                    index++;
+                }
+                case 7, 8, 16, 19, 20 -> in.skipBytes(2);
+                case 15 -> in.skipBytes(3);
+                default -> in.skipBytes(4);
+            }
+        }
+        return texts;
+    }
+
+    private static void skipMembers(DataInputStream in) throws IOException {
+        for (int members = in.readUnsignedShort(); members > 0; members--) {
+            in.skipBytes(6); // flags, name and type
+            for (int attributes = in.readUnsignedShort(); attributes > 0; attributes--) {
+                in.skipBytes(2);
+                in.skipBytes(in.readInt());
+            }
+        }
+    }
+
     /** A suite of JUnit 4 would run the tests of its classes a second time. */
     private static boolean isSuite(String name) {
         try {
@@ -73,10 +125,19 @@ public class Unit implements TestExecutionListener {
 
     private void collect(TestIdentifier test) {
         if (test.getSource().orElse(null) instanceof MethodSource method) {
-            pending.put(test.getUniqueIdObject(), method.getClassName() + "." + method.getMethodName());
+            pending.put(test.getUniqueIdObject(), classOf(test, method) + "." + method.getMethodName());
         } else {
             plan.getChildren(test).forEach(this::collect);
         }
+    }
+
+    /** Names a nested class after the class that runs it, because several can inherit it. */
+    private static String classOf(TestIdentifier test, MethodSource method) {
+        StringJoiner name = new StringJoiner("$").setEmptyValue(method.getClassName());
+        for (UniqueId.Segment segment : test.getUniqueIdObject().getSegments()) {
+            if (Set.of("class", "nested-class").contains(segment.getType())) name.add(segment.getValue());
+        }
+        return name.toString();
     }
 
     /** The hooks before a test count as a part of it. */

@@ -1,4 +1,4 @@
-// Reporter for Jest, which ends the report of unit_jest_environment.cjs if all files have run.
+// Reporter for Jest, which ends the report of unit_jest_runner.cjs if all files have run.
 const { writeFileSync } = require("node:fs");
 
 module.exports = class {

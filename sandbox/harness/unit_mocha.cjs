@@ -1,6 +1,8 @@
 // Runs the test files that are its arguments with Mocha, and writes TAP to descriptor 3.
 const { writeFileSync } = require("node:fs");
+const { matchesGlob, resolve } = require("node:path");
 const { Mocha } = require("mocha");
+const { find, isPresent, select } = require("./unit_settings.cjs");
 
 const begun = Number(process.env.QUORUN_BEGUN);
 /** Tests without a result, in their order. */
@@ -12,6 +14,7 @@ const ended = new Map();
 let cause = "it has not run";
 
 const print = (line) => writeFileSync(3, `${line}\n`);
+const list = (value) => [value ?? []].flat();
 const title = (test) => test.titlePath().join(".").replace(/[\\#]/g, "\\$&").replaceAll("\n", " ");
 const isWithin = (own, suite) => Boolean(own) && (own === suite || isWithin(own.parent, suite));
 
@@ -39,13 +42,42 @@ function Reporter(runner) {
     });
 }
 
-async function main(files) {
+/** Returns a module of Mocha's command line, whose extension depends on the version. */
+function cli(name) {
+    try {
+        return require(`mocha/lib/cli/${name}.cjs`);
+    } catch {
+        return require(`mocha/lib/cli/${name}.js`);
+    }
+}
+
+/** Returns the options among the test files, with the hooks of the modules that they require. */
+async function configure() {
+    const paths = { config: find(/^\.mocharc\.([cm]?js|ya?ml|jsonc?)$/) ?? false, package: find(/^package\.json$/) ?? false };
+    if (!paths.config && !paths.package) return {};
+
+    const { loadPkgRc, loadRc } = cli("options");
+    const entries = Object.entries({ ...loadPkgRc(paths), ...loadRc(paths) });
+    const options = Object.fromEntries(entries.map(([key, value]) => [key.replace(/-(.)/g, (_, sign) => sign.toUpperCase()), value]));
+    return { ...options, ...(await cli("run-helpers").handleRequires(list(options.require).filter((name) => isPresent(name)))) };
+}
+
+async function main(scripts) {
+    const options = await configure();
     // The supervisor limits the time of each test, and does not count waiting for a processor.
-    const mocha = new Mocha({ reporter: Reporter, timeout: 0 });
-    files.forEach((file) => mocha.addFile(file));
+    const mocha = new Mocha({ timeout: 0, ...options, reporter: Reporter, bail: false, parallel: false });
+
+    const matches = (patterns) => (path) => list(patterns).some((own) => matchesGlob(path, `${resolve(own)}{,/**}`));
+    const first = list(options.file).filter((name) => isPresent(name));
+    const files = select(scripts, matches(options.spec), matches(options.ignore ?? options.exclude));
+    new Set([...first.map((name) => resolve(name)), ...files]).forEach((file) => mocha.addFile(file));
     await mocha.loadFilesAsync();
     if (mocha.suite.hasOnly()) mocha.suite.filterOnly();
-    mocha.suite.eachTest((test) => pending.push(test));
+
+    const { grep, invert } = mocha.options;
+    mocha.suite.eachTest((test) => {
+        if (!grep || grep.test(test.fullTitle()) !== Boolean(invert)) pending.push(test);
+    });
     for (const test of pending) {
         if (test.isPending()) marked.add(test);
         if (begun === 0) print(`# test: ${title(test)}`);
@@ -53,7 +85,7 @@ async function main(files) {
     for (const test of pending.splice(0, begun)) test.parent.tests.splice(test.parent.tests.indexOf(test), 1);
     if (pending.length > 0) {
         print(`# begin: ${title(pending[0])}`);
-        await new Promise((resolve) => mocha.lazyLoadFiles(true).run(resolve));
+        await new Promise((done) => mocha.lazyLoadFiles(true).run(done));
     }
     advance(() => false);
     print("# end");

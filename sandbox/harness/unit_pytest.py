@@ -15,6 +15,17 @@ import pytest
 import unit_python
 from unit_python import Test
 
+# Files that can configure pytest, in its order of precedence, each with the text that shows that it does.
+CONFIGURATIONS = {
+    "pytest.ini": b"",
+    ".pytest.ini": b"",
+    "pyproject.toml": b"[tool.pytest.ini_options]",
+    "tox.ini": b"[pytest]",
+    "setup.cfg": b"[tool:pytest]",
+}
+# Whatever the configuration says, all tests run, in one process and in a fixed order.
+OPTIONS = ["--maxfail=0", "-p", "no:cacheprovider", "-p", "no:xdist", "-p", "no:randomly", "-Wdefault::pytest.PytestConfigWarning"]
+
 
 class Module(pytest.Module):
     """Test file that lists its tests even if it cannot import the submission. Each of them then fails."""
@@ -131,14 +142,68 @@ class Reporter:
                 test.failures.append("skipped")
 
 
+class Configuration:
+    """Plugin that applies the configuration among the test files, and to these files alone."""
+
+    def __init__(self, scripts: list[Path]) -> None:
+        self.scripts = [path.absolute() for path in scripts]
+
+    def find(self) -> str:
+        """Searches as pytest does: from the folder that has all tests upwards, and then from each test."""
+        tests = [path for path in self.scripts if path.name != "conftest.py"]
+        common = Path(os.path.commonpath(tests or [unit_python.ROOT]))
+        for folder in [common, *(parent for path in [common, *tests] for parent in path.parents)]:
+            for name, sign in CONFIGURATIONS.items():
+                if str(folder / name) in unit_python.TEST_FILES and sign in (folder / name).read_bytes():
+                    return str(folder / name)
+        return os.devnull
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_cmdline_parse(self) -> Iterator[None]:
+        parsed: Any = yield
+        # A filter of warnings can name a class of the submission.
+        if parsed.excinfo and parsed.excinfo[0] is pytest.UsageError and "warning configuration" not in str(parsed.excinfo[1]):
+            unit_python.report_broken(" ".join(str(parsed.excinfo[1]).split()))
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_load_initial_conftests(self, early_config: Any, parser: Any, args: list[str]) -> Iterator[None]:
+        """Removes the options of plugins that are not there. Tests seldom need them, as with `--cov`."""
+        # pytest has taken the values of such options for the paths whose conftest.py it loads.
+        early_config.known_args_namespace.file_or_dir = [str(path) for path in self.scripts]
+        yield
+        early_config.known_args_namespace.strict_config = False
+        for word in parser.parse_known_and_unknown_args(args)[1]:
+            if word.startswith("-") and word in args:
+                unit_python.note(f"pytest runs without {word}, whose plugin is turned off or not installed (--environment)")
+                args.remove(word)
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_collection(self, session: Any) -> None:
+        """Chooses the files. pytest would run each one that is named, and find submitted ones in a folder."""
+        config = session.config
+        patterns = config.getini("python_files") if "python_files" in config.inicfg else []
+        sources = [Path(name) for name in sorted(unit_python.TEST_FILES) if name.endswith(".py")]
+        matching = [path for path in sources if any(map(path.match, patterns))]
+
+        def is_ignored(path: Path) -> bool:
+            places = (place for place in (path, *path.parents) if config.rootpath in place.parents)
+            return any(config.hook.pytest_ignore_collect(collection_path=place, config=config) for place in places)
+
+        selected = [path for path in matching or self.scripts if not is_ignored(path)] or self.scripts
+        config.args = [str(path) for path in selected]
+        for path in self.scripts:
+            if path not in selected and path.name not in ("conftest.py", "__init__.py"):
+                unit_python.note(f"by the configuration, {path} has no tests")
+
+
 def main() -> int:
-    unit_python.prepare()
+    configuration = Configuration(unit_python.prepare())
     reporter = Reporter()
     if unit_python.LISTS_SUBTESTS:
         unittest.TestCase.subTest = staticmethod(reporter.subtest)  # type: ignore[assignment]
 
-    options = ["-qc", os.devnull, "--rootdir=.", "--confcutdir=.", "--tb=short", "-p", "no:cacheprovider"]
-    code = pytest.main([*options, *sys.argv[1:]], [reporter])
+    options = ["-qc", configuration.find(), "--rootdir=.", "--confcutdir=.", "--tb=short", *OPTIONS]
+    code = pytest.main([*options, *sys.argv[1:]], [reporter, configuration])
     if reporter.pending == 0:
         unit_python.report.write("# end\n")
     return int(code)

@@ -51,6 +51,12 @@ def report_broken(reason: str) -> None:
     report.write(f"# quorun: broken {reason}\n")
 
 
+def note(text: str) -> None:
+    """Says once how the run differs from what the test files ask for."""
+    if not BEGUN:
+        print(f"quorun: {text}", file=sys.__stderr__, flush=True)
+
+
 class Test:
     """A test, and what has become of it so far."""
 

@@ -2,6 +2,7 @@
 
 The tests are those that `python3 -m unittest` finds. Many files prepare them under `if __name__ == "__main__"`.
 So that block runs too, and the tests take the place of the first suite that it starts.
+If a loaded file has anything that only pytest runs, pytest runs all files instead.
 """
 
 from __future__ import annotations
@@ -9,7 +10,9 @@ from __future__ import annotations
 import ast
 import contextlib
 import importlib.util
+import inspect
 import io
+import os
 import sys
 import traceback
 import unittest
@@ -24,6 +27,7 @@ from unit_python import Test
 # Maximum output of a test, and the part that is shown after a failure, in bytes.
 MAX_OUTPUT = 16 << 20
 MAX_SHOWN = 4000
+PYTEST_FIXTURES = "setup_module", "setup_class", "setup_method"
 
 
 @contextlib.contextmanager
@@ -120,6 +124,30 @@ class TestFile:
             is_wrapper = owner.__module__ in ("doctest", "unittest.case")
             name = case.id() if is_wrapper else f"{owner.__name__}::{case._testMethodName}"
             self.cases[Test(f"{path}::{name}", getattr(case, case._testMethodName), owner)] = case
+
+    def is_only_for_pytest(self, name: str, member: Any) -> bool:
+        """Returns whether a member of the module is or has a test or a fixture that unittest passes over."""
+        if not (inspect.isclass(member) or inspect.isfunction(member)):
+            return False
+        origin = self.module if member.__module__ == self.module.__name__ else sys.modules.get(member.__module__)
+        if member.__name__ == name and getattr(origin, "__file__", None) not in unit_python.TEST_FILES:
+            return False
+        if not getattr(member, "__test__", True):
+            return False
+
+        if not inspect.isclass(member):
+            return name in PYTEST_FIXTURES or (name.startswith("test") and not self.is_helper(name, member))
+        if issubclass(member, unittest.TestCase):
+            return any(hasattr(member, fixture) for fixture in PYTEST_FIXTURES)
+
+        is_mixin = any(issubclass(heir, unittest.TestCase) for heir in type.__subclasses__(member))
+        is_collected = (name.startswith("Test") or hasattr(member, "__test__")) and member.__init__ is object.__init__
+        return is_collected and not is_mixin and any(own.startswith(("test", "Test")) for own in dir(member))
+
+    def is_helper(self, name: str, function: Any) -> bool:
+        """Returns whether a function builds the suite, or gets its arguments from the file itself."""
+        is_used = any(isinstance(node, ast.Name) and node.id == name for node in ast.walk(ast.parse(self.path.read_bytes())))
+        return name == "test_suite" or (is_used and bool(inspect.signature(function).parameters))
 
     def is_marked(self, test: Test) -> bool:
         return test.has_unittest_mark and not unit_python.has_own_conditions(self.path)
@@ -248,10 +276,24 @@ class Result(unittest.TestResult):
         self.pending[0].fail("unexpected success")
 
 
+def start_pytest(arguments: list[str]) -> None:
+    """Replaces this process, because pytest must load the files itself to explain their assertions."""
+    os.chdir(unit_python.ROOT)
+    os.dup2(unit_python.report.fileno(), 1)
+    os.execv(sys.executable, [sys.executable, "__quorun__/unit_pytest.py", *arguments])
+
+
 def main() -> None:
     # Python 3.13 has removed it, and older main blocks call it.
     vars(unittest).setdefault("makeSuite", unittest.defaultTestLoader.loadTestsFromTestCase)
+    arguments = sys.argv[1:]
     files = [TestFile(path) for path in unit_python.prepare()]
+    for file in files:
+        for name, member in list(vars(file.module).items()):
+            if file.is_only_for_pytest(name, member):
+                unit_python.note(f"pytest runs the tests, because unittest would pass over {name} of {file.path.name}")
+                start_pytest(arguments)
+
     remaining = unit_python.announce([test for file in files for test in file.cases])
 
     late = []

@@ -1,5 +1,6 @@
 //! A class: shared problems, unit tests, and the files that teachers have.
 
+mod collection;
 mod evidence;
 mod exports;
 mod frameworks;

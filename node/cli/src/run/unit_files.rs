@@ -12,6 +12,8 @@ use super::job;
 /// Ends of the names of the hidden files that a command gets. Others, such as `.env` and `.netrc`,
 /// can hold secrets, which a submission could print.
 const SETTINGS: [&str; 3] = [".rspec", ".yaml", ".yml"];
+/// Beginnings of the names of the hidden files that configure a framework. All tests get them.
+const CONFIGURATIONS: [&str; 3] = [".babelrc", ".mocharc.", ".pytest.ini"];
 
 /// Marks that skip a test whatever the submission does, by the extensions of their sources. Each has
 /// two groups, which stay.
@@ -50,8 +52,8 @@ pub fn read(paths: &[PathBuf], command: Option<&str>) -> anyhow::Result<Vec<(Str
     let mut all = Vec::new();
     for path in paths {
         let mut files = job::beside(std::slice::from_ref(path))?;
-        if command.is_some() && path.is_dir() {
-            files.extend(settings(path, &files)?);
+        if path.is_dir() {
+            files.extend(settings(path, &files, command.is_some())?);
         }
 
         let whole = std::path::absolute(path)?;
@@ -81,7 +83,11 @@ pub fn read(paths: &[PathBuf], command: Option<&str>) -> anyhow::Result<Vec<(Str
 }
 
 /// Returns the hidden files beside the `files` of a folder, in which test tools keep their settings.
-fn settings(folder: &Path, files: &[(String, Vec<u8>)]) -> anyhow::Result<Vec<(String, Vec<u8>)>> {
+fn settings(
+    folder: &Path,
+    files: &[(String, Vec<u8>)],
+    has_command: bool,
+) -> anyhow::Result<Vec<(String, Vec<u8>)>> {
     let mut prefixes = BTreeSet::from([""]);
     prefixes.extend(
         files
@@ -97,7 +103,8 @@ fn settings(folder: &Path, files: &[(String, Vec<u8>)]) -> anyhow::Result<Vec<(S
             let is_setting = name.starts_with('.')
                 && !name.starts_with("._")
                 && SETTINGS.iter().any(|end| name.ends_with(end));
-            if is_setting && entry.file_type()?.is_file() {
+            let configures = CONFIGURATIONS.iter().any(|start| name.starts_with(start));
+            if (configures || is_setting && has_command) && entry.file_type()?.is_file() {
                 settings.push((format!("{prefix}{name}"), job::read(&entry.path())?));
             }
         }
@@ -212,6 +219,16 @@ mod tests {
                 "{name}"
             );
         }
+    }
+
+    #[test]
+    fn framework_gets_only_its_hidden_configuration() {
+        let folder = tempfile::tempdir().unwrap();
+        for name in ["a.js", ".mocharc.json", ".env", ".secrets.yml"] {
+            std::fs::write(folder.path().join(name), "1").unwrap();
+        }
+        let found = settings(folder.path(), &[], false).unwrap();
+        assert_eq!(found, [(".mocharc.json".to_owned(), b"1".to_vec())]);
     }
 
     #[test]

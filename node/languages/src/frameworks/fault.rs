@@ -12,9 +12,11 @@ pub enum Fault {
     /// No framework runs these files for programs of this language.
     #[error("the unit tests are not for {0}; choose their language (--lang), or {OWN_COMMAND}")]
     OtherLanguage(String),
-    /// The image of this language has no Jest.
+    /// The tests use the globals of Jest, which this language lacks. Jasmine has the same ones.
     #[error(
-        "tests for Jest need the language jest, not {0}; if they are for another framework, name it"
+        "the language {0} lacks the framework of these tests; if it is Jest, choose the language jest \
+         (--lang); if it is Mocha, name the `framework` (--framework); install any other, such as \
+         Jasmine, in an `environment` (--environment), and give its `command` (--command)"
     )]
     NeedsJest(String),
     /// The files show none of these frameworks of their language.
@@ -30,15 +32,16 @@ pub enum Fault {
     Broken(String),
     /// The tests need this library.
     #[error(
-        "the unit tests need {0}, which is not installed; send it among the test files, or use a \
-         language whose image has it; if it is a part of the submission, name its file in \
-         `submitted_files` (--submitted-file)"
+        "the unit tests need {0}, which is not installed; install it in an `environment` \
+         (--environment), or send it among the test files; if it is a part of the submission, \
+         name its file in `submitted_files` (--submitted-file)"
     )]
     Library(String),
     /// The command needs this program.
     #[error(
-        "the command needs the program {0}, which is not installed; use a language whose image \
-         has it (--lang), or send it among the test files and call it by its path"
+        "the command needs the program {0}, which is not installed; install it in an \
+         `environment` (--environment), use a language whose image has it (--lang), or send it \
+         among the test files and call it by its path"
     )]
     Program(String),
     /// The tests open a pseudoterminal.

@@ -1,10 +1,14 @@
 //! JUnit 5 and 4, for Java.
 
+use std::collections::BTreeSet;
+
 use quorun_ledger::{Language, SourceFile};
 use quorun_text::pattern::fixed;
+use quorun_text::report::is_test_file;
 
 use super::control::Control;
 use super::declared::Syntax;
+use super::sources::argument;
 use super::{Framework, Sources, base_name};
 use crate::harness::harness;
 use crate::plan::{text, words};
@@ -69,7 +73,7 @@ impl Framework for Junit {
     fn would_use(&self, submitted: &str, sources: &Sources<'_>) -> bool {
         let name = base_name(submitted);
         let configures = name == "junit-platform.properties"
-            || submitted.starts_with("META-INF/services/org.junit.");
+            || submitted.contains("META-INF/services/org.junit.");
         configures
             || sources.has_file(name)
             || name == "module-info.java"
@@ -79,22 +83,65 @@ impl Framework for Junit {
     fn prepare(&self, plan: &mut Plan, sources: &Sources<'_>) {
         let runner = harness!("Unit.java");
         plan.spec.files.push(runner.file());
-        plan.spec.args.extend(sources.paths());
         runner.path.clone_into(&mut plan.spec.entrypoint);
 
         set_classpath(plan);
+        add_resources(plan, sources);
         let run = &mut plan.language.run;
         run.insert(run.len().min(1), "-ea".to_owned());
 
-        // Nothing refers to the tests, so the compiler would not find them by itself.
+        // This can rename the files, but keeps their order.
+        let before = plan.spec.files.clone();
         plan.arrange();
-        let all = Sources::new(self, sources.tests, &plan.spec.files).paths();
-        plan.spec.compile_args.extend(words(&["-d", "."]));
-        plan.spec.compile_args.extend(all);
+
+        let spec = &mut plan.spec;
+        spec.compile_args.extend(words(&["-d", "."]));
+        for (file, original) in spec.files.iter().zip(&before) {
+            if !self.is_source(&file.name) {
+                continue;
+            }
+            let is_test = sources.code.iter().any(|test| test.name == original.name);
+            if is_test {
+                spec.args.push(argument(file));
+            }
+            // Nothing refers to the tests, so the compiler would not find them by itself.
+            if is_test || file.name == runner.path || !is_unused_test(file, sources) {
+                spec.compile_args.push(argument(file));
+            }
+        }
     }
 
     fn control(&self, _language: &Language, sources: &Sources<'_>) -> Control {
         Control::Compile("check_java", sources.paths())
+    }
+}
+
+/// Returns whether a submitted source is a student's own test, which need not compile. The compiler
+/// still finds it if another source uses it.
+fn is_unused_test(file: &SourceFile, sources: &Sources<'_>) -> bool {
+    let class = base_name(&file.name).trim_end_matches(".java");
+    is_test_file(class)
+        && text(file).is_ok_and(|text| text.contains("org.junit"))
+        && !sources.mention(&[class])
+}
+
+/// Adds the folders of resources to the class path, as Maven and Gradle do. Those of the tests come
+/// first, and those of the student's own tests stay out.
+fn add_resources(plan: &mut Plan, sources: &Sources<'_>) {
+    let folders = |files: &[SourceFile], name: &str| {
+        BTreeSet::from_iter(files.iter().filter_map(|file| {
+            let path = argument(file);
+            Some(path[..path.find(name)? + name.len()].to_owned())
+        }))
+    };
+    let classpath = plan.language.env.entry("CLASSPATH".to_owned()).or_default();
+
+    // In this order, `test` ends up before `main`.
+    for folder in folders(sources.files, "/resources/") {
+        *classpath = format!("{folder}:{classpath}");
+    }
+    for folder in folders(&plan.spec.files, "/main/resources/") {
+        classpath.extend([":", &folder]);
     }
 }
 

@@ -20,9 +20,15 @@ impl Framework for Mocha {
     }
 
     fn is_evident(&self, sources: &Sources<'_>) -> bool {
-        let scripts = sources.scripts();
-        let has_import = scripts.mention(&["'chai", "\"chai", "'mocha'", "\"mocha\""]);
-        scripts.call(&["describe", "it"]) && (has_import || !jest::use_its_globals(&scripts))
+        let is_configured = sources
+            .files
+            .iter()
+            .any(|file| file.name.starts_with(".mocharc."))
+            || sources.file_mentions("package.json", "\"mocha\"");
+        let has_import = sources.mention(&["'chai", "\"chai", "'mocha'", "\"mocha\""]);
+        is_configured && self.may_have_tests(sources)
+            || sources.scripts().call(&["describe", "it"])
+                && (has_import || !jest::use_its_globals(sources))
     }
 
     fn may_have_tests(&self, sources: &Sources<'_>) -> bool {
@@ -35,7 +41,7 @@ impl Framework for Mocha {
 
     fn prepare(&self, Plan { language, spec }: &mut Plan, sources: &Sources<'_>) {
         let runner = harness!("unit_mocha.cjs");
-        spec.files.push(runner.file());
+        spec.files.extend([runner.file(), node::SETTINGS.file()]);
         spec.args.extend(sources.scripts().paths());
         language.compile = None;
         language.run = script(&["apart", "node", runner.path]);

@@ -5,8 +5,11 @@ use quorun_ledger::Language;
 use super::control::Control;
 use super::declared::Syntax;
 use super::{Framework, Sources, script};
-use crate::harness::harness;
+use crate::harness::{Harness, harness};
 use crate::{Family, Plan};
+
+/// What the harnesses of Mocha and Jest need to read the tests' configuration.
+pub(super) const SETTINGS: Harness = harness!("unit_settings.cjs");
 
 /// Mocha and Jest declare their tests in the same way.
 pub(super) const SYNTAX: Syntax = Syntax {

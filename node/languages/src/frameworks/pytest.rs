@@ -1,6 +1,7 @@
 //! pytest, for Python. It also runs classes of unittest that stand beside its own tests.
 
 use quorun_ledger::Language;
+use quorun_text::pattern::fixed;
 
 use super::control::Control;
 use super::{Framework, Sources, base_name, python};
@@ -19,10 +20,8 @@ impl Framework for Pytest {
     }
 
     fn is_evident(&self, sources: &Sources<'_>) -> bool {
-        // Functions that only print their results would pass with any submission.
-        let only_prints =
-            sources.call(&["print"]) && !sources.mention(&["assert", "raise ", "TestCase"]);
-        python::use_pytest(sources) || sources.mention(&["def test"]) && !only_prints
+        python::use_pytest(sources)
+            || sources.mention(&["def test"]) && !only_print_verdicts(sources)
     }
 
     fn may_have_tests(&self, sources: &Sources<'_>) -> bool {
@@ -44,4 +43,13 @@ impl Framework for Pytest {
     fn control(&self, language: &Language, sources: &Sources<'_>) -> Control {
         python::control(language, sources)
     }
+}
+
+/// Returns whether the files judge results themselves, and only print what they find. pytest would
+/// pass any submission. Functions that judge nothing are tests, which fail by an exception.
+fn only_print_verdicts(sources: &Sources<'_>) -> bool {
+    let judgement = fixed(r"[=!]=|\b(?:if|except)\b|(?i:expected)");
+    sources.call(&["print"])
+        && sources.has_line(|line| judgement.is_match(line) && !line.contains("__name__"))
+        && !sources.mention(&["assert", "raise ", "TestCase"])
 }

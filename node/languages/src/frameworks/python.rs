@@ -24,7 +24,13 @@ pub(super) fn use_pytest(sources: &Sources<'_>) -> bool {
         let mut words = line.trim_start().split([' ', ',', '.', ';']);
         matches!(words.next(), Some("import" | "from")) && words.any(|word| word == "pytest")
     };
-    sources.has_file(CONFTEST) || sources.scripts().has_line(is_import)
+    [CONFTEST, "pytest.ini", ".pytest.ini"]
+        .iter()
+        .any(|name| sources.has_file(name))
+        || sources.file_mentions("pyproject.toml", "[tool.pytest.ini_options]")
+        || sources.file_mentions("tox.ini", "[pytest]")
+        || sources.file_mentions("setup.cfg", "[tool:pytest]")
+        || sources.scripts().has_line(is_import)
 }
 
 pub(super) fn prepare(Plan { language, spec }: &mut Plan, sources: &Sources<'_>, runner: Harness) {

@@ -49,6 +49,15 @@ impl<'a> Sources<'a> {
         self.files.iter().any(|file| base_name(&file.name) == name)
     }
 
+    /// Returns whether a file with this name, in any folder, has a text.
+    pub(super) fn file_mentions(&self, name: &str, wanted: &str) -> bool {
+        let mut named = self
+            .files
+            .iter()
+            .filter(|file| base_name(&file.name) == name);
+        named.any(|file| text(file).is_ok_and(|text| text.contains(wanted)))
+    }
+
     /// Returns a source that cannot be read. The searches below say nothing about it.
     pub(super) fn stored(&self) -> Option<&'a SourceFile> {
         let mut code = self.code.iter().copied();

@@ -51,7 +51,21 @@ fn framework_is_chosen_only_on_evidence() {
     let marked = format!("import os, pytest\n{UNITTEST}");
     for (language, name, text, expected) in [
         ("python", "t.py", UNITTEST, Some("unittest")),
-        ("python", "t.py", &mixed, Some("pytest")),
+        ("python", "t.py", &mixed, Some("unittest")),
+        ("python", "t.py", "def test_a(): print(f())", Some("pytest")),
+        (
+            "javascript",
+            "t.js",
+            "function test() {}\ndescribe('a', () => test())",
+            Some("mocha"),
+        ),
+        (
+            "javascript",
+            "t.js",
+            "const { expect } = x\nit('a', () => expect())",
+            Some("mocha"),
+        ),
+        ("javascript", "t.js", "it('a', () => expect())", None),
         ("python", "t.py", &marked, Some("pytest")),
         ("python", "t.py", "assert f()", None),
         ("python", "t.py", "def test_a(): print(f() == 1)", None),

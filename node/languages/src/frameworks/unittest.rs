@@ -1,9 +1,10 @@
-//! unittest, of Python's standard library.
+//! unittest, of Python's standard library. Its harness gives way to pytest's if the loaded files
+//! have tests that only pytest runs.
 
 use quorun_ledger::Language;
 
 use super::control::Control;
-use super::{Framework, Sources, python};
+use super::{Framework, Sources, base_name, python};
 use crate::harness::harness;
 use crate::{Family, Plan};
 
@@ -20,34 +21,28 @@ impl Framework for Unittest {
 
     fn is_evident(&self, sources: &Sources<'_>) -> bool {
         sources.mention(&["unittest"])
-            && self.may_have_tests(sources)
+            && sources.mention(&["TestCase", "load_tests"])
             && !python::use_pytest(sources)
-            && !sources.scripts().has_line(is_only_for_pytest)
     }
 
     fn may_have_tests(&self, sources: &Sources<'_>) -> bool {
-        sources.mention(&["TestCase", "load_tests"])
+        sources.mention(&["TestCase", "load_tests", "def test"])
     }
 
     fn tests_any_language(&self) -> bool {
         true
     }
 
+    fn would_use(&self, submitted: &str, _sources: &Sources<'_>) -> bool {
+        base_name(submitted) == python::CONFTEST
+    }
+
     fn prepare(&self, plan: &mut Plan, sources: &Sources<'_>) {
         python::prepare(plan, sources, harness!("unit_unittest.py"));
+        plan.spec.files.push(harness!("unit_pytest.py").file());
     }
 
     fn control(&self, language: &Language, sources: &Sources<'_>) -> Control {
         python::control(language, sources)
     }
-}
-
-/// Returns whether a line begins a test or a fixture that unittest would pass over.
-fn is_only_for_pytest(line: &str) -> bool {
-    let has_base = line.contains('(') && !line.contains("()") && !line.contains("(object)");
-    let functions = ["def test", "async def test", "def setup_module"];
-    functions.iter().any(|start| line.starts_with(start))
-        || line.starts_with("class Test") && !has_base
-        || line.contains("def setup_method")
-        || line.contains("def setup_class")
 }
