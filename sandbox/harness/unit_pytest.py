@@ -151,7 +151,7 @@ class Configuration:
     def find(self) -> str:
         """Searches as pytest does: from the folder that has all tests upwards, and then from each test."""
         tests = [path for path in self.scripts if path.name != "conftest.py"]
-        common = Path(os.path.commonpath(tests or [unit_python.ROOT]))
+        common = Path(os.path.commonpath(tests or [Path.cwd()]))
         for folder in [common, *(parent for path in [common, *tests] for parent in path.parents)]:
             for name, sign in CONFIGURATIONS.items():
                 if str(folder / name) in unit_python.TEST_FILES and sign in (folder / name).read_bytes():

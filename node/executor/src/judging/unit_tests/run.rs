@@ -57,8 +57,10 @@ impl Run {
             if run.is_judged() {
                 // Tests whose source shows none of them run with each part.
                 let is_declared = |name: &str| {
+                    let unnumbered = name.rsplit_once(" (").map_or(name, |(stem, _)| stem);
                     part.tests.names.iter().any(|declared| {
-                        name.ends_with(declared.rsplit('.').next().unwrap_or_default())
+                        let title = declared.rsplit('.').next().unwrap_or_default();
+                        name.ends_with(title) || unnumbered.ends_with(title)
                     })
                 };
                 let mut found = run.report.tests;
@@ -97,6 +99,7 @@ impl Run {
                 is_whole: true,
                 ..Report::default()
             };
+            self.report.distinguish_names();
         }
         self
     }

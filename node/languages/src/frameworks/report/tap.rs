@@ -134,7 +134,7 @@ impl Parser {
             self.open.truncate(1);
         } else if text.starts_with("# Subtest") {
             self.latest = None;
-        } else if text == "}" && self.open.len() > depth + 1 {
+        } else if text == "}" && self.has_nested(depth) {
             self.close_brace(depth);
         } else if let Some(name) = line.strip_prefix("# test: ") {
             if self.announced.len() <= MAX_TESTS {
@@ -193,6 +193,12 @@ impl Parser {
         }
     }
 
+    /// Returns whether a document below this depth has all the points of its plan.
+    fn has_nested(&self, depth: usize) -> bool {
+        let nested = self.open.get(depth + 1);
+        nested.is_some_and(|nested| nested.plan == Some(nested.points.len()))
+    }
+
     /// Removes the documents below a depth. Returns the outermost, if its plan shows that it is one.
     fn take_nested(&mut self, depth: usize) -> Option<Document> {
         let nested = take(self.document(depth + 1));
@@ -202,14 +208,11 @@ impl Parser {
 
     /// Ends a document that follows its point in braces, as those of Perl's Test2 do.
     fn close_brace(&mut self, depth: usize) {
-        let Some(mut point) = self.document(depth).points.pop() else {
-            return;
-        };
-        if let Some(name) = point.test.name.strip_suffix('{') {
-            point.test.name = name.trim_end().to_owned();
-            point.nested = self.take_nested(depth);
+        let nested = self.take_nested(depth);
+        if let Some(point) = self.document(depth).points.last_mut() {
+            point.test.name = point.test.name.trim_end_matches(['{', ' ']).to_owned();
+            point.nested = nested;
         }
-        self.document(depth).points.push(point);
     }
 
     fn add_point(&mut self, mut point: Point, depth: usize) {

@@ -174,6 +174,10 @@ fn surplus_tap_earns_nothing() {
 fn innermost_points_are_the_tests() {
     check(&[
         (
+            "1..1\nok 1 s\n{\n    1..1\n    not ok 1 a\n}",
+            "s.a Failed ; true",
+        ),
+        (
             "        ok 1 a\n        1..1\n    ok 1 t\n    not ok 2 b\n      ---\n      got:\n        ok 3\n      ...\n    1..2\nnot ok 1 s\n1..1",
             "s.t.a Passed ; s.b Failed got:\n  ok 3; true",
         ),
