@@ -178,6 +178,8 @@ class Job(_Judged):
     tests_total: int | None
     framework: str | None = None
     """Framework that has run the unit tests, or `command`."""
+    yardstick: dict[str, Any] | None = None
+    """With `list_tests`: the unit tests that have run, in the form that `unit_tests` takes."""
     points: float | None = None
     max_points: float | None = None
     groups: list[GroupResult] = []
@@ -317,6 +319,10 @@ class Problem(_Answer):
     changed_at: str
     owner: str | None = None
     shared_with: list[str] = []
+    layout: list[str] = []
+    """Paths at which the unit tests expect the files of a submission."""
+    yardstick: dict[str, Any] | None = None
+    """After storing: the unit tests by which submissions are measured."""
     trial: dict[str, str | None] | None = None
     content: dict[str, Any] | None = None
     signature: dict[str, Any] | None = None

@@ -140,6 +140,8 @@ export interface Job extends Judged {
   tests_total: number | null;
   /** Framework that has run the unit tests, or `command`. */
   framework?: string;
+  /** With `list_tests`: the unit tests that have run. */
+  yardstick?: Yardstick;
   max_points?: number;
   groups?: GroupResult[];
   language: string;
@@ -271,6 +273,10 @@ export interface Problem {
   starters?: Record<string, string>;
   /** Jobs that have judged the model solution and an empty submission. */
   trial?: { solution: string | null; empty: string };
+  /** Paths at which the unit tests expect the files of a submission. */
+  layout?: string[];
+  /** After storing: the unit tests by which submissions are measured. */
+  yardstick?: Yardstick;
   content?: ProblemOptions;
 }
 
@@ -436,4 +442,17 @@ export interface Usage {
   jobs: number;
   cpu_ms: number;
   session_s: number;
+}
+
+/** The unit tests that each run must report, in the form that `unit_tests` takes. */
+export interface Yardstick {
+  tests: {
+    name: string;
+    points?: number;
+    prefix?: string;
+    skipped?: boolean;
+    hidden?: boolean;
+    only_in?: "visible" | "hidden";
+  }[];
+  solution_files?: string[];
 }

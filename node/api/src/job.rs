@@ -15,6 +15,7 @@ use super::words::{
     ConnectionOutcome, DeliveryState, JobState, NoticeKind, Party, Priority, Reason, Verdict,
     WaitingKind,
 };
+use super::yardstick::Yardstick;
 use super::{Nullable, present};
 
 /// A job: one submitted program, with its state and result.
@@ -211,6 +212,10 @@ pub struct Job {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub waiting_for: Option<String>,
+    /// With `unit_tests.list_tests`: the tests that have run, unless the run has ended early.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub yardstick: Option<Yardstick>,
     #[schema(required = true)]
     pub wall_ms: Option<u64>,
 }
@@ -223,7 +228,8 @@ fn submission() -> RefOr<Schema> {
 /// A fact about a result that its verdict does not show. Show the `text` of an unknown `kind`.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize, ToSchema)]
 pub struct Notice {
-    /// With `checkpoints_dropped`: number of earlier runs that have lost their checkpoints.
+    /// With `checkpoints_dropped`: number of earlier runs that have lost their checkpoints. With
+    /// `tests_missing` and `tests_unknown`: number of these tests.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub count: Option<u32>,
@@ -302,7 +308,7 @@ pub struct JobSummary;
 
 impl JobSummary {
     /// Fields that only a whole job has.
-    const WHOLE: [&str; 22] = [
+    const WHOLE: [&str; 23] = [
         "callback",
         "compile",
         "compile_args",
@@ -324,6 +330,7 @@ impl JobSummary {
         "truncated",
         "wait_estimate_ms",
         "waiting",
+        "yardstick",
         "waiting_for",
     ];
 }

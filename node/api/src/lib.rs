@@ -33,6 +33,7 @@ pub mod submission;
 pub mod token;
 pub mod usage;
 pub mod words;
+pub mod yardstick;
 
 use serde::{Deserialize, Deserializer};
 

@@ -16,6 +16,7 @@ use super::submission::{
     TestsRequest, UnitTestsRequest, requirements,
 };
 use super::words::Verdict;
+use super::yardstick::Yardstick;
 
 /// Maximum number of languages that a problem names.
 pub const MAX_LANGUAGES: usize = 256;
@@ -215,6 +216,10 @@ pub struct Problem {
     /// Time of the first version.
     #[schema(format = DateTime)]
     pub created_at: String,
+    /// Paths at which the unit tests expect a submission's files: those of the solution, or
+    /// `submitted_files`. Only in the response to `GET` of one problem.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub layout: Vec<String>,
     pub name: String,
     /// Owner of the problem; null if it was stored without a token.
     #[schema(required = true)]
@@ -244,6 +249,10 @@ pub struct Problem {
     pub trial: Option<Trial>,
     /// Version number, which starts at 1 and increases with each change.
     pub version: u64,
+    /// The unit tests by which submissions are measured. Only in the response to `PUT`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub yardstick: Option<Yardstick>,
 }
 
 /// A page of a list of problems.

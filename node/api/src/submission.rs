@@ -19,6 +19,7 @@ use super::judging::{ArgsRequest, GroupRequest, GroupsRequest, InteractorRequest
 pub use super::program::{FileRequest, FilesRequest, LimitsRequest, MAX_ARGS, MAX_FILES};
 use super::signature::Signature;
 use super::words;
+use super::yardstick::Yardstick;
 
 /// Maximum number of test cases in a job.
 pub const MAX_TESTS: usize = 1_000;
@@ -479,6 +480,16 @@ pub struct UnitTestsRequest {
     /// List each subtest, with a share of its test's weight. Otherwise a test passes or fails as a whole.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub subtests: bool,
+    /// The tests that each run must report. A problem with a `solution` gets them from its trial.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub yardstick: Option<Yardstick>,
+    /// Points of all tests, or their number if they have no weights. A report with fewer or more gains nothing by that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(exclusive_minimum = 0)]
+    pub total_points: Option<f64>,
+    /// Return the tests that have run, also the hidden ones, in the job's `yardstick`. Not for problems.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub list_tests: bool,
 }
 
 impl PartialSchema for CheckerRequest {

@@ -84,7 +84,7 @@ words! {
 
 words! {
     /// Subject of a notice. Later versions can add kinds.
-    NoticeKind { ImageReplaced, EnvironmentOutdated, CheckpointsDropped }
+    NoticeKind { ImageReplaced, EnvironmentOutdated, CheckpointsDropped, TotalUnverified, TestsMissing, TestsUnknown }
 }
 
 words! {

@@ -20,10 +20,10 @@ use crate::content::Content;
 use crate::environment::{Build, BuildState, Environment};
 use crate::job::network::{ConnectionOutcome, Connections};
 use crate::job::{
-    Aggregation, Calls, Cause, Checker, CheckerProgram, Compile, GroupResult, JobEnvironment,
-    JobId, JobProblem, JobResult, JobSpec, Judged, Notice, Outcome, Output, OutputFile, Party,
-    PinnedBuild, Protocol, Reason, Resource, Terminal, TestCase, TestGroup, TestResult, UnitTests,
-    Verdict, Words,
+    Aggregation, Calls, Cause, Checker, CheckerProgram, Compile, ExpectedTest, GroupResult,
+    JobEnvironment, JobId, JobProblem, JobResult, JobSpec, Judged, Notice, Outcome, Output,
+    OutputFile, Party, PinnedBuild, Protocol, Reason, Resource, Terminal, TestCase, TestGroup,
+    TestResult, TestRun, UnitTests, Verdict, Words, Yardstick,
 };
 use crate::language::{Language, Pinned};
 use crate::node_id::NodeId;
@@ -531,7 +531,13 @@ impl Gated for UnitTests {
             subtests,
             success,
             submitted_files,
+            yardstick,
+            total_points,
+            list_tests,
         } = self;
+        if yardstick.is_some() || total_points.is_some() || *list_tests {
+            return yardstick.rules().max(RULES_ATTEMPTS);
+        }
         if files.iter().any(|file| file.executable) {
             return RULES_ATTEMPTS;
         }
@@ -542,6 +548,17 @@ impl Gated for UnitTests {
             return RULES_HEALTH;
         }
         if_used(test_ms.is_some() || *subtests, RULES_RECORDS).max(RULES_KEEPING)
+    }
+}
+
+impl Gated for Yardstick {
+    #[rustfmt::skip] // lists of fields
+    fn rules(&self) -> u32 {
+        let Self { tests, solution_files: _ } = self;
+        for ExpectedTest { name: _, prefix: _, points: _, skipped: _, hidden: _, only_in } in tests {
+            let (None | Some(TestRun::Visible | TestRun::Hidden)) = only_in;
+        }
+        RULES_ATTEMPTS
     }
 }
 
@@ -717,6 +734,7 @@ impl JobResult {
         let Output {
             stdout: _, stderr: _, stdout_truncated: _, stderr_truncated: _, compile, tests,
             groups, files, attempt_us: _, order: _, network, saved: _, framework, total_cpu_us,
+            yardstick: _,
         } = output;
         if rules < RULES_HEALTH {
             *total_cpu_us = None;
@@ -782,7 +800,10 @@ impl Gated for Notice {
         match self {
             Self::ImageReplaced { wanted: _, used: _ }
             | Self::EnvironmentOutdated { image: _ }
-            | Self::CheckpointsDropped { count: _ } => RULES_ATTEMPTS,
+            | Self::CheckpointsDropped { count: _ }
+            | Self::TotalUnverified
+            | Self::TestsMissing { count: _ }
+            | Self::TestsUnknown { count: _ } => RULES_ATTEMPTS,
         }
     }
 }

@@ -13,6 +13,7 @@ mod resource;
 mod result;
 pub(crate) mod run;
 mod spec;
+mod yardstick;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -38,6 +39,7 @@ pub use self::resource::Resource;
 pub use self::result::{Compile, JobResult, Outcome, Output, Verdict};
 use self::run::{MachineRun, Run, RunId};
 pub use self::spec::{JobSpec, Terminal};
+pub use self::yardstick::{ExpectedTest, TestRun, Yardstick};
 use crate::codec::is_false;
 use crate::language;
 use crate::node_id::NodeId;

@@ -10,7 +10,7 @@ use crate::codec::is_false;
 use crate::content::StoredContent;
 use crate::file::FileHash;
 pub use crate::job::JobProblem;
-use crate::job::{Checker, GroupTree, JobEnvironment, JobSpec, TestCase};
+use crate::job::{Checker, GroupTree, JobEnvironment, JobSpec, TestCase, Yardstick};
 use crate::program::SourceFile;
 
 /// Stands for all owners in [`ProblemContent::shared_with`].
@@ -220,6 +220,10 @@ fn keep_samples(spec: &mut JobSpec) {
     spec.groups.clear();
     spec.grader = None;
     if let Checker::UnitTests(tests) = &mut spec.checker {
+        tests.yardstick = tests.yardstick.take().and_then(Yardstick::of_visible_files);
+        if tests.hidden > 0 || !tests.weights.is_empty() {
+            tests.total_points = None;
+        }
         tests.files = tests.by_visibility().0.to_vec();
         tests.hidden = 0;
         // They can name hidden tests.

@@ -10,3 +10,4 @@ mod records;
 mod sharing;
 mod trial;
 mod unit_tests;
+mod yardstick;

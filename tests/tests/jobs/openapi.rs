@@ -237,7 +237,7 @@ fn programs(callback: &str) -> Vec<Value> {
             "language": "bash", "source": "echo ok 1",
             "unit_tests": {
                 "files": [{ "name": "t", "content": "echo 1..1; bash main.sh | grep ok || echo not ok 1" }],
-                "command": ["bash", "t"], "report": "-",
+                "command": ["bash", "t"], "report": "-", "list_tests": true,
             },
         }),
         json!({ "language": "bash", "source": "echo out; echo err >&2; printf '\\377'", "labels": ["a"],

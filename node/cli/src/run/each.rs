@@ -8,6 +8,7 @@ use anyhow::anyhow;
 use futures::{StreamExt, stream};
 use http::Method;
 use quorun_api::job::Job;
+use quorun_api::words::NoticeKind;
 use quorun_client::error as errors;
 use quorun_client::{Client, IDEMPOTENCY_KEY, error::problem, parse};
 use quorun_problems::handins::{Export, HandIn, Reader};
@@ -19,6 +20,7 @@ use super::super::table::{cell, score, table};
 use super::super::{NOT_RUN, out, printable};
 use super::grader::{Grader, earns_nothing};
 use super::layout::Project;
+use super::totals::{self, Correction, Listing};
 use super::unfinished_jobs::UnfinishedJobs;
 use super::{RunArgs, RunExit, cases, job, shared_failure, trial};
 use crate::retry::{ask, finished};
@@ -99,6 +101,8 @@ struct JudgedFile {
     json: Value,
     /// Notes on files that were left out, replaced or converted.
     notes: Vec<String>,
+    /// Words of its files that the tests lack, if the totals of the class are compared.
+    own_words: BTreeSet<String>,
 }
 
 impl JudgedFile {
@@ -108,6 +112,17 @@ impl JudgedFile {
 
     fn score(&self) -> Option<f64> {
         outcome::score(self.result.as_ref().ok()?)
+    }
+
+    /// Replaces its score with that by the tests of the class.
+    fn correct(&mut self, Correction { members, note }: Correction) -> anyhow::Result<()> {
+        for (name, value) in members.as_object().into_iter().flatten() {
+            self.json[name] = value.clone();
+        }
+        self.result = Ok(parse(&self.json)?);
+        self.notes.push(note);
+        self.json["notes"] = json!(self.notes);
+        Ok(())
     }
 
     /// Removes a score for which there is no evidence.
@@ -262,7 +277,7 @@ impl Batch<'_> {
                 eprint!("{CLEAR}");
             }
             done.push(file?);
-            if json && !self.lacks_evidence(&done, empty) {
+            if json && !self.grader.lacks_total() && !self.lacks_evidence(&done, empty) {
                 print_json(&done[printed..])?;
                 printed = done.len();
             }
@@ -271,6 +286,12 @@ impl Batch<'_> {
             }
         }
 
+        if self.grader.lacks_total() {
+            compare_totals(&mut done)?;
+        }
+        if self.args.is_library {
+            warn_of_different_counts(&done);
+        }
         let class_fails = self.report_shared_failure(&mut done, empty)?;
         if json {
             print_json(&done[printed..])?;
@@ -300,6 +321,10 @@ impl Batch<'_> {
             project,
             mut notes,
         } = student;
+        let own_words = match &project {
+            Ok(project) if self.grader.lacks_total() => self.grader.own_words(project),
+            _ => BTreeSet::new(),
+        };
         let graded = match project {
             Ok(project) => self.grader.judge(&project, empty, &self.unfinished).await,
             Err(error) => Err(error),
@@ -307,7 +332,12 @@ impl Batch<'_> {
         let (mut json, result) = match graded {
             Ok(graded) => {
                 notes.extend(graded.notes);
-                notes.extend(graded.job.notices.iter().map(|notice| notice.text.clone()));
+                for notice in &graded.job.notices {
+                    // The comparison of the totals speaks for the whole class.
+                    if notice.kind != NoticeKind::TotalUnverified || !self.grader.lacks_total() {
+                        notes.push(notice.text.clone());
+                    }
+                }
                 (graded.json, Ok(graded.job))
             }
             Err(error) if self.grader.is_of_handin(&error) => {
@@ -324,6 +354,10 @@ impl Batch<'_> {
             Err(error) if self.grader.is_of_tests(&error) => return Err(error),
             Err(error) => return Err(error.context(name)),
         };
+        if let Some(members) = json.as_object_mut() {
+            // It has the names of hidden tests.
+            members.remove("yardstick");
+        }
         json["file"] = name.as_str().into();
         (json["number"], json["notes"]) = (json!(number), json!(notes));
         Ok(JudgedFile {
@@ -331,7 +365,48 @@ impl Batch<'_> {
             result,
             json,
             notes,
+            own_words,
         })
+    }
+}
+
+/// Measures all hand-ins by the same unit tests, and says how sure these are.
+fn compare_totals(done: &mut [JudgedFile]) -> anyhow::Result<()> {
+    let listed = done.iter().enumerate().filter_map(|(index, file)| {
+        Some((
+            index,
+            Listing::new(file.result.as_ref().ok()?, &file.own_words)?,
+        ))
+    });
+    let (indices, class): (Vec<_>, Vec<_>) = listed.unzip();
+
+    let mut finding = "the totals are unverified".to_owned();
+    if let Some((source, reference)) = totals::reference(&class) {
+        let name = printable::line(&done[indices[source]].name).to_string();
+        let corrections = Vec::from_iter(class.iter().map(|listing| listing.measure(&reference)));
+        if corrections.iter().any(Option::is_some) {
+            finding =
+                format!("the runs have different tests, so all are measured by those of {name}");
+        }
+        for (index, correction) in indices.into_iter().zip(corrections) {
+            if let Some(correction) = correction {
+                done[index].correct(correction)?;
+            }
+        }
+    }
+    eprintln!("quorun: {finding}; --solution or --total-points makes them certain");
+    Ok(())
+}
+
+/// Says so if scores rest on different numbers of tests. That remains possible with a stored problem
+/// that has no yardstick, and with older nodes.
+fn warn_of_different_counts(done: &[JudgedFile]) {
+    let scored = done.iter().filter(|file| file.score() > Some(0.0));
+    let counts = BTreeSet::from_iter(scored.filter_map(|file| file.json["tests_total"].as_u64()));
+    if let (Some(least), Some(most)) = (counts.first(), counts.last())
+        && least < most
+    {
+        eprintln!("quorun: the runs have from {least} to {most} tests; check the rows that differ");
     }
 }
 
@@ -377,6 +452,7 @@ fn sheet(judged: &[JudgedFile], judging: &Value) -> String {
             result,
             json,
             notes,
+            ..
         } = file;
         let (verdict, failure) = match result {
             Ok(job) => (cell(job.verdict), cases::first_failure(job, judging)),
@@ -456,6 +532,7 @@ mod tests {
             result,
             json: Value::Null,
             notes: Vec::new(),
+            own_words: BTreeSet::new(),
         };
         let job = |name: &str, verdict, passed, tests: &[TestResult]| {
             let job = Job {

@@ -1,20 +1,23 @@
 //! The way from a hand-in to its result, which students and the model solution take alike.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use http::Method;
 use quorun_api::job::Job;
 use quorun_api::language::Language;
+use quorun_api::yardstick::Yardstick;
 use quorun_client::error::{self as errors, ErrorResponse};
 use quorun_client::{Client, parse};
 use quorun_languages::frameworks::inline_tests;
 use quorun_problems::handins::{self, Tree};
 use quorun_text::report::is_test_file;
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::job::{LANGUAGES, Languages};
-use super::layout::{Project, path_of_argument};
-use super::{RunArgs, UnfinishedJobs, cases, handin, job, submit_and_wait};
+use super::job::{LANGUAGES, Languages, ProgramFiles};
+use super::layout::{self, Project, path_of_argument};
+use super::{RunArgs, UnfinishedJobs, cases, handin, job, submit_and_wait, totals};
 use crate::outcome;
 use crate::retry::ask;
 use crate::uploads::Uploads;
@@ -29,6 +32,8 @@ pub struct Grader<'a> {
     pub sent: Value,
     pub uploads: Uploads<'a>,
     languages: Languages,
+    /// The tests and the layout of the solution, after its trial.
+    pub yardstick: OnceLock<Yardstick>,
 }
 
 /// Result of a hand-in.
@@ -38,6 +43,8 @@ pub struct Graded {
     pub json: Value,
     /// Notes on the places of its files.
     pub notes: Vec<String>,
+    /// Paths of its files in the job.
+    pub paths: Vec<String>,
 }
 
 impl<'a> Grader<'a> {
@@ -63,6 +70,7 @@ impl<'a> Grader<'a> {
             sent,
             uploads,
             languages: Languages::new_with(Some(parse(&languages)?)),
+            yardstick: OnceLock::new(),
         })
     }
 
@@ -76,6 +84,41 @@ impl<'a> Grader<'a> {
             ["files", "hidden_files"].map(|list| self.judging["unit_tests"][list].as_array());
         let files = lists.into_iter().flatten().flatten();
         files.filter_map(|file| Some((file["name"].as_str()?, file["content"].as_str())))
+    }
+
+    /// Returns whether only the runs of a class can show which unit tests there are.
+    pub fn lacks_total(&self) -> bool {
+        let tests = &self.judging["unit_tests"];
+        let is_declared = ["yardstick", "total_points", "success"]
+            .iter()
+            .any(|member| !tests[member].is_null());
+        !tests.is_null() && !is_declared && self.yardstick.get().is_none()
+    }
+
+    /// Returns the paths at which the tests expect a hand-in's files, as far as they are known.
+    fn layout(&self) -> Vec<String> {
+        match self.yardstick.get() {
+            Some(yardstick) => yardstick.solution_files.0.clone(),
+            None if self.args.problem.is_some() => self.args.layout.clone(),
+            None => layout::paths(&self.judging["unit_tests"]["submitted_files"]),
+        }
+    }
+
+    /// Returns the words in the names and texts of a project's files that the tests lack.
+    pub fn own_words(&self, project: &Project) -> BTreeSet<String> {
+        let mut words = BTreeSet::new();
+        for (path, content) in &project.files {
+            let text = std::str::from_utf8(content).unwrap_or_default();
+            words.extend(
+                totals::words(text).chain(totals::words(path.to_str().unwrap_or_default())),
+            );
+        }
+        for (name, text) in self.test_files() {
+            for word in totals::words(name).chain(totals::words(text.unwrap_or_default())) {
+                words.remove(word);
+            }
+        }
+        words.into_iter().map(str::to_owned).collect()
     }
 
     /// Reads files, folders and archives of the command line as one hand-in.
@@ -103,14 +146,12 @@ impl<'a> Grader<'a> {
             .map_err(|error| errors::usage(&error))
     }
 
-    /// Builds the submission that runs a project in the folder `root`.
+    /// Builds the submission with these files.
     pub async fn request(
         &self,
-        project: &Project,
-        root: &Path,
+        files: ProgramFiles,
         notes: &mut Vec<String>,
     ) -> anyhow::Result<Value> {
-        let files = project.files_from(root, notes);
         for (name, text) in self.test_files() {
             let is_merged = text.is_some_and(|text| inline_tests(name, text.as_bytes()).is_some());
             if !is_test_file(name)
@@ -135,9 +176,99 @@ impl<'a> Grader<'a> {
         Ok(request)
     }
 
-    /// Judges a project in the first root in which the tests find it. `empty` is the result of an
-    /// empty submission, if that is known.
+    /// Runs one job with these files.
+    async fn submit(
+        &self,
+        files: ProgramFiles,
+        mut notes: Vec<String>,
+        unfinished: &UnfinishedJobs,
+    ) -> anyhow::Result<Graded> {
+        let paths = files
+            .iter()
+            .flat_map(|(path, _)| job::name_of(path))
+            .collect();
+        let mut request = self.request(files, &mut notes).await?;
+        if let Some(yardstick) = self.yardstick.get() {
+            request["unit_tests"]["yardstick"] = json!(yardstick);
+        } else if self.args.each && !request["unit_tests"].is_null() {
+            let mut listing = request.clone();
+            listing["unit_tests"]["list_tests"] = true.into();
+            match submit_and_wait(self.client, &listing, unfinished).await {
+                Err(error) if is_too_new(&error, "unit_tests.list_tests") => {}
+                ended => {
+                    return ended.map(|(json, job)| Graded {
+                        job,
+                        json,
+                        notes,
+                        paths,
+                    });
+                }
+            }
+        }
+        let (json, job) = submit_and_wait(self.client, &request, unfinished).await?;
+        Ok(Graded {
+            job,
+            json,
+            notes,
+            paths,
+        })
+    }
+
+    /// Judges a project, once if the layout is known. `empty` is the result of an empty submission,
+    /// if there is one.
     pub async fn judge(
+        &self,
+        project: &Project,
+        empty: Option<&Job>,
+        unfinished: &UnfinishedJobs,
+    ) -> anyhow::Result<Graded> {
+        let layout = self.layout();
+        if layout.is_empty() {
+            return self.judge_in_each_root(project, empty, unfinished).await;
+        }
+
+        let mut notes = Vec::new();
+        let (root, folder) = project.fit(&layout);
+        let mut files = project.files_from(&root, &mut notes);
+        if folder != Path::new("") {
+            notes.push(format!("its files are placed in {}", folder.display()));
+            for (path, _) in &mut files {
+                if layout.iter().all(|wanted| path != Path::new(wanted)) {
+                    *path = folder.join(&path);
+                }
+            }
+        }
+        self.submit(files, notes, unfinished).await
+    }
+
+    /// Judges the solution in the first root in which it passes, or else in the likeliest one.
+    pub async fn judge_solution(
+        &self,
+        project: &Project,
+        unfinished: &UnfinishedJobs,
+    ) -> anyhow::Result<Graded> {
+        let judge_in = |root| {
+            self.submit(
+                project.files_from(root, &mut Vec::new()),
+                Vec::new(),
+                unfinished,
+            )
+        };
+        let first = judge_in(&project.root).await?;
+        if outcome::code(&first.job) != 0 {
+            for root in &project.other_roots {
+                match judge_in(root).await {
+                    Ok(next) if outcome::code(&next.job) == 0 => return Ok(next),
+                    Err(error) if !self.is_of_handin(&error) => return Err(error),
+                    _ => {}
+                }
+            }
+        }
+        Ok(first)
+    }
+
+    /// Judges a project in the first root in which the tests find it.
+    async fn judge_in_each_root(
         &self,
         project: &Project,
         empty: Option<&Job>,
@@ -145,9 +276,8 @@ impl<'a> Grader<'a> {
     ) -> anyhow::Result<Graded> {
         let judge_in = async |root: &Path| {
             let mut notes = Vec::new();
-            let request = self.request(project, root, &mut notes).await?;
-            let (json, job) = submit_and_wait(self.client, &request, unfinished).await?;
-            anyhow::Ok(Graded { job, json, notes })
+            let files = project.files_from(root, &mut notes);
+            self.submit(files, notes, unfinished).await
         };
         // Of equal scores, a failure that an empty submission lacks says more about the program.
         let failure = |job: &Job| cases::first_failure(job, self.judging);
@@ -209,6 +339,13 @@ impl<'a> Grader<'a> {
         // A language from the command line applies to all hand-ins.
         is_of_files || field == "language" && self.args.lang.is_none()
     }
+}
+
+/// Returns whether the cluster has refused this field, as it does while it has older nodes.
+pub fn is_too_new(error: &anyhow::Error, field: &str) -> bool {
+    let refused = error.downcast_ref().and_then(ErrorResponse::field);
+    refused.is_some_and(|name| name.starts_with(field))
+        || errors::to_json(error)["type"] == "urn:quorun:error:older-nodes"
 }
 
 /// Returns whether a job has failed with no higher score than an empty submission.

@@ -1,10 +1,13 @@
 //! The folder of a hand-in in which its program runs.
 //!
 //! `geometry/area.py` can be a module of a package, or a file that a student has packed with its
-//! folder. Only the tests can tell. So a hand-in for unit tests has several possible roots, and the
-//! next one is tried while it earns no more than an empty submission.
+//! folder. The paths of the solution or `submitted_files` tell which. With neither, only the tests
+//! can tell, so the next root is tried while a hand-in earns no more than an empty submission.
 
+use std::cmp::Reverse;
 use std::path::{Component, Path, PathBuf};
+
+use serde_json::Value;
 
 use super::job::{FileContent, ProgramFiles};
 
@@ -62,6 +65,46 @@ impl Project {
         }
     }
 
+    /// Returns the root and the new folder with which most sources get paths of `layout`.
+    pub fn fit(&self, layout: &[String]) -> (PathBuf, PathBuf) {
+        let extension = self.files.first().and_then(|(path, _)| path.extension());
+        let sources = || {
+            let paths = self.files.iter().map(|(path, _)| path.as_path());
+            paths.filter(move |path| path.extension() == extension)
+        };
+
+        let mut places = vec![(self.root.as_path(), Path::new(""))];
+        for path in sources() {
+            for wanted in layout.iter().map(Path::new) {
+                let parts = path.iter().rev().zip(wanted.iter().rev());
+                let common = parts.take_while(|(a, b)| a == b).count();
+                let place = path.ancestors().zip(wanted.ancestors()).nth(common);
+                if let Some(place) = place
+                    && common > 0
+                    && !places.contains(&place)
+                {
+                    places.push(place);
+                }
+            }
+        }
+
+        // Of equally good places, the outer one is more likely the work than a copy of it.
+        let best = places.into_iter().min_by_key(|(root, folder)| {
+            let inside = sources().filter_map(|path| path.strip_prefix(root).ok());
+            let fitting = inside.filter(|path| {
+                let placed = folder.join(path);
+                layout.iter().any(|wanted| placed == Path::new(wanted))
+            });
+            (
+                Reverse(fitting.count()),
+                folder.iter().count(),
+                root.iter().count(),
+            )
+        });
+        best.map(|(root, folder)| (root.to_owned(), folder.to_owned()))
+            .unwrap_or_default()
+    }
+
     /// Returns the files with their paths from `root`. Those outside it move into it.
     pub fn files_from(&self, root: &Path, notes: &mut Vec<String>) -> ProgramFiles {
         let mut files = Vec::from_iter(&self.files);
@@ -84,6 +127,18 @@ impl Project {
         }
         placed
     }
+}
+
+/// Returns the paths in a list of JSON, which can be absent.
+pub fn paths(list: &Value) -> Vec<String> {
+    let paths = list
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str);
+    paths
+        .map(|path| path.trim_start_matches("./").to_owned())
+        .collect()
 }
 
 /// Returns whether a folder is a project's folder of sources, or is within one.
@@ -131,6 +186,26 @@ mod tests {
                     Vec::from_iter(others.iter().map(PathBuf::from))
                 );
             }
+        }
+    }
+
+    #[test]
+    fn layout_places_the_handin() {
+        for (names, wanted, root, folder) in [
+            (&["week/shapes/a.py"][..], "shapes/a.py", "week", ""),
+            (&["src/a.py"], "a.py", "src", ""),
+            (&["week/a.py"], "shapes/a.py", "week", "shapes"),
+            (&["week/old/a.py", "week/a.py"], "a.py", "week", ""),
+            (&["week/b.py"], "shapes/a.py", "week", ""),
+        ] {
+            let sources = Vec::from_iter(names.iter().map(PathBuf::from));
+            let files = sources.iter().map(|path| (path.clone(), Vec::new()));
+            let project = Project::new(files.collect(), &sources, true);
+            assert_eq!(
+                project.fit(&[wanted.to_owned()]),
+                (root.into(), folder.into()),
+                "{names:?}"
+            );
         }
     }
 

@@ -17,6 +17,7 @@ mod layout;
 pub(crate) mod outputs;
 mod shared_failure;
 pub mod test_files;
+mod totals;
 pub(crate) mod trial;
 mod unfinished_jobs;
 mod unit_files;
@@ -145,6 +146,9 @@ pub struct RunArgs {
     /// True if unit tests load the program.
     #[arg(skip)]
     is_library: bool,
+    /// Paths at which the unit tests of `problem` expect the program's files.
+    #[arg(skip)]
+    layout: Vec<String>,
     /// True if `case` has the arguments of a function.
     #[arg(skip)]
     is_function: bool,
@@ -188,6 +192,7 @@ impl RunArgs {
         match client.ask::<Value>(Method::GET, &path, None).await {
             Ok(problem) => {
                 self.is_library = problem["tests"] == 0;
+                self.layout = layout::paths(&problem["layout"]);
                 self.is_function = function_tests::are_in(&problem["content"]);
             }
             // The submission reports a problem that does not exist.

@@ -90,6 +90,14 @@ pub struct TestArgs {
     /// library; repeatable
     #[arg(long, value_name = "PATH")]
     submitted_file: Vec<String>,
+    /// Points of all unit tests, or their number if they have no weights. Not needed with
+    /// --solution
+    #[arg(long, value_name = "NUMBER")]
+    total_points: Option<f64>,
+    /// Full name of a unit test that each run must report; others earn nothing. Not needed with
+    /// --solution; repeatable
+    #[arg(long, value_name = "NAME", conflicts_with = "hidden_tests")]
+    expected_test: Vec<String>,
     /// Also run unit tests that are marked as skipped, as in Exercism's exercises
     #[arg(long)]
     run_skipped: bool,
@@ -149,6 +157,7 @@ impl TestArgs {
             ("framework", json!(self.framework)),
             ("report", json!(self.report)),
             ("success", json!(self.success)),
+            ("total_points", json!(self.total_points)),
         ] {
             if !value.is_null() {
                 members["unit_tests"][member] = value;
@@ -159,6 +168,13 @@ impl TestArgs {
         }
         if !self.submitted_file.is_empty() {
             members["unit_tests"]["submitted_files"] = json!(self.submitted_file);
+        }
+        if !self.expected_test.is_empty() {
+            let tests = self
+                .expected_test
+                .iter()
+                .map(|name| json!({ "name": name }));
+            members["unit_tests"]["yardstick"]["tests"] = tests.collect();
         }
         for text in &self.weight {
             let pair = text

@@ -9,11 +9,13 @@ use http::Method;
 use quorun_api::job::Job;
 use quorun_api::problems::{Problem, Trial};
 use quorun_api::words::Party;
-use quorun_client::error::{ErrorResponse, to_json, usage};
+use quorun_api::yardstick::Yardstick;
+use quorun_client::error::{ErrorResponse, usage};
 use quorun_client::{Client, parse};
+use quorun_languages::frameworks::pairing::varying_names;
 use serde_json::{Value, json};
 
-use super::grader::Grader;
+use super::grader::{Graded, Grader, is_too_new};
 use super::layout::Project;
 use super::test_files::TestArgs;
 use super::{RunArgs, UnfinishedJobs, cases, job};
@@ -38,7 +40,18 @@ pub async fn store_problem(
         args.lang = only.as_str().map(str::to_owned);
     }
     let grader = Grader::new(client, &args, problem).await?;
-    store(&grader, path, grader.sent.clone()).await
+    let stored = store(&grader, path, grader.sent.clone()).await?;
+    if grader.lacks_total() && stored["yardstick"].is_null() {
+        let remedy = if solution.is_empty() {
+            "give --solution or --total-points"
+        } else {
+            "their number varies, or the cluster has older nodes"
+        };
+        eprintln!(
+            "quorun: the problem has no list of its tests, so totals are unverified: {remedy}"
+        );
+    }
+    Ok(stored)
 }
 
 /// Stores a problem. Its model solution is read and placed as a hand-in is.
@@ -59,7 +72,8 @@ async fn store(grader: &Grader<'_>, path: &str, problem: Value) -> anyhow::Resul
     }
 
     let store_from = async |root: &Path| -> anyhow::Result<Value> {
-        let request = grader.request(&project, root, &mut Vec::new()).await?;
+        let files = project.files_from(root, &mut Vec::new());
+        let request = grader.request(files, &mut Vec::new()).await?;
         let mut problem = problem.clone();
         for member in ["language", "source", "files"] {
             if let Some(value) = request.get(member) {
@@ -71,11 +85,15 @@ async fn store(grader: &Grader<'_>, path: &str, problem: Value) -> anyhow::Resul
         }
         client.ask(Method::PUT, path, Some(&problem)).await
     };
+    // Tests that do not find the solution can also report nothing, and so seem broken.
+    let may_be_misplaced = |result: &anyhow::Result<Value>| {
+        is_refused(result, "solution") || is_refused(result, "unit_tests")
+    };
     let first = store_from(&project.root).await;
-    if is_refused(&first, "solution") {
+    if may_be_misplaced(&first) {
         for root in &project.other_roots {
             let next = store_from(root).await;
-            if !is_refused(&next, "solution") {
+            if !may_be_misplaced(&next) {
                 return next;
             }
         }
@@ -135,10 +153,10 @@ pub async fn before_class(
         declared["unit_tests"]["submitted_files"] = json!(paths_of_class(class));
     }
     let mut stored = store(grader, &path, declared).await;
-    let has_older_nodes = stored
+    if stored
         .as_ref()
-        .is_err_and(|error| to_json(error)["type"] == "urn:quorun:error:older-nodes");
-    if has_older_nodes || is_refused(&stored, "unit_tests.submitted_files") {
+        .is_err_and(|error| is_too_new(error, "unit_tests.submitted_files"))
+    {
         // The nodes are older than this field, or it cannot hold the paths of this class.
         stored = store(grader, &path, problem).await;
     }
@@ -147,6 +165,11 @@ pub async fn before_class(
     let removed = client.send(Method::DELETE, &path, None).await?;
     if !removed.status().is_success() {
         eprintln!("quorun: the problem {} could not be removed", stored.name);
+    }
+    if let Some(yardstick) = stored.yardstick
+        && !args.solution.is_empty()
+    {
+        grader.yardstick.get_or_init(|| yardstick);
     }
     show(client, stored.trial).await
 }
@@ -173,6 +196,24 @@ async fn try_with_jobs(
         return Ok(None);
     };
 
+    if !grader.args.solution.is_empty() {
+        let project = grader.project(grader.read(&grader.args.solution), &mut Vec::new());
+        let project = project.context("--solution")?;
+        let run = async || {
+            let graded = grader.judge_solution(&project, unfinished).await?;
+            if outcome::code(&graded.job) != 0 {
+                return Err(refusal("the solution does not pass", &graded.job));
+            }
+            Ok(graded)
+        };
+        let first = run().await?;
+        if first.job.yardstick.is_some()
+            && let Some(yardstick) = yardstick_of(first, run().await?)
+        {
+            grader.yardstick.get_or_init(|| yardstick);
+        }
+    }
+
     // No test loads a file with this name.
     let name = PathBuf::from(format!("_empty_{}", language.source));
     let project = Project::new(vec![(name, b";\n".to_vec())], &[], false);
@@ -186,17 +227,21 @@ async fn try_with_jobs(
         )));
     }
 
-    if !grader.args.solution.is_empty() {
-        let project = grader.project(grader.read(&grader.args.solution), &mut Vec::new());
-        let solution = grader
-            .judge(&project.context("--solution")?, Some(&empty), unfinished)
-            .await?
-            .job;
-        if outcome::code(&solution) != 0 {
-            return Err(refusal("the solution does not pass", &solution));
-        }
-    }
     Ok(Some(empty))
+}
+
+/// Returns the tests of two runs of a solution, or nothing if even their number varies.
+fn yardstick_of(first: Graded, second: Graded) -> Option<Yardstick> {
+    let mut yardstick = first.job.yardstick?;
+    let other = second.job.yardstick?;
+    let [names, others] = [&yardstick, &other]
+        .map(|run| Vec::from_iter(run.tests.0.iter().map(|test| test.name.as_str())));
+    let prefixes = varying_names(&names, &others)?;
+    for (test, prefix) in yardstick.tests.0.iter_mut().zip(prefixes) {
+        test.prefix = prefix;
+    }
+    yardstick.solution_files.0 = first.paths;
+    Some(yardstick)
 }
 
 /// Returns the language of most hand-ins.

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use quorun_api::attach::Terminal;
 use quorun_api::judging::GroupRequest;
 use quorun_api::submission::LimitsRequest;
+use quorun_api::yardstick::Yardstick;
 use quorun_ledger::{Callback, Commands, Content, FileHash, StoredContent};
 use quorun_text as text;
 
@@ -211,6 +212,9 @@ pub struct DraftUnitTests {
     pub subtests: bool,
     pub success: Option<String>,
     pub submitted_files: Vec<String>,
+    pub yardstick: Option<Yardstick>,
+    pub total_points: Option<f64>,
+    pub list_tests: bool,
 }
 
 /// Options of test cases that call a function or are assertions.

@@ -93,6 +93,7 @@ mod stored_cases;
 mod storing;
 mod trial;
 mod unit_tests;
+mod yardstick;
 
 pub use containers::ContainerNeed;
 pub use draft::{

@@ -78,6 +78,10 @@ impl Rules<'_> {
             parallel,
             stop_on_failure,
         } = self.judging(draft.judging, &[], &limits)?;
+        if checker.unit_tests().is_some_and(|tests| tests.list_tests) {
+            let detail = "unit_tests.list_tests is only for jobs; it would show hidden tests";
+            return Err(Invalid::new("unit_tests.list_tests", detail));
+        }
         if !draft.fill_expected {
             check_judged(&tests, &checker, |_| true)?;
         }

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use quorun_ledger::{JobSpec, Manifest, Problem, ProblemContent};
+use quorun_ledger::job::Yardstick;
+use quorun_ledger::{Manifest, Problem, ProblemContent};
 
 use super::draft::ProblemDraft;
 use super::error::{Error, Invalid};
 use super::service::Submissions;
-use super::trial::Trial;
+use super::trial::{Trial, TrialPlan};
+use super::yardstick;
 use crate::caller::Principal;
 use crate::jobs::SubmissionPermit;
 use crate::jobs::rules::wait_for_rules;
@@ -16,17 +18,17 @@ use crate::jobs::rules::wait_for_rules;
 /// A valid problem that is not stored yet.
 pub struct CheckedProblem {
     content: ProblemContent,
-    /// Jobs of its trial: none, or an empty submission and perhaps the solution.
-    trials: Vec<JobSpec>,
-    /// Its manifest, if the solution must first fill in expected values. That takes another job.
-    unfilled: Option<Arc<Manifest>>,
+    manifest: Arc<Manifest>,
+    trial: TrialPlan,
+    /// True if the solution must first fill in expected values. That takes another job.
+    is_unfilled: bool,
 }
 
 impl CheckedProblem {
     /// Returns the number of jobs that its trial takes.
     #[must_use]
     pub const fn trials(&self) -> usize {
-        self.trials.len() + self.unfilled.is_some() as usize
+        self.trial.specs.len() + self.is_unfilled as usize
     }
 }
 
@@ -38,6 +40,8 @@ pub struct StoredProblem {
     pub is_new: bool,
     /// Its trial, if it has had one.
     pub trial: Option<Trial>,
+    /// The unit tests by which its submissions are measured.
+    pub yardstick: Option<Yardstick>,
 }
 
 impl Submissions {
@@ -48,6 +52,7 @@ impl Submissions {
     pub fn check_problem<'a>(
         &'a self,
         caller: &'a Principal,
+        name: &'a str,
         mut draft: ProblemDraft,
     ) -> BoxFuture<'a, Result<CheckedProblem, Error>> {
         Box::pin(async move {
@@ -75,21 +80,63 @@ impl Submissions {
                 environment.build = None;
             }
 
+            if solution.is_none() {
+                self.keep_yardstick(caller, name, &mut manifest).await?;
+            }
+
             let manifest = Arc::new(manifest);
             let problems = &self.inner.problems;
             let content = problems
                 .upload(caller.owner_name(), title, shared_with, &manifest)
                 .await?;
-            let trials = self
+            let trial = self
                 .trial_jobs(caller, &content, Arc::clone(&manifest), solution)
                 .await?;
             let is_unfilled = fills && !manifest.judging.unanswered().is_empty();
             Ok(CheckedProblem {
                 content,
-                trials,
-                unfilled: is_unfilled.then_some(manifest),
+                manifest,
+                trial,
+                is_unfilled,
             })
         })
+    }
+
+    /// Gives a problem the yardstick from the trial of its stored version, if its tests are unchanged.
+    async fn keep_yardstick(
+        &self,
+        caller: &Principal,
+        name: &str,
+        manifest: &mut Manifest,
+    ) -> Result<(), Error> {
+        let Some(tests) = manifest.judging.checker.unit_tests() else {
+            return Ok(());
+        };
+        let problems = &self.inner.problems;
+        let stored = match problems.get(caller.owner_name(), name).await {
+            Err(crate::files::Error::NoProblem(_)) => return Ok(()),
+            found => found?,
+        };
+        // A problem whose manifest is lost must remain replaceable.
+        let Ok(stored) = problems.manifest(stored.content.manifest).await else {
+            return Ok(());
+        };
+
+        let mut stored_tests = stored
+            .judging
+            .checker
+            .unit_tests()
+            .cloned()
+            .unwrap_or_default();
+        if let Some(proven) = stored_tests.yardstick.take().filter(Yardstick::is_proven)
+            && stored_tests == *tests
+            && stored.included == manifest.included
+            && stored.judging.compile_args == manifest.judging.compile_args
+            && stored.judging.environment == manifest.judging.environment
+        {
+            yardstick::install(&mut manifest.judging, &proven);
+        }
+        Ok(())
     }
 
     /// Tries a problem and stores it, or replaces the caller's problem with this name. Each job of
@@ -105,13 +152,16 @@ impl Submissions {
         mut permits: Vec<SubmissionPermit>,
     ) -> BoxFuture<'a, Result<StoredProblem, Error>> {
         Box::pin(async move {
-            if let (Some(manifest), Some(solution)) = (checked.unfilled, checked.trials.last()) {
+            let mut manifest = checked.manifest;
+            if checked.is_unfilled
+                && let Some(solution) = checked.trial.specs.last()
+            {
                 let Some(permit) = permits.pop() else {
                     return Err(Error::NotTried(
                         "the queue has no room for its jobs".to_owned(),
                     ));
                 };
-                let mut manifest = Arc::unwrap_or_clone(manifest);
+                let manifest = Arc::make_mut(&mut manifest);
                 Box::pin(self.fill_expected(
                     caller,
                     &mut manifest.judging,
@@ -120,9 +170,16 @@ impl Submissions {
                 ))
                 .await?;
                 // The trial then also shows whether the solution agrees with itself.
-                for spec in &mut checked.trials {
+                for spec in &mut checked.trial.specs {
                     spec.tests.clone_from(&manifest.judging.tests);
                 }
+            }
+
+            let (trial, measured) = self.try_problem(checked.trial, permits).await?;
+            if let Some(measured) = &measured {
+                yardstick::install(&mut Arc::make_mut(&mut manifest).judging, measured);
+            }
+            if checked.is_unfilled || measured.is_some() {
                 let ProblemContent {
                     title, shared_with, ..
                 } = checked.content;
@@ -132,16 +189,17 @@ impl Submissions {
                     .await?;
             }
 
-            let trial = self.try_problem(checked.trials, permits).await?;
             let stored = self
                 .inner
                 .problems
                 .store(caller.owner_name(), name, checked.content);
             let (problem, is_new) = stored.await?;
+            let tests = manifest.judging.checker.unit_tests();
             Ok(StoredProblem {
                 problem,
                 is_new,
                 trial,
+                yardstick: tests.and_then(|tests| tests.yardstick.clone()),
             })
         })
     }

@@ -2,15 +2,19 @@
 //!
 //! Both are ordinary jobs of the problem's owner. They have the tests in themselves, so they are no
 //! submissions to any problem, and the owner can read them also if the problem is refused.
+//!
+//! With unit tests, the solution runs first and twice, which shows the names that vary. Its tests become
+//! the problem's yardstick, by which already the empty submission is measured.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorun_languages::Family;
 use quorun_languages::frameworks::{Runner, check_language, replaces};
+use quorun_ledger::job::Yardstick;
 use quorun_ledger::{
-    JobId, JobSpec, Language, Manifest, Outcome, Output, Party, Problem, ProblemContent, UnitTests,
-    Verdict,
+    Checker, JobId, JobSpec, Language, Manifest, Outcome, Output, Party, Problem, ProblemContent,
+    RULES_ATTEMPTS, UnitTests, Verdict,
 };
 use quorun_text::report::{is_named, is_test_file};
 
@@ -18,8 +22,10 @@ use super::draft::{Data, Draft, DraftFile};
 use super::error::{Error, Invalid};
 use super::rules::Rules;
 use super::service::Submissions;
+use super::yardstick;
 use crate::caller::Principal;
-use crate::jobs::SubmissionPermit;
+use crate::jobs::rules::wait_for_rules;
+use crate::jobs::{self, SubmissionPermit};
 
 /// Time for which a trial is awaited.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(600);
@@ -37,6 +43,15 @@ pub struct Trial {
     pub solution: Option<JobId>,
 }
 
+/// The jobs of a trial that has not begun.
+#[derive(Default)]
+pub(super) struct TrialPlan {
+    /// None, or the empty submission and then each run of the solution.
+    pub(super) specs: Vec<JobSpec>,
+    /// Paths of the solution's files, if its runs list their unit tests.
+    solution_files: Option<Vec<String>>,
+}
+
 /// One of these jobs after its end.
 struct Tried {
     job: JobId,
@@ -45,22 +60,21 @@ struct Tried {
 }
 
 impl Submissions {
-    /// Returns the jobs of a trial, the empty submission first. Without a solution, only unit tests
-    /// have one.
+    /// Returns the jobs of a trial. Without a solution, only unit tests have one.
     pub(super) async fn trial_jobs(
         &self,
         caller: &Principal,
         content: &ProblemContent,
         manifest: Arc<Manifest>,
         solution: Option<Box<Draft>>,
-    ) -> Result<Vec<JobSpec>, Error> {
+    ) -> Result<TrialPlan, Error> {
         let mut rules = self.rules();
         let language = match &solution {
             Some(own) => Some(rules.language(&own.language).map_err(of_solution)?),
             None => language_of_tests(&rules, &manifest)?,
         };
         let Some(empty) = language.map(empty_submission) else {
-            return Ok(Vec::new());
+            return Ok(TrialPlan::default());
         };
 
         let has_solution = solution.is_some();
@@ -75,6 +89,7 @@ impl Submissions {
             .insert(LABEL.to_owned(), (problem, Arc::clone(&manifest)));
 
         let mut specs = Vec::new();
+        let mut paths = Vec::new();
         for mut draft in std::iter::once(empty).chain(solution.map(|own| *own)) {
             draft.problem = Some(LABEL.to_owned());
             draft.labels = vec![LABEL.to_owned()];
@@ -87,40 +102,47 @@ impl Submissions {
             if let Some(tests) = manifest.judging.checker.unit_tests() {
                 check_nothing_is_replaced(&spec, tests)?;
             }
+            paths = Vec::from_iter(spec.files.iter().map(|file| file.name.clone()));
             self.resolve(caller, &mut spec, None).await?;
             self.inner.problems.complete(&mut spec).await?;
             spec.problem = None;
             specs.push(spec);
         }
-        Ok(specs)
+
+        let mut solution_files = None;
+        if let Some(solution) = specs.get_mut(1)
+            && let Checker::UnitTests(tests) = &mut solution.checker
+            && self.can_store_yardstick().await?
+        {
+            tests.list_tests = true;
+            specs.extend_from_within(1..);
+            solution_files = Some(paths);
+        }
+        Ok(TrialPlan {
+            specs,
+            solution_files,
+        })
     }
 
-    /// Runs the jobs of a trial. Returns an error with their results if they show a mistake.
-    pub(super) async fn try_problem(
-        &self,
-        specs: Vec<JobSpec>,
-        permits: Vec<SubmissionPermit>,
-    ) -> Result<Option<Trial>, Error> {
-        let field = if specs.len() > 1 {
-            "solution"
-        } else {
-            "unit_tests"
-        };
-        let tests = specs.first().and_then(|spec| spec.checker.unit_tests());
-        let has_unit_tests = tests.is_some();
-        // An empty submission may fail before the subtests that a weight names.
-        let tests = tests.filter(|own| specs.len() > 1 || !own.subtests);
-        let keys = Vec::from_iter(
-            tests
-                .into_iter()
-                .flat_map(|own| own.weights.keys().cloned()),
-        );
+    /// Returns false while the cluster has nodes that would ignore a yardstick.
+    async fn can_store_yardstick(&self) -> Result<bool, Error> {
+        match wait_for_rules(&self.inner.consensus, RULES_ATTEMPTS).await {
+            Ok(()) => Ok(true),
+            Err(jobs::Error::OlderNodes) => Ok(false),
+            Err(error) => Err(error.into()),
+        }
+    }
 
+    /// Runs jobs at the same time, and waits for their ends.
+    async fn run_all(
+        &self,
+        jobs: Vec<(JobSpec, SubmissionPermit)>,
+        deadline: Instant,
+    ) -> Result<Vec<Tried>, Error> {
         let mut accepted = Vec::new();
-        for (spec, permit) in specs.into_iter().zip(permits) {
+        for (spec, permit) in jobs {
             accepted.push(self.enqueue(permit, spec, None).await?);
         }
-        let deadline = Instant::now() + TIMEOUT;
         let mut tried = Vec::new();
         for own in &mut accepted {
             let job = own.job;
@@ -137,9 +159,56 @@ impl Submissions {
                 Error::NotTried(format!("job {job} has not finished within {seconds} s"))
             })?);
         }
+        Ok(tried)
+    }
+
+    /// Runs the jobs of a trial, and returns the yardstick that they show. Returns an error with
+    /// their results if they show a mistake.
+    pub(super) async fn try_problem(
+        &self,
+        TrialPlan {
+            specs,
+            solution_files,
+        }: TrialPlan,
+        permits: Vec<SubmissionPermit>,
+    ) -> Result<(Option<Trial>, Option<Yardstick>), Error> {
+        let field = if specs.len() > 1 {
+            "solution"
+        } else {
+            "unit_tests"
+        };
+        let tests = specs.first().and_then(|spec| spec.checker.unit_tests());
+        let has_unit_tests = tests.is_some();
+        let total = tests.and_then(|tests| tests.total_points);
+        // An empty submission may fail before the subtests that a weight names.
+        let tests = tests.filter(|own| specs.len() > 1 || !own.subtests);
+        let keys = Vec::from_iter(
+            tests
+                .into_iter()
+                .flat_map(|own| own.weights.keys().cloned()),
+        );
+
+        let deadline = Instant::now() + TIMEOUT;
+        let mut jobs = Vec::from_iter(specs.into_iter().zip(permits));
+        let mut runs = Vec::new();
+        let mut measured = None;
+        if let Some(paths) = solution_files {
+            runs = self.run_all(jobs.split_off(1), deadline).await?;
+            // A run that has failed speaks for the solution.
+            runs.sort_by_key(|run| run.outcome.verdict == Verdict::Accepted);
+            measured = yardstick_of(&runs, paths);
+        }
+        if let Some(measured) = &measured {
+            if let Some(total) = total {
+                yardstick::declared_total(total.get(), Some(measured))?;
+            }
+            yardstick::install(&mut jobs[0].0, measured);
+        }
+        let mut tried = self.run_all(jobs, deadline).await?;
+        tried.append(&mut runs);
 
         let Some(empty) = tried.first() else {
-            return Ok(None);
+            return Ok((None, None));
         };
         let solution = tried.get(1);
         if let Some(refusal) = tried.iter().rev().find_map(Tried::refusal)
@@ -160,11 +229,21 @@ impl Submissions {
             );
             return Err(Invalid::new(field, detail).into());
         }
-        Ok(Some(Trial {
+        let trial = Trial {
             empty: empty.job,
             solution: solution.map(|own| own.job),
-        }))
+        };
+        Ok((Some(trial), measured))
     }
+}
+
+/// Returns the tests that both runs of a solution have passed.
+fn yardstick_of(runs: &[Tried], solution_files: Vec<String>) -> Option<Yardstick> {
+    let passed = runs
+        .iter()
+        .filter(|run| run.outcome.verdict == Verdict::Accepted);
+    let mut lists = passed.filter_map(|run| run.output.yardstick.as_deref());
+    yardstick::of_runs(lists.next()?, lists.next()?, solution_files)
 }
 
 /// Returns what the results of a trial show to be wrong. `keys` are those of the weights.

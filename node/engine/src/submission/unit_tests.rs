@@ -8,6 +8,7 @@ use super::error::Invalid;
 use super::judging::MAX_WEIGHT;
 use super::rules::{Rules, word, words};
 use super::source_files::data_files;
+use super::yardstick::{declared_total, declared_yardstick};
 
 /// Extensions of the files that get Unix line ends. Others are data, and stay as they are.
 const CODE: [&str; 18] = [
@@ -36,6 +37,9 @@ impl Rules<'_> {
             subtests,
             success,
             submitted_files,
+            yardstick,
+            total_points,
+            list_tests,
         } = asked;
 
         let read = |field, files: Vec<DraftFile>| {
@@ -153,6 +157,12 @@ impl Rules<'_> {
             }
         }
 
+        let yardstick = yardstick
+            .map(|list| declared_yardstick(list, &weights))
+            .transpose()?;
+        let total_points = total_points
+            .map(|total| declared_total(total, yardstick.as_ref()))
+            .transpose()?;
         Ok(UnitTests {
             files,
             hidden,
@@ -164,6 +174,9 @@ impl Rules<'_> {
             subtests,
             success,
             submitted_files,
+            yardstick,
+            total_points,
+            list_tests,
         })
     }
 

@@ -12,6 +12,7 @@ use super::delivery;
 use super::notices::{notice, waiting};
 use super::results::{self, ViewOptions};
 use super::values::{Encoding, cause, priority, state, time, us_to_ms, verdict, whole_ms};
+use super::yardstick::yardstick;
 
 /// Returns the id of a job as answers contain it.
 pub fn id(id: ledger::JobId) -> Uuid {
@@ -107,6 +108,7 @@ pub fn details_as(details: &Details, options: &ViewOptions) -> Job {
         compile_args: submitted.compile_args.clone(),
         connections: output.network.iter().map(results::connections).collect(),
         files: Some(results::files(files, options)),
+        yardstick: output.yardstick.as_deref().map(yardstick),
         framework: output.framework.as_deref().map(str::to_owned),
         groups,
         notices: details.notices().iter().map(notice).collect(),

@@ -10,6 +10,7 @@ pub(crate) mod resubmission;
 pub(crate) mod results;
 pub(crate) mod token;
 pub mod values;
+pub(crate) mod yardstick;
 
 use http::{HeaderName, header};
 

@@ -25,6 +25,15 @@ pub fn notice(notice: &ledger::Notice) -> Notice {
             image: Some(image.clone()),
             ..without_data(NoticeKind::EnvironmentOutdated)
         },
+        ledger::Notice::TotalUnverified => without_data(NoticeKind::TotalUnverified),
+        ledger::Notice::TestsMissing { count } => Notice {
+            count: Some(*count),
+            ..without_data(NoticeKind::TestsMissing)
+        },
+        ledger::Notice::TestsUnknown { count } => Notice {
+            count: Some(*count),
+            ..without_data(NoticeKind::TestsUnknown)
+        },
         ledger::Notice::CheckpointsDropped { count } => Notice {
             count: Some(*count),
             ..without_data(NoticeKind::CheckpointsDropped)

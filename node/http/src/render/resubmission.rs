@@ -13,6 +13,7 @@ use quorun_ledger::{
 };
 
 use super::values::{ContentFields, Encoding, file_fields};
+use super::yardstick::yardstick;
 
 /// Returns a request that submits the same job again. It has no callback, whose secrets are never
 /// shown.
@@ -80,6 +81,9 @@ pub fn request(spec: &JobSpec) -> JobRequest {
             weights: BoundedMap(tests.weights.clone()),
             test_ms: tests.test_ms,
             subtests: tests.subtests,
+            yardstick: tests.yardstick.as_ref().map(yardstick),
+            total_points: tests.total_points.map(Points::get),
+            list_tests: tests.list_tests,
             success: tests.success.clone(),
             submitted_files: BoundedVec(tests.submitted_files.clone()),
         }));

@@ -184,14 +184,23 @@ fn message(result: &ledger::TestResult, secret: bool) -> Option<String> {
 }
 
 fn test(result: &ledger::TestResult, show: &ViewOptions) -> TestResult {
+    let secret = result.hidden && !show.reveals;
     if result.skipped {
-        return TestResult {
+        let mut shown = TestResult {
             hidden: result.hidden,
             name: result.name.clone(),
             ..TestResult::default()
         };
+        // Such an entry can hold the output that a report of unit tests hides.
+        if !secret && !result.stderr.is_empty() {
+            (shown.stderr, shown.stderr_base64) = show.encoding.output(&result.stderr);
+            shown.truncated = Some(Truncated {
+                stderr: result.stderr_truncated,
+                stdout: false,
+            });
+        }
+        return shown;
     }
-    let secret = result.hidden && !show.reveals;
     let outcome = &result.outcome;
     let mut shown = TestResult {
         cause: cause(outcome),

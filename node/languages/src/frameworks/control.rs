@@ -1,7 +1,7 @@
 //! The control run, which has the tests and no submission, and what follows from its result.
 
 use quorun_ledger::SourceFile;
-use quorun_ledger::job::JobResult;
+use quorun_ledger::job::{JobResult, Yardstick};
 use quorun_ledger::language::COMPILE_ARGS_PLACEHOLDER;
 use quorun_text::pattern::fixed;
 
@@ -47,12 +47,16 @@ pub(super) enum Control {
 
 impl Runner<'_> {
     /// Reads the report of a run. The harnesses leave out only what the test files mark, but a
-    /// command's tool also obeys the submission.
+    /// command's tool also obeys the submission. So its word counts only if something else verifies
+    /// the total, or its files can have such marks.
     #[must_use]
     pub fn read_report(self, stdout: &[u8]) -> Report {
         let mut report = Report::parse(&String::from_utf8_lossy(stdout));
         let sources = Sources::new(self.framework, self.tests, &self.tests.files);
-        if !self.tests.command.is_empty() && !command::can_leave_out(&sources) {
+        let tests = self.tests;
+        let is_verified =
+            tests.yardstick.is_some() || tests.total_points.is_some() || tests.list_tests;
+        if !tests.command.is_empty() && !is_verified && !command::can_leave_out(&sources) {
             for test in report
                 .tests
                 .iter_mut()
@@ -71,6 +75,15 @@ impl Runner<'_> {
     /// Returns whether a report may show a mistake of the tests, and not one of the submission.
     #[must_use]
     pub fn is_doubtful(self, report: &Report) -> bool {
+        if self
+            .tests
+            .yardstick
+            .as_ref()
+            .is_some_and(Yardstick::is_proven)
+        {
+            return false;
+        }
+
         let has_symptom = report
             .tests
             .iter()

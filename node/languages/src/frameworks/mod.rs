@@ -11,7 +11,8 @@
 //! has made the mistake. The run's output cannot settle that, because the submission can print
 //! anything. So a [doubtful](Runner::is_doubtful) run is followed by a [control run](Runner::control)
 //! without the submission. What goes wrong there, and is not just the absence of the submission,
-//! is a [`Fault`] of the tests, and nobody gets a score. Otherwise the 0 stands.
+//! is a [`Fault`] of the tests, and nobody gets a score. Otherwise the 0 stands. Tests that a solution
+//! has passed need no control run.
 
 mod cargo;
 mod catch2;
@@ -29,6 +30,7 @@ mod minitest;
 mod mocha;
 mod native;
 mod node;
+pub mod pairing;
 mod pytest;
 mod python;
 pub mod report;

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::groups::{Earned, GroupResult, GroupTree, Points, TestGroup};
+use super::yardstick::Yardstick;
 use super::{Outcome, Verdict};
 use crate::codec::is_false;
 use crate::content::Content;
@@ -227,6 +228,15 @@ pub struct UnitTests {
     /// Paths of the files that a complete submission has. Whatever else the tests lack is a library.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub submitted_files: Vec<String>,
+    /// The tests that each run must report.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub yardstick: Option<Yardstick>,
+    /// Points of all tests, as their author declares them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub total_points: Option<Points>,
+    /// True if the result lists its tests as a yardstick.
+    #[serde(skip_serializing_if = "is_false")]
+    pub list_tests: bool,
 }
 
 impl UnitTests {
@@ -234,6 +244,15 @@ impl UnitTests {
     pub const STDOUT: &str = "-";
     /// Program with which a command runs testers that have their own `main`.
     pub const TESTER: &str = "quorun-tester";
+
+    /// Returns the paths at which the tests expect the files of a submission, as far as they are known.
+    #[must_use]
+    pub fn layout(&self) -> &[String] {
+        match &self.yardstick {
+            Some(yardstick) if yardstick.is_proven() => &yardstick.solution_files,
+            _ => &self.submitted_files,
+        }
+    }
 
     /// Returns the visible files and the hidden ones.
     #[must_use]
@@ -254,6 +273,7 @@ impl UnitTests {
             .iter()
             .map(|file| file.name.len() + file.content.inline_size())
             .chain(words)
+            .chain(self.yardstick.as_ref().map(Yardstick::payload_size))
             .sum()
     }
 }

@@ -29,6 +29,18 @@ pub enum Notice {
         /// Number of these runs.
         count: u32,
     },
+    /// Only the run itself says which unit tests there are.
+    TotalUnverified,
+    /// The run has not reported some tests of the yardstick.
+    TestsMissing {
+        /// Number of these tests.
+        count: u32,
+    },
+    /// The run has reported tests that the yardstick lacks.
+    TestsUnknown {
+        /// Number of these tests.
+        count: u32,
+    },
 }
 
 impl Notice {
@@ -57,6 +69,18 @@ impl fmt::Display for Notice {
                     "the environment was built on another version of {image}; build it again"
                 )
             }
+            Self::TotalUnverified => f.write_str(
+                "the total is unverified: it has only the tests that this run has reported; the \
+                 tests' author can give a solution, a yardstick or total_points",
+            ),
+            Self::TestsMissing { count } => write!(
+                f,
+                "{count} of the expected tests did not run, and so failed"
+            ),
+            Self::TestsUnknown { count } => write!(
+                f,
+                "{count} of the reported tests matched no expected test, and so earned nothing"
+            ),
             Self::CheckpointsDropped { count } => {
                 let lost = match count {
                     1 => "1 earlier run has lost its checkpoint".to_owned(),

@@ -8,6 +8,7 @@ use super::groups::GroupResult;
 use super::judging::{Judged, OutputFile, TestResult};
 use super::network::Connections;
 use super::notice::Notice;
+use super::yardstick::Yardstick;
 use crate::checkpoint::Saved;
 use crate::codec::is_false;
 use crate::content::{Content, StoredContent};
@@ -278,6 +279,9 @@ pub struct Output {
     /// Name of the framework that has run the unit tests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub framework: Option<Box<str>>,
+    /// The unit tests that have run, if the job has asked for them and they are all known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub yardstick: Option<Box<Yardstick>>,
     /// CPU time of all programs that the attempt has run, in microseconds. The ledger adds it to the
     /// [usage](crate::usage), and does not store it with the job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -321,7 +325,8 @@ impl Output {
             .map(|file| file.name.len() + file.content.len())
             .sum();
         let hosts: usize = self.network.iter().map(|c| c.host.len()).sum();
-        (self.stdout.len() + self.stderr.len() + compile + tests + files + hosts) as u64
+        let listed = self.yardstick.as_deref().map_or(0, Yardstick::payload_size);
+        (self.stdout.len() + self.stderr.len() + compile + tests + files + hosts + listed) as u64
     }
 }
 

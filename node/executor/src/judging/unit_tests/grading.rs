@@ -2,28 +2,29 @@
 
 use bytes::Bytes;
 use quorun_languages::TooLarge;
+use quorun_languages::frameworks::pairing::pair_names;
 use quorun_languages::frameworks::report::{End, MAX_TESTS, Report, ReportedTest};
 use quorun_ledger::job::{
-    JobResult, Judged, Outcome, Output, Party, Points, Reason, Score, TestCase, TestResult,
-    UnitTests, Verdict,
+    Cause, JobResult, Notice, Outcome, Output, Party, Points, Reason, Score, TestCase, TestResult,
+    TestRun, UnitTests, Verdict, Yardstick,
 };
 use quorun_text::report::{is_named, is_test_file};
 
 use super::run::Run;
-use crate::judging::cases::{MAX_CASE_OUTPUT, beginning};
+use super::sheet::{Entry, MAX_MESSAGE, Sheet, count, cut, share};
+use crate::judging::cases::{MAX_CASE_OUTPUT, beginning, is_unjudged};
 
-/// Maximum length of the name of a test, and of its message, in bytes.
+/// Maximum length of the name of a test, in bytes.
 const MAX_NAME: usize = 256;
-const MAX_MESSAGE: usize = 1000;
-/// Weight of a case whose test has the weight 1. Test files can give fractions.
-const UNIT: u32 = 1000;
+/// Maximum weight that a report can give a test.
+const MAX_WEIGHT: f64 = 1e6;
 /// Maximum number of tests or files that a note names.
 const MAX_NAMED: usize = 5;
 
 /// A test that a run has reported.
 struct Listed {
     name: String,
-    weight: u32,
+    weight: f64,
     is_hidden: bool,
     /// Indices of its cases: its own, or those of its subtests.
     cases: Vec<usize>,
@@ -35,11 +36,19 @@ struct Listed {
 pub(crate) struct Grading<'a> {
     tests: &'a UnitTests,
     listed: Vec<Listed>,
-    cases: Vec<TestCase>,
+    cases: Vec<Entry>,
+    /// Hidden cases that only hold output for the owner of the tests.
+    private_output: Vec<TestResult>,
+    /// The run that is being added, if there are two.
+    current_run: Option<TestRun>,
+    /// Error that has kept the visible files from running, after a colon.
+    first_error: String,
     /// It has the outcome of the first run that has ended badly, if there is one.
     result: JobResult,
-    /// True if the number of the tests is known. Otherwise there is no share of them.
+    /// True if the number of the tests is known from the reports.
     is_whole: bool,
+    /// True if a run has ended badly or its report is cut off, and no test explains that.
+    has_failed_run: bool,
     /// Submitted files that have given way to the tests.
     replaced: Vec<String>,
     /// Score that the last report states in place of that of its tests.
@@ -56,8 +65,12 @@ impl<'a> Grading<'a> {
             tests,
             listed: Vec::new(),
             cases: Vec::new(),
+            private_output: Vec::new(),
+            current_run: None,
+            first_error: String::new(),
             result,
             is_whole: true,
+            has_failed_run: false,
             replaced: Vec::new(),
             stated_score: None,
         }
@@ -65,15 +78,20 @@ impl<'a> Grading<'a> {
 
     /// Returns whether the score is 0, whatever a further round would show.
     pub(crate) fn is_settled(&self) -> bool {
+        if self.has_yardstick() {
+            return is_unjudged(self.result.outcome.verdict);
+        }
         !self.is_whole && self.has_success()
     }
 
+    pub(crate) const fn has_yardstick(&self) -> bool {
+        self.tests.yardstick.is_some()
+    }
+
     fn has_success(&self) -> bool {
-        self.result
-            .output
-            .tests
+        self.cases
             .iter()
-            .any(|test| test.score() > Score::NONE)
+            .any(|case| case.outcome.verdict == Verdict::Accepted || case.score > Some(Score::NONE))
     }
 
     /// Returns whether the round so far says nothing beside this one, because the visible files
@@ -87,20 +105,28 @@ impl<'a> Grading<'a> {
         }
 
         // A visible test that a hidden file has replaced must keep its failure.
+        !self.replaces_visible_file()
+    }
+
+    fn replaces_visible_file(&self) -> bool {
         let (visible, hidden) = self.tests.by_visibility();
         visible
             .iter()
-            .all(|file| hidden.iter().all(|other| other.name != file.name))
+            .any(|file| hidden.iter().any(|other| other.name == file.name))
     }
 
     /// Fails a submission that cannot be joined with its tests.
     pub(crate) fn reject(&mut self, error: &TooLarge) {
         self.result.outcome = failed(Reason::NotCompiled, &error.to_string());
         self.is_whole = false;
+        self.has_failed_run = true;
     }
 
     /// Adds the result of a round, and the submitted files that it has left out.
     pub(crate) fn add(&mut self, run: Run, left_out: Vec<String>, hidden: bool) {
+        if !hidden && run.is_unloaded() && !run.report.hides_output {
+            self.first_error = run.first_error();
+        }
         let Run {
             mut outcome,
             output,
@@ -117,53 +143,86 @@ impl<'a> Grading<'a> {
         }
 
         // A failure that no test explains must not leave the full score.
+        let has_failed =
+            outcome.verdict != Verdict::Accepted || report.is_too_long || output.stdout_truncated;
         correct(&mut outcome, &report, output.stdout_truncated);
         let is_bad = |test: &ReportedTest| !matches!(test.end, End::Passed | End::LeftOut);
         let is_explained = outcome.verdict == Verdict::Accepted || report.tests.iter().any(is_bad);
         self.is_whole &= report.is_whole && is_explained;
+        self.has_failed_run |= has_failed && !(report.is_whole && is_explained);
         if self.tests.weights.is_empty() {
             self.stated_score = report.score.and_then(Score::new);
         }
 
-        let mut repeated = Vec::from_iter(0..self.listed.len());
-        for test in &report.tests {
-            let name = printable(&test.name);
-            match repeated.iter().position(|n| self.listed[*n].name == name) {
-                Some(at) => self.repeat(repeated.remove(at), test, &outcome),
-                None => self.list(test, hidden || test.is_hidden, &outcome),
-            }
+        if self.tests.hidden > 0 {
+            self.current_run = Some(if hidden {
+                TestRun::Hidden
+            } else {
+                TestRun::Visible
+            });
         }
+        self.add_tests(&report, hidden, &outcome);
 
         if !hidden {
-            let shown = &mut self.result.output;
-            shown.stderr = beginning(&output.stderr, 4 * MAX_CASE_OUTPUT);
-            shown.stderr_truncated =
-                output.stderr_truncated || shown.stderr.len() < output.stderr.len();
-            shown.compile = output.compile;
+            self.show(output, &report);
         } else if !report.is_whole || !is_explained {
-            self.add_hidden_failure(&outcome, output);
+            let printed = match output.compile {
+                Some(compile) if outcome.verdict == Verdict::CompileError => compile.stderr,
+                _ => output.stderr,
+            };
+            self.keep_private(
+                TestResult::new(&TestCase::default(), outcome.clone()),
+                &printed,
+            );
             let reason = outcome.message.as_deref().unwrap_or("the run has failed");
             outcome.message = Some(format!("with the hidden files: {reason}"));
         }
         self.add_outcome(&outcome);
     }
 
-    /// Adds a hidden case in which the owner of the tests finds why their round has failed.
-    fn add_hidden_failure(&mut self, outcome: &Outcome, output: Output) {
-        let printed = match output.compile {
-            Some(compile) if outcome.verdict == Verdict::CompileError => compile.stderr,
-            _ => output.stderr,
-        };
-        let case = TestCase {
+    fn add_tests(&mut self, report: &Report, hidden: bool, run: &Outcome) {
+        let names = Vec::from_iter(report.tests.iter().map(|test| printable(&test.name)));
+        let earlier = Vec::from_iter(self.listed.iter().map(|test| test.name.as_str()));
+        let repeated = self.find_repeated(&names, &earlier);
+        for (test, index) in report.tests.iter().zip(repeated) {
+            match index {
+                Some(index) => self.repeat(index, test, run),
+                None => self.list(test, hidden || test.is_hidden, run),
+            }
+        }
+    }
+
+    /// Returns the index of each name among those of the visible run. In a hidden version of a file,
+    /// other parameters make another test.
+    fn find_repeated(&self, names: &[String], earlier: &[&str]) -> Vec<Option<usize>> {
+        let names = Vec::from_iter(names.iter().map(String::as_str));
+        let may_vary = !earlier.is_empty() && !self.replaces_visible_file();
+        pair_names(&names, earlier, may_vary)
+    }
+
+    /// Gives the submitter the output of the visible run, as far as its report permits.
+    fn show(&mut self, output: Output, report: &Report) {
+        let shown = &mut self.result.output;
+        shown.compile = output.compile;
+        shown.stdout = beginning(&Bytes::from(report.remarks.clone()), MAX_CASE_OUTPUT);
+        shown.stdout_truncated = shown.stdout.len() < report.remarks.len();
+        if !report.hides_output {
+            shown.stderr = beginning(&output.stderr, 4 * MAX_CASE_OUTPUT);
+            shown.stderr_truncated =
+                output.stderr_truncated || shown.stderr.len() < output.stderr.len();
+        } else if !output.stderr.is_empty() {
+            self.keep_private(TestResult::skipped(&TestCase::default()), &output.stderr);
+        }
+    }
+
+    /// Adds a hidden case in which the owner of the tests finds what a run has printed.
+    fn keep_private(&mut self, result: TestResult, printed: &Bytes) {
+        self.private_output.push(TestResult {
             hidden: true,
-            ..TestCase::default()
-        };
-        self.result.output.tests.push(TestResult {
-            stderr: beginning(&printed, MAX_CASE_OUTPUT),
+            stderr: beginning(printed, MAX_CASE_OUTPUT),
             stderr_truncated: printed.len() > MAX_CASE_OUTPUT,
-            ..TestResult::new(&case, outcome.clone())
+            ..result
         });
-        self.cases.push(case);
     }
 
     /// Keeps the deciding verdict, and the largest measurements.
@@ -202,45 +261,37 @@ impl<'a> Grading<'a> {
                 self.list_subtest(index, subtest, hidden, run);
             }
         } else {
-            let case = TestCase {
-                name: Some(name),
-                hidden,
-                weight,
-                ..TestCase::default()
-            };
-            self.record(index, case, test, run);
+            self.record(index, name, weight, hidden, test, run);
         }
     }
 
     fn list_subtest(&mut self, index: usize, subtest: &ReportedTest, hidden: bool, run: &Outcome) {
         let test = &self.listed[index];
         let name = test.name_of(subtest);
-        let weight = match test.weight {
-            0 => 0,
-            _ => self.weight(subtest, &name, &test.name),
-        };
-        let case = TestCase {
-            name: Some(name),
-            hidden: hidden || test.is_hidden,
-            weight,
-            ..TestCase::default()
-        };
-        self.record(index, case, subtest, run);
+        let weight = self.weight(subtest, &name, &test.name);
+        self.record(index, name, weight, hidden || test.is_hidden, subtest, run);
     }
 
     /// Adds the result that a listed test has with the hidden files. They can give it further subtests.
     fn repeat(&mut self, index: usize, test: &ReportedTest, run: &Outcome) {
-        let mut cases = self.listed[index].cases.clone();
+        let cases = self.listed[index].cases.clone();
         if !self.listed[index].is_split || test.subtests.is_empty() {
             for case in cases {
                 self.confirm(case, test.end);
             }
             return;
         }
-        for subtest in &test.subtests {
-            let name = Some(self.listed[index].name_of(subtest));
-            match cases.iter().position(|n| self.cases[*n].name == name) {
-                Some(at) => self.confirm(cases.remove(at), subtest.end),
+
+        let names = Vec::from_iter(
+            test.subtests
+                .iter()
+                .map(|subtest| self.listed[index].name_of(subtest)),
+        );
+        let earlier = Vec::from_iter(cases.iter().map(|n| self.cases[*n].name.as_str()));
+        let repeated = self.find_repeated(&names, &earlier);
+        for (subtest, at) in test.subtests.iter().zip(repeated) {
+            match at {
+                Some(at) => self.confirm(cases[at], subtest.end),
                 None => self.list_subtest(index, subtest, true, run),
             }
         }
@@ -248,72 +299,155 @@ impl<'a> Grading<'a> {
 
     /// Fails a visible case that has passed only without the hidden files.
     fn confirm(&mut self, case: usize, end: End) {
-        let first = &mut self.result.output.tests[case];
-        if end != End::Passed && !first.skipped && first.outcome.verdict == Verdict::Accepted {
-            first.score = None;
-            first.outcome = failed(
-                Reason::WrongAnswer,
-                "it has not passed with the hidden files",
-            );
+        let first = &mut self.cases[case];
+        first.only_in = None;
+        if end != End::Passed && first.outcome.verdict == Verdict::Accepted {
+            first.fail("it has not passed with the hidden files");
         }
     }
 
-    fn record(&mut self, index: usize, case: TestCase, test: &ReportedTest, run: &Outcome) {
+    fn record(
+        &mut self,
+        index: usize,
+        name: String,
+        points: f64,
+        is_hidden: bool,
+        test: &ReportedTest,
+        run: &Outcome,
+    ) {
         let outcome = match test.end {
             End::Passed => accepted(),
             End::Failed => unexplained(Reason::WrongAnswer),
             End::TimedOut => unexplained(Reason::CpuTime),
             End::Crashed => unexplained(Reason::EndedEarly),
-            End::LeftOut => TestResult::skipped(&case).outcome,
+            End::LeftOut => TestResult::skipped(&TestCase::default()).outcome,
             End::NotReached => not_reached(run),
         };
 
-        let mut result = TestResult::new(&case, outcome);
-        result.skipped = test.end == End::LeftOut;
-        result.score = test.score.and_then(Score::new);
-        let texts = result
-            .name
-            .take_if(|name| case.hidden || name.is_empty())
+        // A failed entry to which only the report gives no points still fails the job.
+        let is_optional = [&name, &self.listed[index].name]
             .into_iter()
-            .chain([cut(test.message.trim(), MAX_MESSAGE)]);
-        result.checker = texts
-            .filter(|text| !text.is_empty())
-            .reduce(|name, message| format!("{name}: {message}"));
+            .any(|name| self.weight(&ReportedTest::default(), name, "") == 0.0);
 
-        self.result.output.tests.push(result);
         self.listed[index].cases.push(self.cases.len());
-        self.cases.push(case);
+        self.cases.push(Entry {
+            name,
+            message: cut(test.message.trim(), MAX_MESSAGE),
+            outcome,
+            score: test.score.and_then(Score::new),
+            points,
+            is_skipped: test.end == End::LeftOut,
+            is_hidden,
+            is_optional,
+            only_in: self.current_run,
+        });
     }
 
-    /// Returns the weight of the case for a test or a subtest with this full name.
-    fn weight(&self, test: &ReportedTest, name: &str, parent: &str) -> u32 {
-        (test.weight_by(&self.tests.weights, name, parent) * f64::from(UNIT)).round() as u32
+    /// Returns the weight of a test or a subtest with this full name.
+    fn weight(&self, test: &ReportedTest, name: &str, parent: &str) -> f64 {
+        let weight = test.weight_by(&self.tests.weights, name, parent);
+        if weight > 0.0 {
+            weight.min(MAX_WEIGHT)
+        } else {
+            0.0
+        }
     }
 
-    /// Returns the points that each case is worth.
-    fn points(&self) -> Vec<f64> {
-        let weight = |case: &TestCase| f64::from(case.weight) / f64::from(UNIT);
-        let mut points = Vec::from_iter(self.cases.iter().map(weight));
+    /// Turns the weights of subtests into their shares of their test's points.
+    fn share_points(&mut self) {
         for test in self.listed.iter().filter(|test| test.is_split) {
-            let all: f64 = test.cases.iter().map(|n| points[*n]).sum();
+            let all: f64 = test.cases.iter().map(|n| self.cases[*n].points).sum();
             for n in test.cases.iter().filter(|_| all > 0.0) {
-                points[*n] *= f64::from(test.weight) / f64::from(UNIT) / all;
+                self.cases[*n].points *= test.weight / all;
             }
         }
-        points
+    }
+
+    /// Returns the tests that count.
+    fn sheet(&self) -> Sheet {
+        let Some(yardstick) = &self.tests.yardstick else {
+            return Sheet {
+                entries: self.cases.clone(),
+                ..Sheet::default()
+            };
+        };
+        let absent = match self.result.outcome.verdict {
+            Verdict::Accepted => failed(Reason::WrongAnswer, "it has not run"),
+            _ => not_reached(&self.result.outcome),
+        };
+        Sheet::measured(&self.cases, yardstick, &absent, &self.first_error)
+    }
+
+    /// Returns the declared total, if it is not that of the tests.
+    fn differing_total(&self, sheet: &Sheet) -> Option<f64> {
+        let declared = self.tests.total_points.map(Points::get);
+        declared.filter(|total| (total - sheet.total()).abs() > Yardstick::TOLERANCE)
+    }
+
+    /// Returns the points that the submission has earned out of `total`.
+    fn earned(&self, sheet: &Sheet, total: f64) -> f64 {
+        // A yardstick shows what a failed run has lost. If that is nothing, no test explains it.
+        let is_explained = !self.has_failed_run || sheet.earned() < sheet.total();
+        if !(self.is_whole || self.has_yardstick() && is_explained) {
+            return 0.0;
+        }
+
+        // A penalty or extra credit belongs to no test.
+        let adjustment: f64 = self.stated_score.map_or(0.0, |stated| {
+            self.cases
+                .iter()
+                .map(|case| case.points * share(stated) - case.earned())
+                .sum()
+        });
+        // Tests beyond a declared total are taken to be among those that have passed.
+        let surplus = (sheet.total() - total).max(0.0);
+        sheet.earned() + adjustment - surplus
+    }
+
+    /// Returns why a job fails whose runs have ended well, if it does.
+    fn failure(&self, sheet: &Sheet) -> Option<(Cause, String)> {
+        let wrong = Party::Program.failed(Reason::WrongAnswer);
+        let entries = &sheet.entries;
+        if let Some(index) = entries.iter().position(Entry::fails_job) {
+            let cause = entries[index].outcome.recorded_cause.unwrap_or(wrong);
+            return Some((cause, format!("test {} of {}", index + 1, entries.len())));
+        }
+        if let Some(entry) = sheet.unknown.iter().find(|entry| entry.fails_job()) {
+            let mut reason = format!("a further test has failed: {}", entry.public_name());
+            if !entry.is_hidden
+                && let Some(line) = entry.message.lines().next()
+            {
+                reason.extend([": ", line]);
+            }
+            return Some((wrong, reason));
+        }
+
+        let (cause, reason) = if sheet.total() <= 0.0 {
+            // Otherwise the control run would have refused the tests.
+            (
+                Party::Program.failed(Reason::EndedEarly),
+                "the submission has left no test that counts",
+            )
+        } else if self.differing_total(sheet) > Some(sheet.total()) {
+            (wrong, "some tests have not run")
+        } else if self.stated_score.is_some_and(|score| score < Score::FULL) {
+            (wrong, "the report deducts points")
+        } else {
+            return None;
+        };
+        Some((cause, reason.to_owned()))
     }
 
     /// Returns what matters to the grade, although no test's verdict shows it.
-    fn notes(&self) -> Vec<String> {
+    fn notes(&self, sheet: &Sheet) -> Vec<String> {
         let list = |names: &[&str]| {
             let more = if names.len() > MAX_NAMED { ", …" } else { "" };
             names[..names.len().min(MAX_NAMED)].join(", ") + more
         };
         let mut notes = Vec::new();
 
-        let skipped = self.result.output.tests.iter().filter(|test| test.skipped);
-        let skipped =
-            Vec::from_iter(skipped.map(|test| test.name.as_deref().unwrap_or("a hidden one")));
+        let skipped = sheet.entries.iter().filter(|entry| entry.is_skipped);
+        let skipped = Vec::from_iter(skipped.map(Entry::public_name));
         if !skipped.is_empty() {
             notes.push(format!(
                 "the test files skip {} of their tests: {}",
@@ -321,13 +455,29 @@ impl<'a> Grading<'a> {
                 list(&skipped)
             ));
         }
-
-        let is_used = |key: &str| {
-            self.cases
+        let missing = Vec::from_iter(
+            sheet
+                .missing
                 .iter()
-                .flat_map(|case| &case.name)
-                .any(|name| is_named(name, key))
-        };
+                .map(|n| sheet.entries[*n].public_name()),
+        );
+        if !missing.is_empty() && !self.cases.is_empty() {
+            notes.push(format!("tests that have not run: {}", list(&missing)));
+        }
+        let unknown = sheet.unknown_names();
+        if !unknown.is_empty() {
+            notes.push(format!("unknown tests: {}", list(&unknown)));
+        }
+        if let Some(total) = self.differing_total(sheet)
+            && self.is_whole
+        {
+            let reported = Points::new(sheet.total()).unwrap_or_default().get();
+            notes.push(format!(
+                "the report has tests for {reported} points, but total_points is {total}"
+            ));
+        }
+
+        let is_used = |key: &str| sheet.entries.iter().any(|entry| is_named(&entry.name, key));
         let unused = Vec::from_iter(
             self.tests
                 .weights
@@ -365,9 +515,15 @@ impl<'a> Grading<'a> {
     }
 
     pub(crate) fn finish(mut self) -> JobResult {
-        let notes = self.notes();
-        let points = self.points();
-        let has_subtests = self.listed.iter().any(|test| test.is_split);
+        self.share_points();
+        let sheet = self.sheet();
+        let notes = self.notes(&sheet);
+        let failure = self.failure(&sheet);
+        let total = self
+            .differing_total(&sheet)
+            .unwrap_or_else(|| sheet.total());
+        let (mut results, judged) = sheet.results(self.earned(&sheet, total), total);
+        results.append(&mut self.private_output);
 
         let JobResult { outcome, output } = &mut self.result;
         let replaced = self
@@ -377,60 +533,43 @@ impl<'a> Grading<'a> {
         output.stderr =
             Bytes::from([String::from_iter(replaced).as_bytes(), &output.stderr].concat());
 
-        let mut results = output.tests.iter().zip(&self.cases);
-        let first = results.position(|(result, case)| {
-            result.outcome.verdict != Verdict::Accepted && case.weight > 0
-        });
-        if outcome.verdict == Verdict::Accepted {
-            if let Some(index) = first {
-                let cause = output.tests[index].outcome.recorded_cause;
-                outcome.fail(
-                    cause.unwrap_or(Party::Program.failed(Reason::WrongAnswer)),
-                    format!("test {} of {}", index + 1, self.cases.len()),
-                );
-            } else if self.cases.iter().all(|case| case.weight == 0) {
-                // Otherwise the control run would have refused the tests.
-                let reason = "the submission has left no test that counts";
-                outcome.fail(Party::Program.failed(Reason::EndedEarly), reason);
-            } else if self.stated_score.is_some_and(|score| score < Score::FULL) {
-                outcome.fail(
-                    Party::Program.failed(Reason::WrongAnswer),
-                    "the report deducts points",
-                );
-            }
-        }
+        output.tests = results;
 
+        if outcome.verdict == Verdict::Accepted
+            && let Some((cause, reason)) = failure
+        {
+            outcome.fail(cause, reason);
+        }
         let message = outcome.message.take().into_iter().chain(notes);
         outcome.message = message.reduce(|all, note| format!("{all}; {note}"));
         if outcome.verdict == Verdict::InternalError {
             return self.result;
         }
 
-        let (judged, _) = Judged::of(&self.cases, &[], &output.tests);
-        let mut all = output.tests.iter().zip(&self.cases);
-        let mut earned = 0.0;
-        if has_subtests || all.any(|(test, case)| !test.skipped && case.weight != UNIT) {
-            let all = output.tests.iter_mut().zip(&points);
-            for (test, most) in all.filter(|(test, _)| !test.skipped) {
-                let share = f64::from(test.score().millionths()) / 1e6 * most;
-                test.points = Points::new(share);
-                earned += share;
-            }
+        outcome.judged = Some(judged);
+        for notice in notices(self.tests, &sheet) {
+            outcome.add_notice(notice);
         }
-
-        let score = if !self.is_whole {
-            Score::NONE
-        } else if let Some(stated) = self.stated_score {
-            stated
-        } else if has_subtests {
-            // Their shares are no whole numbers, which the weights of cases are.
-            Score::new(earned / points.iter().sum::<f64>()).unwrap_or(Score::NONE)
-        } else {
-            judged.score
-        };
-        outcome.judged = Some(Judged { score, ..judged });
+        if self.tests.list_tests && self.is_whole {
+            output.yardstick = Some(Box::new(sheet.to_yardstick()));
+        }
         self.result
     }
+}
+
+fn notices(tests: &UnitTests, sheet: &Sheet) -> Vec<Notice> {
+    let mut notices = Vec::new();
+    // A command with a text of success is always one test.
+    if tests.yardstick.is_none() && tests.total_points.is_none() && tests.success.is_none() {
+        notices.push(Notice::TotalUnverified);
+    }
+    if let count @ 1.. = count(sheet.missing.len()) {
+        notices.push(Notice::TestsMissing { count });
+    }
+    if let count @ 1.. = count(sheet.unknown_names().len()) {
+        notices.push(Notice::TestsUnknown { count });
+    }
+    notices
 }
 
 impl Listed {
@@ -450,6 +589,15 @@ fn correct(outcome: &mut Outcome, report: &Report, is_truncated: bool) {
     if report.is_too_long || is_truncated {
         let reason = format!("the report has more than {MAX_TESTS} tests, or more than output_kb");
         outcome.fail(Party::Program.failed(Reason::Output), reason);
+    } else if let Some(error) = &report.error {
+        let reason = format!("the report cannot be read: {error}");
+        match &mut outcome.message {
+            _ if outcome.verdict == Verdict::Accepted => {
+                outcome.fail(Party::Program.failed(Reason::EndedEarly), reason)
+            }
+            Some(message) => message.extend(["; ", &reason]),
+            None => outcome.message = Some(reason),
+        }
     } else if !report.is_whole || ends().any(|end| end == End::NotReached) {
         let reason = if report.tests.is_empty() {
             "no test was reported"
@@ -499,13 +647,4 @@ fn accepted() -> Outcome {
 
 fn failed(reason: Reason, message: &str) -> Outcome {
     Outcome::failed(Party::Program.failed(reason), message)
-}
-
-fn cut(text: &str, most: usize) -> String {
-    let end = text.floor_char_boundary(most);
-    format!(
-        "{}{}",
-        &text[..end],
-        if end < text.len() { "…" } else { "" }
-    )
 }

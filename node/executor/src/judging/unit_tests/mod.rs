@@ -4,11 +4,15 @@
 //! A program can read the files beside it. So hidden files get a second [`Round`], from which only
 //! verdicts reach the submitter. Names and messages come from the sandbox, and so go where only the
 //! problem's owner sees them.
+//!
+//! A submission can remove tests from a report, or add some. So the score is a share of the tests of
+//! a yardstick, or of a declared total. With neither, the result says that its total is unverified.
 
 mod grading;
 mod modes;
 mod round;
 mod run;
+mod sheet;
 
 use quorun_languages::frameworks::Runner;
 use quorun_ledger::job::JobResult;
@@ -72,7 +76,8 @@ async fn run_rounds(
             parts.push((part, round.read(result)));
         }
 
-        grading.add(run.with_parts(parts), left_out, round.is_hidden);
+        let run = run.with_parts(parts, grading.has_yardstick());
+        grading.add(run, left_out, round.is_hidden);
         if grading.is_settled() {
             break;
         }

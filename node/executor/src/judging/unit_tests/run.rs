@@ -1,13 +1,14 @@
 //! A run of unit tests, and its repetition file by file.
 //!
 //! Most frameworks compile or load all test files at once, so one that needs an unfinished part of the
-//! submission ends the run. Each test file then gets a run of its own. The tests of a file that fails
-//! again are read from its source, because the score is a share of all tests.
+//! submission ends the run. Each test file then gets a run of its own. The score is a share of all tests,
+//! so without a yardstick those of a file that fails again are read from its source.
 
 use quorun_languages::frameworks::Declared;
 use quorun_languages::frameworks::report::{End, Report, ReportedTest};
 use quorun_ledger::job::{Outcome, Output, Verdict};
 
+use crate::judging::cases::is_unjudged;
 use crate::running::task::Task;
 
 /// The result of a task that prints a report.
@@ -34,6 +35,8 @@ impl Run {
             .and_then(|compile| compile.exit_code);
         let has_error = match self.outcome.verdict {
             Verdict::CompileError => compiler.is_some(),
+            // The submission can exit with 0 while it is loaded.
+            Verdict::Accepted => !self.report.is_empty,
             verdict => verdict == Verdict::RuntimeError,
         };
         let report = &self.report;
@@ -48,7 +51,7 @@ impl Run {
     }
 
     /// Returns the runs of its parts as one, or itself if they show no more.
-    pub(crate) fn with_parts(mut self, parts: Vec<(Part, Self)>) -> Self {
+    pub(crate) fn with_parts(mut self, parts: Vec<(Part, Self)>, has_yardstick: bool) -> Self {
         let mut tests = Vec::<ReportedTest>::new();
         let mut outcomes = Vec::new();
         let mut stderr = self.output.stderr.to_vec();
@@ -70,6 +73,13 @@ impl Run {
                 tests.append(&mut found);
                 stderr.extend_from_slice(&run.output.stderr);
                 outcomes.push(run.outcome);
+            } else if has_yardstick && !is_unjudged(run.outcome.verdict) {
+                tests.push(ReportedTest {
+                    name: part.file,
+                    end: End::Failed,
+                    message: format!("it cannot be compiled or run{}", run.first_error()),
+                    ..ReportedTest::default()
+                });
             } else if run.is_unloaded() && part.tests.is_whole {
                 let message = format!(
                     "{} cannot be compiled or loaded{}",
@@ -105,7 +115,7 @@ impl Run {
     }
 
     /// Returns the line that most likely names the cause, after a colon.
-    fn first_error(&self) -> String {
+    pub(super) fn first_error(&self) -> String {
         let compiler = self
             .output
             .compile

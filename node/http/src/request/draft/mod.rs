@@ -306,6 +306,9 @@ fn convert_unit_tests(request: UnitTestsRequest) -> Result<Box<DraftUnitTests>, 
         subtests: request.subtests,
         success: request.success,
         submitted_files: request.submitted_files.0,
+        yardstick: request.yardstick,
+        total_points: request.total_points,
+        list_tests: request.list_tests,
     }))
 }
 

@@ -26,13 +26,19 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         any_order_depths,
         setup,
         share_process,
-        unit_tests,
+        mut unit_tests,
         requires,
         environment,
         stop_on_failure,
         compile_args,
         ..
     } = resubmission::request(&manifest.judging);
+    if let Some(tests) = &mut unit_tests {
+        // That of a trial would be wrong for edited tests. Unchanged ones keep it.
+        tests
+            .yardstick
+            .take_if(|yardstick| !yardstick.solution_files.is_empty());
+    }
     let ProblemLimits {
         cpu_ms,
         wall_ms,

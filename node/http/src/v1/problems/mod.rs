@@ -25,6 +25,7 @@ use crate::access::tokens::Scope;
 use crate::error::{ApiError, ErrorType, quoted};
 use crate::render::json::Json;
 use crate::render::values;
+use crate::render::yardstick::yardstick;
 use crate::request::path_parameters::path;
 use crate::request::query::{Parameters, RawQuery, allows_stale};
 use crate::request::{Requester, body, cursor, draft, schemas};
@@ -67,7 +68,7 @@ pub async fn put(
     let draft = draft::problem(body::json(&bytes)?)?;
     drop(bytes);
     let caller = requester.principal();
-    let checked = submissions.check_problem(&caller, draft).await?;
+    let checked = submissions.check_problem(&caller, &name, draft).await?;
     let mut permits = Vec::new();
     for _ in 0..checked.trials() {
         permits.push(requester.admit_without_body(false).await?.place);
@@ -86,6 +87,7 @@ pub async fn put(
             empty: trial.empty.to_string(),
             solution: trial.solution.map(|job| job.to_string()),
         }),
+        yardstick: stored.yardstick.as_ref().map(yardstick),
         ..render(&caller, owner, name, stored.problem)
     };
     Ok((status, Json(problem)).into_response())
@@ -146,6 +148,11 @@ pub async fn get(
     if has_signature {
         let manifest = problems.manifest(manifest).await?;
         starters::add(&mut shown, &manifest, &submissions.rules())?;
+    } else if shown.tests == 0 {
+        let manifest = problems.manifest(manifest).await?;
+        if let Some(tests) = manifest.judging.checker.unit_tests() {
+            shown.layout = tests.layout().to_vec();
+        }
     }
     Ok(Json(shown))
 }
@@ -298,6 +305,8 @@ fn render(
         tests: problem.content.tests,
         title: problem.content.title,
         trial: None,
+        layout: Vec::new(),
+        yardstick: None,
         result_argument: None,
         signature: None,
         starters: None,
@@ -307,6 +316,8 @@ fn render(
 
 fn example() -> api::Problem {
     api::Problem {
+        layout: Vec::new(),
+        yardstick: None,
         changed_at: values::time(1_767_312_000_000),
         content: None,
         created_at: values::time(1_767_225_600_000),
