@@ -12,7 +12,7 @@ fn file(pair: &Value, body: &str) -> Value {
 }
 
 /// Returns the sources of Unity, which projects bring themselves.
-fn unity() -> Result<Vec<Value>, String> {
+pub(super) fn unity() -> Result<Vec<Value>, String> {
     let folder = std::env::var("QUORUN_UNITY")
         .map_err(|_| "QUORUN_UNITY does not name a folder with Unity's sources")?;
     let read = |name: &str| {

@@ -6,6 +6,7 @@ mod exports;
 mod frameworks;
 mod handins;
 mod modes;
+mod oracle;
 mod records;
 mod sharing;
 mod trial;
