@@ -58,7 +58,7 @@ fn standard_object(text: &str) -> (String, usize) {
             (_, Some(0xD800..=0xDBFF))
                 if matches!(code_unit(&rest[6..]), Some(0xDC00..=0xDFFF)) =>
             {
-                length = 12
+                length = 12;
             }
             (_, Some(0xD800..=0xDFFF)) => {
                 json.push(char::REPLACEMENT_CHARACTER);
