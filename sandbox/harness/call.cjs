@@ -119,7 +119,8 @@ async function main() {
     await exit(0);
   };
 
-  const assertions = names ? null : new (require("./check.cjs"))(take("setup"), cases, take("proofs").split("\n"));
+  const isPlain = names === "--plain";
+  const assertions = names && !isPlain ? null : new (require("./check.cjs"))(take("setup"), cases, take("proofs").split("\n"), isPlain);
   if (assertions?.broken) return write(assertions.broken);
   const path = resolve(program);
   const requireBeside = createRequire(path);

@@ -105,9 +105,10 @@ module QuorunHarness
     records = File.open("__quorun__/records", "wb")
     records.sync = true
     write = ->(record) { records.write(record.b.tr("\n", " "), "\n") }
-    if names.empty?
+    is_plain = names == ["--plain"]
+    if names.empty? || is_plain
       require_relative "check"
-      assertions = Assertions.new(File.expand_path(path), take("setup"), cases, take("proofs").split)
+      assertions = Assertions.new(File.expand_path(path), take("setup"), cases, take("proofs").split, is_plain)
       return write.call(assertions.broken) if assertions.broken
     else
       calls = prepare_calls(path, names)

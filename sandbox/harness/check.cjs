@@ -98,8 +98,11 @@ module.exports = class Assertions {
   #evaluate;
   #proofs;
   #current;
+  /** True if an assertion needs no check, and may catch one that has failed. */
+  #isPlain;
 
-  constructor(setup, texts, proofs) {
+  constructor(setup, texts, proofs, isPlain) {
+    this.#isPlain = isPlain;
     this.#proofs = proofs;
     try {
       setup = complete(plain(setup));
@@ -124,7 +127,7 @@ module.exports = class Assertions {
         try {
           return Reflect.apply(target, self, isOk ? [values[0], values[1] ?? "the value is not true"] : values);
         } catch (error) {
-          if (error?.name === "AssertionError") this.#current.failure ??= error.message;
+          if (error?.name === "AssertionError" && !this.#isPlain) this.#current.failure ??= error.message;
           throw error;
         }
       },
@@ -160,7 +163,7 @@ module.exports = class Assertions {
   #record(exitCode) {
     const { failure, fault, hasChecked, proof } = this.#current;
     if (failure !== undefined || exitCode) return `!${failure ?? "a test or a callback has failed"}`;
-    return hasChecked && !fault ? `=${proof}` : `?${proof}${fault ?? "it has reached no check"}`;
+    return (hasChecked || this.#isPlain) && !fault ? `=${proof}` : `?${proof}${fault ?? "it has reached no check"}`;
   }
 
   /** Runs an assertion and all that it starts, such as timers, and returns the record. */

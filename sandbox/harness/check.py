@@ -2,7 +2,7 @@
 
 `Code` rewrites the tests so that they report to `Tests` while they run: each check that they reach, each test that they enter, each
 exception that they catch, and the operands of their operators. Most runs need neither check_operators.py nor check_runners.py, so
-these are compiled on demand.
+these are compiled on demand. Plain assertions keep their operators and handlers, and the program runs as their main script.
 """
 
 import ast
@@ -15,6 +15,7 @@ import sys
 import tokenize  # noqa: F401 (linecache would import it when a program has replaced exec)
 import traceback
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from types import FunctionType, ModuleType
 from typing import Any, NoReturn
 
@@ -44,6 +45,7 @@ ARITHMETIC: dict[str, Callable[[Any, Any], Any]] = {
 FUNCTIONS = ast.AsyncFunctionDef, ast.FunctionDef
 COMPARING = ("Equal", "Equals", "_equal", "allclose", "isclose", "assertIn", "assertLess", "assertGreater")
 """Ends of the names of functions that compare their first two arguments."""
+IS_PLAIN_MODE = sys.argv[2] == "--plain"
 LONG = 50
 """Number of items from which on a list in the tests counts as data."""
 
@@ -177,7 +179,7 @@ class Code(ast.NodeTransformer):
         items: Any = getattr(node, "elts", [])
         if len(items) >= LONG and not isinstance(items[0], (ast.BoolOp, ast.Call, ast.Compare, ast.Lambda)):
             return node
-        if not isinstance(node, ast.expr):
+        if not isinstance(node, ast.expr) and not IS_PLAIN_MODE:
             for block in (getattr(node, field, None) for field in ("body", "orelse", "finalbody")):
                 if block:
                     self.mark_checks(block)
@@ -265,6 +267,9 @@ class Code(ast.NodeTransformer):
 
     def visit_Compare(self, node: ast.Compare) -> ast.expr:
         self.generic_visit(node)
+        if IS_PLAIN_MODE:
+            return node
+
         kinds = [type(operation).__name__ for operation in node.ops]
         if len(kinds) > 1:
             node.left = hook("link", node, "", node.left)
@@ -277,7 +282,7 @@ class Code(ast.NodeTransformer):
     def visit_BinOp(self, node: ast.BinOp) -> ast.expr:
         self.generic_visit(node)
         kind = type(node.op).__name__
-        return hook("compute", node, kind, node.left, node.right) if kind in ARITHMETIC else node
+        return hook("compute", node, kind, node.left, node.right) if kind in ARITHMETIC and not IS_PLAIN_MODE else node
 
     def visit_MatchValue(self, node: ast.AST) -> ast.AST:
         return node
@@ -295,6 +300,8 @@ class Code(ast.NodeTransformer):
         # A function of the task may have the name `exit` or `quit`.
         if is_exit(node) and (node in self.effects or isinstance(node.func, ast.Attribute)):
             return self.marked_exit(node)
+        if IS_PLAIN_MODE:
+            return node
 
         name = called(node)
         if is_assertion(node):
@@ -496,7 +503,8 @@ class Tests:
         # A mention of a test does not show that it has run. But one without an assertion may be a stub that must not be called.
         used = case.used | setup.used
         missed = {owner for owner, name in case.tests.keys() - self.entered_tests if case.tests[owner, name] or name not in used}
-        idle = [name for name in case.defined if name not in used or name in missed or not self.checks]
+        lacks_check = not self.checks and not IS_PLAIN_MODE
+        idle = [name for name in case.defined if name not in used or name in missed or lacks_check]
         if "runners" in self.parts or any(name == "check" or name.startswith(("test", "Test")) for name in idle):
             self.part("runners").finish(case.defined, idle)
 
@@ -511,7 +519,7 @@ class Tests:
             self.failures.insert(0, failure(error))
         if self.failures:
             return "!" + self.failures[0]
-        return f"={proof}" if self.checks else f"?{proof}it has reached no check"
+        return f"={proof}" if self.checks or IS_PLAIN_MODE else f"?{proof}it has reached no check"
 
 
 def take(name: str) -> str:
@@ -525,11 +533,21 @@ def is_failed_check(error: object) -> bool:
     return isinstance(error, AssertionError) or type(error).__name__ == "Failed"
 
 
+def make_main(program: ModuleType) -> None:
+    vars(program).update(__name__="__main__")
+    sys.modules["__main__"] = program
+
+
 def move_to_main(owner: object) -> None:
     """Gives the program's classes and functions the module that they would have in one script with the tests."""
     for member in list(vars(owner).values()):
         if issubclass(type(member), type) and vars(member).get("__module__") == "solution":
+            # A class that changes its module forgets the line at which `inspect` finds its source.
+            line = vars(member).get("__firstlineno__")
             vars(type)["__module__"].__set__(member, "__main__")
+            if line is not None:
+                with suppress(TypeError):  # a metaclass in C can forbid it
+                    type.__setattr__(member, "__firstlineno__", line)
             move_to_main(member)
         elif type(member) is FunctionType and member.__module__ == "solution":
             member.__module__ = "__main__"
@@ -570,11 +588,12 @@ def main() -> None:
         tests.used.update(*(code.used for code in codes))
         sys.modules["solution"] = program
         vars(program).update(__builtins__=builtins, __file__=os.path.abspath(path))
+        if IS_PLAIN_MODE:
+            make_main(program)
         exec(compile(source.read(), path, "exec"), vars(program))  # noqa: S102 (it is the program)
 
         # The tests run as a script would.
-        vars(program).update(__name__="__main__")
-        sys.modules["__main__"] = program
+        make_main(program)
         if not any("solution" in code.imported for code in codes):
             move_to_main(program)
 

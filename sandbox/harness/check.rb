@@ -149,7 +149,9 @@ module QuorunHarness
     # Record for the first assertion, if it or the setup cannot be parsed. A later one waits until it is the first of a process.
     attr_reader :broken
 
-    def initialize(program, setup, texts, proofs)
+    # A plain assertion needs no check, may rescue one that has failed, and trusts the program's operators.
+    def initialize(program, setup, texts, proofs, is_plain)
+      @is_plain = is_plain
       @proofs = proofs
       @codes = []
       @exit_handlers = []
@@ -165,7 +167,7 @@ module QuorunHarness
     rescue SyntaxError, EncodingError => error
       @broken = "##{proofs[0]}#{error.message}" if @codes.empty?
     ensure
-      Operators.new(self, program)
+      Operators.new(self, program) unless is_plain
     end
 
     def size = @codes.size
@@ -177,7 +179,7 @@ module QuorunHarness
 
     # Fails the assertion, even if the tests rescue the error.
     def fail(reason)
-      @failure ||= reason
+      @failure ||= reason unless @is_plain
       raise Failed, reason
     end
 
@@ -218,7 +220,7 @@ module QuorunHarness
       @failure ||= @spoiled
       return "!#{@failure}" if @failure
 
-      @has_checked ? "=#{@proofs[n]}" : "?#{@proofs[n]}it has reached no check"
+      @has_checked || @is_plain ? "=#{@proofs[n]}" : "?#{@proofs[n]}it has reached no check"
     rescue Failed => error
       "!#{error.message}"
     rescue LoadError => error

@@ -140,6 +140,9 @@ pub struct JobRequest {
     /// Let calls of the function, or assertions, run in the same process.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub share_process: bool,
+    /// Run each assertion as one script with the program. It passes if it reaches its end.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub plain_assertions: bool,
     /// Test files of a framework such as pytest or JUnit, instead of `tests`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unit_tests: Option<Box<UnitTestsRequest>>,

@@ -6,7 +6,7 @@ use quorun_ledger::job::Calls;
 use crate::case_format::CaseFormat;
 use crate::family::Family;
 use crate::functions::{Functions, Target};
-use crate::joined::Joined;
+use crate::joined::{Evidence, Joined};
 use crate::plan::Plan;
 use crate::refusal::Refusal;
 use crate::support::{Assertions, Support};
@@ -103,7 +103,7 @@ impl Plan {
                 .insert(RESULT_ARGUMENT.to_owned(), index.to_string());
         }
 
-        // The first argument of a harness names the function. For assertions, it is empty.
+        // The first argument of a harness names the function. For assertions, it is their mode.
         if let Some(function) = &calls.function {
             let target = Target::new(function);
             self.spec.args.insert(0, target.paths().join(","));
@@ -112,12 +112,19 @@ impl Plan {
 
         match (assertions(&self.language)?, assertion) {
             (Assertions::Loaded(install), _) => {
-                self.spec.args.insert(0, String::new());
+                let mode = if calls.plain_assertions {
+                    "--plain"
+                } else {
+                    ""
+                };
+                self.spec.args.insert(0, mode.to_owned());
                 install(self);
             }
             (Assertions::Joined(joined), Some(assertion)) => {
                 let tests = joined.tests(&calls.setup, assertion);
-                let marked = joined.mark(&tests).ok_or(Refusal::CannotFail)?;
+                let marked = joined
+                    .mark(&tests, Evidence::of(self))
+                    .ok_or(Refusal::CannotFail)?;
                 joined.join(self, &tests, &marked)?;
                 if let Some(support) = support(&self.language) {
                     self.add_interpreter_options(support.assert_options());

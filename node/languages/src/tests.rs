@@ -6,6 +6,7 @@ use quorun_ledger::file::FileHash;
 use quorun_ledger::job::{Calls, Checker, TestCase, Tolerance};
 use quorun_ledger::{Content, StoredContent};
 
+use crate::joined::Evidence;
 use crate::prepare::joined;
 use crate::{Plan, Refusal, check_calls, file};
 
@@ -36,7 +37,7 @@ fn with_calls(mut plan: Plan, function: Option<&str>) -> Plan {
 
 fn marked(language: &str, setup: &str, assertion: &str) -> Option<String> {
     let joined = joined(&plan(language, "").language, &calls(None)).unwrap();
-    joined.mark(&joined.tests(setup, assertion))
+    joined.mark(&joined.tests(setup, assertion), Evidence::Checks)
 }
 
 fn has_mark(code: &str) -> bool {
@@ -259,7 +260,7 @@ proptest! {
         let joined = joined(&plan.language, &calls(None)).unwrap();
         let tests = joined.tests("", &code);
         joined.type_check(&tests, "assertion:");
-        if let Some(marked) = joined.mark(&tests) {
+        if let Some(marked) = joined.mark(&tests, Evidence::Checks) {
             prop_assert_eq!(marked.matches('\n').count(), tests.matches('\n').count());
             prop_assert!(joined.join(&mut plan, &tests, &marked).is_ok());
         }

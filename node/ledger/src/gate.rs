@@ -502,6 +502,7 @@ impl Gated for Calls {
             tolerance: _,
             any_order: _,
             share_process: _,
+            plain_assertions,
             signature,
             result_argument,
             any_order_depths,
@@ -512,6 +513,7 @@ impl Gated for Calls {
             if_used(signature.is_some(), RULES_HEALTH),
             if_used(result_argument.is_some(), RULES_HEALTH),
             if_used(!any_order_depths.is_empty(), RULES_HEALTH),
+            if_used(*plain_assertions, RULES_ATTEMPTS),
             if_used(checker.is_some(), RULES_HEALTH),
             checker.rules(),
         ])

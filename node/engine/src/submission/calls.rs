@@ -18,6 +18,7 @@ impl DraftCalls {
         let others = [
             ("setup", self.setup.is_some()),
             ("share_process", self.share_process),
+            ("plain_assertions", self.plain_assertions),
         ];
         self.callee_field()
             .or(first_sent(others))
@@ -43,6 +44,9 @@ impl DraftCalls {
                 "signature",
                 "cannot be combined with function; send one of them",
             ));
+        }
+        if self.plain_assertions && !has_assertions {
+            return Err(invalid("plain_assertions", "needs tests with an assertion"));
         }
         match (self.callee_field(), self.result_field()) {
             (Some(field), _) if has_assertions => Err(invalid(
@@ -134,6 +138,7 @@ impl Rules<'_> {
             any_order: asked.any_order,
             any_order_depths: asked.any_order_depths,
             share_process: asked.share_process,
+            plain_assertions: asked.plain_assertions,
             checker: program,
         };
 

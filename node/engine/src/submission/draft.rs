@@ -236,6 +236,8 @@ pub struct DraftCalls {
     pub any_order_depths: Vec<usize>,
     /// Let test cases run in the same process.
     pub share_process: bool,
+    /// Let an assertion pass if it reaches its end.
+    pub plain_assertions: bool,
 }
 
 /// A test case.

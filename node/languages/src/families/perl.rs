@@ -10,7 +10,7 @@ use crate::joined::marks::Marks;
 use crate::joined::operators::WRAPPERS;
 use crate::joined::outline::Outline;
 use crate::joined::script::{delimited, mask_literals, missing_calls, quoted, without_last_exit};
-use crate::joined::{Joined, SyntaxCheck};
+use crate::joined::{Evidence, Joined, SyntaxCheck};
 use crate::plan::{Plan, TooLarge, file};
 use crate::runtime::{Interpreter, Runtime};
 use crate::support::{Assertions, Support};
@@ -55,7 +55,7 @@ impl Joined for Perl {
         format!("{setup}\n{assertion}\n{calls}")
     }
 
-    fn mark(&self, tests: &str) -> Option<String> {
+    fn mark(&self, tests: &str, evidence: Evidence) -> Option<String> {
         let masked = mask_literals(tests, literal);
         let outline = outline(&masked);
         let statements = statement_starts(&outline);
@@ -111,7 +111,7 @@ impl Joined for Perl {
         if has_framework {
             Some(marks.apply(tests))
         } else {
-            marks.finish(tests)
+            marks.finish(tests, evidence)
         }
     }
 
@@ -120,7 +120,7 @@ impl Joined for Perl {
         let harness = harness!("joined/record.pl").source;
 
         let mut guard = String::new();
-        if program.contains("overload") {
+        if Evidence::of(plan) == Evidence::Checks && program.contains("overload") {
             let packages = task_packages(&program, tests).join(" ");
             guard = format!("BEGIN {{ @main::quorun_task_packages = qw({packages}) }} ");
             guard += &harness!("joined/operators.pl").on_one_line();

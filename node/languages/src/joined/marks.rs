@@ -17,6 +17,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Evidence;
 use super::outline::Outline;
 use crate::insertions::Insertions;
 use crate::tokens::is_name;
@@ -128,9 +129,9 @@ impl<'a> Marks<'a> {
         }
     }
 
-    /// Returns the marked tests, or `None` if they have no way to fail.
-    pub(crate) fn finish(self, tests: &str) -> Option<String> {
-        if self.failures.is_empty() && self.assertions.is_empty() {
+    /// Returns the marked tests, or `None` if they need a way to fail and have none.
+    pub(crate) fn finish(self, tests: &str, evidence: Evidence) -> Option<String> {
+        if evidence == Evidence::Checks && self.failures.is_empty() && self.assertions.is_empty() {
             return None;
         }
         Some(self.apply(tests))

@@ -26,13 +26,32 @@ use crate::tokens::{end_of, tokens};
 /// Suffix of the program's functions that make room for those of the tests.
 pub(crate) const RENAMED: &str = "_of_the_program";
 
+/// The evidence that an assertion needs to pass.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Evidence {
+    /// It has reached a check and its end. It has caught no failed check, and no operator of the
+    /// program has answered one.
+    Checks,
+    /// It has reached its end.
+    End,
+}
+
+impl Evidence {
+    pub(crate) fn of(plan: &Plan) -> Self {
+        match plan.spec.checker.calls() {
+            Some(calls) if calls.plain_assertions => Self::End,
+            _ => Self::Checks,
+        }
+    }
+}
+
 /// A family whose assertions are joined with the program.
 pub(crate) trait Joined {
     /// Returns the setup and the assertion as code that runs by itself.
     fn tests(&self, setup: &str, assertion: &str) -> String;
 
-    /// Returns the tests with their marks, or `None` if they have no way to fail.
-    fn mark(&self, tests: &str) -> Option<String>;
+    /// Returns the tests with their marks, or `None` if they need a way to fail and have none.
+    fn mark(&self, tests: &str, evidence: Evidence) -> Option<String>;
 
     /// Adds the marked tests and the harness to the program.
     fn join(&self, plan: &mut Plan, tests: &str, marked: &str) -> Result<(), TooLarge>;

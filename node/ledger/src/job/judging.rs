@@ -308,6 +308,9 @@ pub struct Calls {
     /// Program that judges the result, in place of the comparison.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checker: Option<Box<CheckerProgram>>,
+    /// Lets an assertion pass if it reaches its end, without further evidence.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub plain_assertions: bool,
 }
 
 impl Calls {

@@ -144,6 +144,10 @@ fn new_function_tests_need_their_rules() {
         spec.needed_rules()
     };
     assert_eq!(needed(|_, calls| calls.any_order = true), RULES_KEEPING);
+    assert_eq!(
+        needed(|_, calls| calls.plain_assertions = true),
+        quorun_ledger::RULES_ATTEMPTS
+    );
 
     let changes: [Change; 8] = [
         |_, calls| calls.signature = Some(String::new()),

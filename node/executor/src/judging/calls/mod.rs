@@ -18,7 +18,8 @@
 //! | `^…` | the uncaught exception, in one line | |
 //!
 //! For an assertion, `?` and `#` blame the test. They have the proof, so that a program cannot
-//! escape its verdict by writing them.
+//! escape its verdict by writing them. A `?` with only the proof has reached its end without a check,
+//! which is enough for a plain assertion.
 //!
 //! An exception ends the process as it would without a harness, and its record only explains that end.
 //! A case without another record has failed, whatever the exit code.
@@ -299,6 +300,7 @@ impl<'a> Batch<'a> {
         match &kind[..] {
             b"=" if record == proof => CheckResult::judged(true),
             b"!" => failed(Reason::WrongAnswer, "the assertion has failed"),
+            b"?" if record == proof && self.calls.plain_assertions => CheckResult::judged(true),
             b"?" if record == proof => {
                 broken_test("the assertion decides nothing: it has reached no check".to_owned())
             }

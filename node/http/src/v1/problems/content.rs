@@ -26,6 +26,7 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         any_order_depths,
         setup,
         share_process,
+        plain_assertions,
         mut unit_tests,
         requires,
         environment,
@@ -91,6 +92,7 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         any_order_depths,
         setup,
         share_process,
+        plain_assertions,
         unit_tests,
         limits: LimitsRequest {
             disk_mb: None,
@@ -161,7 +163,8 @@ mod tests {
             "function": "f", "tolerance": 0.5, "any_order": true, "share_process": true,
             "tests": [{ "arguments": [1], "returns": null }],
         });
-        let asserted = json!({ "tests": [{ "assertion": "assert f()" }] });
+        let asserted =
+            json!({ "tests": [{ "assertion": "assert f()" }], "plain_assertions": true });
         let typed = json!({
             "signature": { "name": "f", "parameters": [{ "name": "rows", "type": "int[][]" }] },
             "result_argument": 0, "any_order_depths": [1], "solution": program, "keep_solution": true,

@@ -12,7 +12,7 @@ use crate::insertions::Insertions;
 use crate::joined::marks::Marks;
 use crate::joined::outline::Outline;
 use crate::joined::script::{missing_calls, without_last_exit};
-use crate::joined::{Joined, SyntaxCheck};
+use crate::joined::{Evidence, Joined, SyntaxCheck};
 use crate::plan::{Plan, TooLarge, file};
 use crate::runtime::Runtime;
 use crate::support::{Assertions, Support};
@@ -68,7 +68,7 @@ impl Joined for Bash {
         tests
     }
 
-    fn mark(&self, tests: &str) -> Option<String> {
+    fn mark(&self, tests: &str, evidence: Evidence) -> Option<String> {
         let masked = mask(tests);
         let outline = outline(&masked);
         let pieces = pieces(&masked);
@@ -135,7 +135,7 @@ impl Joined for Bash {
                 _ => {}
             }
         }
-        marks.finish(tests)
+        marks.finish(tests, evidence)
     }
 
     fn join(&self, plan: &mut Plan, _tests: &str, marked: &str) -> Result<(), TooLarge> {

@@ -10,7 +10,7 @@ use crate::insertions::Insertions;
 use crate::joined::marks::{Marks, is_success};
 use crate::joined::outline::{Definition, Outline};
 use crate::joined::{
-    Joined, RENAMED, TypeCheck, behind_main, main_of, split_preamble, within_main,
+    Evidence, Joined, RENAMED, TypeCheck, behind_main, main_of, split_preamble, within_main,
 };
 use crate::plan::{Plan, TooLarge};
 use crate::support::{Assertions, Support, Typed};
@@ -84,9 +84,9 @@ impl Joined for C {
         format!("{setup}\n{includes}int main(void) {{{gap}{statements}\n}}")
     }
 
-    fn mark(&self, tests: &str) -> Option<String> {
+    fn mark(&self, tests: &str, evidence: Evidence) -> Option<String> {
         let outline = outline(tests);
-        marks(&outline).finish(tests)
+        marks(&outline).finish(tests, evidence)
     }
 
     fn join(&self, plan: &mut Plan, _tests: &str, marked: &str) -> Result<(), TooLarge> {

@@ -10,7 +10,7 @@ use crate::functions::{Declaration, Functions, NodeTypes, Target};
 use crate::harness::{Harness, harness};
 use crate::insertions::Insertions;
 use crate::joined::operators::{Body, Guard, Head};
-use crate::joined::{Joined, TypeCheck, main_of};
+use crate::joined::{Evidence, Joined, TypeCheck, main_of};
 use crate::plan::{Plan, TooLarge};
 use crate::runtime::{End, Runtime};
 use crate::support::{Assertions, Support, Typed};
@@ -132,7 +132,7 @@ impl Joined for Cpp {
         C.tests(setup, assertion)
     }
 
-    fn mark(&self, tests: &str) -> Option<String> {
+    fn mark(&self, tests: &str, evidence: Evidence) -> Option<String> {
         let outline = c::outline(tests);
         let mut marks = c::marks(&outline);
         for (at, token) in outline.tokens.iter().enumerate() {
@@ -143,11 +143,13 @@ impl Joined for Cpp {
                 _ => {}
             }
         }
-        marks.finish(tests)
+        marks.finish(tests, evidence)
     }
 
     fn join(&self, plan: &mut Plan, tests: &str, marked: &str) -> Result<(), TooLarge> {
-        if let Some(guarded) = guard_operators(&plan.program()?, tests) {
+        if Evidence::of(plan) == Evidence::Checks
+            && let Some(guarded) = guard_operators(&plan.program()?, tests)
+        {
             plan.set_program(guarded);
         }
         C.join(plan, tests, marked)

@@ -7,7 +7,9 @@ use crate::harness::harness;
 use crate::insertions::Insertions;
 use crate::joined::marks::Marks;
 use crate::joined::outline::{Definition, Outline};
-use crate::joined::{Joined, RENAMED, SyntaxCheck, TypeCheck, behind_main, main_of, within_main};
+use crate::joined::{
+    Evidence, Joined, RENAMED, SyntaxCheck, TypeCheck, behind_main, main_of, within_main,
+};
 use crate::plan::{Plan, TooLarge, file};
 use crate::tokens::{end_of, first_word, tokens};
 
@@ -27,7 +29,7 @@ impl Joined for Go {
         format!("{setup}\nfunc main() {{{gap}{assertion}\n}}")
     }
 
-    fn mark(&self, tests: &str) -> Option<String> {
+    fn mark(&self, tests: &str, evidence: Evidence) -> Option<String> {
         let outline = Outline::new(tests, tokens(tests), definition);
         let receivers = Receivers::of(&outline);
         let mut marks = Marks::new(&outline, CHECKED);
@@ -43,7 +45,7 @@ impl Joined for Go {
                 _ => {}
             }
         }
-        marks.finish(tests)
+        marks.finish(tests, evidence)
     }
 
     fn join(&self, plan: &mut Plan, tests: &str, marked: &str) -> Result<(), TooLarge> {

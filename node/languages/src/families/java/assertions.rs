@@ -6,7 +6,7 @@ use crate::joined::marks::Marks;
 use crate::joined::operators::{Body, Guard, Head};
 use crate::joined::outline::Outline;
 use crate::joined::{
-    Joined, RENAMED, SyntaxCheck, TypeCheck, behind_main, main_of, split_preamble,
+    Evidence, Joined, RENAMED, SyntaxCheck, TypeCheck, behind_main, main_of, split_preamble,
 };
 use crate::plan::{Plan, TooLarge, file};
 use crate::tokens::{start_of, tokens};
@@ -38,7 +38,7 @@ impl Joined for Java {
         format!("{setup}\n{imports}class QuorunAssertion {{ {MAIN} {{ {statements}\n}}}}")
     }
 
-    fn mark(&self, tests: &str) -> Option<String> {
+    fn mark(&self, tests: &str, evidence: Evidence) -> Option<String> {
         let outline = Outline::new(tests, tokens(tests), |outline, name| {
             outline.typed_function(name)
         });
@@ -59,18 +59,22 @@ impl Joined for Java {
                 "if" | "try" if outline.before(at, 1) != "else" => {
                     marks.branch_with(at, outline.start(at), NESTED_BRANCH);
                 }
-                "catch" => marks.handler(at, " QuorunRecord.caught("),
+                "catch" if evidence == Evidence::Checks => {
+                    marks.handler(at, " QuorunRecord.caught(")
+                }
                 _ if outline.calls_foreign_assertion(at) => marks.failure(at),
                 _ => {}
             }
         }
-        marks.finish(tests)
+        marks.finish(tests, evidence)
     }
 
     fn join(&self, plan: &mut Plan, tests: &str, marked: &str) -> Result<(), TooLarge> {
         let mut program = behind_main(&plan.program()?, RENAMED);
         let mut harness = harness!("joined/QuorunRecord.java").source.to_owned();
-        if let Some(insertions) = GUARD.insertions(&program, &tokens(&program), tests) {
+        if Evidence::of(plan) == Evidence::Checks
+            && let Some(insertions) = GUARD.insertions(&program, &tokens(&program), tests)
+        {
             program = insertions.apply(&program);
             harness += harness!("joined/QuorunOperators.java").source;
         }
@@ -124,7 +128,7 @@ impl Joined for Java {
     fn type_check(&self, tests: &str, _errors: &str) -> Option<TypeCheck> {
         Some(TypeCheck {
             program: "class QuorunProgram {}".to_owned(),
-            tests: self.mark(tests)?,
+            tests: self.mark(tests, Evidence::Checks)?,
             option: "-nowarn",
             own_errors: &[
                 "incompatible types",

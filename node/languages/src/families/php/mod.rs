@@ -8,7 +8,7 @@ use crate::harness::harness;
 use crate::joined::marks::Marks;
 use crate::joined::outline::Outline;
 use crate::joined::script::{mask_literals, missing_calls, quoted, without_last_exit};
-use crate::joined::{Joined, SyntaxCheck};
+use crate::joined::{Evidence, Joined, SyntaxCheck};
 use crate::plan::{Plan, TooLarge, file, program_word};
 use crate::runtime::{End, Interpreter, Runtime};
 use crate::support::{Assertions, Support, Typed};
@@ -50,7 +50,7 @@ impl Joined for Php {
         format!("{}\n{assertion}\n{calls}", without_tags(setup))
     }
 
-    fn mark(&self, tests: &str) -> Option<String> {
+    fn mark(&self, tests: &str, evidence: Evidence) -> Option<String> {
         let masked = mask(tests);
         let outline = outline(&masked);
         let mut marks = Marks::for_script(&outline, " quorun_checked(); ");
@@ -81,12 +81,12 @@ impl Joined for Php {
                 "if" | "switch" | "try" if before == ":" || outline.begins_statement(at) => {
                     marks.branch(at);
                 }
-                "catch" => marks.handler(at, " quorun_caught("),
+                "catch" if evidence == Evidence::Checks => marks.handler(at, " quorun_caught("),
                 _ if outline.calls_foreign_assertion(at) => marks.failure(at),
                 _ => {}
             }
         }
-        marks.finish(tests)
+        marks.finish(tests, evidence)
     }
 
     fn join(&self, plan: &mut Plan, _tests: &str, marked: &str) -> Result<(), TooLarge> {

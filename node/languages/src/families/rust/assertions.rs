@@ -5,7 +5,9 @@ use crate::harness::harness;
 use crate::joined::marks::Marks;
 use crate::joined::operators::{Body, Guard, Head};
 use crate::joined::outline::{Definition, Outline};
-use crate::joined::{Joined, RENAMED, SyntaxCheck, TypeCheck, behind_main, main_of, within_main};
+use crate::joined::{
+    Evidence, Joined, RENAMED, SyntaxCheck, TypeCheck, behind_main, main_of, within_main,
+};
 use crate::plan::{Plan, TooLarge, file};
 use crate::tokens::tokens;
 
@@ -42,7 +44,7 @@ impl Joined for Rust {
         }
     }
 
-    fn mark(&self, tests: &str) -> Option<String> {
+    fn mark(&self, tests: &str, evidence: Evidence) -> Option<String> {
         let outline = Outline::new(tests, tokens(tests), definition);
         let mut marks = Marks::new(&outline, " crate::quorun::checked(); ");
         let can_return_error = outline.definitions.iter().any(|function| {
@@ -75,12 +77,14 @@ impl Joined for Rust {
                 _ => {}
             }
         }
-        marks.finish(tests)
+        marks.finish(tests, evidence)
     }
 
     fn join(&self, plan: &mut Plan, tests: &str, marked: &str) -> Result<(), TooLarge> {
         let mut program = behind_main(&plan.program()?, RENAMED);
-        if let Some(insertions) = GUARD.insertions(&program, &tokens(&program), tests) {
+        if Evidence::of(plan) == Evidence::Checks
+            && let Some(insertions) = GUARD.insertions(&program, &tokens(&program), tests)
+        {
             program = insertions.apply(&program);
         }
         let marked = within_main(marked, " let _quorun_passed = crate::quorun::Passed;");
