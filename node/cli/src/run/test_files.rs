@@ -328,6 +328,15 @@ fn table(text: &str) -> anyhow::Result<Value> {
         eprintln!("quorun: the last row has totals, and is not a test case");
         rows.pop();
     }
+    for (row, number) in rows.iter().zip(2..) {
+        if row
+            .iter()
+            .find(|cell| !cell.trim().is_empty())
+            .is_some_and(|cell| is_label_of_totals(cell))
+        {
+            eprintln!("quorun: row {number} counts as a test case; remove it if it has totals");
+        }
+    }
     let cases = rows.into_iter().zip(2..).map(|(mut row, number)| {
         ensure!(
             row.iter().skip(head.len()).all(String::is_empty),
@@ -355,26 +364,42 @@ fn table(text: &str) -> anyhow::Result<Value> {
     cases.collect()
 }
 
-/// Returns whether the last row adds up a column, and has no other text than a label for that.
+fn is_label_of_totals(cell: &str) -> bool {
+    let label = cell.trim().trim_end_matches(':').to_lowercase();
+    matches!(
+        label.as_str(),
+        "total" | "totals" | "grand total" | "subtotal" | "sum" | "summe" | "gesamt"
+    )
+}
+
+/// Returns whether the last row adds up columns, and has no other text than a label for that.
 fn ends_with_totals(head: &[String], rows: &[Vec<String>]) -> bool {
     let Some((last, above)) = rows.split_last() else {
         return false;
     };
     let number = |cell: &String| typed(cell.as_str().into()).as_f64();
-    let cells = || head.iter().zip(last);
-    let texts = cells().filter(|(name, _)| matches!(name.as_str(), "name" | "stdin" | "expected"));
-    let label: String = texts.map(|(_, cell)| cell.trim().to_lowercase()).collect();
-    let has_label = matches!(
-        label.trim_end_matches(':'),
-        "total" | "totals" | "sum" | "summe" | "gesamt"
-    );
-    cells().enumerate().any(|(n, (name, cell))| {
+
+    let mut has_label = false;
+    let mut sums = Vec::new();
+    for (n, (name, cell)) in head.iter().zip(last).enumerate() {
         let parts = Vec::from_iter(above.iter().filter_map(|row| number(row.get(n)?)));
         let sum: f64 = parts.iter().sum();
-        (has_label || label.is_empty() && name == "weight")
-            && parts.len() > 1
-            && number(cell).is_some_and(|own| (own - sum).abs() < 1e-6)
-    })
+        if parts.len() > 1 && number(cell).is_some_and(|own| (own - sum).abs() < 1e-6) {
+            sums.push(name.as_str());
+        } else if is_label_of_totals(cell) && !has_label {
+            has_label = true;
+        } else if matches!(name.as_str(), "name" | "stdin" | "expected") && !cell.trim().is_empty()
+        {
+            return false;
+        }
+    }
+
+    if has_label {
+        !sums.is_empty()
+    } else {
+        // The input and answer of a case can be sums by chance.
+        sums.contains(&"weight") && !sums.contains(&"stdin") && !sums.contains(&"expected")
+    }
 }
 
 /// Returns the member of a test case that a column or a key stands for.
@@ -594,6 +619,10 @@ mod tests {
         assert!(table("id,input,expected\n1,a,b\n2,c,d\n3,,").unwrap()[2].is_object());
         for (last, cases) in [
             ("Total,,,3.5", 2),
+            ("Total,3,6,3.5", 2),
+            ("Total,3,6,", 2),
+            (",3,6,3.5", 3),
+            ("Total,4,8,3.5", 3),
             (",Sum:,,3.5", 2),
             (",,,3.5", 2),
             ("sum,,0,3.5", 3),
