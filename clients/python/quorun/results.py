@@ -4,6 +4,7 @@ from base64 import b64decode
 from typing import Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, model_validator
+from pydantic.json_schema import SkipJsonSchema
 from typing_extensions import TypedDict
 
 
@@ -267,9 +268,9 @@ class PathEntry(SessionFile):
     target: str | None = None
 
 
-class ChangedPath(_Answer):
-    path: str
-    size: int
+class ChangedPath(SessionFile):
+    modified_at: SkipJsonSchema[str] = Field(default="", exclude=True, repr=False)
+    """Empty, because a difference has no time."""
     change: Literal["added", "removed", "modified"]
     type: str
     mode: str

@@ -200,3 +200,9 @@ def test_all_clients_have_the_same_calls(blocking: type, asynchronous: type) -> 
     declarations = Path(f"release/node_modules/quorun/dist/{blocking.__name__.lower()}.d.ts").read_text()
     typescript = set(re.findall(r"^    (\w+)[(<]", declarations, re.MULTILINE)) - {"constructor"}
     assert calls_of(blocking) == calls_of(asynchronous) == {re.sub("([A-Z])", r"_\1", name).lower() for name in typescript}
+
+
+def test_changed_path_is_a_session_file() -> None:
+    fields = {"path": "a", "size": 1, "change": "added", "type": "file", "mode": "644"}
+    changed = results.ChangedPath.model_validate(fields)
+    assert isinstance(changed, results.SessionFile) and changed.model_dump() == fields
