@@ -44,4 +44,4 @@ export PROGRAM PORTS=${PORTS:-$(free_ports 6)} EXECUTOR=docker TMPDIR=$WORK PYTH
 # The frameworks stay offline, and write only here.
 export HOME=$WORK HF_HOME=$WORK HF_HUB_OFFLINE=1 LITELLM_LOCAL_MODEL_COST_MAP=True HARBOR_TELEMETRY=off
 unset "${!XDG_@}"
-timeout --foreground 1200 pytest -q -p no:cacheprovider "$TESTS" "$@"
+timeout --foreground 1200 pytest -q -p no:cacheprovider "$TESTS" "${TESTS%/*}/test_rewards.py::test_shared_example_gets_its_results" "$@"

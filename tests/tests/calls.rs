@@ -89,6 +89,7 @@ async fn check_assertions(language: &str) {
         for test in program["tests"].as_array().expect("tests") {
             let job = json!({
                 "language": language, "source": program["source"], "setup": program["setup"],
+                "plain_assertions": program["plain"] == true,
                 "tests": [{ "assertion": test[0] }], "limits": limits(),
             });
             let done = cluster.any().run(&job).await;

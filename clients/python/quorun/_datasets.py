@@ -11,30 +11,23 @@ import re
 import zlib
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from copy import deepcopy
+from dataclasses import dataclass, field, replace
 from functools import cache
 from pathlib import Path
 from typing import Any
 
 from ._prompt import Prompt
-from ._syntax import defined_names, prepended, words
-from .markdown import best_block, dedented, extract_code, family
+from ._syntax import defined_names, facts, family, prepended, words
+from .markdown import best_block, dedented, extract_code, with_helpers
 
 Fields = dict[str, Any]
 CHECKS = {"expected", "expected_base64", "expected_sha256", "returns", "assertion"}
-OPTIONS = {"language", "limits", "checker", "setup", "tolerance", "any_order", "share_process", "files"}
+OPTIONS = {"language", "limits", "checker", "setup", "tolerance", "any_order", "share_process", "plain_assertions", "files"}
 """Fields of a job that apply in the row of a benchmark. Its other columns describe the problem."""
 DESCRIPTIONS = {"task_id", "question_id", "problem_id", "id", "name", "prompt", "canonical_solution", "solution", "completion", "code_list"}
 """Fields that other rows can have beside those of a job."""
-LANGUAGES = {"python", "javascript", "typescript", "ruby", "java", "cpp", "c", "go", "rust", "php", "perl", "bash"}
-PACK_PREAMBLES = {
-    "cpp": "#include <bits/stdc++.h>\nusing namespace std;\n",
-    "python": "import collections, copy, datetime, functools, hashlib, heapq, itertools, math, re, statistics, string, sys\n"
-    "from collections import *\nfrom typing import *\n",
-}
-"""How the harnesses of HumanEval-X and HumanEvalPack begin each program."""
-CONTEST_LANGUAGES = {"cpp": (2, "CPP"), "python": (3, "PYTHON3"), "java": (4, "JAVA")}
-"""Numbers and names of the languages of CodeContests."""
+EMPTY_PROGRAM = ";"
 MAX_SOLUTIONS = 3
 CPU_MS = 10_000
 MAX_UNPACKED = 2**30
@@ -71,20 +64,31 @@ class Tests:
     """Lines of the prompt that import crates of Rust. They are removed, because there are no crates."""
     doubt: str = ""
     """Why a right answer can fail, although the tests can be run."""
+    with_lists: "Tests | None" = None
+    """The same tests with lists in the place of tuples, since a row may write a list that way."""
 
     def read_prompt(self) -> Prompt:
         return Prompt(self.prompt, self.entry_point, family(self.language))
 
-    def from_markdown(self, answer: str) -> str:
-        """Returns the program in a chat model's answer, with what it needs of the prompt."""
+    @property
+    def can_become_plain(self) -> bool:
+        """Whether the tests are assertions whose mode is left to a trial."""
+        fields = self.readings[0]
+        return "plain_assertions" not in fields and ("setup" in fields or any("assertion" in case for case in fields.get("tests", [])))
+
+    def with_plain_assertions(self) -> "Tests":
+        return replace(self, readings=[fields | {"plain_assertions": True} for fields in self.readings])
+
+    def programs_in_blocks(self, answer: str) -> list[str]:
+        """Returns the programs in the blocks of an answer, with what they need of the prompt. The likeliest comes first."""
         prompt = self.read_prompt()
         block = best_block(answer, self.language, lambda: prompt.function or self._test_code())
         if not block.strip():
-            return ""
+            return []
         is_body = block.lstrip("\r\n").startswith((" ", "\t")) and prompt.function not in defined_names(block, prompt.family)
         if is_body and prompt.function in defined_names(self.prompt, prompt.family):
-            return self.prompt + block + self.closing
-        return prompt.joined(dedented(block))
+            return [self.prompt + block + self.closing]
+        return [prompt.joined(code) for code in (dedented(block), with_helpers(block, answer, self.language)) if code]
 
     def _test_code(self) -> str:
         fields = self.readings[0]
@@ -97,24 +101,24 @@ class Tests:
             return f"answer = (\n{value}\n)"
         # Its import takes longer than most tests.
         numpy = "import numpy, numpy as np\n" if self.has_numpy and words(answer) & {"np", "numpy"} else ""
-        return prepended(self.preamble + numpy, self.without_crates(answer))
-
-    def without_crates(self, code: str) -> str:
-        """Removes the prompt's imports of crates. Raises if the code uses one."""
         for line in self.crate_imports:
-            code = code.replace(line, "")
+            answer = answer.replace(line, "")
+        return prepended(self.preamble + numpy, answer)
+
+    def lacks_crate(self, code: str) -> str | None:
+        """Returns why code cannot be compiled, if it uses a crate that the prompt imports."""
         for line in self.crate_imports:
             path = line.removeprefix("use ").rstrip(";").split("::")
             if any(f"{part}::" in code for part in path):
-                raise ValueError(f"it needs the crate {path[0]}, and Rust has no crates here")
-        return code
+                return f"it needs the crate {path[0]}, and Rust has no crates here"
+        return None
 
     def stand_in(self, is_equal: bool) -> str:
-        """Returns a program that solves nothing. In Python it has every function that the tests can ask for."""
-        if family(self.language) != "python":
-            return ";"
-        names = list(dict.fromkeys(re.findall(r"[^\W\d]\w*", self._test_code())))
-        return f"{program('stand_in')}\ndefine({' '.join(names[:MAX_NAMES])!r}, {is_equal})\n"
+        """Returns a program that solves nothing. If functions need no types, it has each one that the tests can ask for."""
+        names = " ".join(list(dict.fromkeys(re.findall(r"[^\W\d]\w*", self._test_code())))[:MAX_NAMES])
+        if family(self.language) == "python":
+            return f"{program('stand_in')}\ndefine({names!r}, {is_equal})\n"
+        return str(facts(self.language).get("stand_in", EMPTY_PROGRAM)).replace("NAMES", names)
 
 
 class _Tuple(list[Any]):
@@ -187,6 +191,8 @@ def _keep_arguments(tests: Tests) -> None:
         tests.doubt = "an argument has a key that is no string, which a function in Ruby gets as a string"
     if family(tests.language) != "python" or _is_json(arguments, (_Tuple, bytes, complex, set)):
         return
+    if _is_json(arguments, (bytes, complex, set)):
+        tests.with_lists = deepcopy(tests)
 
     for case, values in zip(cases, arguments, strict=True):
         literal = repr(values)
@@ -243,7 +249,7 @@ def _language(row: Fields, default: str) -> str:
     prefix, slash, _ = str(row.get("task_id", "")).partition("/")
     is_mceval = "signature" in row and "level" in row
     # McEval and HumanEvalPack have the language only in their ids.
-    is_in_id = slash and (family(prefix) in LANGUAGES or is_mceval)
+    is_in_id = slash and (facts(prefix) or is_mceval)
     name: str = row.get("language", family(prefix) if is_in_id else default).lower()
     name = "go" if name == "go_test.go" else name
     return default if name == family(default) else name
@@ -297,6 +303,7 @@ def _assertions(row: Fields, tests: Tests) -> None:
     test = row.get("test") or row.get("test_code") or row.get("tests") or ""
     entry_point = row.get("entry_point", "")
     prompt = "" if "test_list" in row else row.get("complete_prompt") or row.get("prompt", "")
+    known = facts(tests.language)
     declaration = row.get("declaration", "")
     is_humaneval_x = "declaration" in row and "buggy_solution" not in row
     if is_humaneval_x and family(tests.language) == "rust" and not defined_names(prompt, "rust"):
@@ -326,15 +333,18 @@ def _assertions(row: Fields, tests: Tests) -> None:
     # ClassEval lists the imports that its harness adds.
     tests.preamble += "".join(f"{line}\n" for line in _embedded(row.get("import_statement")) or [])
     if is_humaneval_x or "buggy_solution" in row:
-        tests.preamble += PACK_PREAMBLES.get(family(tests.language), "")
+        tests.preamble += known.get("usual_imports", "")
         tests.has_numpy = family(tests.language) == "python"
-    if family(tests.language) == "rust":
-        tests.crate_imports = re.findall(r"^[ \t]*(use (?!(?:alloc|core|crate|self|std|super)[:;]).*;)[ \t\r]*$", prompt, re.MULTILINE)
-        tests.without_crates(test)
+    if standard := "|".join(known.get("standard_crates", ())):
+        tests.crate_imports = re.findall(rf"^[ \t]*(use (?!(?:{standard})[:;]).*;)[ \t\r]*$", prompt, re.MULTILINE)
+        if reason := tests.lacks_crate(test):
+            raise ValueError(reason)
 
     setup = [*(_embedded(row.get("test_imports")) or []), row.get("test_setup_code") or row.get("test_setup", "")]
     assertions = [test] if test else _embedded(row.get("test_list")) or []
     tests.readings = [{"setup": "\n".join(setup), "share_process": True, "tests": [{"assertion": code} for code in assertions]}]
+    if "equality" in known and known["equality"] in prompt:
+        tests.readings[0]["plain_assertions"] = True
     if "<openssl/" in prompt:
         tests.readings[0]["compile_args"] = ["-lcrypto"]
 
@@ -358,7 +368,7 @@ def _code_contests(row: Fields, tests: Tests) -> None:
     checker = {"type": "floats", "absolute": 1e-5, "case_sensitive": False}
     tests.readings = [{"checker": checker, "limits": {"memory_kb": 2**20}, "tests": cases}]
 
-    names = CONTEST_LANGUAGES.get(family(tests.language), ())
+    names = facts(tests.language).get("in_code_contests", ())
     tests.solutions = [code for language, code in _pairs(row, "solutions", "language", "solution") if language in names]
 
 

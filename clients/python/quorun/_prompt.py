@@ -1,17 +1,14 @@
 """Completes a chat model's answer with the imports and helpers of the prompt, which the harness of a benchmark keeps.
 
-`quorun eval` does the same in node/cli/src/eval/prompt.rs.
+`quorun eval` does the same in node/languages/src/answers/prompt.rs.
 """
 
 import json
 import re
 from itertools import pairwise
 
-from ._syntax import SYNTAX, defined_names, definitions, imported_names, imports, prepended, words
+from ._syntax import defined_names, definitions, facts, imported_names, imports, prepended, words
 from .markdown import FENCE
-
-WITH_BRACES = {"c", "cpp", "go", "java", "javascript", "rust", "typescript"}
-"""Languages in which a helper cannot be defined twice."""
 
 
 class Prompt:
@@ -30,12 +27,13 @@ class Prompt:
             self.head = text[: text.rfind("\n") + 1]
             return
 
-        if family in WITH_BRACES:
+        has_braces = facts(family).get("has_braces")
+        if has_braces:
             text = re.sub(r"(?s)/\*.*?\*/", "", text)
         found = [item for item in definitions(text, family) if family != "python" or item.indentation == 0]
         if not found:
             # A prompt in C may have only imports and a prototype.
-            if family in WITH_BRACES:
+            if has_braces:
                 self.head = text
             return
         wanted = max(found, key=lambda item: (item.name == entry_point, item.start))
@@ -44,17 +42,12 @@ class Prompt:
             self.function = wanted.name
         self.head = re.sub(r"(?:\n@.*)+\n\Z", "\n", text[: wanted.start])
 
-        if family in WITH_BRACES:
+        if has_braces:
             siblings = [item for item in found if item.start <= wanted.start and item.indentation == wanted.indentation]
             self.helpers = [(item.name, text[item.start : behind.start]) for item, behind in pairwise(siblings) if item.name != "main"]
 
     def imports(self) -> list[str]:
         return imports(self.head, self.family)
-
-    def import_trial(self) -> str | None:
-        """Returns a program that only imports what the prompt does."""
-        main = SYNTAX.get(self.family, {}).get("main")
-        return "\n".join([*self.imports(), main]) if main is not None and self.imports() else None
 
     def joined(self, answer: str) -> str:
         """Adds to a whole answer what it has left out."""
@@ -77,7 +70,7 @@ class Prompt:
             program = prepended(helpers, answer)
 
         lines = self.imports()
-        if self.family in ("javascript", "rust", "typescript"):
+        if facts(self.family).get("binds_once"):
             # A name cannot be bound twice, and an unused module may be missing.
             bound = defined.union(*map(imported_names, imports(program, self.family)))
             lines = [line for line in lines if imported_names(line) & words(program) and not imported_names(line) & bound]

@@ -1,11 +1,11 @@
-"""Finds the lines of code that define or import something, by the patterns in programs/syntax.json, which `quorun eval` uses too."""
+"""Finds the lines of code that define or import something, by the patterns in programs/syntax.json, a copy of the node's table."""
 
 import json
 import re
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
-SYNTAX: dict[str, dict[str, str]] = json.loads((Path(__file__).parent / "programs" / "syntax.json").read_text())
+SYNTAX: dict[str, dict[str, Any]] = json.loads((Path(__file__).parent / "programs" / "syntax.json").read_text())
 MAX_LINE = 300
 """Number of characters of a line that are looked at."""
 
@@ -15,6 +15,17 @@ class Definition(NamedTuple):
     start: int
     """Offset of its line."""
     indentation: int
+
+
+def family(language: str) -> str:
+    """Returns the usual name of a language, without a version."""
+    name = language.lower().rstrip("0123456789")
+    return next((usual for usual, known in SYNTAX.items() if name in known.get("aliases", ())), name)
+
+
+def facts(language: str) -> dict[str, Any]:
+    """Returns the entry of a language by any of its names. node/languages/src/answers/syntax.rs explains the fields."""
+    return SYNTAX.get(family(language), {})
 
 
 def _match(family: str, kind: str, line: str) -> re.Match[str] | None:

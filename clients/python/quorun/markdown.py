@@ -1,33 +1,13 @@
 """Finds the program in a model's answer."""
 
 import re
-import textwrap
 from collections.abc import Callable
 
-from ._syntax import defined_names, words
+from ._syntax import defined_names, family, words
+
+__all__ = ["FENCE", "bare_code", "best_block", "dedented", "extract_code", "family", "with_helpers"]
 
 FENCE = "```"
-_ALIASES = {
-    "py": "python",
-    "pypy": "python",
-    "python-data": "python",
-    "c++": "cpp",
-    "js": "javascript",
-    "ts": "typescript",
-    "golang": "go",
-    "go_test.go": "go",
-    "rs": "rust",
-    "rb": "ruby",
-    "pl": "perl",
-    "sh": "bash",
-    "shell": "bash",
-}
-
-
-def family(language: str) -> str:
-    """Returns the usual name of a language, without a version."""
-    name = language.lower().rstrip("0123456789")
-    return _ALIASES.get(name, name)
 
 
 def extract_code(answer: str, language: str) -> str:
@@ -36,7 +16,34 @@ def extract_code(answer: str, language: str) -> str:
 
 
 def dedented(code: str) -> str:
-    return textwrap.dedent(code) if code.startswith((" ", "\t")) else code
+    """Removes the indentation that all lines have."""
+    common = min((len(line) - len(line.lstrip(" \t")) for line in code.split("\n") if line.strip()), default=0)
+    return re.sub(rf"(?m)^[ \t]{{0,{common}}}", "", code)
+
+
+def bare_code(answer: str) -> str:
+    """Returns the text of an answer if that may be code itself.
+
+    Code has a fence only within a string or a comment, or behind its end if the prompt has opened the block.
+    """
+    fences = list(re.finditer(f"(?m)^{FENCE}.*", answer))
+    if not fences:
+        return answer
+    return answer[: fences[0].start()] if fences[0][0].rstrip() == FENCE and len(fences) % 2 == 1 else ""
+
+
+def with_helpers(block: str, answer: str, language: str) -> str:
+    """Returns a block behind the other blocks that define what it uses, or nothing if there are none."""
+    language = family(language)
+    missing = words(block) - defined_names(block, language)
+    helpers = ""
+    for tag, code in reversed(_blocks(answer)):
+        defined = defined_names(code, language)
+        if tag in (language, "") and defined & missing:
+            missing |= words(code)
+            missing -= defined
+            helpers = dedented(code) + helpers
+    return helpers and helpers + dedented(block)
 
 
 def best_block(answer: str, language: str, tests: Callable[[], str]) -> str:
@@ -63,8 +70,10 @@ def _blocks(answer: str) -> list[tuple[str, str]]:
         before, _, behind = line.rstrip().rpartition(FENCE)
         has_fence = line.count(FENCE) % 2 == 1
         if tag is None:
-            if has_fence and re.fullmatch(r"[ \t]*[\w+#-]*", behind):
-                tag = family(behind.strip())
+            # At the start of a line, a title may follow the language.
+            info = re.fullmatch(r"[ \t]*[\w+#-]*", behind) or (not before.strip() and re.match(r"[\w+#-]+", behind))
+            if has_fence and info:
+                tag = family(info[0].strip())
                 code = ""
         elif line.lstrip().startswith(FENCE):
             blocks.append((tag, code))

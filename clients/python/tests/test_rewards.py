@@ -1,4 +1,5 @@
 import json
+import os
 import pickle
 from pathlib import Path
 from typing import Any
@@ -20,15 +21,16 @@ ASSERTIONS = ["assert f(2, 2) == 4", "assert f(2, 3) == 6"]
 CALLS = {"fn_name": "f", "inputs": ["2\n2", "2\n3"], "outputs": ["4", "6"]}
 FORMS = json.loads((Path(__file__).parents[3] / "tests/tests/calls/forms.json").read_text())
 """Rows that `quorun eval` is held to as well."""
+EXAMPLES = FORMS["in_image" if os.environ.get("EXECUTOR") == "docker" else "examples"]
 
 
-@pytest.mark.parametrize("example", FORMS["examples"], ids=lambda example: example["name"])
+@pytest.mark.parametrize("example", EXAMPLES, ids=lambda example: example["name"])
 def test_shared_example_gets_its_results(example: dict[str, Any]) -> None:
     row = example["row"]
-    for score, answers in (1, example.get("pass", [])), (0, example.get("fail", [])):
-        for answer in answers:
-            [reward] = Scorer(binary=True, markdown="```" in answer, trust_tests="pass" in example).judge([answer], [row])
-            assert reward.score == score, (answer, reward)
+    expected = dict.fromkeys(example.get("pass", []), 1) | dict.fromkeys(example.get("fail", []), 0)
+    rewards = Scorer(binary=True).judge(expected, [row] * len(expected))
+    assert [reward.score for reward in rewards] == list(expected.values()), rewards
+    assert any(reward.plain_assertions for reward in rewards) == example.get("plain", False)
     if (error := example.get("refused", example.get("unscored"))) is not None:
         [reward] = Scorer(markdown=False).judge(["def f(n): return 1"], [row])
         assert (reward.score, reward.reason) == (None, "bad_row") and error in str(reward.error)
@@ -98,10 +100,27 @@ def test_refused_argument_is_no_bad_row() -> None:
     assert Scorer(limits=LIMITS).judge([RIGHT], [CALLS | misspelt])[0].reason == "bad_row"
 
 
-def test_answer_that_needs_a_crate_has_no_score() -> None:
-    row = {"task_id": "Rust/0", "prompt": "use md5;\n", "test": "assert!(f());"}
-    [reward] = Scorer(markdown=False).judge(["fn f() -> bool { md5::compute([])[0] > 0 }"], [row])
-    assert reward.score is None and "the crate md5" in str(reward.error)
+@pytest.mark.parametrize(
+    ("row", "right"),
+    [
+        (["for n in f() or []: assert n == 1"], "def f(): return [1]"),
+        ({"tests": [{}], "checker": {"type": "program", "language": "bash", "source": 'grep -q 1 "$2" || exit 99'}}, "print(1)"),
+    ],
+)
+def test_answer_that_breaks_the_tests_ends_no_training(row: object, right: str, caplog: pytest.LogCaptureFixture) -> None:
+    scorer = Scorer(limits=LIMITS)
+    assert scorer.score(["def f(): pass"], [row]) == [0]
+    assert "internal_error" in caplog.text
+    assert isinstance(scorer.judge(["def f(): pass"], [row])[0].error, JobError)
+
+    assert scorer.score([right], [row]) == [1]
+    assert [(reward.score, reward.error) for reward in scorer.judge(["def f(): pass"], [row])] == [(0, None)]
+
+
+def test_tuple_can_stand_for_a_list() -> None:
+    row = {"fn_name": "f", "inputs": [[(1,)]], "outputs": [[1, 2]]}
+    answers = ["def f(x): x.append(2); return x", "def f(x): return x + (2,)", "def f(x): return x"]
+    assert Scorer(limits=LIMITS).score(answers, [row] * 3) == [1, 1, 0]
 
 
 def test_large_assertion_is_stored() -> None:
@@ -168,7 +187,7 @@ def test_failures_of_others_are_no_reward() -> None:
         with pytest.raises(ClusterError):
             CodeReward(Scorer(url, retry_s=0))([RIGHT], tests=[ASSERTIONS])
     with pytest.raises(JobError, match="internal_error"):
-        Scorer(limits=LIMITS).score([RIGHT], [{"tests": [{}], "checker": {"type": "program", "language": "bash", "source": "exit 99"}}])
+        Scorer(limits=LIMITS).score([RIGHT], ["assert f(1, 1) =="])
     with pytest.raises(RequestError):
         Scorer().score([RIGHT], [{"problem": "absent"}])
 

@@ -27,6 +27,7 @@
 //! - The lines of a submitted source keep their numbers.
 //! - A stored file is never taken for an empty one. If its text is needed, the plan is refused.
 
+pub mod answers;
 mod blame;
 mod case_format;
 mod families;

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use quorun_tests::{Cluster, Executor, Plan, eventually, program};
+use quorun_tests::{Client, Cluster, Executor, Plan, SharedCluster, eventually, program};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-fn eval(cluster: &Cluster, folder: &Path) -> Command {
+fn eval(client: &Client, folder: &Path) -> Command {
     let mut command = Command::from(program::command());
     command.args([
         "eval",
@@ -18,7 +18,7 @@ fn eval(cluster: &Cluster, folder: &Path) -> Command {
         "cpu_ms=20000",
     ]);
     command
-        .args(["--url", cluster.any().url()])
+        .args(["--url", client.url()])
         .current_dir(folder)
         .kill_on_drop(true);
     command
@@ -76,7 +76,7 @@ async fn every_form_is_scored_beside_broken_lines() {
             .unwrap()
             .replacen('{', r#"{"a\"": -Infinity, "#, 1);
     std::fs::write(&samples, format!("\u{feff}{{\"task_id\n\n{text}")).unwrap();
-    let output = eval(&cluster, folder.path())
+    let output = eval(cluster.any(), folder.path())
         .args(["-k", "1,2,3"])
         .output()
         .await
@@ -112,9 +112,9 @@ async fn every_form_is_scored_beside_broken_lines() {
 }
 
 /// Returns the examples that the Python client is held to as well, each with a row that has an id.
-fn examples() -> Vec<(Value, Value)> {
+fn examples(list: &str) -> Vec<(Value, Value)> {
     let table: Value = serde_json::from_str(include_str!("forms.json")).unwrap();
-    let examples = table["examples"].as_array().unwrap().iter().map(|example| {
+    let examples = table[list].as_array().unwrap().iter().map(|example| {
         let mut row = example["row"].clone();
         if row["task_id"].is_null() {
             row["task_id"] = example["name"].clone();
@@ -128,10 +128,20 @@ fn examples() -> Vec<(Value, Value)> {
 async fn shared_examples_get_their_results() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
     cluster.last_rules().await;
+    check_examples(cluster.any(), "examples").await;
+}
+
+#[test]
+async fn shared_examples_in_the_image_get_their_results() {
+    let cluster = SharedCluster::with_containers().await;
+    check_examples(cluster.any(), "in_image").await;
+}
+
+async fn check_examples(client: &Client, list: &str) {
     let folder = tempfile::tempdir().unwrap();
     let mut samples = Vec::new();
     let mut expected = Vec::new();
-    for (example, row) in examples() {
+    for (example, row) in examples(list) {
         let error = example.get("refused").or(example.get("unscored"));
         let answers = |name: &str| example[name].as_array().cloned().unwrap_or_default();
         let passing = answers("pass").into_iter().map(|code| (code, json!(true)));
@@ -142,10 +152,10 @@ async fn shared_examples_get_their_results() {
             expected.push(result);
         }
     }
-    let rows = Vec::from_iter(examples().into_iter().map(|(_, row)| row));
+    let rows = Vec::from_iter(examples(list).into_iter().map(|(_, row)| row));
     write(&folder.path().join("problems"), &rows);
     write(&folder.path().join("samples"), &samples);
-    let output = eval(&cluster, folder.path()).output().await.unwrap();
+    let output = eval(client, folder.path()).output().await.unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
     let results = results(folder.path());
     for ((line, sample), expected) in (1..).zip(&samples).zip(expected) {
@@ -158,13 +168,24 @@ async fn shared_examples_get_their_results() {
         };
         assert!(is_right, "{sample}: {result:?}, {stderr}");
     }
+
+    let summary: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let plain = summary["plain_assertions"].as_array().unwrap();
+    for (example, row) in examples(list) {
+        assert_eq!(
+            plain.contains(&row["task_id"]),
+            example["plain"] == true,
+            "{row}"
+        );
+    }
 }
 
 #[test]
 async fn check_lists_the_untrusted_examples() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
+    cluster.last_rules().await;
     let folder = tempfile::tempdir().unwrap();
-    let mut examples = examples();
+    let mut examples = examples("examples");
     examples.retain(|(example, _)| {
         example
             .get("untrusted")
@@ -214,7 +235,7 @@ async fn interrupted_evaluation_runs_nothing_twice() {
             .unwrap()
             .len()
     };
-    let mut first = eval(&cluster, folder.path())
+    let mut first = eval(cluster.any(), folder.path())
         .args(["--concurrency", "1"])
         .spawn()
         .unwrap();
@@ -227,7 +248,7 @@ async fn interrupted_evaluation_runs_nothing_twice() {
     first.kill().await.unwrap();
     std::fs::write(&gate, "").unwrap();
     for _ in 0..2 {
-        let output = eval(&cluster, folder.path()).output().await.unwrap();
+        let output = eval(cluster.any(), folder.path()).output().await.unwrap();
         assert!(output.status.success(), "{output:?}");
         assert!(
             results(folder.path())
@@ -239,7 +260,7 @@ async fn interrupted_evaluation_runs_nothing_twice() {
     }
     // The wrong file of problems costs no result.
     write(&folder.path().join("problems"), &[]);
-    let output = eval(&cluster, folder.path()).output().await.unwrap();
+    let output = eval(cluster.any(), folder.path()).output().await.unwrap();
     assert_eq!(
         (output.status.code(), results(folder.path()).len()),
         (Some(1), 3)

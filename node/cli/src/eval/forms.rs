@@ -9,13 +9,11 @@ use anyhow::{Context as _, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use flate2::read::ZlibDecoder;
+use quorun_languages::answers::{Prompt, Syntax, family, markdown};
 use serde_json::{Map, Value, json};
 
-use super::markdown::{self, family};
 use super::numbers;
 use super::problem::{COMPARE_AS_APPS, COMPARE_LINES, Problem};
-use super::prompt::Prompt;
-use super::syntax::Syntax;
 
 type Fields = Map<String, Value>;
 
@@ -27,13 +25,11 @@ const MAX_UNPACKED: u64 = 1 << 30;
 const MAX_SOLUTIONS: usize = 3;
 
 /// Fields of a job that apply in the row of a benchmark. Its other columns describe the problem.
-const OPTIONS: &str = "language limits checker setup tolerance any_order share_process files";
+const OPTIONS: &str =
+    "language limits checker setup tolerance any_order share_process plain_assertions files";
 /// Fields that other rows can have beside those of a job.
 const DESCRIPTIONS: &str = "task_id question_id problem_id id name prompt canonical_solution solution completion code_list";
 const CHECKS: &str = "expected expected_base64 expected_sha256 returns assertion";
-const LANGUAGES: &str = "python javascript typescript ruby java cpp c go rust php perl bash";
-const PACK_IMPORTS: &str = "import collections, copy, datetime, functools, hashlib, heapq, itertools, math, re, statistics, string, sys\n\
-    from collections import *\nfrom typing import *\n";
 
 fn is_among(words: &str, name: &str) -> bool {
     words.split(' ').any(|word| word == name)
@@ -215,7 +211,7 @@ fn language_of(row: &Fields, default: &str) -> String {
     // McEval and HumanEvalPack have the language only in their ids.
     let of_id = id
         .map(|(prefix, _)| family(prefix))
-        .filter(|name| is_among(LANGUAGES, name) || is_mceval);
+        .filter(|name| Syntax::of(name).is_known() || is_mceval);
     match text(row, &["language"]).map(str::to_lowercase).or(of_id) {
         Some(name) if name == "go_test.go" => "go".to_owned(),
         Some(name) if name != family(default) => name,
@@ -308,8 +304,9 @@ fn assertions(row: &Fields, problem: &mut Problem) -> anyhow::Result<()> {
     let prompt = prompt.filter(|_| !row.contains_key("test_list"));
     let mut prompt = prompt.unwrap_or_default().to_owned();
     let language = family(&problem.language);
+    let syntax = Syntax::of(&language);
     let is_humaneval_x = row.contains_key("declaration") && !row.contains_key("buggy_solution");
-    if is_humaneval_x && language == "rust" && Syntax::of("rust").definitions(&prompt).is_empty() {
+    if is_humaneval_x && language == "rust" && syntax.defined_names(&prompt).is_empty() {
         prompt.insert_str(0, text(row, &["declaration"]).unwrap_or_default());
     }
 
@@ -362,25 +359,11 @@ fn assertions(row: &Fields, problem: &mut Problem) -> anyhow::Result<()> {
     if is_humaneval_x || row.contains_key("buggy_solution") {
         problem.has_numpy = language == "python";
         problem.ends_with_function = is_humaneval_x && language == "python";
-        // The harnesses of HumanEval-X and HumanEvalPack begin each program like this.
-        problem.preamble += match language.as_str() {
-            "cpp" => "#include <bits/stdc++.h>\nusing namespace std;\n",
-            "python" => PACK_IMPORTS,
-            _ => "",
-        };
+        problem.preamble += &syntax.usual_imports;
     }
-    if language == "rust" {
-        let imports = prompt.lines().map(str::trim).filter(|line| {
-            let name = line
-                .strip_prefix("use ")
-                .and_then(|path| path.split([':', ';']).next());
-            name.is_some_and(|name| !is_among("alloc core crate self std super", name))
-                && line.ends_with(';')
-        });
-        problem.crate_imports = imports.map(str::to_owned).collect();
-        if let Some(reason) = problem.lacks_crate(&test) {
-            bail!(reason);
-        }
+    problem.crate_imports = syntax.crate_imports(&prompt);
+    if let Some(reason) = problem.lacks_crate(&test) {
+        bail!(reason);
     }
 
     let imports = list(embedded(row, "test_imports")?, "test_imports")?;
@@ -392,6 +375,9 @@ fn assertions(row: &Fields, problem: &mut Problem) -> anyhow::Result<()> {
     };
     let tests = Vec::from_iter(codes.iter().map(|code| json!({ "assertion": code })));
     let mut job = json!({ "setup": setup.join("\n"), "share_process": true, "tests": tests });
+    if syntax.defines_equality(&prompt) {
+        job["plain_assertions"] = true.into();
+    }
     if prompt.contains("<openssl/") {
         job["compile_args"] = json!(["-lcrypto"]);
     }
@@ -438,14 +424,9 @@ fn code_contests(row: &Fields, problem: &mut Problem) -> anyhow::Result<()> {
     let limits = json!({ "memory_kb": 1 << 20 });
     problem.readings = vec![json!({ "checker": checker, "limits": limits, "tests": tests })];
 
-    let (number, name) = match family(&problem.language).as_str() {
-        "cpp" => (2, "CPP"),
-        "python" => (3, "PYTHON3"),
-        "java" => (4, "JAVA"),
-        _ => return Ok(()),
-    };
+    let names = &Syntax::of(&problem.language).in_code_contests;
     let mut listed = pairs(row, "solutions", "language", "solution")?;
-    listed.retain(|(language, _)| *language == number || *language == name);
+    listed.retain(|(language, _)| names.contains(language));
     let codes = Value::from_iter(listed.into_iter().map(|(_, code)| code));
     problem.solutions = solutions(Some(&codes));
     Ok(())

@@ -3,13 +3,12 @@
 use anyhow::Context as _;
 use http::Method;
 use quorun_api::job::Job;
-use quorun_api::words::{Party, Verdict};
+use quorun_api::words::{Party, Reason, Verdict};
 use quorun_client::error::ErrorResponse;
 use quorun_client::{Client, IDEMPOTENCY_KEY};
 use serde_json::Value;
-use sha2::{Digest as _, Sha256};
 
-use super::problem::{Code, Problem};
+use super::problem::Problem;
 use crate::retry;
 use crate::uploads::Uploads;
 
@@ -18,22 +17,23 @@ const MAX_SOURCE: usize = 500_000;
 /// Number of times that a job is sent if the cluster fails to judge it, for example because its node is
 /// overloaded.
 const TRIES: u32 = 3;
-/// Fields that a job without test cases cannot have.
-const OF_TESTS: [&str; 6] = [
-    "tests",
-    "setup",
-    "share_process",
-    "checker",
-    "tolerance",
-    "any_order",
-];
 
-/// Result of a sample that is about the sample.
+/// A failure of the tests. The trial of the problem decides whether it counts against the sample.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fault {
+    /// They have decided nothing, which a wrong program can bring about.
+    Undecided,
+    /// They cannot be compiled.
+    NotCompiled,
+}
+
+/// Result of a program.
 pub struct Judged {
     /// Verdict of the deciding job, or why there is no job.
     pub verdict: String,
     pub message: Option<String>,
     pub job: String,
+    pub fault: Option<Fault>,
 }
 
 impl Judged {
@@ -42,18 +42,25 @@ impl Judged {
             verdict: verdict.to_owned(),
             message: None,
             job: String::new(),
+            fault: None,
         }
     }
 
     pub fn has_passed(&self) -> bool {
-        self.verdict == Verdict::Accepted.to_string()
+        self.is_among(&[Verdict::Accepted])
+    }
+
+    pub fn is_among(&self, verdicts: &[Verdict]) -> bool {
+        verdicts
+            .iter()
+            .any(|verdict| verdict.to_string() == self.verdict)
     }
 }
 
 /// A job that says nothing about its sample.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct NotJudged(String);
+pub struct NotJudged(pub String);
 
 /// Stores the large parts of a problem, and asks for what else its jobs need from the cluster.
 pub async fn prepare(client: &Client, problem: &mut Problem) -> anyhow::Result<()> {
@@ -76,23 +83,43 @@ pub async fn prepare(client: &Client, problem: &mut Problem) -> anyhow::Result<(
     Ok(())
 }
 
-/// Judges a program. Its jobs have idempotency keys that begin with `key`.
+/// Judges the programs of a sample until one passes. Otherwise, the first has the result. The jobs
+/// have idempotency keys that begin with `key`.
 pub async fn judge(
     client: &Client,
     problem: &Problem,
-    source: Option<&str>,
+    sources: &[String],
     key: &str,
 ) -> anyhow::Result<Judged> {
-    let mut judged = Judged::without_job("no_program");
-    let Some(source) = source else {
-        return Ok(judged);
-    };
+    let mut first = None;
+    for (n, source) in sources.iter().enumerate() {
+        let key = format!("{key}-{n}");
+        let judged = Box::pin(judge_program(client, problem, source, &key)).await?;
+        if judged.has_passed() {
+            return Ok(judged);
+        }
+        first.get_or_insert(judged);
+    }
+    Ok(first.unwrap_or_else(|| Judged::without_job("no_program")))
+}
+
+async fn judge_program(
+    client: &Client,
+    problem: &Problem,
+    source: &str,
+    key: &str,
+) -> anyhow::Result<Judged> {
     if source.len() > MAX_SOURCE {
         return Ok(Judged::without_job("too_long"));
     }
     if let Some(reason) = problem.lacks_crate(source) {
-        return Err(NotJudged(reason).into());
+        return Ok(Judged {
+            message: Some(reason),
+            ..Judged::without_job("compile_error")
+        });
     }
+
+    let mut judged = Judged::without_job("no_program");
     for (n, reading) in problem.readings.iter().enumerate() {
         for (part, request) in problem.jobs(reading, source).iter().enumerate() {
             judged = run(client, request, &format!("{key}-{n}-{part}")).await?;
@@ -107,64 +134,8 @@ pub async fn judge(
     Ok(judged)
 }
 
-/// Fails with [`NotJudged`] if the prompt imports a library that the language lacks. Problems with
-/// the same imports and the same `key` share one job.
-pub async fn try_imports(client: &Client, problem: &Problem, key: &str) -> anyhow::Result<()> {
-    let (Some(source), Some(Value::Object(reading))) =
-        (problem.context.import_trial(), problem.readings.first())
-    else {
-        return Ok(());
-    };
-    let mut fields = reading.clone();
-    fields.retain(|name, _| !OF_TESTS.contains(&name.as_str()));
-
-    for request in problem.jobs(&fields.into(), &source) {
-        let digest = Sha256::digest(request.to_string());
-        let judged = run(client, &request, &format!("{key}-{digest:.32x}")).await?;
-        let failures =
-            [Verdict::CompileError, Verdict::RuntimeError].map(|verdict| verdict.to_string());
-        if failures.contains(&judged.verdict) {
-            let reason = format!(
-                "its prompt needs a library that {} lacks here (job {}): {}",
-                problem.language,
-                judged.job,
-                problem.context.imports().join(", ")
-            );
-            return Err(NotJudged(reason).into());
-        }
-    }
-    Ok(())
-}
-
-/// Fails with [`NotJudged`] if the problem has solutions, and none of them passes.
-pub async fn try_solutions(client: &Client, problem: &Problem, key: &str) -> anyhow::Result<()> {
-    let mut failure = None;
-    for solution in &problem.solutions {
-        let source = problem.source(&Code::Solution(solution.clone()), false);
-        let key = format!("{key}-{:.16x}", Sha256::digest(solution));
-        let judged = judge(client, problem, source.as_deref(), &key).await?;
-        if judged.has_passed() {
-            return Ok(());
-        }
-        failure = Some(judged);
-    }
-
-    let Some(Judged {
-        verdict,
-        message,
-        job,
-    }) = failure
-    else {
-        return Ok(());
-    };
-    let reason = format!(
-        "its own solution fails too (job {job}): {}; --trust-tests counts the sample as failed",
-        message.unwrap_or(verdict)
-    );
-    Err(NotJudged(reason).into())
-}
-
-async fn run(client: &Client, request: &Value, key: &str) -> anyhow::Result<Judged> {
+/// Runs one job.
+pub async fn run(client: &Client, request: &Value, key: &str) -> anyhow::Result<Judged> {
     let mut tries = 0;
     let job = loop {
         tries += 1;
@@ -173,6 +144,13 @@ async fn run(client: &Client, request: &Value, key: &str) -> anyhow::Result<Judg
                 return Ok(Judged {
                     message: Some(error.to_string()),
                     ..Judged::without_job("no_program")
+                });
+            }
+            Err(error) if status(&error) == Some(413) => {
+                return Ok(Judged {
+                    message: Some(error.to_string()),
+                    fault: Some(Fault::Undecided),
+                    ..Judged::without_job("too_long")
                 });
             }
             job => job?,
@@ -186,14 +164,30 @@ async fn run(client: &Client, request: &Value, key: &str) -> anyhow::Result<Judg
     let mut cases = job.tests.iter().flatten();
     let detail = cases.find_map(|test| test.message.clone().flatten());
     let message = detail.or(job.message);
-    if matches!(verdict, Verdict::Cancelled | Verdict::InternalError) {
-        return Err(NotJudged(format!("{verdict}: {}", message.unwrap_or_default())).into());
-    }
+
+    let fault = match (&verdict, &job.cause) {
+        (Verdict::InternalError, Some(cause)) if cause.party != Party::Cluster => {
+            Some(match cause.reason {
+                Reason::NotCompiled => Fault::NotCompiled,
+                _ => Fault::Undecided,
+            })
+        }
+        (Verdict::Cancelled | Verdict::InternalError, _) => {
+            return Err(NotJudged(format!("{verdict}: {}", message.unwrap_or_default())).into());
+        }
+        _ => None,
+    };
     Ok(Judged {
-        verdict: verdict.to_string(),
+        verdict: fault.map_or(verdict, |_| Verdict::WrongAnswer).to_string(),
+        fault,
         message,
         job: job.id.to_string(),
     })
+}
+
+/// Returns the HTTP status with which the cluster has refused a request.
+pub fn status(error: &anyhow::Error) -> Option<u16> {
+    Some(error.downcast_ref::<ErrorResponse>()?.status().as_u16())
 }
 
 async fn finished(client: &Client, request: &Value, key: &str) -> anyhow::Result<Job> {

@@ -2,13 +2,11 @@
 
 mod forms;
 mod judge;
-mod markdown;
 mod numbers;
 mod problem;
-mod prompt;
 mod records;
 mod results;
-mod syntax;
+mod trial;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,6 +30,7 @@ use self::judge::NotJudged;
 use self::problem::{Code, Problem};
 use self::records::Record;
 use self::results::{Counts, Results, Scored};
+use self::trial::{Failures, Trial};
 use crate::{progress, run};
 
 /// Arguments of `quorun eval`.
@@ -96,8 +95,8 @@ struct Sample {
 struct Prepared {
     id: String,
     problem: Problem,
-    /// Program of each sample, and the key of its result.
-    programs: Vec<(Option<String>, String)>,
+    /// Programs of each sample, and the key of its result.
+    programs: Vec<(Vec<String>, String)>,
     /// Outcome of each sample that has ended.
     ended: RefCell<Vec<Option<Scored>>>,
 }
@@ -219,6 +218,16 @@ impl EvalArgs {
                 text += &format!("{what}: {count}\n");
             }
         }
+
+        let plain = all.iter().filter(|scored| scored.plain_assertions);
+        let plain = Vec::from_iter(BTreeSet::from_iter(
+            plain.map(|scored| scored.task_id.as_str()),
+        ));
+        if !plain.is_empty() {
+            text += &format!("problems with plain assertions: {}\n", plain.join(", "));
+            summary["plain_assertions"] = plain.into();
+        }
+
         let usual = [1, 10, 100]
             .into_iter()
             .filter(|k| self.k.is_empty() && !counts.pass_at(*k).is_null());
@@ -246,6 +255,9 @@ impl EvalArgs {
             let detail = scored.message.as_ref().unwrap_or(&scored.verdict);
             let doubt = match CHECKED.get(scored.sample) {
                 Some(Code::Reference) if !scored.passed => format!("its solution fails: {detail}"),
+                Some(Code::Reference) if scored.plain_assertions => {
+                    "it has plain assertions, which an always equal program can pass".to_owned()
+                }
                 Some(Code::StandIn { is_equal }) if scored.passed => {
                     let kind = if *is_equal { "always equal" } else { "empty" };
                     format!("an {kind} program passes")
@@ -398,16 +410,13 @@ impl Evaluation<'_> {
         }
         let mut repeats = BTreeMap::new();
         let programs = Vec::from_iter(samples.iter().map(|sample| {
-            let source = problem.source(&sample.code, !self.args.no_markdown);
-            let digest = digest
-                .clone()
-                .chain_update(source.as_deref().unwrap_or_default())
-                .finalize();
+            let sources = problem.sources(&sample.code, !self.args.no_markdown);
+            let digest = digest.clone().chain_update(sources.join("\0")).finalize();
             let repeat = repeats
                 .entry(digest)
                 .and_modify(|count| *count += 1)
                 .or_insert(0);
-            (source, format!("{digest:.32x}-{repeat}"))
+            (sources, format!("{digest:.32x}-{repeat}"))
         }));
         let earlier = &self.results.earlier;
         let is_settled = |key: &String| {
@@ -428,8 +437,8 @@ impl Evaluation<'_> {
 
     /// Returns whether a result is a failure that may still be the fault of its problem.
     fn needs_trial(&self, scored: &Scored) -> bool {
-        let is_settled = scored.passed || scored.confirmed || scored.job.is_empty();
-        !(is_settled || self.args.check || self.args.trust_tests)
+        let is_expected = self.args.check && scored.sample > 0 && scored.fault.is_none();
+        !(scored.passed || scored.confirmed || is_expected)
     }
 
     /// Scores a sample. The last one of a problem to end returns the results of all, unless the
@@ -451,13 +460,8 @@ impl Evaluation<'_> {
         }
         all.sort_by_key(|scored| scored.sample);
 
-        match Box::pin(self.try_problem(&prepared.problem, &all)).await {
-            Ok(()) => {
-                for scored in &mut all {
-                    scored.confirmed = !scored.passed && !self.args.reference;
-                }
-                Ok(all)
-            }
+        match Box::pin(self.try_problem(&prepared, &mut all)).await {
+            Ok(()) => Ok(all),
             Err(error) if self.is_of_problem(&error, &prepared.problem) => {
                 for scored in all {
                     self.skip_line(scored.line, &error.to_string());
@@ -469,16 +473,28 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Fails if a problem lacks a library, or if neither a sample nor its own solution passes it.
-    async fn try_problem(&self, problem: &Problem, results: &[Scored]) -> anyhow::Result<()> {
-        let jobs = format!("eval-{}", self.results.id);
-        judge::try_imports(&self.client, problem, &jobs).await?;
+    /// Settles the failures among the results of a problem, or fails if the problem is broken.
+    async fn try_problem(&self, prepared: &Prepared, results: &mut [Scored]) -> anyhow::Result<()> {
+        let trial = Trial {
+            client: &self.client,
+            problem: &prepared.problem,
+            jobs: format!("eval-{}", self.results.id),
+            key: &prepared.programs[0].1,
+            trusts_tests: self.args.trust_tests || self.args.check,
+            scores_solutions: self.args.reference,
+            is_check: self.args.check,
+        };
+        if trial.decide(results).await? == Failures::NeedPlainAssertions {
+            let plain = prepared.problem.with_plain_assertions();
+            for scored in results.iter_mut().filter(|scored| self.needs_trial(scored)) {
+                *scored = self
+                    .judge(prepared, &plain, scored.line, scored.sample)
+                    .await?;
+            }
+        }
 
-        if let Some(first) = results.first()
-            && !self.args.reference
-            && !results.iter().any(|scored| scored.passed)
-        {
-            judge::try_solutions(&self.client, problem, &format!("{jobs}-{}", first.key)).await?;
+        for scored in results {
+            scored.confirmed |= !(scored.passed || trial.trusts_tests || trial.scores_solutions);
         }
         Ok(())
     }
@@ -486,7 +502,7 @@ impl Evaluation<'_> {
     /// Returns the result of a sample, or `None` if the cluster cannot judge this one.
     async fn score(&self, prepared: &Prepared, sample: Sample) -> anyhow::Result<Option<Scored>> {
         let Sample { line, number, code } = sample;
-        let (source, key) = &prepared.programs[number];
+        let (_, key) = &prepared.programs[number];
         if matches!(code, Code::Reference) && prepared.problem.solutions.is_empty() {
             return Ok(None);
         }
@@ -497,17 +513,34 @@ impl Evaluation<'_> {
                 ..scored.clone()
             }));
         }
-        let jobs = format!("eval-{}-{key}", self.results.id);
-        let judged = judge::judge(&self.client, &prepared.problem, source.as_deref(), &jobs);
-        let judged = match Box::pin(judged).await {
-            Ok(judged) => judged,
+
+        let scored = match self.judge(prepared, &prepared.problem, line, number).await {
+            Ok(scored) => scored,
             Err(error) if self.is_of_problem(&error, &prepared.problem) => {
                 self.skip_line(line, &error.to_string());
                 return Ok(None);
             }
             Err(error) => return Err(error),
         };
-        let scored = Scored {
+        if scored.fault.is_none() {
+            self.results.append(&scored)?;
+        }
+        Ok(Some(scored))
+    }
+
+    /// Runs the sample of this number against a form of its problem.
+    async fn judge(
+        &self,
+        prepared: &Prepared,
+        problem: &Problem,
+        line: usize,
+        number: usize,
+    ) -> anyhow::Result<Scored> {
+        let (sources, key) = &prepared.programs[number];
+        let mode = if problem.is_plain() { "plain" } else { "eval" };
+        let jobs = format!("{mode}-{}-{key}", self.results.id);
+        let judged = judge::judge(&self.client, problem, sources, &jobs).await?;
+        Ok(Scored {
             line,
             sample: number,
             task_id: prepared.id.clone(),
@@ -517,9 +550,9 @@ impl Evaluation<'_> {
             job: judged.job,
             key: key.clone(),
             confirmed: false,
-        };
-        self.results.append(&scored)?;
-        Ok(Some(scored))
+            plain_assertions: problem.is_plain(),
+            fault: judged.fault,
+        })
     }
 
     /// Returns whether an error concerns one problem and not the command line, so that the others can

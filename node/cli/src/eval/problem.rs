@@ -2,11 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use quorun_languages::answers::{Prompt, Syntax, family, markdown, prepended, words};
 use serde_json::{Value, json};
-
-use super::markdown::{self, family};
-use super::prompt::Prompt;
-use super::syntax::{Syntax, prepended, words};
 
 /// Returns a program that the Python client sends too.
 macro_rules! shared {
@@ -28,8 +25,6 @@ const MAX_CASES: u64 = 100;
 const MAX_JOB_WALL_MS: u64 = 3_000_000;
 /// Maximum number of functions of a program that solves nothing.
 const MAX_NAMES: usize = 1000;
-/// Languages in which a job has only one assertion.
-const JOINED: [&str; 8] = ["c", "cpp", "java", "go", "rust", "php", "perl", "bash"];
 
 /// Code of a sample.
 #[derive(Clone)]
@@ -66,7 +61,7 @@ pub fn samples(record: &Value) -> Result<Vec<Code>, String> {
 }
 
 /// The tests of a row, and how a sample becomes their program.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Problem {
     pub language: String,
     /// Fields of a job for each way to read the tests. Only the form of APPS can have two.
@@ -99,20 +94,54 @@ impl Problem {
         format!("{}{completion}{}", self.prompt, self.closing)
     }
 
-    /// Returns the program of a sample, or `None` if it has none.
-    pub fn source(&self, code: &Code, may_be_markdown: bool) -> Option<String> {
-        let program = match code {
-            Code::Completion(text) | Code::Solution(text)
-                if may_be_markdown && markdown::is_markdown(text) =>
-            {
-                self.program_in_markdown(text)?
-            }
-            Code::Completion(text) if self.ends_with_function => self.completed(body(text)),
-            Code::Completion(text) => self.completed(text),
-            Code::Solution(text) => text.clone(),
-            Code::Reference => self.solutions.first()?.clone(),
-            Code::StandIn { is_equal } => self.stand_in(*is_equal),
+    /// Returns the programs that a sample can stand for, the likeliest first.
+    pub fn sources(&self, code: &Code, may_be_markdown: bool) -> Vec<String> {
+        let as_code = |text: &str| match code {
+            Code::Completion(_) if self.ends_with_function => self.completed(body(text)),
+            Code::Completion(_) => self.completed(text),
+            _ => text.to_owned(),
         };
+        let programs = match code {
+            Code::Completion(text) | Code::Solution(text) if may_be_markdown => {
+                let mut programs = self.programs_in_blocks(text);
+                programs.extend(markdown::bare_code(text).map(as_code));
+                programs
+            }
+            Code::Completion(text) | Code::Solution(text) => vec![as_code(text)],
+            Code::Reference => Vec::from_iter(self.solutions.first().cloned()),
+            Code::StandIn { is_equal } => {
+                vec![self.stand_in(*is_equal).unwrap_or_else(|| ";".to_owned())]
+            }
+        };
+        programs
+            .into_iter()
+            .filter_map(|program| self.source(program))
+            .collect()
+    }
+
+    /// Returns whether the tests are assertions whose mode is left to a trial.
+    pub fn can_become_plain(&self) -> bool {
+        self.readings
+            .iter()
+            .all(|job| job["setup"].is_string() && job["plain_assertions"].is_null())
+    }
+
+    pub fn is_plain(&self) -> bool {
+        self.readings
+            .iter()
+            .any(|job| job["plain_assertions"] == true)
+    }
+
+    pub fn with_plain_assertions(&self) -> Self {
+        let mut problem = self.clone();
+        for job in &mut problem.readings {
+            job["plain_assertions"] = true.into();
+        }
+        problem
+    }
+
+    /// Returns a program as it is sent, or `None` if it is empty.
+    fn source(&self, program: String) -> Option<String> {
         if program.trim_start_matches('\u{feff}').trim().is_empty() {
             return None;
         }
@@ -133,26 +162,32 @@ impl Problem {
         Some(format!("answer = (\n{value}\n)"))
     }
 
-    /// Returns the program in a chat model's answer, with what it needs of the prompt.
-    fn program_in_markdown(&self, answer: &str) -> Option<String> {
+    /// Returns the programs in the blocks of an answer, with what they need of the prompt.
+    fn programs_in_blocks(&self, answer: &str) -> Vec<String> {
         let function = self.context.function.as_str();
         let block = markdown::best_block(answer, &self.language, || match function {
             "" => self.test_code(),
             name => name.to_owned(),
         });
         if block.trim().is_empty() {
-            return None;
+            return Vec::new();
         }
 
-        let syntax = Syntax::of(&family(&self.language));
+        let syntax = Syntax::of(&self.language);
         let has_function = |code: &str| syntax.defined_names(code).contains(function);
         let is_indented = block
             .trim_start_matches(['\r', '\n'])
             .starts_with([' ', '\t']);
         if is_indented && !has_function(&block) && has_function(&self.prompt) {
-            return Some(self.completed(&block));
+            return vec![self.completed(&block)];
         }
-        Some(self.context.joined(&markdown::dedented(&block)))
+
+        let mut programs = vec![markdown::dedented(&block)];
+        programs.extend(markdown::with_helpers(&block, answer, &self.language));
+        programs
+            .iter()
+            .map(|code| self.context.joined(code))
+            .collect()
     }
 
     /// Returns the texts that name what the tests ask of a program.
@@ -167,7 +202,7 @@ impl Problem {
         Vec::from_iter(texts.chain([self.start.as_str()])).join("\n")
     }
 
-    /// Returns why code cannot be judged, if it uses a crate that the prompt imports.
+    /// Returns why code cannot be compiled, if it uses a crate that the prompt imports.
     pub fn lacks_crate(&self, code: &str) -> Option<String> {
         self.crate_imports.iter().find_map(|line| {
             let path = line.trim_start_matches("use ").trim_end_matches(';');
@@ -178,18 +213,22 @@ impl Problem {
         })
     }
 
-    fn stand_in(&self, is_equal: bool) -> String {
-        if family(&self.language) != "python" {
-            return ";".to_owned();
-        }
+    /// Returns a program with useless functions of all the names that the tests use, if the language
+    /// allows that without their types.
+    pub fn stand_in(&self, is_equal: bool) -> Option<String> {
         let code = self.test_code();
         let mut seen = BTreeSet::new();
         let names = code
             .split(|c: char| !c.is_alphanumeric() && c != '_')
             .filter(|word| word.starts_with(|c: char| !c.is_numeric()) && seen.insert(*word));
         let names = Vec::from_iter(names.take(MAX_NAMES)).join(" ");
+
+        if family(&self.language) != "python" {
+            let program = Syntax::of(&self.language).stand_in.as_ref()?;
+            return Some(program.replace("NAMES", &names));
+        }
         let is_equal = if is_equal { "True" } else { "False" };
-        format!("{STAND_IN}\ndefine('{names}', {is_equal})\n")
+        Some(format!("{STAND_IN}\ndefine('{names}', {is_equal})\n"))
     }
 
     /// Returns the jobs that a program must pass in one reading of the tests.
@@ -222,7 +261,7 @@ impl Problem {
             return vec![job];
         };
         job["stop_on_failure"] = true.into();
-        let is_joined = job["setup"].is_string() && JOINED.contains(&&*family(&self.language));
+        let is_joined = job["setup"].is_string() && Syntax::of(&self.language).joins_assertion;
         let wall_ms = job["limits"]["wall_ms"].as_u64().unwrap_or(1).max(1);
         let most = match job.get("groups") {
             Some(_) => cases.len() as u64,

@@ -13,6 +13,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use uuid::Uuid;
 
+use super::judge::Fault;
+
 /// Result of a sample.
 #[derive(Clone, Deserialize, Serialize)]
 pub struct Scored {
@@ -30,6 +32,12 @@ pub struct Scored {
     /// The sample has failed, and its problem has turned out not to be the cause.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub confirmed: bool,
+    /// Plain assertions have judged the sample.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub plain_assertions: bool,
+    /// Failure of the tests. Such a result is written only after the trial of its problem.
+    #[serde(skip)]
+    pub fault: Option<Fault>,
 }
 
 #[derive(Deserialize, Serialize)]

@@ -3,14 +3,11 @@
 
 use serde_json::Value;
 
-use super::markdown;
+use super::markdown::FENCE;
 use super::syntax::{Syntax, imported_names, pattern, prepended, words};
 
-/// Languages in which a helper cannot be defined twice.
-const WITH_BRACES: [&str; 7] = ["c", "cpp", "go", "java", "javascript", "rust", "typescript"];
-
 /// The part of a prompt before the function that it asks for.
-#[derive(Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Prompt {
     family: String,
     /// Name of that function. It is empty if it is not known.
@@ -21,6 +18,8 @@ pub struct Prompt {
 }
 
 impl Prompt {
+    /// Reads a prompt. The `entry_point` may be empty.
+    #[must_use]
     pub fn new(text: &str, entry_point: &str, family: &str) -> Self {
         let mut prompt = Self {
             family: family.to_owned(),
@@ -29,7 +28,7 @@ impl Prompt {
         if entry_point != "none" && entry_point.chars().all(|c| c.is_alphanumeric() || c == '_') {
             entry_point.clone_into(&mut prompt.function);
         }
-        if markdown::is_markdown(text) {
+        if text.lines().any(|line| line.starts_with(FENCE)) {
             return prompt;
         }
         if entry_point == "none" {
@@ -39,7 +38,7 @@ impl Prompt {
             return prompt;
         }
 
-        let has_braces = WITH_BRACES.contains(&family);
+        let has_braces = Syntax::of(family).has_braces;
         let text = if has_braces {
             pattern(r"(?s)/\*.*?\*/").replace_all(text, "")
         } else {
@@ -78,21 +77,14 @@ impl Prompt {
         prompt
     }
 
+    /// Returns the lines that import something.
+    #[must_use]
     pub fn imports(&self) -> Vec<&str> {
         Syntax::of(&self.family).imports(&self.head)
     }
 
-    /// Returns a program that only imports what the prompt does.
-    pub fn import_trial(&self) -> Option<String> {
-        let main = Syntax::of(&self.family).main.as_ref()?;
-        let imports = self.imports();
-        if imports.is_empty() {
-            return None;
-        }
-        Some(format!("{}\n{main}", imports.join("\n")))
-    }
-
     /// Adds to a whole answer what it has left out.
+    #[must_use]
     pub fn joined(&self, answer: &str) -> String {
         if self.head.trim().is_empty() {
             return answer.to_owned();
@@ -121,7 +113,7 @@ impl Prompt {
         };
 
         let mut imports = self.imports();
-        if ["javascript", "rust", "typescript"].contains(&self.family.as_str()) {
+        if syntax.binds_once {
             // A name cannot be bound twice, and an unused module may be missing.
             bound.extend(
                 syntax

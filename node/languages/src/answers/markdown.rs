@@ -1,30 +1,46 @@
 //! Finds the program in a model's answer.
 
-use super::syntax::{Syntax, words};
+use super::syntax::{Syntax, family, words};
 
-const FENCE: &str = "```";
+pub(super) const FENCE: &str = "```";
 
-/// Returns the usual name of a language, without a version.
-pub fn family(language: &str) -> String {
-    let name = language.to_lowercase();
-    match name.trim_end_matches(|c: char| c.is_ascii_digit()) {
-        "py" | "pypy" | "python-data" => "python",
-        "c++" => "cpp",
-        "js" => "javascript",
-        "ts" => "typescript",
-        "golang" | "go_test.go" => "go",
-        "rs" => "rust",
-        "rb" => "ruby",
-        "pl" => "perl",
-        "sh" | "shell" => "bash",
-        name => name,
+/// Returns the text of an answer if that may be code itself. Code has a fence only within a string
+/// or a comment, or behind its end if the prompt has opened the block.
+#[must_use]
+pub fn bare_code(answer: &str) -> Option<&str> {
+    let is_fence = |line: &&str| line.starts_with(FENCE);
+    let lines = answer.split_inclusive('\n');
+    let fences = Vec::from_iter(lines.clone().filter(is_fence));
+    if fences
+        .first()
+        .is_some_and(|first| first.trim_end() != FENCE || fences.len() % 2 == 0)
+    {
+        return None;
     }
-    .to_owned()
+    let length: usize = lines.take_while(|line| !is_fence(line)).map(str::len).sum();
+    Some(&answer[..length])
 }
 
-/// Returns whether an answer is Markdown. Code has a fence at most within an indented string.
-pub fn is_markdown(answer: &str) -> bool {
-    answer.lines().any(|line| line.starts_with(FENCE))
+/// Returns a block behind the other blocks that define what it uses, if there are any.
+#[must_use]
+pub fn with_helpers(block: &str, answer: &str, language: &str) -> Option<String> {
+    let language = family(language);
+    let syntax = Syntax::of(&language);
+    let mut program = dedented(block);
+    let mut missing = &words(block) - &syntax.defined_names(block);
+    let mut has_helper = false;
+
+    let blocks = blocks(answer);
+    for (tag, code) in blocks.iter().rev() {
+        let defined = syntax.defined_names(code);
+        if (*tag == language || tag.is_empty()) && !defined.is_disjoint(&missing) {
+            missing.extend(words(code));
+            missing.retain(|name| !defined.contains(name));
+            program.insert_str(0, &dedented(code));
+            has_helper = true;
+        }
+    }
+    has_helper.then_some(program)
 }
 
 /// Returns the block that defines most of the names that `tests` use, and so not an example behind
@@ -66,6 +82,13 @@ fn blocks(answer: &str) -> Vec<(String, String)> {
             (None, Some((_, tag))) if tag.trim_start().chars().all(is_tag) => {
                 open = Some((family(tag.trim_start()), String::new()));
             }
+            (None, Some((before, info)))
+                if before.trim().is_empty() && info.starts_with(is_tag) =>
+            {
+                // A title follows the language.
+                let tag = info.split(|c| !is_tag(c)).next().unwrap_or_default();
+                open = Some((family(tag), String::new()));
+            }
             (None, _) => {}
             (Some(_), _) if line.trim_start().starts_with(FENCE) => blocks.extend(open.take()),
             (Some((_, code)), Some((last, ""))) => {
@@ -79,6 +102,7 @@ fn blocks(answer: &str) -> Vec<(String, String)> {
 }
 
 /// Removes the indentation that all lines have.
+#[must_use]
 pub fn dedented(code: &str) -> String {
     let indentation = |line: &str| line.len() - line.trim_start_matches([' ', '\t']).len();
     let filled = code.lines().filter(|line| !line.trim().is_empty());

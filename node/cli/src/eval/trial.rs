@@ -1,0 +1,179 @@
+//! Decides once for all samples of a problem whether their failures count.
+//!
+//! A sample can show that a problem is sound, by passing. It cannot show that one is broken: that
+//! takes the problem's own solutions, a stand-in, the prompt's imports, or tests that do not compile.
+//! The Python client does the same in `_trial.py`.
+
+use quorun_api::words::Verdict;
+use quorun_client::Client;
+use quorun_languages::answers::Syntax;
+use serde_json::json;
+use sha2::{Digest as _, Sha256};
+
+use super::judge::{self, Fault, Judged, NotJudged};
+use super::problem::{Code, Problem};
+use super::results::Scored;
+
+const EMPTY: Code = Code::StandIn { is_equal: false };
+
+/// The trial of a problem that has a failed sample.
+pub struct Trial<'a> {
+    pub client: &'a Client,
+    pub problem: &'a Problem,
+    /// Beginning of the idempotency keys of the evaluation.
+    pub jobs: String,
+    /// Key of one of the problem's samples.
+    pub key: &'a str,
+    /// Failures count even if the problem's solutions fail, or its prompt lacks a library.
+    pub trusts_tests: bool,
+    /// The samples are the problem's solutions, so their failure is the result that is asked for.
+    pub scores_solutions: bool,
+    /// The samples are a solution and stand-ins, so their faults need no further witness.
+    pub is_check: bool,
+}
+
+/// The fate of the failures of a problem that is not broken.
+#[derive(PartialEq, Eq)]
+pub enum Failures {
+    Count,
+    NeedPlainAssertions,
+}
+
+/// The result of a problem's own solutions.
+enum Solutions {
+    NotTried,
+    Pass,
+    PassPlainAssertions,
+    Fail(Judged),
+}
+
+impl Trial<'_> {
+    /// Fails with [`NotJudged`] if the problem is broken.
+    pub async fn decide(&self, results: &[Scored]) -> anyhow::Result<Failures> {
+        let faulty = results
+            .iter()
+            .filter(|scored| scored.fault.is_some())
+            .max_by_key(|scored| scored.fault);
+        let is_sound =
+            results.iter().any(|scored| scored.passed) || (self.trusts_tests && faulty.is_none());
+
+        let mut solutions = Solutions::NotTried;
+        if !is_sound || self.problem.can_become_plain() {
+            solutions = self.try_solutions().await?;
+        }
+        let failed_solution = match solutions {
+            Solutions::PassPlainAssertions => return Ok(Failures::NeedPlainAssertions),
+            Solutions::Fail(judged) if !is_sound => Some(judged),
+            Solutions::NotTried if !is_sound => None,
+            _ => return Ok(Failures::Count),
+        };
+
+        if let Some(scored) = faulty
+            && (self.is_check
+                || scored.fault == Some(Fault::NotCompiled)
+                || self.judge(self.problem, &EMPTY).await?.fault.is_some())
+        {
+            let detail = scored.message.as_deref().unwrap_or_default();
+            return Err(NotJudged(format!("its tests are broken: {detail}")).into());
+        }
+        if self.trusts_tests {
+            return Ok(Failures::Count);
+        }
+
+        self.try_imports().await?;
+        if let Some(judged) = failed_solution
+            && !self.scores_solutions
+        {
+            let reason = format!(
+                "its own solution fails too (job {}): {}; --trust-tests counts the sample as failed",
+                judged.job,
+                judged.message.unwrap_or(judged.verdict)
+            );
+            return Err(NotJudged(reason).into());
+        }
+        Ok(Failures::Count)
+    }
+
+    async fn try_solutions(&self) -> anyhow::Result<Solutions> {
+        let mut failures = Vec::new();
+        for solution in &self.problem.solutions {
+            let code = Code::Solution(solution.clone());
+            let judged = self.judge(self.problem, &code).await?;
+            if judged.has_passed() {
+                return Ok(Solutions::Pass);
+            }
+            failures.push((code, judged));
+        }
+
+        let mut solutions = Solutions::NotTried;
+        for (code, judged) in failures {
+            if self.needs_plain_assertions(&code, &judged).await? {
+                return Ok(Solutions::PassPlainAssertions);
+            }
+            solutions = Solutions::Fail(judged);
+        }
+        Ok(solutions)
+    }
+
+    /// Returns whether plain assertions tell a solution that has failed from a stand-in.
+    async fn needs_plain_assertions(
+        &self,
+        solution: &Code,
+        failure: &Judged,
+    ) -> anyhow::Result<bool> {
+        // Only a stand-in with functions shows that tests without a known check do more than print.
+        let may_check_nothing = failure.fault.is_some() && self.problem.stand_in(false).is_none();
+        if may_check_nothing
+            || !self.problem.can_become_plain()
+            || !failure.is_among(&[Verdict::WrongAnswer, Verdict::RuntimeError])
+        {
+            return Ok(false);
+        }
+
+        let plain = self.problem.with_plain_assertions();
+        match self.judge(&plain, solution).await {
+            Ok(judged) => {
+                Ok(judged.has_passed() && !self.judge(&plain, &EMPTY).await?.has_passed())
+            }
+            // A node of an older version does not know the field.
+            Err(error) if matches!(judge::status(&error), Some(400 | 409 | 422)) => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Fails if the prompt imports a library that the language lacks. The job has an assertion like
+    /// a sample's, so it gets the same libraries. Problems with the same imports share it.
+    async fn try_imports(&self) -> anyhow::Result<()> {
+        let problem = self.problem;
+        let imports = problem.context.imports();
+        let assertion = &Syntax::of(&problem.language).true_assertion;
+        if imports.is_empty() || assertion.is_none() {
+            return Ok(());
+        }
+        let mut reading = problem.readings[0].clone();
+        reading["setup"] = "".into();
+        reading["tests"] = json!([{ "assertion": assertion }]);
+
+        for request in problem.jobs(&reading, &imports.join("\n")) {
+            let key = format!("{}-{:.32x}", self.jobs, Sha256::digest(request.to_string()));
+            let judged = judge::run(self.client, &request, &key).await?;
+            if judged.is_among(&[Verdict::CompileError, Verdict::RuntimeError]) {
+                let reason = format!(
+                    "its prompt needs a library that {} lacks here (job {}): {}",
+                    problem.language,
+                    judged.job,
+                    imports.join(", ")
+                );
+                return Err(NotJudged(reason).into());
+            }
+        }
+        Ok(())
+    }
+
+    async fn judge(&self, problem: &Problem, code: &Code) -> anyhow::Result<Judged> {
+        let sources = problem.sources(code, false);
+        let digest = Sha256::digest(format!("{}{sources:?}", problem.is_plain()));
+        let key = format!("{}-{}-{digest:.16x}", self.jobs, self.key);
+        judge::judge(self.client, problem, &sources, &key).await
+    }
+}
