@@ -12,7 +12,7 @@ pub(crate) const FILES: &[(&str, &[u8])] = &[
     ("chunk-WHHL7ACF.js", include_bytes!("../assets/chunk-WHHL7ACF.js.gz")),
     ("clike-4T3B6FZ6.js", include_bytes!("../assets/clike-4T3B6FZ6.js.gz")),
     ("console-7PLTHJO2.css", include_bytes!("../assets/console-7PLTHJO2.css.gz")),
-    ("console-TCI35YQJ.js", include_bytes!("../assets/console-TCI35YQJ.js.gz")),
+    ("console-TMYX2GWK.js", include_bytes!("../assets/console-TMYX2GWK.js.gz")),
     ("dist-2BPCW4LG.js", include_bytes!("../assets/dist-2BPCW4LG.js.gz")),
     ("dist-C42H5P7P.js", include_bytes!("../assets/dist-C42H5P7P.js.gz")),
     ("dist-FTUMMYWW.js", include_bytes!("../assets/dist-FTUMMYWW.js.gz")),
