@@ -21,6 +21,9 @@ fn eval(client: &Client, folder: &Path) -> Command {
         .args(["--url", client.url()])
         .current_dir(folder)
         .kill_on_drop(true);
+    if let Some(header) = client.authorization() {
+        command.env("QUORUN_TOKEN", header.trim_start_matches("Bearer "));
+    }
     command
 }
 
