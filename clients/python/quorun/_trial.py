@@ -117,7 +117,13 @@ class Trials:
             if error.status not in (400, 409, 422):
                 raise
             return None  # a node of an older version does not know the field
-        return reward if reward.score and not (await self._judge.reward([stand_in], plain, True)).score else None
+        if not reward.score:
+            return None
+
+        # A stand-in can also crash a test that only prints.
+        control = await self._judge.reward([stand_in], plain, True)
+        is_rejected = control.reason == "wrong_answer" if failure.error else not control.score
+        return reward if is_rejected else None
 
     async def _try_imports(self, row: Tests) -> None:
         """Raises if the prompt imports a missing library. The job has an assertion like an answer's, so it gets the same libraries."""

@@ -112,6 +112,20 @@ async fn missing_hidden_test_keeps_its_name_secret() {
 }
 
 #[test]
+async fn hidden_parameter_is_a_test_of_its_own() {
+    let cluster = SharedCluster::join().await;
+    let mut tests = tests();
+    tests["hidden_files"] = files(&[("hidden", "not ok - case 2\n")]);
+    let script = "cat hidden || echo ok - case 1";
+    let job = judged(cluster.any(), "bash", &[("own.sh", script)], &tests).await;
+    assert_eq!(
+        summary(&job),
+        "wrong_answer 0.5 total_unverified",
+        "{job:#}"
+    );
+}
+
+#[test]
 async fn missing_subtest_costs_its_share() {
     let cluster = SharedCluster::with_containers().await;
     let client = cluster.any();
@@ -236,11 +250,11 @@ async fn class_gains_nothing_by_other_totals() {
 #[test]
 async fn odd_run_does_not_become_the_list_of_the_class() {
     let script = r#"put t 'grep -qs = own.py || exec echo -e "1..1\nnot ok"; . own.py; echo ok - ${name:-file}; test $hook && echo not ok - hook; echo 1..$((1 + hook)) # small'
-        for student in a b c; do put x/$student/own.py name=small; done; put x/d/own.py name=; put x/e/own.py 'name=small hook=1'
+        for student in a b c; do put x/$student/own.py name=small; done; put x/d/own.py name=; put x/e/own.py 'name=small hook=1'; cp -r x/e x/f
         "$0" run --each --csv --unit-tests t --command 'bash t' x | tail -n +2 | cut -d , -f 3,4"#;
     assert_eq!(
         graded(script).await,
-        "accepted,1\n".repeat(3) + "wrong_answer,0\nwrong_answer,1\n"
+        "accepted,1\n".repeat(3) + "wrong_answer,0\nwrong_answer,1\nwrong_answer,1\n"
     );
 }
 

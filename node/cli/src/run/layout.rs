@@ -88,6 +88,22 @@ impl Project {
             }
         }
 
+        // In Go, for one, the names of files are free. Then only their folders can be matched.
+        let wanted = layout
+            .iter()
+            .map(Path::new)
+            .filter(|path| path.extension() == extension);
+        let has_known_name = sources().any(|path| {
+            wanted
+                .clone()
+                .any(|other| other.file_name() == path.file_name())
+        });
+        if !has_known_name
+            && let (Some(root), Some(folder)) = (only_folder(sources()), only_folder(wanted))
+        {
+            return (root.to_owned(), folder.to_owned());
+        }
+
         // Of equally good places, the outer one is more likely the work than a copy of it.
         let best = places.into_iter().min_by_key(|(root, folder)| {
             let inside = sources().filter_map(|path| path.strip_prefix(root).ok());
@@ -127,6 +143,14 @@ impl Project {
         }
         placed
     }
+}
+
+/// Returns the folder of these files, if they all have the same.
+fn only_folder<'a>(mut paths: impl Iterator<Item = &'a Path>) -> Option<&'a Path> {
+    let folder = paths.next()?.parent()?;
+    paths
+        .all(|path| path.parent() == Some(folder))
+        .then_some(folder)
 }
 
 /// Returns the paths in a list of JSON, which can be absent.
@@ -196,7 +220,7 @@ mod tests {
             (&["src/a.py"], "a.py", "src", ""),
             (&["week/a.py"], "shapes/a.py", "week", "shapes"),
             (&["week/old/a.py", "week/a.py"], "a.py", "week", ""),
-            (&["week/b.py"], "shapes/a.py", "week", ""),
+            (&["shapes/b.go"], "shapes/a.go", "shapes", "shapes"),
         ] {
             let sources = Vec::from_iter(names.iter().map(PathBuf::from));
             let files = sources.iter().map(|path| (path.clone(), Vec::new()));

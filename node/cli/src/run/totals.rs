@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 /// Difference below which two sums of points are equal.
 const TOLERANCE: f64 = 0.005;
-/// Number of accepted hand-ins that outweigh the further failures of a single one.
+/// Least number of accepted hand-ins that outweigh the further failures of others.
 const QUORUM: usize = 3;
 
 /// The tests that the run of a hand-in has reported.
@@ -133,6 +133,15 @@ impl<'a> Listing<'a> {
         Some(Correction { members, note })
     }
 
+    /// Returns whether the hand-in has earned something in a test that `other` lacks.
+    fn passes_beyond(&self, other: &Self) -> bool {
+        let pairs = pair_names(&self.names(), &other.names(), true);
+        self.tests
+            .iter()
+            .zip(pairs)
+            .any(|((_, result), pair)| pair.is_none() && share(result) > 0.0)
+    }
+
     /// Returns whether other tests stand in for some of `reference`. Unless several hand-ins have
     /// its names, these may only be random.
     fn has_substitutes(&self, reference: &Self) -> bool {
@@ -183,16 +192,22 @@ pub fn reference<'a>(class: &[Listing<'a>]) -> Option<(usize, Listing<'a>)> {
             .then(a.witnesses.cmp(&b.witnesses))
     });
 
-    // Tools also report a failed hook or a late error as a test.
-    let largest = lists.pop().filter(|(_, list)| list.total() > 0.0)?;
-    let next = lists.last().map_or(0.0, |(_, list)| list.total());
-    let accepted = lists.iter().filter(|(_, list)| {
-        list.job.verdict == Some(Verdict::Accepted) && list.total() + TOLERANCE > next
-    });
-    if accepted.count() >= QUORUM && largest.1.earned() < next + TOLERANCE {
-        return lists.pop();
+    // Tools also report a failed hook or a late error as a test. So entries that nobody passes do not
+    // enlarge the list of a majority that is accepted.
+    let is_accepted = |list: &Listing<'_>| list.job.verdict == Some(Verdict::Accepted);
+    if let Some(best) = lists.iter().rposition(|(_, list)| is_accepted(list)) {
+        let (_, accepted) = &lists[best];
+        let larger = &lists[best + 1..];
+        let alike = lists
+            .iter()
+            .filter(|(_, list)| is_accepted(list) && list.total() + TOLERANCE > accepted.total());
+        if alike.count() >= QUORUM.max(larger.len() + 1)
+            && !larger.iter().any(|(_, list)| list.passes_beyond(accepted))
+        {
+            lists.truncate(best + 1);
+        }
     }
-    Some(largest)
+    lists.pop().filter(|(_, list)| list.total() > 0.0)
 }
 
 fn points(test: &ExpectedTest) -> f64 {

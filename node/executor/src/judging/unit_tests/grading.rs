@@ -183,21 +183,13 @@ impl<'a> Grading<'a> {
     fn add_tests(&mut self, report: &Report, hidden: bool, run: &Outcome) {
         let names = Vec::from_iter(report.tests.iter().map(|test| printable(&test.name)));
         let earlier = Vec::from_iter(self.listed.iter().map(|test| test.name.as_str()));
-        let repeated = self.find_repeated(&names, &earlier);
+        let repeated = find_repeated(&names, &earlier);
         for (test, index) in report.tests.iter().zip(repeated) {
             match index {
                 Some(index) => self.repeat(index, test, run),
                 None => self.list(test, hidden || test.is_hidden, run),
             }
         }
-    }
-
-    /// Returns the index of each name among those of the visible run. In a hidden version of a file,
-    /// other parameters make another test.
-    fn find_repeated(&self, names: &[String], earlier: &[&str]) -> Vec<Option<usize>> {
-        let names = Vec::from_iter(names.iter().map(String::as_str));
-        let may_vary = !earlier.is_empty() && !self.replaces_visible_file();
-        pair_names(&names, earlier, may_vary)
     }
 
     /// Gives the submitter the output of the visible run, as far as its report permits.
@@ -288,7 +280,7 @@ impl<'a> Grading<'a> {
                 .map(|subtest| self.listed[index].name_of(subtest)),
         );
         let earlier = Vec::from_iter(cases.iter().map(|n| self.cases[*n].name.as_str()));
-        let repeated = self.find_repeated(&names, &earlier);
+        let repeated = find_repeated(&names, &earlier);
         for (subtest, at) in test.subtests.iter().zip(repeated) {
             match at {
                 Some(at) => self.confirm(cases[at], subtest.end),
@@ -555,6 +547,13 @@ impl<'a> Grading<'a> {
         }
         self.result
     }
+}
+
+/// Returns the index of each name among those of the visible run. Hidden files can give a test other
+/// parameters, so only equal names are the same test.
+fn find_repeated(names: &[String], earlier: &[&str]) -> Vec<Option<usize>> {
+    let names = Vec::from_iter(names.iter().map(String::as_str));
+    pair_names(&names, earlier, false)
 }
 
 fn notices(tests: &UnitTests, sheet: &Sheet) -> Vec<Notice> {

@@ -290,6 +290,11 @@ impl Document {
         let mut names = BTreeMap::new();
         let mut error = None;
         let mut number = 0_usize;
+        // Testers that print the index of a loop count from 0.
+        let first_number = match self.points.first() {
+            Some(point) if point.number == Some(0) => 0,
+            _ => 1,
+        };
 
         for mut point in self.points {
             let line = point.line;
@@ -299,7 +304,9 @@ impl Document {
             }
 
             if let Some(count) = self.plan
-                && !(1..=count).contains(&number)
+                && number
+                    .checked_sub(first_number)
+                    .is_none_or(|index| index >= count)
             {
                 error.get_or_insert(format!(
                     "line {line} of the TAP has a test outside the plan"

@@ -27,6 +27,8 @@ fn tap_is_whole_only_with_its_plan() {
         ("ok - a", "a Passed ; false"),
         ("1..1\nok - a\nok - b", "a Passed ; b Passed ; false"),
         ("1..0", "false"),
+        ("1..2\nok 0 - a\nok 1 - b", "a Passed ; b Passed ; true"),
+        ("1..2\nok 0 - a\nok 2 - b", "a Passed ; b Passed ; false"),
         ("1..2\nok 1\nok 1", "1 Passed ; false"),
         ("ok 1\n1..1\n1..1\nok 1", "1 Passed ; 1 (2) Passed ; true"),
         (

@@ -54,20 +54,25 @@ pub(super) fn read(report: &mut Report, text: &str, mut offset: usize) -> Option
             continue;
         }
 
-        offset += line.find('<')?;
-        let mut reader = Reader::from_str(&text[offset..]);
-        reader.config_mut().expand_empty_elements = true;
-        let read = read_document(report, &mut reader);
-        let length = usize::try_from(reader.buffer_position()).ok()?;
-        offset = text.ceil_char_boundary(offset + length.max(1));
+        // A line can have many documents. It is searched only once, since it is untrusted.
+        let tags = ["<?xml", "<testsuite", "<testcase"];
+        let last_tag = offset + tags.iter().filter_map(|tag| line.rfind(tag)).max()?;
+        while offset <= last_tag {
+            offset += text[offset..].find('<')?;
+            let mut reader = Reader::from_str(&text[offset..]);
+            reader.config_mut().expand_empty_elements = true;
+            let read = read_document(report, &mut reader);
+            let length = usize::try_from(reader.buffer_position()).ok()?;
+            offset = text.ceil_char_boundary(offset + length.max(1));
 
-        if let Err(reason) = read {
-            report.error.get_or_insert_with(|| {
-                format!("line {} of the XML {reason}", line_at(text, offset - 1))
-            });
-        }
-        if report.is_too_long {
-            return None;
+            if let Err(reason) = read {
+                report.error.get_or_insert_with(|| {
+                    format!("line {} of the XML {reason}", line_at(text, offset - 1))
+                });
+            }
+            if report.is_too_long {
+                return None;
+            }
         }
     }
     report.error.is_none().then_some(())
