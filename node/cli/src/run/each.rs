@@ -382,7 +382,7 @@ fn compare_totals(done: &mut [JudgedFile]) -> anyhow::Result<()> {
 
     let mut finding = "the totals are unverified".to_owned();
     if let Some((source, reference)) = totals::reference(&class) {
-        let name = printable::line(&done[indices[source]].name).to_string();
+        let name = printable::line(&done[indices[source]].name);
         let corrections = Vec::from_iter(class.iter().map(|listing| listing.measure(&reference)));
         if corrections.iter().any(Option::is_some) {
             finding =

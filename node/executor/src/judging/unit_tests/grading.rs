@@ -592,7 +592,7 @@ fn correct(outcome: &mut Outcome, report: &Report, is_truncated: bool) {
         let reason = format!("the report cannot be read: {error}");
         match &mut outcome.message {
             _ if outcome.verdict == Verdict::Accepted => {
-                outcome.fail(Party::Program.failed(Reason::EndedEarly), reason)
+                outcome.fail(Party::Program.failed(Reason::EndedEarly), reason);
             }
             Some(message) => message.extend(["; ", &reason]),
             None => outcome.message = Some(reason),

@@ -60,7 +60,7 @@ impl Joined for Java {
                     marks.branch_with(at, outline.start(at), NESTED_BRANCH);
                 }
                 "catch" if evidence == Evidence::Checks => {
-                    marks.handler(at, " QuorunRecord.caught(")
+                    marks.handler(at, " QuorunRecord.caught(");
                 }
                 _ if outline.calls_foreign_assertion(at) => marks.failure(at),
                 _ => {}
