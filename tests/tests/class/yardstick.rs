@@ -125,6 +125,20 @@ async fn hidden_parameter_is_a_test_of_its_own() {
     );
 }
 
+/// Bats, for one, exits with 1 if a line of the submission exceeds its plan.
+#[test]
+async fn printed_failure_costs_no_points() {
+    let cluster = SharedCluster::join().await;
+    let mut tests = tests();
+    tests["files"] = files(&[("t", "echo 1..1; bash own.sh; echo ok 1 a; exit 1")]);
+    tests["yardstick"] = json!({ "tests": [{ "name": "a" }] });
+    for (script, score) in [("echo not ok yet", 1.0), (":", 0.0)] {
+        let job = judged(cluster.any(), "bash", &[("own.sh", script)], &tests).await;
+        assert_eq!(job["score"], score, "{job:#}");
+        assert_ne!(job["verdict"], "accepted");
+    }
+}
+
 #[test]
 async fn missing_subtest_costs_its_share() {
     let cluster = SharedCluster::with_containers().await;

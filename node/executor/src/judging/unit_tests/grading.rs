@@ -378,8 +378,11 @@ impl<'a> Grading<'a> {
 
     /// Returns the points that the submission has earned out of `total`.
     fn earned(&self, sheet: &Sheet, total: f64) -> f64 {
-        // A yardstick shows what a failed run has lost. If that is nothing, no test explains it.
-        let is_explained = !self.has_failed_run || sheet.earned() < sheet.total();
+        // A yardstick shows what a failed run has lost. If that is nothing, only a further entry
+        // can explain it, such as a line of the submission that looks like a failure.
+        let is_explained = !self.has_failed_run
+            || sheet.earned() < sheet.total()
+            || sheet.unknown.iter().any(Entry::fails_job);
         if !(self.is_whole || self.has_yardstick() && is_explained) {
             return 0.0;
         }
