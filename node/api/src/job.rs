@@ -212,12 +212,12 @@ pub struct Job {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub waiting_for: Option<String>,
+    #[schema(required = true)]
+    pub wall_ms: Option<u64>,
     /// With `unit_tests.list_tests`: the tests that have run, unless the run has ended early.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub yardstick: Option<Yardstick>,
-    #[schema(required = true)]
-    pub wall_ms: Option<u64>,
 }
 
 /// Schema of a submission. The server defines it, because only the server reads one.
@@ -330,8 +330,8 @@ impl JobSummary {
         "truncated",
         "wait_estimate_ms",
         "waiting",
-        "yardstick",
         "waiting_for",
+        "yardstick",
     ];
 }
 

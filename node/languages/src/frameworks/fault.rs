@@ -64,7 +64,8 @@ pub enum Fault {
         "the command reports no test in JUnit's XML, TAP or Gradescope's JSON; name the files of \
          its `report` (--report; `-` if it is printed), or set `success` (--success) to a text \
          that it prints only if all has passed, or use the command `quorun-tester FILE` for a \
-         tester that fails by its exit code"
+         tester that fails by its exit code. If it needs a submission at certain paths, give a \
+         `solution` (--solution)"
     )]
     NoReport,
     /// Gradescope's JSON has points, but no maximum.
