@@ -448,11 +448,11 @@ export interface Usage {
 export interface Yardstick {
   tests: {
     name: string;
-    points?: number;
-    prefix?: string;
+    points?: number | null;
+    prefix?: string | null;
     skipped?: boolean;
     hidden?: boolean;
-    only_in?: "visible" | "hidden";
+    only_in?: "visible" | "hidden" | null;
   }[];
   solution_files?: string[];
 }
