@@ -18,8 +18,8 @@ from pathlib import Path
 from typing import Any
 
 from ._prompt import Prompt
-from ._syntax import defined_names, facts, family, prepended, words
-from .markdown import best_block, dedented, extract_code, with_helpers
+from ._syntax import defined_names, facts, prepended, words
+from .markdown import best_block, dedented, extract_code, family, with_helpers
 
 Fields = dict[str, Any]
 CHECKS = {"expected", "expected_base64", "expected_sha256", "returns", "assertion"}
@@ -118,7 +118,7 @@ class Tests:
         names = " ".join(list(dict.fromkeys(re.findall(r"[^\W\d]\w*", self._test_code())))[:MAX_NAMES])
         if family(self.language) == "python":
             return f"{program('stand_in')}\ndefine({names!r}, {is_equal})\n"
-        return str(facts(self.language).get("stand_in", EMPTY_PROGRAM)).replace("NAMES", names)
+        return str(facts(family(self.language)).get("stand_in", EMPTY_PROGRAM)).replace("NAMES", names)
 
 
 class _Tuple(list[Any]):
@@ -249,7 +249,7 @@ def _language(row: Fields, default: str) -> str:
     prefix, slash, _ = str(row.get("task_id", "")).partition("/")
     is_mceval = "signature" in row and "level" in row
     # McEval and HumanEvalPack have the language only in their ids.
-    is_in_id = slash and (facts(prefix) or is_mceval)
+    is_in_id = slash and (facts(family(prefix)) or is_mceval)
     name: str = row.get("language", family(prefix) if is_in_id else default).lower()
     name = "go" if name == "go_test.go" else name
     return default if name == family(default) else name
@@ -303,7 +303,7 @@ def _assertions(row: Fields, tests: Tests) -> None:
     test = row.get("test") or row.get("test_code") or row.get("tests") or ""
     entry_point = row.get("entry_point", "")
     prompt = "" if "test_list" in row else row.get("complete_prompt") or row.get("prompt", "")
-    known = facts(tests.language)
+    known = facts(family(tests.language))
     declaration = row.get("declaration", "")
     is_humaneval_x = "declaration" in row and "buggy_solution" not in row
     if is_humaneval_x and family(tests.language) == "rust" and not defined_names(prompt, "rust"):
@@ -368,7 +368,7 @@ def _code_contests(row: Fields, tests: Tests) -> None:
     checker = {"type": "floats", "absolute": 1e-5, "case_sensitive": False}
     tests.readings = [{"checker": checker, "limits": {"memory_kb": 2**20}, "tests": cases}]
 
-    names = facts(tests.language).get("in_code_contests", ())
+    names = facts(family(tests.language)).get("in_code_contests", ())
     tests.solutions = [code for language, code in _pairs(row, "solutions", "language", "solution") if language in names]
 
 

@@ -2,13 +2,14 @@
 
 import json
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from ._client import AsyncClient
 from ._datasets import Fields, Tests, program
 from ._syntax import facts
-from .errors import JobError, QuorunError, RequestError
-from .results import Job
+from .errors import JobError, RequestError
+from .markdown import family
+from .results import Job, Reward
 
 # These keep a job within the default limits of a cluster.
 _MAX_CASES = 100
@@ -20,22 +21,6 @@ _MAX_ANSWER_BYTES = 500_000
 _TRIES = 3
 """Number of times that a job is sent if the cluster fails to judge it, for example because its node is overloaded."""
 _STORED_AS = {"stdin": "stdin", "arguments": "stdin", "assertion": "stdin", "expected": "expected", "returns": "expected"}
-
-
-@dataclass(frozen=True)
-class Reward:
-    """The score of an answer, and why it has it."""
-
-    score: float | None
-    """None if the row is bad."""
-    reason: str
-    """One of `REASONS`: the verdict of the first case that has failed, or why no job has judged the answer."""
-    message: str | None = None
-    job: str | None = None
-    error: QuorunError | None = None
-    """What is wrong with a bad row. Its `index` is that of the row."""
-    plain_assertions: bool = False
-    """Plain assertions have judged the answer."""
 
 
 class Judge:
@@ -81,7 +66,7 @@ class Judge:
     async def _read_as(self, fields: Fields, binary: bool) -> Reward:
         if "tests" in fields:
             has_assertions = any("assertion" in case for case in fields["tests"])
-            most = 1 if has_assertions and facts(fields["language"]).get("joins_assertion") else _MAX_CASES
+            most = 1 if has_assertions and facts(family(fields["language"])).get("joins_assertion") else _MAX_CASES
             # With a setup, an assertion can be a stored file.
             fields = ({"setup": ""} if has_assertions else {}) | fields | {"tests": [await self._store_large(c) for c in fields["tests"]]}
             parts = list(_split(fields, most))

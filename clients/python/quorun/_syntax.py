@@ -17,19 +17,13 @@ class Definition(NamedTuple):
     indentation: int
 
 
-def family(language: str) -> str:
-    """Returns the usual name of a language, without a version."""
-    name = language.lower().rstrip("0123456789")
-    return next((usual for usual, known in SYNTAX.items() if name in known.get("aliases", ())), name)
-
-
-def facts(language: str) -> dict[str, Any]:
-    """Returns the entry of a language by any of its names. node/languages/src/answers/syntax.rs explains the fields."""
-    return SYNTAX.get(family(language), {})
+def facts(family: str) -> dict[str, Any]:
+    """Returns the entry of a family of languages. node/languages/src/answers/syntax.rs explains the fields."""
+    return SYNTAX.get(family, {})
 
 
 def _match(family: str, kind: str, line: str) -> re.Match[str] | None:
-    pattern = SYNTAX.get(family, {}).get(kind)
+    pattern = facts(family).get(kind)
     return re.match(pattern, line[:MAX_LINE], re.ASCII) if pattern else None
 
 

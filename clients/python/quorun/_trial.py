@@ -8,10 +8,12 @@ import hashlib
 from enum import Enum, auto
 
 from ._datasets import EMPTY_PROGRAM, Tests
-from ._judge import Judge, Reward
+from ._judge import Judge
 from ._syntax import facts
 from ._transport import log
 from .errors import JobError, QuorunError, RequestError, RowError
+from .markdown import family
+from .results import Reward
 
 _MAX_REMEMBERED = 100_000
 """Maximum number of rows whose trial is remembered."""
@@ -128,7 +130,7 @@ class Trials:
     async def _try_imports(self, row: Tests) -> None:
         """Raises if the prompt imports a missing library. The job has an assertion like an answer's, so it gets the same libraries."""
         imports = row.read_prompt().imports()
-        assertion = facts(row.language).get("true_assertion")
+        assertion = facts(family(row.language)).get("true_assertion")
         if not imports or not assertion:
             return
         trial = Tests(row.language, [row.readings[0] | {"setup": "", "tests": [{"assertion": assertion}]}], solutions=["\n".join(imports)])

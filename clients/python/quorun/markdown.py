@@ -3,11 +3,15 @@
 import re
 from collections.abc import Callable
 
-from ._syntax import defined_names, family, words
-
-__all__ = ["FENCE", "bare_code", "best_block", "dedented", "extract_code", "family", "with_helpers"]
+from ._syntax import SYNTAX, defined_names, words
 
 FENCE = "```"
+
+
+def family(language: str) -> str:
+    """Returns the usual name of a language, without a version."""
+    name = language.lower().rstrip("0123456789")
+    return next((usual for usual, known in SYNTAX.items() if name in known.get("aliases", ())), name)
 
 
 def extract_code(answer: str, language: str) -> str:

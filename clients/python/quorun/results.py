@@ -1,11 +1,15 @@
-"""Responses of the cluster. Fields that a newer node adds are attributes too."""
+"""Responses of the cluster, and the rewards that follow from them. Fields that a newer node adds are attributes too."""
 
 from base64 import b64decode
-from typing import Any, Literal
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, model_validator
 from pydantic.json_schema import SkipJsonSchema
 from typing_extensions import TypedDict
+
+if TYPE_CHECKING:
+    from .errors import QuorunError
 
 
 class _Answer(BaseModel):
@@ -269,6 +273,8 @@ class PathEntry(SessionFile):
 
 
 class ChangedPath(SessionFile):
+    path: str
+    size: int
     modified_at: SkipJsonSchema[str] = Field(default="", exclude=True, repr=False)
     """Empty, because a difference has no time."""
     change: Literal["added", "removed", "modified"]
@@ -526,3 +532,19 @@ class Reconnected(_Answer):
 
 Event = StateChanged | Output | CaseEnded | Replaced | Job
 AttachmentEvent = StateChanged | Output | Replaced | Reconnected | Job
+
+
+@dataclass(frozen=True)
+class Reward:
+    """The score of an answer, and why it has it."""
+
+    score: float | None
+    """None if the row is bad."""
+    reason: str
+    """One of `rewards.REASONS`: the verdict of the first case that has failed, or why no job has judged the answer."""
+    message: str | None = None
+    job: str | None = None
+    error: "QuorunError | None" = None
+    """What is wrong with a bad row. Its `index` is that of the row."""
+    plain_assertions: bool = False
+    """Plain assertions have judged the answer."""

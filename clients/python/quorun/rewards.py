@@ -12,13 +12,14 @@ from typing_extensions import Unpack
 from ._batch import CONCURRENCY
 from ._client import RETRY_S, TIMEOUT_S, AsyncClient
 from ._datasets import Fields, Tests, plain, read
-from ._judge import Judge, Reward
+from ._judge import Judge
 from ._loop import block
 from ._transport import log
 from ._trial import Failures, Trials, digest, is_invalid
 from .errors import JobError, QuorunError, RequestError, RowError
 from .markdown import bare_code, extract_code
 from .options import JobOptions
+from .results import Reward
 
 __all__ = ["REASONS", "Reward", "Scorer", "extract_code"]
 
