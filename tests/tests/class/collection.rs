@@ -1,8 +1,8 @@
 //! A framework finds the tests by the configuration among the test files, and by no submitted one.
 
-use quorun_tests::{SharedCluster, eventually};
 use serde_json::{Value, json};
 
+use super::language_cluster::LanguageCluster;
 use crate::languages::extra::is_built;
 
 fn files(table: &Value) -> Value {
@@ -14,17 +14,7 @@ fn files(table: &Value) -> Value {
 
 /// Judges the examples of a language in `collection.toml`.
 async fn check(language: &str) {
-    let cluster = SharedCluster::with_containers().await;
-    eventually("the language is offered", async || {
-        let response = cluster
-            .any()
-            .get(&format!("/v1/languages/{language}"))
-            .await;
-        (response.status == 200)
-            .then_some(())
-            .ok_or(response.text())
-    })
-    .await;
+    let cluster = LanguageCluster::offering(language).await;
 
     let all: Value = toml::from_str(include_str!("collection.toml")).unwrap();
     for example in all[language].as_array().unwrap() {

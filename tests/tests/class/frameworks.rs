@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use quorun_tests::{SharedCluster, eventually};
 use serde_json::{Value, json};
 
+use super::language_cluster::LanguageCluster;
 use crate::languages::extra::is_built;
 
 fn file(pair: &Value, body: &str) -> Value {
@@ -27,15 +27,9 @@ pub(super) fn unity() -> Result<Vec<Value>, String> {
 
 /// Compares the results, with each of these values of `subtests`. `library` has further files of the tests.
 async fn compare(framework: &str, modes: &[bool], library: &[Value]) {
-    let cluster = SharedCluster::with_containers().await;
     let all: Value = toml::from_str(include_str!("frameworks.toml")).unwrap();
     let own = &all[framework];
-    let path = format!("/v1/languages/{}", own["language"].as_str().unwrap());
-    eventually("the language is offered", async || {
-        let answer = cluster.any().get(&path).await;
-        (answer.status == 200).then_some(()).ok_or(answer.text())
-    })
-    .await;
+    let cluster = LanguageCluster::offering(own["language"].as_str().unwrap()).await;
     let tests = [&[file(&own["tests"], "")], library].concat();
     let files = [&[file(&own["source"], "")], &tests[..]].concat();
     let plain = json!({

@@ -5,6 +5,7 @@ mod evidence;
 mod exports;
 mod frameworks;
 mod handins;
+mod language_cluster;
 mod modes;
 mod oracle;
 mod records;

@@ -5,11 +5,11 @@
 //! call the first, and `three` the second. They are worth 1, 2 and 5 points, so that a score shows
 //! which have passed. Only the first part is damaged.
 
-use quorun_tests::{SharedCluster, eventually};
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::frameworks::unity as unity_sources;
+use super::language_cluster::LanguageCluster;
 use crate::languages::extra::is_built;
 
 const TOTAL: f64 = 8.0;
@@ -169,15 +169,8 @@ async fn check(name: &str, library: Vec<Value>) {
     let assignment = Assignment { tester, language };
     let is_command = assignment.tester.get("command").is_some();
 
-    let cluster = SharedCluster::with_containers().await;
+    let cluster = LanguageCluster::offering(&language_name).await;
     let client = cluster.any();
-    eventually("the language is offered", async || {
-        let response = client.get(&format!("/v1/languages/{language_name}")).await;
-        (response.status == 200)
-            .then_some(())
-            .ok_or(response.text())
-    })
-    .await;
     let problem_name = format!("oracle-{}", fastrand::u64(..));
     let path = format!("/v1/problems/{problem_name}");
     let solution = assignment.handin(vec![assignment.source("first", "f", "", "")]);
