@@ -88,7 +88,7 @@ words! {
 }
 
 words! {
-    /// What a job waits for: a suitable `node`, an `image` that is on its way, memory for its session,
+    /// Reason for waiting: a suitable `node`, an `image` that is on its way, memory for its session,
     /// or the file storage. Later versions can add kinds.
     WaitingKind { Node, Image, SessionMemory, FileStorage }
 }

@@ -62,7 +62,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn second_run_is_alone_but_does_not_wait_for_ever() {
-        let (run_lock, cancel) = (RunLock::default(), CancellationToken::new());
+        let run_lock = RunLock::default();
+        let cancel = CancellationToken::new();
         let other = run_lock.acquire(Access::Shared, &cancel).await.unwrap();
         assert!(run_lock.acquire(Access::Exclusive, &cancel).await.is_none());
         drop(other);

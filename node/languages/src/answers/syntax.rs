@@ -12,6 +12,7 @@ const MAX_LINE: usize = 300;
 
 const TABLE: &str = include_str!("syntax.json");
 
+/// The parsed table. It is embedded, and the tests of this module load all of it.
 static LANGUAGES: LazyLock<BTreeMap<String, Syntax>> =
     LazyLock::new(|| serde_json::from_str(TABLE).expect("syntax.json is valid"));
 

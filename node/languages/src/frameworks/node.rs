@@ -8,7 +8,7 @@ use super::{Framework, Sources, script};
 use crate::harness::{Harness, harness};
 use crate::{Family, Plan};
 
-/// What the harnesses of Mocha and Jest need to read the tests' configuration.
+/// Reader of the tests' configuration, for the harnesses of Mocha and Jest.
 pub(super) const SETTINGS: Harness = harness!("unit_settings.cjs");
 
 /// Mocha and Jest declare their tests in the same way.

@@ -9,7 +9,7 @@ const TOLERANCE: f64 = 1e-3;
 /// Maximum nesting of objects, beyond which the parser refuses them too.
 const MAX_DEPTH: usize = 128;
 
-/// What a text begins with.
+/// Content at the beginning of a text.
 pub(super) enum Start {
     /// A report, and its length in bytes.
     Report(Value, usize),
