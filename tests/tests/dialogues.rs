@@ -72,6 +72,19 @@ async fn every_pair_ends_with_its_verdict() {
 }
 
 #[test]
+async fn failure_after_the_interactor_has_ended_the_dialogue_is_not_reported() {
+    let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
+    let job = json!({
+        "language": "bash", "source": "read line; echo no answer >&2; exit 1", "tests": [{}],
+        "interactor": { "language": "bash", "source": "exec >&-; read line; exit 43" },
+    });
+    let done = cluster.any().run(&job).await;
+    assert_eq!(done["verdict"], WA, "{done}");
+    assert_eq!(done["message"], "test 1 of 1", "{done}");
+    assert!(done["exit_code"].is_null(), "{done}");
+}
+
+#[test]
 async fn crash_counts_although_the_interactor_notices_it_first() {
     // The kernel frees the files of a process after its exit, some of them after its stdout.
     let source = "import os\n\

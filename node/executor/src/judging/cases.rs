@@ -323,10 +323,6 @@ impl<'a> Cases<'a> {
             output,
         } = result;
         if let Some(checked) = &checked {
-            if outcome.verdict == Verdict::Cancelled {
-                // The interactor had decided, so the program was stopped.
-                outcome.signal = None;
-            }
             outcome.verdict = checked.verdict;
             outcome.recorded_cause = checked.cause;
             outcome.message.clone_from(&checked.message);

@@ -58,13 +58,18 @@ impl Dialogue {
     /// Returns the interactor's result if it decides, and `None` if the outcome of the program does.
     ///
     /// As in Kattis and `DOMjudge`, an interactor that rejects the program before its end decides,
-    /// whatever happens to the program after that.
-    pub(crate) fn verdict(self, outcome: &Outcome) -> Result<Option<CheckResult>, EarlyEnd> {
+    /// whatever happens to the program after that. How the program has failed is then removed from
+    /// `outcome`: it is chance whether it is stopped first, or fails at the end of its input.
+    pub(crate) fn verdict(self, outcome: &mut Outcome) -> Result<Option<CheckResult>, EarlyEnd> {
         let judged = self.judged?;
         let is_undecided = |verdict| matches!(verdict, Verdict::Accepted | Verdict::Cancelled);
         let rejects = !is_undecided(judged.verdict);
         let is_first = self.interactor_first || outcome.verdict == Verdict::Cancelled;
         let decides = (rejects && is_first) || outcome.verdict == Verdict::Accepted;
+        if decides && outcome.verdict != Verdict::Accepted {
+            outcome.exit_code = None;
+            outcome.signal = None;
+        }
         Ok(decides.then_some(judged))
     }
 }

@@ -117,7 +117,7 @@ impl<'a> CaseRunner<'a> {
             // A later pass cannot be repeated: the interactor has changed the files that it keeps.
             None
         };
-        let result = self.read_result(run, transcript, link).await?;
+        let mut result = self.read_result(run, transcript, link).await?;
         if let Some(reason) = repetition {
             self.cases.note_repetition(run.index, reason);
             return Ok(Vec::new());
@@ -129,7 +129,7 @@ impl<'a> CaseRunner<'a> {
             .has_used_cpu_margin(&result.outcome, &run.limits)
         {
             true => None,
-            false => dialogue.verdict(&result.outcome)?,
+            false => dialogue.verdict(&mut result.outcome)?,
         };
         Ok(vec![CheckedRun { result, check }])
     }
