@@ -2,14 +2,11 @@
 //! every core is busy.
 
 mod cluster;
-mod judge;
 mod rows;
 mod table;
-mod timing;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use clap::Args;
@@ -18,16 +15,13 @@ use quorun_cli::out;
 use tokio_util::sync::CancellationToken;
 
 use self::cluster::ClusterJudge;
-use self::judge::ReferenceJudge;
 use self::rows::{ROWS, Row};
 use self::table::{MeasuredRow, Table};
-use self::timing::{measure, settle};
 use super::baseline::image_of;
+use super::batch::judge::ReferenceJudge;
+use super::batch::timing::{measure, settle};
 use super::client::Nodes;
 use super::{TargetArgs, check_writable};
-
-/// Timeout of one job in the cluster, and of one batch in a reference.
-const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Compare the throughput of a cluster with a plain judge and isolate, with all cores busy.
 ///
@@ -69,9 +63,13 @@ pub async fn busy(args: &BusyArgs, stop: &CancellationToken) -> anyhow::Result<(
         .context("count the cores")?
         .get();
     let image = image_of(&nodes).await?;
+    let mut references = vec![ReferenceJudge::start(&image, None, cores)?];
+    if let Some(isolate) = &args.isolate {
+        references.push(ReferenceJudge::start(&image, Some(isolate), cores)?);
+    }
     let mut comparison = Comparison {
         cluster: ClusterJudge::new(nodes),
-        references: ReferenceJudge::start_all(&image, args.isolate.as_deref(), cores)?,
+        references,
         cores,
         stop,
     };
@@ -105,7 +103,7 @@ impl Comparison<'_> {
         for problem in problems {
             let cases = problem.generate();
             for reference in &mut self.references {
-                reference.store(problem, &cases).await?;
+                reference.store(problem.name(), &cases).await?;
             }
             self.cluster.store(problem, cases).await?;
         }
@@ -124,8 +122,9 @@ impl Comparison<'_> {
     }
 
     async fn measure_row(&mut self, row: &Row, rounds: u16) -> anyhow::Result<MeasuredRow> {
+        let (problem, cases) = (row.problem.name(), row.problem.case_lines().len());
         for reference in &mut self.references {
-            reference.warm_up(row).await?;
+            reference.warm_up(problem, &row.solution).await?;
         }
         self.cluster.warm_up(row).await?;
         settle().await?;
@@ -140,7 +139,7 @@ impl Comparison<'_> {
             ensure!(!self.stop.is_cancelled(), "interrupted");
             let mut round = vec![measure(self.cluster.judge(row, count, self.cores)).await?];
             for reference in &mut self.references {
-                round.push(measure(reference.judge(row, count)).await?);
+                round.push(measure(reference.judge(problem, &row.solution, count, cases)).await?);
             }
             measured.rounds.push(round);
         }

@@ -9,6 +9,7 @@
 
 mod accept;
 mod baseline;
+mod batch;
 mod busy;
 mod client;
 mod cluster;
@@ -23,6 +24,7 @@ mod job;
 mod languages;
 mod load_generator;
 mod noop;
+mod practice;
 mod progress;
 mod record;
 mod reference;
@@ -86,6 +88,7 @@ enum Mode {
     Baseline(Box<baseline::BaselineArgs>),
     Languages(languages::LanguagesArgs),
     Busy(busy::BusyArgs),
+    Practice(practice::PracticeArgs),
 }
 
 /// Nodes under load.
@@ -287,6 +290,12 @@ pub fn bench(args: BenchArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode
             Some(Mode::Busy(args)) => {
                 interrupt
                     .or(Box::pin(busy::busy(&args, &interrupt.stop)))
+                    .await??;
+                return Ok(ExitCode::SUCCESS);
+            }
+            Some(Mode::Practice(args)) => {
+                interrupt
+                    .or(Box::pin(practice::practice(&args, &interrupt.stop)))
                     .await??;
                 return Ok(ExitCode::SUCCESS);
             }

@@ -1,5 +1,5 @@
-//! Containers in which `quorun bench languages` and `quorun bench busy` run their references: the
-//! plain toolchains of the cluster's image, and the same commands in isolate.
+//! Containers in which benchmarks run their references: the plain toolchains of the cluster's image,
+//! and the same commands in isolate.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -42,7 +42,8 @@ impl Container {
         Ok(containers)
     }
 
-    fn start(image: &str, isolate: Option<&Path>, command: &[&str]) -> anyhow::Result<Self> {
+    /// Starts `command` in one container.
+    pub fn start(image: &str, isolate: Option<&Path>, command: &[&str]) -> anyhow::Result<Self> {
         let mut docker = Command::new("docker");
         docker.args(["run", "--rm", "-i", "--network=none"]);
         docker.args(["--tmpfs=/tmp:exec", "--env=HOME=/tmp"]);

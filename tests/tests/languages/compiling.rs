@@ -189,6 +189,22 @@ async fn busy_benchmark_reports_and_cleans_up() {
     assert_eq!(list["files"].as_array().map(Vec::len), Some(1), "{list}");
 }
 
+#[test]
+async fn practice_benchmark_compares_four_ways() {
+    let cluster = SharedCluster::with_containers().await;
+    let mut command = tokio::process::Command::from(quorun_tests::program::command());
+    command.args(["bench", "practice", "--rounds=1", "--only=go"]);
+    command.args(["--url", cluster.any().url()]);
+    let output = command.output().await.expect("quorun bench");
+    assert!(output.status.success(), "{output:?}");
+
+    let table = String::from_utf8_lossy(&output.stdout);
+    let row = table.lines().find(|line| line.starts_with("| go |"));
+    let cells = row.expect("a row").split('|');
+    let figures = cells.filter(|cell| cell.trim().parse().is_ok_and(f64::is_finite));
+    assert_eq!(figures.count(), 10, "{table}");
+}
+
 /// On a busy node, seconds can pass between the arrival of the sources and their compilation.
 #[test]
 async fn go_builds_a_module_with_old_sources() {

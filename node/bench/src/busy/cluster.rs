@@ -3,31 +3,20 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
-use anyhow::{Context, anyhow, bail, ensure};
+use anyhow::{Context, ensure};
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use http::{Method, StatusCode};
 use quorun_api::cluster::Cluster;
 use quorun_api::file::StoredFile;
-use quorun_api::words::Verdict;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::TIMEOUT;
-use super::rows::{Case, Problem, Row};
+use super::rows::{Problem, Row};
+use crate::batch::{self, Case};
 use crate::client::{Nodes, SLACK};
 
 /// Maximum number of batches that try to reach every node.
 const WARM_UP_BATCHES: usize = 4;
-
-/// The fields of a job that are checked. Parsing all would add to the cluster's time.
-#[derive(Deserialize)]
-struct Outcome {
-    id: String,
-    node: Option<u64>,
-    verdict: Option<Verdict>,
-    tests_passed: Option<usize>,
-}
 
 /// Client that judges submissions in the cluster.
 pub(super) struct ClusterJudge {
@@ -146,32 +135,8 @@ impl ClusterJudge {
             "language": row.solution.name,
             "source": row.solution.unseen(),
         });
-        let body = body.to_string().into();
-        let node = self.submitted.replace(self.submitted.get() + 1);
-        let path = "/v1/jobs?wait=120";
-        let response = self
-            .nodes
-            .send(node, Method::POST, path, None, body, TIMEOUT);
-        let response = response
-            .await
-            .map_err(|error| anyhow!("{}", error.text()))?;
-        if !response.status.is_success() {
-            let (kind, detail) = response.problem();
-            bail!("{kind}: {detail}");
-        }
-
-        let job: Outcome = serde_json::from_slice(&response.body).context("parse the job")?;
-        let Some(verdict) = job.verdict else {
-            bail!("job {} did not finish in time", job.id);
-        };
-        let passed = job.tests_passed.unwrap_or(0);
-        let cases = row.problem.case_lines().len();
-        ensure!(
-            verdict == Verdict::Accepted && passed == cases,
-            "job {} got {verdict} and passed {passed} of {cases} cases",
-            job.id
-        );
-        job.node.context("the job names no node")
+        let turn = self.submitted.replace(self.submitted.get() + 1);
+        batch::submit(&self.nodes, turn, &body, row.problem.case_lines().len()).await
     }
 }
 

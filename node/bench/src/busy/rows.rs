@@ -1,7 +1,6 @@
 //! Solutions and problems of the table. Every solution prints the running sums of its input.
 
-use serde::Serialize;
-
+use crate::batch::Case;
 use crate::solution::{Solution, solution};
 
 const C: Solution = solution!("solutions/sums" "c" "main.c" "//" "gcc -O2 -o main main.c" "./main");
@@ -77,28 +76,20 @@ impl Problem {
     /// stored file, and a run must remove only its own.
     pub(super) fn generate(self) -> Vec<Case> {
         let numbers = || std::iter::repeat_with(|| fastrand::u64(..1_000_000_000));
-        let case = |lines| Case::new(numbers().take(lines));
+        let case = |lines| running_sums(numbers().take(lines));
         self.case_lines().into_iter().map(case).collect()
     }
 }
 
-#[derive(Default, Serialize)]
-pub(super) struct Case {
-    pub(super) input: String,
-    pub(super) expected: String,
-}
-
-impl Case {
-    fn new(numbers: impl IntoIterator<Item = u64>) -> Self {
-        let mut case = Self::default();
-        let mut sum = 0;
-        for number in numbers {
-            sum += number;
-            case.input += &format!("{number}\n");
-            case.expected += &format!("{sum}\n");
-        }
-        case
+fn running_sums(numbers: impl IntoIterator<Item = u64>) -> Case {
+    let mut case = Case::default();
+    let mut sum = 0;
+    for number in numbers {
+        sum += number;
+        case.input += &format!("{number}\n");
+        case.expected += &format!("{sum}\n");
     }
+    case
 }
 
 #[cfg(test)]
@@ -107,7 +98,7 @@ mod tests {
 
     #[test]
     fn case_expects_running_sums() {
-        let case = Case::new([3, 4, 10]);
+        let case = running_sums([3, 4, 10]);
         assert_eq!(case.input, "3\n4\n10\n");
         assert_eq!(case.expected, "3\n7\n17\n");
     }

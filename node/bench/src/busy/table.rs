@@ -6,7 +6,7 @@ use std::slice;
 
 use serde_json::{Value, json};
 
-use super::timing::Cost;
+use crate::batch::timing::Cost;
 use crate::report::json::round;
 use crate::report::rounds::geometric_mean;
 

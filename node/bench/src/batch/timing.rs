@@ -20,19 +20,17 @@ const MAX_WINDOWS: usize = 15;
 
 /// Cost of one batch of submissions.
 #[derive(Clone, Copy, Serialize)]
-pub(super) struct Cost {
+pub struct Cost {
     /// Seconds until the last result.
-    pub(super) wall_s: f64,
+    pub wall_s: f64,
     /// CPU seconds of the whole machine until it was idle again.
-    pub(super) cpu_s: f64,
+    pub cpu_s: f64,
     /// False if the machine did not become idle.
-    pub(super) settled: bool,
+    pub settled: bool,
 }
 
 /// Runs a batch, and waits until the machine is idle.
-pub(super) async fn measure<T>(
-    batch: impl Future<Output = anyhow::Result<T>>,
-) -> anyhow::Result<Cost> {
+pub async fn measure<T>(batch: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<Cost> {
     let cpu_before = cpu_seconds()?;
     let began = Instant::now();
     batch.await?;
@@ -46,7 +44,7 @@ pub(super) async fn measure<T>(
 }
 
 /// Waits until the machine is idle. Returns false if it stays busy.
-pub(super) async fn settle() -> anyhow::Result<bool> {
+pub async fn settle() -> anyhow::Result<bool> {
     for _ in 0..MAX_WINDOWS {
         let before = cpu_seconds()?;
         tokio::time::sleep(IDLE_WINDOW).await;

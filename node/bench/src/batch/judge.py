@@ -1,4 +1,4 @@
-"""Reference judge of `quorun bench busy`: compiles, runs each case between two files, and compares the bytes.
+"""Reference judge of `quorun bench`: compiles, runs each case between two files, and compares the bytes.
 
 Usage: judge.py WORKERS
 
