@@ -12,12 +12,14 @@ import type {
   ProblemOptions,
   ProblemQuery,
   ResultFilter,
+  ResultPage,
   RotationOptions,
   SessionFilter,
   SessionOptions,
   Signature,
   StarterOptions,
   Submission,
+  SubmissionFilter,
   TemporaryTokenOptions,
   TokenFilter,
   TokenOptions,
@@ -38,6 +40,7 @@ import type {
   SessionInfo,
   Starters,
   StoredFile,
+  SubmissionRecord,
   TemporaryToken,
   Token,
   Usage,
@@ -218,8 +221,23 @@ export class Client {
   }
 
   /** Returns the best submission of each owner and end user to each problem. */
-  async results(filter: ResultFilter = {}): Promise<Results> {
+  async results(filter: ResultFilter & ResultPage = {}): Promise<Results> {
     return this.request("GET", `/v1/results?${queryOf(filter)}`);
+  }
+
+  /** Yields the records of submissions, newest first. They outlive their jobs. */
+  submissions({ limit, ...filter }: SubmissionFilter = {}): AsyncGenerator<SubmissionRecord> {
+    return list(this.transport, "submissions", filter, limit);
+  }
+
+  /** Returns a submission with its program and its first failed case. */
+  async submission(id: string): Promise<SubmissionRecord> {
+    return this.request("GET", `/v1/submissions/${segment(id)}`);
+  }
+
+  /** Removes a submission with its program, its score and its jobs. */
+  async deleteSubmission(id: string): Promise<void> {
+    await this.request("DELETE", `/v1/submissions/${segment(id)}`);
   }
 
   async deleteProblem(name: string): Promise<void> {

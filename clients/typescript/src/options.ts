@@ -164,6 +164,8 @@ export interface ProblemOptions extends Judging {
   compile_args?: string[];
   solution?: Record<string, unknown>;
   keep_solution?: boolean;
+  /** With `false`, the records of submissions hold no program. */
+  keep_programs?: boolean;
   fill_expected?: boolean;
   source_kb?: number;
   languages?: string[];
@@ -274,6 +276,14 @@ export interface JobFilter extends ResultFilter {
   include?: ("source" | "tests" | "output" | "submission")[];
   /** Number of jobs after which the list ends. */
   limit?: number;
+}
+
+export type SubmissionFilter = Omit<JobFilter, "state" | "node" | "priority" | "include">;
+
+/** Selects a page of the results. Without both, one response has all rows. */
+export interface ResultPage {
+  limit?: number;
+  cursor?: string;
 }
 
 export interface SessionFilter {

@@ -389,7 +389,39 @@ export interface BestSubmission {
 }
 
 /** The best submission of each owner and end user to each problem. */
+/** The lasting record of a submission to a problem, with the result that counts. */
+export interface SubmissionRecord extends Judgement {
+  /** The job that has given the result. It differs from `id` after a rejudging, and can be gone. */
+  job: string;
+  /** `NAME`, or `OWNER/NAME` for another owner's problem. */
+  problem: string;
+  owner?: string;
+  end_user?: string;
+  language: string | null;
+  labels: string[];
+  submitted_at: string;
+  cpu_ms: number | null;
+  memory_kb: number | null;
+  /** True if what judges the problem has changed since this result. */
+  outdated: boolean;
+  program: "kept" | "not_kept" | "over_quota";
+  /** This field and the following ones are not in lists. */
+  source?: string;
+  source_base64?: string;
+  source_files?: SourceFile[];
+  entrypoint?: string;
+  message?: string;
+  cause?: Job["cause"];
+  compile?: Compilation;
+  groups?: GroupResult[];
+  /** The first case that has failed, and its position from 0. */
+  failed_test?: CaseResult;
+  failed_test_index?: number;
+}
+
 export interface Results {
+  /** Only in a page; null on the last one. */
+  next_cursor?: string | null;
   problems: string[];
   owners: { owner: string; end_user?: string; problems: Record<string, BestSubmission> }[];
 }

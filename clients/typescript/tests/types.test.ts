@@ -63,6 +63,7 @@ export type Queries = [
   Only<OfQueries<own.FileFilter, api.list_files>>,
   Only<OfQueries<own.TokenFilter, api.list_tokens>>,
   Only<OfQueries<own.ResultFilter, api.get_results>>,
+  Only<OfQueries<own.SubmissionFilter, api.list_submissions>>,
   Only<OfQueries<own.UsageFilter, api.get_usage>>,
   Only<OfQueries<own.ProblemQuery, api.get_problem>>,
 ];
@@ -86,6 +87,7 @@ export type Responses = [
   Only<Differences<api.StoredFile, own.StoredFile>>,
   Only<Differences<api.Results, own.Results>>,
   Only<Differences<api.BestSubmission, own.BestSubmission>>,
+  Only<Differences<api.SubmissionRecord, own.SubmissionRecord>>,
   Only<Differences<api.TemporaryToken, own.TemporaryToken>>,
   Only<Differences<api.RemovedEndUser, own.RemovedEndUser>>,
   Only<Differences<api.Usage, own.Usage>>,
