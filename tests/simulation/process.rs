@@ -281,6 +281,10 @@ fn start_services(
         settings: ClusterSettings::new(Effective {
             retention: Duration::MAX,
             retention_bytes: u64::MAX,
+            grades: quorun_ledger::grades::Quota {
+                grades: u64::MAX,
+                bytes: u64::MAX,
+            },
             replace_voter: Duration::MAX,
         }),
         files,

@@ -57,6 +57,7 @@ mod sick;
 mod stalls;
 mod starting;
 mod storage;
+mod submissions;
 mod tokens;
 
 use std::process::ExitCode;

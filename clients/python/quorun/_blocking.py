@@ -14,8 +14,8 @@ from ._batch import CONCURRENCY, Batch
 from ._builds import follow_build
 from ._client import RETRY_S, TIMEOUT_S, AsyncClient, AsyncSession
 from ._loop import block, start
-from .options import EnvironmentOptions, JobFilter, SessionOptions, Submission
-from .results import AttachmentEvent, Build, Event, Job, ListedJob, LogEntry
+from .options import EnvironmentOptions, JobFilter, SessionOptions, Submission, SubmissionFilter
+from .results import AttachmentEvent, Build, Event, Job, ListedJob, LogEntry, SubmissionRecord
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -75,6 +75,8 @@ class Client:
     files = _blocking(AsyncClient.files)
     problems = _blocking(AsyncClient.problems)
     results = _blocking(AsyncClient.results)
+    submission = _blocking(AsyncClient.submission)
+    delete_submission = _blocking(AsyncClient.delete_submission)
     sessions = _blocking(AsyncClient.sessions)
     create_token = _blocking(AsyncClient.create_token)
     tokens = _blocking(AsyncClient.tokens)
@@ -96,6 +98,10 @@ class Client:
     def jobs(self, **filters: Unpack[JobFilter]) -> Iterator[ListedJob]:
         """Yields jobs, newest first, and fetches further pages as they are needed."""
         return _iterate(self._async.jobs(**filters))
+
+    def submissions(self, **filters: Unpack[SubmissionFilter]) -> Iterator[SubmissionRecord]:
+        """Yields the records of submissions, newest first. They outlive their jobs."""
+        return _iterate(self._async.submissions(**filters))
 
     def as_completed(
         self, submissions: Iterable[Submission], *, concurrency: int = CONCURRENCY, progress: bool = False

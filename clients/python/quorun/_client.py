@@ -32,6 +32,7 @@ from .options import (
     SessionUpdate,
     Signature,
     Submission,
+    SubmissionFilter,
     TemporaryTokenOptions,
     TokenFilter,
     TokenOptions,
@@ -57,6 +58,7 @@ from .results import (
     SessionProcess,
     Starters,
     StoredFile,
+    SubmissionRecord,
     TemporaryToken,
     Token,
     Usage,
@@ -189,9 +191,22 @@ class AsyncClient:
     async def problems(self) -> list[Problem]:
         return await list_all(self._transport, "problems", Problem, {})
 
-    async def results(self, **filters: Unpack[ResultFilter]) -> Results:
-        """Returns the best submission of each owner and end user to each problem."""
-        return Results.model_validate(await self.request("GET", f"/v1/results?{query_of(filters)}"))
+    async def results(self, *, limit: int | None = None, cursor: str | None = None, **filters: Unpack[ResultFilter]) -> Results:
+        """Returns the best submission of each owner and end user to each problem: all rows, or a page of `limit`."""
+        query = query_of({**filters, "limit": limit, "cursor": cursor})
+        return Results.model_validate(await self.request("GET", f"/v1/results?{query}"))
+
+    def submissions(self, **filters: Unpack[SubmissionFilter]) -> AsyncGenerator[SubmissionRecord, None]:
+        """Yields the records of submissions, newest first. They outlive their jobs."""
+        return items_of(self._transport, "submissions", SubmissionRecord, filters, filters.get("limit"))
+
+    async def submission(self, submission_id: str) -> SubmissionRecord:
+        """Returns a submission with its program and its first failed case."""
+        return SubmissionRecord.model_validate(await self.request("GET", f"/v1/submissions/{segment(submission_id)}"))
+
+    async def delete_submission(self, submission_id: str) -> None:
+        """Removes a submission with its program, its score and its jobs."""
+        await self.request("DELETE", f"/v1/submissions/{segment(submission_id)}")
 
     async def delete_problem(self, name: str) -> None:
         await self.request("DELETE", f"/v1/problems/{segment(name)}")

@@ -181,6 +181,7 @@ class ProblemOptions(_Judging, total=False):
     compile_args: Sequence[str]
     solution: Mapping[str, Any]
     keep_solution: bool
+    keep_programs: bool
     fill_expected: bool
     source_kb: int
     languages: Sequence[str]
@@ -272,18 +273,21 @@ class ResultFilter(TypedDict, total=False):
     submitted_before: str
 
 
-class JobFilter(ResultFilter, total=False):
-    state: str | Sequence[str]
+class SubmissionFilter(ResultFilter, total=False):
     verdict: str | Sequence[str]
     language: str | Sequence[str]
     owner: str | Sequence[str]
     label: str | Sequence[str]
+    order: Literal["newest", "oldest"]
+    limit: int
+    """Number of items after which the list ends."""
+
+
+class JobFilter(SubmissionFilter, total=False):
+    state: str | Sequence[str]
     node: int | Sequence[int]
     priority: Priority | Sequence[Priority]
-    order: Literal["newest", "oldest"]
     include: Sequence[Literal["source", "tests", "output", "submission"]]
-    limit: int
-    """Number of jobs after which the list ends."""
 
 
 class SessionFilter(TypedDict, total=False):

@@ -437,6 +437,42 @@ class Results(_Answer):
 
     problems: list[str]
     owners: list[OwnerResults]
+    next_cursor: str | None = None
+
+
+class SubmissionRecord(_Answer):
+    """The lasting record of a submission to a problem, with the result that counts."""
+
+    id: str
+    job: str
+    """The job that has given the result. It differs from `id` after a rejudging, and can be gone."""
+    problem: str
+    owner: str | None = None
+    end_user: str | None = None
+    language: str | None
+    labels: list[str]
+    submitted_at: str
+    verdict: str | None
+    score: float | None
+    points: float | None = None
+    max_points: float | None = None
+    tests_passed: int | None
+    tests_total: int | None
+    cpu_ms: int | None
+    memory_kb: int | None
+    outdated: bool
+    program: str
+    """`kept`, `not_kept` or `over_quota`. The following fields are not in lists."""
+    source: str | None = None
+    source_base64: str | None = None
+    source_files: list[dict[str, Any]] | None = None
+    entrypoint: str | None = None
+    message: str | None = None
+    cause: Cause | None = None
+    compile: Compilation | None = None
+    groups: list[GroupResult] = []
+    failed_test: CaseResult | None = None
+    failed_test_index: int | None = None
 
 
 class Token(_Answer):

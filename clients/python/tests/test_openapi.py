@@ -33,6 +33,7 @@ QUERIES: dict[type, str] = {
     options.FileFilter: "list_files",
     options.TokenFilter: "list_tokens",
     options.ResultFilter: "get_results",
+    options.SubmissionFilter: "list_submissions",
     options.UsageFilter: "get_usage",
 }
 RESPONSES: dict[type, str] = {
@@ -46,6 +47,7 @@ RESPONSES: dict[type, str] = {
     results.Problem: "StoredProblem",
     results.Starters: "Starters",
     results.Results: "Results",
+    results.SubmissionRecord: "SubmissionRecord",
     results.Environment: "Environment",
     results.Language: "Language",
     results.StoredFile: "StoredFile",
@@ -70,6 +72,7 @@ CALLS = {
     "/v1/files": "upload download files delete_file",
     "/v1/problems": "put_problem problem problems delete_problem",
     "/v1/results": "results",
+    "/v1/submissions": "submissions submission delete_submission",
     "/v1/starters": "starters",
     "/v1/environments": "build_environment environment environments delete_environment",
     "/v1/environments/builds": "environment_build",

@@ -58,6 +58,18 @@ def test_end_user_has_results_and_usage(admin: Client) -> None:
     assert list(site.jobs()) == []
 
 
+def test_submissions_are_listed_read_and_deleted(client: Client) -> None:
+    client.put_problem("recorded", tests=[{"expected": "1"}])
+    ada, bob = (client.run("bash", "echo 2", problem="recorded", end_user=name) for name in ["first", "second"])
+    record = client.submission(ada.id)
+    assert record.failed_test and (record.source, record.failed_test.stdout) == ("echo 2", "2\n")
+    page = client.results(problem="recorded", limit=1)
+    assert [row.end_user for row in client.results(problem="recorded", cursor=page.next_cursor).owners] == ["second"]
+    client.delete_submission(ada.id)
+    assert [record.id for record in client.submissions(problem="recorded")] == [bob.id]
+    client.delete_problem("recorded")
+
+
 def test_lists_continue_over_pages(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("quorun._lists.PAGE_SIZE", 2)
     for n in range(4):

@@ -65,6 +65,9 @@ test("an end user has results and usage", async () => {
   assert.equal(Object.values(row.problems)[0].best.id, job.id);
   const [usage] = await site.usage({ end_user, group_by: ["owner", "end_user"] });
   assert.deepEqual([usage.end_user, usage.day, usage.jobs], [end_user, null, 1]);
+  await site.deleteSubmission((await page.run("bash", "echo 2", { problem: "one" })).id);
+  const [record] = await all(page.submissions({ problem: "one" }));
+  assert.equal((await page.submission(record.id)).source, "echo 1");
   assert.equal((await site.deleteEndUser(end_user)).jobs, 1);
 });
 

@@ -26,6 +26,7 @@ mod object;
 pub mod problem;
 pub mod problems;
 mod program;
+pub mod record;
 pub mod rejudging;
 pub mod session;
 pub mod signature;

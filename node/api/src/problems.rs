@@ -1,6 +1,6 @@
 //! Problems that submissions are judged by. (Errors are described by [`problem`](super::problem).)
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -17,6 +17,7 @@ use super::submission::{
 };
 use super::words::Verdict;
 use super::yardstick::Yardstick;
+use super::{Nullable, present};
 
 /// Maximum number of languages that a problem names.
 pub const MAX_LANGUAGES: usize = 256;
@@ -169,6 +170,10 @@ pub struct ProblemRequest {
     /// see it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_solution: bool,
+    /// Keep the programs of submissions after their jobs have expired, for history and rejudging. The
+    /// default is true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_programs: Option<bool>,
     /// Compute missing expected values of `tests` by running the `solution`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fill_expected: bool,
@@ -270,8 +275,16 @@ pub struct ProblemList {
 /// The best submission of each owner to each problem.
 #[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
 pub struct Results {
+    /// Cursor of the next page; null on the last one. Absent without `limit` and `cursor`.
+    #[serde(
+        default,
+        deserialize_with = "present",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schema(value_type = Option<String>)]
+    pub next_cursor: Option<Nullable<String>>,
     pub owners: Vec<OwnerResults>,
-    /// Names of the problems that have submissions.
+    /// Names of the problems that occur in `owners`.
     pub problems: Vec<String>,
 }
 
@@ -290,7 +303,7 @@ pub struct OwnerResults {
 #[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
 pub struct BestSubmission {
     pub best: Judgement,
-    /// True if it was judged by an older version of the problem.
+    /// True if what judges the problem has changed since its result.
     #[serde(default)]
     pub outdated: bool,
     pub submissions: u32,
@@ -312,53 +325,83 @@ impl BestSubmission {
 }
 
 impl Results {
-    /// Returns a head, and a row for each owner: the scores, their total, the problems whose scores are
-    /// outdated if anybody has such, and on request the times. A cell without a submission is empty.
+    /// Returns a head, and a row for each owner. See [`ResultColumns`].
     #[must_use]
     pub fn rows(&self, with_times: bool) -> Vec<Vec<String>> {
-        let cell = |score: Option<f64>| match score {
+        let mut columns = ResultColumns::default();
+        columns.problems.extend(self.problems.iter().cloned());
+        columns.add(&self.owners);
+        let mut rows = vec![columns.head(with_times)];
+        rows.extend(self.owners.iter().map(|row| columns.cells(row, with_times)));
+        rows
+    }
+}
+
+/// Columns of a table of results: the scores, their total, the problems whose scores are outdated if
+/// anybody has such, and on request the times.
+#[derive(Clone, Debug, Default)]
+pub struct ResultColumns {
+    pub problems: BTreeSet<String>,
+    has_end_users: bool,
+    has_outdated: bool,
+}
+
+impl ResultColumns {
+    /// Adds the columns that these rows need.
+    pub fn add(&mut self, rows: &[OwnerResults]) {
+        for row in rows {
+            self.problems.extend(row.problems.keys().cloned());
+            self.has_end_users |= row.end_user.is_some();
+            self.has_outdated |= row.problems.values().any(|own| own.outdated);
+        }
+    }
+
+    #[must_use]
+    pub fn head(&self, with_times: bool) -> Vec<String> {
+        let mut head = vec!["owner".to_owned()];
+        if self.has_end_users {
+            head.push("end_user".to_owned());
+        }
+        head.extend(self.problems.iter().cloned());
+        head.push("total".to_owned());
+        if self.has_outdated {
+            head.push("by an older version".to_owned());
+        }
+        if with_times {
+            head.extend(
+                self.problems
+                    .iter()
+                    .map(|name| format!("{name} submitted at")),
+            );
+        }
+        head
+    }
+
+    /// Returns the cells of a row. One without a submission is empty.
+    #[must_use]
+    pub fn cells(&self, row: &OwnerResults, with_times: bool) -> Vec<String> {
+        let score = |score: Option<f64>| match score {
             // Sums have rounding errors, and an empty one is -0.
             Some(score) => ((score * 1e6).round().abs() / 1e6).to_string(),
             None => "not judged".to_owned(),
         };
-        let outdated = |row: &OwnerResults| {
-            let cells = row.problems.iter().filter(|(_, own)| own.outdated);
-            Vec::from_iter(cells.map(|(name, _)| name.as_str())).join(" ")
-        };
-        let has_outdated = self.owners.iter().any(|row| !outdated(row).is_empty());
-        let timed = if with_times { &self.problems[..] } else { &[] };
-        let mut head = vec!["owner".to_owned()];
-        let has_end_users = self.owners.iter().any(|row| row.end_user.is_some());
-        if has_end_users {
-            head.push("end_user".to_owned());
+        let best = || self.problems.iter().map(|name| row.problems.get(name));
+
+        let mut cells = vec![row.owner.clone()];
+        if self.has_end_users {
+            cells.push(row.end_user.clone().unwrap_or_default());
         }
-        head.extend_from_slice(&self.problems);
-        head.push("total".to_owned());
-        head.extend(has_outdated.then(|| "by an older version".to_owned()));
-        head.extend(timed.iter().map(|name| format!("{name} submitted at")));
-        let mut rows = vec![head];
-        for row in &self.owners {
-            let of = |name: &String, text: &dyn Fn(&BestSubmission) -> String| {
-                row.problems.get(name).map(text).unwrap_or_default()
-            };
-            let mut cells = vec![row.owner.clone()];
-            if has_end_users {
-                cells.push(row.end_user.clone().unwrap_or_default());
-            }
-            cells.extend(
-                self.problems
-                    .iter()
-                    .map(|name| of(name, &|own| cell(own.score()))),
-            );
-            cells.push(cell(row.problems.values().map(BestSubmission::score).sum()));
-            cells.extend(has_outdated.then(|| outdated(row)));
-            cells.extend(
-                timed
-                    .iter()
-                    .map(|name| of(name, &|own| own.submitted_at.clone())),
-            );
-            rows.push(cells);
+        cells.extend(best().map(|own| own.map(|own| score(own.score())).unwrap_or_default()));
+        cells.push(score(best().flatten().map(BestSubmission::score).sum()));
+        if self.has_outdated {
+            let outdated = row.problems.iter().filter(|(_, own)| own.outdated);
+            cells.push(Vec::from_iter(outdated.map(|(name, _)| name.as_str())).join(" "));
         }
-        rows
+        if with_times {
+            cells.extend(
+                best().map(|own| own.map(|own| own.submitted_at.clone()).unwrap_or_default()),
+            );
+        }
+        cells
     }
 }

@@ -69,6 +69,10 @@ pub struct Rejudging {
     pub superseded: u32,
     /// Numbers of jobs by old and new verdict.
     pub verdicts: Vec<VerdictChange>,
+    /// Number of selected submissions that keep their results, because their programs are gone.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub without_program: u32,
 }
 
 /// Number of jobs with these verdicts.

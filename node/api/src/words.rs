@@ -176,6 +176,12 @@ words! {
 }
 
 words! {
+    /// Whether the record of a submission has its program, never had it, or has lost it to the quota.
+    #[derive(Default)]
+    ProgramState { #[default] Kept, NotKept, OverQuota }
+}
+
+words! {
     /// Output stream of a program.
     Stream { Stdout, Stderr }
 }

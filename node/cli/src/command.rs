@@ -8,7 +8,7 @@ use futures::future::LocalBoxFuture;
 use crate::session::SessionCommand;
 use crate::{
     NOT_RUN, cluster, end_users, environment, eval, files, health, jobs, mcp, problem, rejudge,
-    run, session,
+    run, session, submissions,
 };
 
 /// A command that only talks to a cluster.
@@ -38,6 +38,9 @@ pub enum ClientCommand {
     /// Manage problems: stored tests against which submissions are judged
     #[command(subcommand)]
     Problem(problem::ProblemCommand),
+    /// List, show and delete submissions to problems, which outlive their jobs
+    #[command(subcommand)]
+    Submissions(submissions::SubmissionsCommand),
     /// Judge finished jobs again, and review the new verdicts before applying them
     #[command(subcommand)]
     Rejudge(rejudge::RejudgeCommand),
@@ -83,6 +86,7 @@ impl ClientCommand {
             Self::Session(command) => session::session(command),
             Self::Env(command) => environment::environment(command),
             Self::Problem(command) => problem::problem(command),
+            Self::Submissions(command) => submissions::submissions(command),
             Self::Rejudge(command) => rejudge::rejudge(command),
             Self::Usage(args) => end_users::usage(args),
             Self::EndUser(command) => end_users::end_user(command),

@@ -32,6 +32,7 @@ mod retry;
 pub mod run;
 pub mod session;
 mod stream;
+pub mod submissions;
 mod system;
 mod table;
 pub mod token;

@@ -148,6 +148,7 @@ pub fn rejudge(command: RejudgeCommand) -> LocalBoxFuture<'static, anyhow::Resul
                 let path = format!("{}/apply", path(id));
                 client.ask::<Rejudging>(Method::POST, &path, None).await?;
                 let applied = wait(&client, id, |state| state == RejudgingState::Applied).await?;
+                warn_of_lost_programs(&applied);
                 if target.json {
                     println!("{:#}", json!(applied));
                 } else if applied.superseded > 0 {
@@ -262,7 +263,15 @@ async fn show(client: &Client, id: Uuid, all: bool, json: bool) -> anyhow::Resul
         ..
     } = rejudging;
     eprintln!("{changed} of {jobs} jobs change; {finished} are judged; {state}");
+    warn_of_lost_programs(&rejudging);
     Ok(ExitCode::SUCCESS)
+}
+
+fn warn_of_lost_programs(rejudging: &Rejudging) {
+    let count = rejudging.without_program;
+    if count > 0 {
+        eprintln!("submissions that keep their results, because their programs are gone: {count}");
+    }
 }
 
 /// Returns the points of a job that has some, otherwise its score.

@@ -1,6 +1,7 @@
 //! The caller of a request, as far as the engine knows it: whose things it makes and whose it sees.
 
 use quorun_api::submission::LimitsRequest;
+use quorun_ledger::grades::Grade;
 use quorun_ledger::{Job, Owner, Priority};
 use serde::{Deserialize, Serialize};
 
@@ -204,6 +205,15 @@ impl Principal {
             return is_of_owner && job.end_user == self.end_user;
         }
         is_of_owner || self.reaches(job.owner_of_tests())
+    }
+
+    /// Returns whether the caller may see the record of a submission.
+    #[must_use]
+    pub fn sees_grade(&self, grade: &Grade) -> bool {
+        match self.end_user() {
+            Some(name) => self.owner_name() == grade.owner && name == grade.end_user,
+            None => self.reaches(&grade.owner) || self.reaches(&grade.author),
+        }
     }
 
     /// Returns whether the caller may remove a job that it sees. A submission to a shared problem

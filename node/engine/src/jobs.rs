@@ -276,14 +276,20 @@ impl Jobs {
         sees: impl Fn(&Job) -> bool + Send + 'a,
     ) -> BoxFuture<'a, Result<(), Error>> {
         Box::pin(async move {
-            let read_job = || ledger::read_few(&self.inner.consensus, move |view| view.job(job));
-            if read_job().await?.is_some_and(|job| sees(&job)) {
+            // The submitter sees the job of a rejudging once its result counts.
+            let read_job = || {
+                ledger::read_few(&self.inner.consensus, move |view| match view.job(job)? {
+                    Some(job) => Ok([view.as_submitted(&job)?, Some(job)]),
+                    None => Ok([None, None]),
+                })
+            };
+            if read_job().await?.iter().flatten().any(&sees) {
                 return Ok(());
             }
             if !stale {
                 self.inner.linearize().await?;
             }
-            let seen = read_job().await?.is_some_and(|job| sees(&job));
+            let seen = read_job().await?.iter().flatten().any(&sees);
             seen.then_some(()).ok_or(Error::NotFound(job))
         })
     }

@@ -93,6 +93,8 @@ fn routes() -> OpenApiRouter<App> {
         .routes(routes!(environments::get_build))
         .routes(routes!(problems::list))
         .routes(routes!(problems::results::results))
+        .routes(routes!(v1::submissions::list))
+        .routes(routes!(v1::submissions::get, v1::submissions::remove))
         .routes(routes!(v1::usage::get))
         .routes(routes!(v1::end_users::remove))
         .routes(routes!(problems::starters::generate))

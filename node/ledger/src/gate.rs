@@ -18,6 +18,7 @@ use crate::checkpoint::Saved;
 use crate::command::{Command, Submission};
 use crate::content::Content;
 use crate::environment::{Build, BuildState, Environment};
+use crate::grades::Quota;
 use crate::job::network::{ConnectionOutcome, Connections};
 use crate::job::{
     Aggregation, Calls, Cause, Checker, CheckerProgram, Compile, ExpectedTest, GroupResult,
@@ -241,6 +242,7 @@ impl Command {
             Self::Rejudge { id: _, selection } => selection.rules(),
             Self::RejudgeJobs { id: _, behind: _, jobs, next: _ } => jobs.rules().max(RULES_FILES),
             Self::StoreProblem { owner: _, name: _, content } => content.rules(),
+            Self::TidyGrades { limit: _, owner: _, quota: Quota { grades: _, bytes: _ } } => RULES_ATTEMPTS,
 
             Self::Defer { job: _, attempt: _, node: _, reason: _ }
             | Self::ForgetFiles { files: _, until_ms: _ }
@@ -407,7 +409,9 @@ impl Manifest {
             .included
             .values()
             .chain([&self.starter, &self.pictures]);
-        newest(files.map(Gated::rules)).max(self.judging.needed_rules())
+        newest(files.map(Gated::rules))
+            .max(self.judging.needed_rules())
+            .max(if_used(self.discards_programs, RULES_ATTEMPTS))
     }
 }
 
@@ -418,10 +422,16 @@ impl Gated for ProblemContent {
             tests: _,
             manifest: _,
             files: _,
+            judging,
+            discards_programs,
             shared_with,
             has_signature,
         } = self;
         if_used(!shared_with.is_empty(), RULES_KEEPING)
+            .max(if_used(
+                judging.is_some() || *discards_programs,
+                RULES_ATTEMPTS,
+            ))
             .max(if_used(*has_signature, RULES_HEALTH))
             .max(RULES_FILES)
     }

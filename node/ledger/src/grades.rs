@@ -1,105 +1,293 @@
-//! Grades: what remains of the submissions to a shared problem, and of those of end users, when
-//! their jobs have expired.
+//! Grades: the lasting records of submissions to problems.
+//!
+//! A grade begins when its job is accepted, and outlives that job. History, results and rejudgings
+//! read only grades. A [`Grade`] is small, and its two large parts have records of their own: the
+//! program, and a [`Report`] of each job whose result counts or may come to count.
+//!
+//! The grades of a problem form a [series](Series). Removing the problem ends the series, which
+//! hides all of its grades at once. [`Command::TidyGrades`](crate::Command::TidyGrades) then removes
+//! them in batches, and a new problem with the same name begins another series.
+//!
+//! The same command enforces the [`Quota`] of each submitting owner, always at the cost of the end
+//! user who holds the most. It also carries out the [`Migration`].
 
+pub mod released;
+
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
+use crate::codec::is_default;
 use crate::file::FileHash;
-use crate::job::{JobId, Judgement, Score, Verdict};
+use crate::job::{
+    Compile, GroupResult, JobId, JobSpec, Judgement, Outcome, Output, Score, TestResult, Verdict,
+};
+use crate::problem::ProblemContent;
 
-/// Maximum number of grades of one owner for one problem.
-pub const MAX_GRADES: usize = 100;
-/// Maximum number of pairs of an end user and a problem that have grades, for each submitting owner.
-pub const MAX_END_USER_RECORDS: u64 = 1_000_000;
+/// Size up to which a report has each output of the compiler and of the failed case, in bytes.
+const REPORTED_OUTPUT: usize = 4096;
 
-/// The result of a submission.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// Identity of a problem from its first submission to its removal: the ID of that submission.
+pub type Series = JobId;
+
+/// The record of a submission to a problem.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grade {
-    /// Its job.
-    pub job: JobId,
-    /// Time of the submission, in Unix milliseconds.
-    pub submitted_ms: u64,
-    /// The result that counts, if the job has finished.
-    pub result: Option<Judgement>,
-    /// Manifest of the problem's version that has given the result, if it is known.
-    pub manifest: Option<FileHash>,
-}
-
-impl Grade {
-    /// Returns a key by which a better result is greater.
-    #[must_use]
-    pub fn rank(&self) -> Option<(Option<Score>, bool)> {
-        let result = self.result?;
-        Some((
-            result.judged.map(|judged| judged.score),
-            result.verdict == Verdict::Accepted,
-        ))
-    }
-}
-
-/// The expired submissions of one owner to one problem.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Grades {
+    /// ID of its first job.
+    pub id: JobId,
+    /// The owner who has submitted; empty without tokens.
+    pub owner: String,
+    /// The end user of that owner; empty if there is none.
+    pub end_user: String,
+    /// Owner of the problem.
+    pub author: String,
     /// Name of the problem, without its owner.
     pub problem: String,
-    /// The owner who has submitted.
-    pub owner: String,
-    /// The end user of that owner.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub end_user: Option<String>,
-    /// Their grades, the oldest first.
-    pub grades: Vec<Grade>,
-    /// Number of further submissions, for which there was no room.
+    /// Identity of the problem.
+    pub series: Series,
+    /// Time of the submission, in Unix milliseconds.
+    pub submitted_ms: u64,
+    /// Language of the program. The grades of version 0.3.0 lack it.
+    pub language: Option<String>,
+    /// Labels of the first job.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub labels: Vec<String>,
+    /// The job whose result counts.
+    pub job: JobId,
+    /// That result, once the job has finished.
+    pub result: Option<Judgement>,
+    /// What has given the result.
+    pub assessment: Assessment,
+    /// Whether the program and the reports are kept.
+    pub program: Keeping,
+    /// Their stored size, in bytes.
+    pub bytes: u64,
+    /// Number of further submissions to the problem, whose grades have given way to a quota.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub dropped: u32,
 }
 
-impl Grades {
-    /// Adds a grade. Room is made by the oldest one that is no better than one before it, because
-    /// that is the best one for no deadline.
-    pub(crate) fn add(&mut self, grade: Grade) {
-        let at = self
-            .grades
-            .partition_point(|other| other.submitted_ms <= grade.submitted_ms);
-        self.grades.insert(at, grade);
-        if self.grades.len() > MAX_GRADES {
-            let mut pairs = self.grades.windows(2);
-            let needless = pairs.position(|pair| pair[1].rank() <= pair[0].rank());
-            self.grades.remove(needless.map_or(0, |at| at + 1));
-            self.dropped = self.dropped.saturating_add(1);
+impl Grade {
+    /// Returns the name by which an owner refers to the problem: `NAME` or `OWNER/NAME`.
+    #[must_use]
+    pub fn problem_for(&self, owner: &str) -> String {
+        if self.author == owner || self.author.is_empty() {
+            return self.problem.clone();
+        }
+        format!("{}/{}", self.author, self.problem)
+    }
+
+    /// Returns the owners in whose lists the grade appears.
+    pub(crate) fn viewers(&self) -> Vec<&str> {
+        let mut viewers = vec![self.owner.as_str(), self.author.as_str()];
+        viewers.dedup();
+        viewers
+    }
+}
+
+/// Returns whether a verdict is about the program, and so has a score.
+///
+/// The ledger holds a number for the other verdicts too, because nodes of all versions must store
+/// the same. That number is neither shown nor compared.
+#[must_use]
+pub const fn has_score(verdict: Verdict) -> bool {
+    !matches!(verdict, Verdict::InternalError | Verdict::Cancelled)
+}
+
+/// Returns a key by which a better result is greater. Any score is better than none.
+#[must_use]
+pub fn rank(result: Option<Judgement>) -> Option<(Option<Score>, bool)> {
+    let Judgement { verdict, judged } = result?;
+    if !has_score(verdict) {
+        return Some((None, false));
+    }
+    Some((
+        judged.map(|judged| judged.score),
+        verdict == Verdict::Accepted,
+    ))
+}
+
+/// What has judged a job, and what it has measured. Fields are `None` as far as that is unknown.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Assessment {
+    /// The problem's [hash of what judges](ProblemContent::judging_hash).
+    pub hash: Option<FileHash>,
+    /// Build of the environment, if the job had one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub environment: Option<UsedBuild>,
+    /// CPU time, in microseconds.
+    pub cpu_us: Option<u64>,
+    /// Peak memory, in KiB.
+    pub memory_kb: Option<u64>,
+}
+
+impl Assessment {
+    /// Returns what judges a job. `current` is the current version of its problem.
+    pub(crate) fn of(spec: &JobSpec, current: &ProblemContent) -> Self {
+        let mut hash = spec.problem.as_ref().map(|problem| problem.manifest.hash);
+        if hash == Some(current.manifest.hash) {
+            hash = Some(current.judging_hash());
+        }
+        let environment = spec.environment.as_ref().and_then(|environment| {
+            Some(UsedBuild {
+                owner: environment.owner.clone()?,
+                name: environment.name.clone(),
+                build: environment.build.as_ref()?.id,
+            })
+        });
+        Self {
+            hash,
+            environment,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) const fn add_measurements(&mut self, outcome: &Outcome) {
+        self.cpu_us = Some(outcome.cpu_us);
+        self.memory_kb = Some(outcome.memory_kb);
+    }
+}
+
+/// The build of an environment in which a job has run.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct UsedBuild {
+    /// Owner of the environment.
+    pub owner: String,
+    /// Name as the client has given it, perhaps with an owner and a tag.
+    pub name: String,
+    /// ID of the build.
+    pub build: Uuid,
+}
+
+/// Whether a grade has its program.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Keeping {
+    /// It has.
+    Kept,
+    /// The problem keeps no programs, the program has stored files, or its job was gone before the
+    /// migration.
+    NotKept,
+    /// The program has given way to the owner's quota.
+    OverQuota,
+}
+
+/// The part of a job's output that explains its result.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    /// Outcome of the job.
+    pub outcome: Outcome,
+    /// The compile step, if it has failed.
+    pub compile: Option<Compile>,
+    /// The first test case that has failed, with its index.
+    pub failed_test: Option<(u32, TestResult)>,
+    /// Results of the test groups.
+    pub groups: Vec<GroupResult>,
+}
+
+impl Report {
+    /// Returns the report of a job, unless its verdict says everything.
+    pub(crate) fn of(outcome: &Outcome, output: &Output) -> Option<Self> {
+        if outcome.verdict == Verdict::Accepted
+            && outcome.message.is_none()
+            && output.groups.is_empty()
+        {
+            return None;
+        }
+
+        let mut compile = None;
+        if outcome.verdict == Verdict::CompileError
+            && let Some(mut step) = output.compile.clone()
+        {
+            step.truncated |= truncate(&mut step.stdout);
+            step.truncated |= truncate(&mut step.stderr);
+            compile = Some(step);
+        }
+
+        let has_failed =
+            |test: &TestResult| !test.skipped && test.outcome.verdict != Verdict::Accepted;
+        let first = (0..).zip(&output.tests).find(|(_, test)| has_failed(test));
+        let failed_test = first.map(|(index, test)| {
+            let mut test = test.clone();
+            test.stdout_truncated |= truncate(&mut test.stdout);
+            test.stderr_truncated |= truncate(&mut test.stderr);
+            (index, test)
+        });
+        Some(Self {
+            outcome: outcome.clone(),
+            compile,
+            failed_test,
+            groups: output.groups.clone(),
+        })
+    }
+}
+
+/// Cuts an output to [`REPORTED_OUTPUT`], but not within a character. Returns whether it was longer.
+fn truncate(output: &mut Bytes) -> bool {
+    if output.len() <= REPORTED_OUTPUT {
+        return false;
+    }
+    let end = match std::str::from_utf8(&output[..REPORTED_OUTPUT]) {
+        Err(error) if error.error_len().is_none() => error.valid_up_to(),
+        _ => REPORTED_OUTPUT,
+    };
+    output.truncate(end);
+    true
+}
+
+/// Limits on the grades of each submitting owner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Quota {
+    /// Maximum number of grades.
+    pub grades: u64,
+    /// Maximum stored size of their programs and reports, in bytes.
+    pub bytes: u64,
+}
+
+/// Sums over the grades of an owner, or of one of its end users.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GradeTotals {
+    /// Number of grades.
+    pub grades: u64,
+    /// Stored size of their programs and reports, in bytes.
+    pub bytes: u64,
+    /// Number of those whose program has given way to the quota.
+    pub over_quota: u64,
+    /// Sum of their [`Grade::dropped`].
+    pub dropped: u64,
+}
+
+impl GradeTotals {
+    pub(crate) fn of(grade: &Grade) -> Self {
+        Self {
+            grades: 1,
+            bytes: grade.bytes,
+            over_quota: (grade.program == Keeping::OverQuota).into(),
+            dropped: grade.dropped.into(),
+        }
+    }
+
+    /// Returns the sums after one of their terms has changed.
+    pub(crate) const fn replace(self, old: Self, new: Self) -> Self {
+        Self {
+            grades: self.grades + new.grades - old.grades,
+            bytes: self.bytes + new.bytes - old.bytes,
+            over_quota: self.over_quota + new.over_quota - old.over_quota,
+            dropped: self.dropped + new.dropped - old.dropped,
         }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn first_success_outlasts_any_number_of_attempts() {
-        let mut own = Grades::default();
-        for n in 0..300_u16 {
-            let verdict = if n == 7 {
-                Verdict::Accepted
-            } else {
-                Verdict::WrongAnswer
-            };
-            own.add(Grade {
-                job: JobId::from_slice(&[1; 16]).unwrap(),
-                submitted_ms: n.into(),
-                result: Some(Judgement {
-                    verdict,
-                    judged: None,
-                }),
-                manifest: None,
-            });
-        }
-        assert_eq!((own.grades.len(), own.dropped), (MAX_GRADES, 200));
-        assert_eq!(
-            own.grades
-                .iter()
-                .max_by_key(|grade| grade.rank())
-                .unwrap()
-                .submitted_ms,
-            7
-        );
-    }
+/// Progress of giving grades to the submissions from before the rules
+/// [`RULES_ATTEMPTS`](crate::RULES_ATTEMPTS). Until the last step, the [`released`] grades stay
+/// current too, so results can be read throughout.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Migration {
+    /// The jobs from this key on have yet to get their grades.
+    Jobs(Bytes),
+    /// The released grades from this key on have yet to be copied.
+    Grades(Bytes),
+    /// The released grades are being removed.
+    Removing,
 }

@@ -3,6 +3,7 @@
 //!
 //! | letter | rest of the key | value |
 //! | --- | --- | --- |
+//! | `@` | see `keys/grades.rs` | [grades](crate::grades) and their indexes |
 //! | `A` | owner, 0, name | hash of the owner's file with this name |
 //! | `B` | file hash, owner, 0, name | empty; names of a file |
 //! | `C` | owner | number of the owner's sessions |
@@ -56,7 +57,7 @@
 //! | `L` | owner | number of the records in `N` of the owner's end users |
 //! | `L` | owner, 0, end user, 0, key in `N` | empty; grades by end user |
 //! | `M` | node, session | [`Meter`](crate::usage::Meter) of a live session |
-//! | `N` | owner, 0, problem, 0, other owner | [`Grades`](crate::grades::Grades) of that owner's expired submissions |
+//! | `N` | owner, 0, problem, 0, other owner | [released grades](crate::grades::released) of that owner's expired submissions |
 //! | `N` | the same, 0, end user | those of an end user of that owner |
 //! | `O` | owner, 0, level | [`FairQueue`] between the owner's end users |
 //! | `P` | other owner, 0, key of a problem | empty; problems that are shared with that owner |
@@ -104,6 +105,7 @@
 //! [`StoredFile`]: crate::file::StoredFile
 
 pub mod end_users;
+pub(crate) mod grades;
 pub mod usage;
 
 use uuid::Uuid;

@@ -31,6 +31,7 @@
 //!   [`checkpoint`] their saved state.
 //! - [`environment`] defines named starting points for sessions.
 //! - [`token`] defines API tokens and their rights.
+//! - [`grades`] defines the lasting records of submissions to problems.
 //! - [`rejudging`] defines what is known of jobs that are judged again.
 //! - [`usage`] defines the sums of what owners and their end users have used.
 //! - [`requirement`] defines the labels of nodes, and what jobs require of them.

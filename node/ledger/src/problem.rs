@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use crate::codec::is_false;
+use crate::codec::{self, is_false};
 use crate::content::StoredContent;
 use crate::file::FileHash;
 pub use crate::job::JobProblem;
@@ -42,6 +42,12 @@ pub struct ProblemContent {
     /// Files that the manifest refers to, sorted. They do not expire while the problem exists.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<FileHash>,
+    /// See [`judging_hash`](Self::judging_hash).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub judging: Option<FileHash>,
+    /// Copy of [`Manifest::discards_programs`], because the ledger cannot read that file.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub discards_programs: bool,
     /// Other owners who can submit to it.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub shared_with: BTreeSet<String>,
@@ -51,6 +57,13 @@ pub struct ProblemContent {
 }
 
 impl ProblemContent {
+    /// Returns a hash that changes only with [what judges](Manifest::judging_hash). For a problem from
+    /// version 0.3.0, it is that of the manifest then, which its grades have.
+    #[must_use]
+    pub fn judging_hash(&self) -> FileHash {
+        self.judging.unwrap_or(self.manifest.hash)
+    }
+
     /// Returns whether another owner can submit to the problem.
     #[must_use]
     pub fn is_shared_with(&self, owner: &str) -> bool {
@@ -84,6 +97,9 @@ pub struct Manifest {
     /// True if an included `main` is started in place of the entrypoint.
     #[serde(default, skip_serializing_if = "is_false")]
     pub drivers: bool,
+    /// True if grades do not keep the programs.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub discards_programs: bool,
     /// The task, as text for people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub statement: Option<String>,
@@ -99,6 +115,26 @@ pub struct Manifest {
 }
 
 impl Manifest {
+    /// Returns a hash of all that can change the result of a submission. A field counts unless it is
+    /// cleared here.
+    #[must_use]
+    pub fn judging_hash(&self) -> FileHash {
+        let mut judging = Self {
+            statement: None,
+            statement_format: None,
+            pictures: Vec::new(),
+            starter: Vec::new(),
+            discards_programs: false,
+            ..self.clone()
+        };
+        // These decide only which submissions are accepted.
+        judging.languages.clear();
+        judging.limits.source_kb = None;
+        // It answers only custom tests.
+        judging.judging.solution = None;
+        FileHash::new(blake3::hash(&codec::encode(&judging)).into())
+    }
+
     /// Returns its requirements on nodes. A job that takes only its tests has them if programs of the
     /// problem judge it.
     #[must_use]

@@ -1,5 +1,6 @@
 //! List of the types whose encoding is compiled in this crate. See [`Record`].
 
+use bytes::Bytes;
 use uuid::Uuid;
 
 use crate::callback::Delivery;
@@ -10,7 +11,8 @@ use crate::environment::Environment;
 use crate::event::Event;
 use crate::fair_queue::FairQueue;
 use crate::file::{FileHash, FileTotals, StoredFile};
-use crate::grades::Grades;
+use crate::grades::released::ReleasedGrades;
+use crate::grades::{Grade, GradeTotals, Migration, Report};
 use crate::job::{Job, JobId, JobSpec, Output};
 use crate::language::LanguageEntry;
 use crate::node::{Admission, Node};
@@ -42,6 +44,7 @@ records! {
     u32,
     u64,
     String,
+    Bytes,
     Uuid,
     JobId,
     Admission,
@@ -55,7 +58,11 @@ records! {
     FairQueue,
     FileHash,
     FileTotals,
-    Grades,
+    Grade,
+    GradeTotals,
+    Migration,
+    ReleasedGrades,
+    Report,
     LanguageEntry,
     Job,
     JobSpec,

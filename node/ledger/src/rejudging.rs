@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::content::StoredContent;
+use crate::grades::{Assessment, Grade};
 use crate::job::{Job, JobId, Verdict};
 pub use crate::job::{Judgement, Rejudge, RejudgingId, Replacement};
 use crate::program::Limits;
@@ -44,6 +45,16 @@ pub struct Selection {
 }
 
 impl Selection {
+    /// Returns whether a submission that the filter finds, or the list names, is judged again.
+    #[must_use]
+    pub fn has_grade(&self, grade: &Grade) -> bool {
+        grade.result.is_some()
+            && self
+                .owner
+                .as_ref()
+                .is_none_or(|owner| *owner == grade.author)
+    }
+
     /// Returns whether a job that the filter finds, or the list names, is judged again. Jobs of
     /// rejudgings are not.
     #[must_use]
@@ -105,6 +116,9 @@ pub struct Rejudging {
     /// Number of results that were not applied, because a later one counts already.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub superseded: u32,
+    /// Number of selected submissions that are not judged again, because their programs are gone.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub without_program: u32,
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref)] // for serde
@@ -141,6 +155,9 @@ pub struct RejudgedJob {
     /// Result of the new job, once it has finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Judgement>,
+    /// What judges the new job, if the old one has a grade.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub assessment: Option<Assessment>,
 }
 
 impl RejudgedJob {

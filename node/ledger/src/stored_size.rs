@@ -94,6 +94,11 @@ pub fn of_session(settings: &SessionSettings) -> u64 {
     2 * (RECORD + JOB_KEY) + encoded_len(settings)
 }
 
+/// Returns the size of a grade's program or report, in bytes.
+pub(crate) fn of_grade_part(part: &impl serde::Serialize) -> u64 {
+    RECORD + 2 * JOB_KEY + encoded_len(part)
+}
+
 /// Returns the size that a result adds to a job's records, in bytes.
 #[must_use]
 pub fn of_result(outcome: &Outcome, output: &Output) -> u64 {

@@ -35,6 +35,7 @@ pub const RULES_HEALTH: u32 = 8;
 
 /// Rules 9: an orderly stop costs a job no attempt, and its attempts go to different nodes.
 /// [Notices](crate::Notice) and awaited [resources](crate::Resource) are stored as values.
+/// Each submission to a problem has a lasting [grade](crate::grades).
 pub const RULES_ATTEMPTS: u32 = 9;
 
 /// The newest rules that this program knows. The effect of a command may only change through

@@ -545,6 +545,8 @@ fn command(kind: &str, args: &mut ArgumentConsumer<'_>) -> Outcome<Command> {
             owner: args.take_key("owner").unwrap_or_default().to_owned(),
             content: Box::new(ProblemContent {
                 has_signature: false,
+                judging: None,
+                discards_programs: false,
                 shared_with: [].into(),
                 title: None,
                 tests: 1,

@@ -358,6 +358,16 @@ pub struct Settings {
     /// they take more than half.
     #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(KEPT_MB), default_value_t = 1024)]
     pub retention_mb: u64,
+    /// Maximum number of lasting records of submissions per owner
+    ///
+    /// Beyond it, the end user with the most records loses some.
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..), default_value_t = 5_000_000)]
+    pub submissions_per_owner: u64,
+    /// Quota per owner for the programs in these records, in MiB
+    ///
+    /// Beyond it, the end user who holds the most loses programs. The scores stay.
+    #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(KEPT_MB), default_value_t = 4096)]
+    pub programs_per_owner_mb: u64,
     /// Maximum size of a stored file, in MiB
     #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(KEPT_MB), default_value_t = 1024)]
     pub max_stored_file_mb: u64,

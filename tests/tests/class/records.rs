@@ -95,7 +95,22 @@ async fn rolling_upgrade_gives_existing_submissions_their_grades() {
     node.settings().program = None;
     node.stop().await;
     node.restart().await;
-    class.grades_without_job().await;
+    let before = class.grades_without_job().await;
+
+    // The old version knew only the hash of the whole problem.
+    let teacher = &class.teacher;
+    let problem = json!({ "shared_with": ["*"], "tests": [{}], "statement": "new" });
+    let put = teacher.request(Method::PUT, "/v1/problems/p");
+    teacher.send(put.json(&problem)).await.expect(200);
+    let record = teacher
+        .get(&class.job.replace("jobs", "submissions"))
+        .await
+        .expect(200);
+    assert!(
+        record["score"] == 1.0 && record["outdated"] == false,
+        "{record}"
+    );
+    assert_eq!(class.grades_without_job().await, before);
 }
 
 #[test]

@@ -16,7 +16,7 @@ use quorun_tests::{Cluster, Figures, program};
 use serde_json::{Value, json};
 
 /// Reference pages with examples, in the order in which these are run.
-const PAGES: [&str; 16] = [
+const PAGES: [&str; 17] = [
     "docs/reference/api.md",
     "docs/reference/following.md",
     "docs/reference/custom-languages.md",
@@ -28,6 +28,7 @@ const PAGES: [&str; 16] = [
     "docs/reference/problems.md",
     "docs/reference/limits.md",
     "docs/reference/end-users.md",
+    "docs/reference/submissions.md",
     "docs/reference/environments.md",
     "docs/reference/functions.md",
     "docs/reference/signatures.md",

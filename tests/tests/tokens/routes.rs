@@ -11,13 +11,15 @@ use super::{bash, create, mint, start, text};
 const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
 
 /// Calls that the default scope opens to a temporary token.
-const OF_JOBS: [&str; 17] = [
+const OF_JOBS: [&str; 19] = [
     "GET /v1/token",
     "GET /v1/languages",
     "GET /v1/languages/{name}",
     "GET /v1/problems",
     "GET /v1/problems/{name}",
     "GET /v1/results",
+    "GET /v1/submissions",
+    "GET /v1/submissions/{id}",
     "POST /lang/{language}",
     "GET /v1/jobs",
     "POST /v1/jobs",

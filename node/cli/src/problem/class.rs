@@ -32,6 +32,9 @@ pub struct PutArgs {
     /// Store the solution, to compute the expected values of `run --case`. Other owners cannot read it
     #[arg(long, requires = "solution")]
     keep_solution: bool,
+    /// Do not keep the programs of submissions after their jobs have expired
+    #[arg(long)]
+    no_keep_programs: bool,
     /// Compute missing expected values by running the solution
     #[arg(long, requires = "solution")]
     fill_expected: bool,
@@ -88,6 +91,9 @@ pub async fn put(args: &PutArgs) -> anyhow::Result<ExitCode> {
         problem["compile_args"] = json!(args.compile_arg);
     }
     // Older nodes reject these fields, even if they are false.
+    if args.no_keep_programs {
+        problem["keep_programs"] = false.into();
+    }
     if args.keep_solution {
         problem["keep_solution"] = true.into();
     }

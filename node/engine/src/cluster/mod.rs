@@ -11,6 +11,7 @@ pub mod agreement;
 mod error;
 mod expiry;
 mod flapping;
+mod grades;
 pub mod health;
 pub mod liveness;
 mod members;

@@ -1,5 +1,6 @@
 //! The scheduler: a loop on the leader that decides which nodes may be given work, and declares
-//! nodes lost. Two further loops run beside it: one takes up new rules, and `expiry` removes records.
+//! nodes lost. Further loops run beside it: one takes up new rules, and `expiry` and `grades` remove
+//! records.
 //!
 //! The scheduler does not assign jobs. The assignment is a rule of the ledger, which applies it at
 //! the end of every batch to the nodes that the scheduler has declared eligible.
@@ -16,6 +17,7 @@ use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use crate::cluster::expiry::Expiry;
+use crate::cluster::grades;
 use crate::cluster::liveness::Liveness;
 use crate::cluster::settings::ClusterSettings;
 use crate::ledger;
@@ -50,12 +52,13 @@ impl Scheduler {
                 consensus: self.consensus.clone(),
                 settings: self.settings.clone(),
             };
+            let tidying = grades::keep_tidy(&self.consensus, &self.settings);
 
             // Each loop waits for its own proposals, so none delays the detection of failures.
             tokio::select! {
                 biased;
                 () = self.watch_nodes() => {}
-                _ = async { tokio::join!(self.upgrade(), expiry.run()) } => {}
+                _ = async { tokio::join!(self.upgrade(), expiry.run(), tidying) } => {}
             }
         })
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use quorun_consensus::Handle;
 use quorun_ledger::Settings;
+use quorun_ledger::grades::Quota;
 use tokio::sync::watch;
 
 use crate::cluster::Error;
@@ -22,6 +23,8 @@ pub struct Effective {
     pub retention_bytes: u64,
     /// Time without a report after which a voter is replaced by a learner.
     pub replace_voter: Duration,
+    /// Limits on the records of each owner's submissions.
+    pub grades: Quota,
 }
 
 /// Settings that an operator wants. `None` leaves a setting to the configuration of each node.
@@ -86,6 +89,7 @@ impl ClusterSettings {
             retention: millis(set.retention_ms, self.own.retention),
             retention_bytes: set.retention_bytes.unwrap_or(self.own.retention_bytes),
             replace_voter: millis(set.replace_voter_ms, self.own.replace_voter),
+            grades: self.own.grades,
         }
     }
 

@@ -16,8 +16,11 @@ impl Jobs {
         Box::pin(async move {
             let inner = &self.inner;
             inner.linearize().await?;
-            let record = ledger::read_few(&inner.consensus, move |view| view.job(job)).await?;
-            if record.is_none() {
+            let exists = ledger::read_few(&inner.consensus, move |view| {
+                Ok(view.job(job)?.is_some() || view.grade(job)?.is_some())
+            })
+            .await?;
+            if !exists {
                 return Err(Error::NotFound(job));
             }
             match inner.propose(Command::Purge { job }, job).await? {

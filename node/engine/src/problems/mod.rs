@@ -1,7 +1,9 @@
 //! Problems that submissions are judged by. Their records are in the ledger, their manifests and
 //! test data are stored files.
 
+pub mod grades;
 mod inherited;
+mod released_results;
 pub mod results;
 mod shared;
 
@@ -82,6 +84,8 @@ impl Problems {
                 tests: u32::try_from(manifest.judging.tests.len()).unwrap_or(u32::MAX),
                 manifest: StoredContent { hash, size },
                 files,
+                judging: None,
+                discards_programs: manifest.discards_programs,
             })
         })
     }
@@ -96,9 +100,10 @@ impl Problems {
         &'a self,
         owner: &'a str,
         name: &'a str,
-        content: ProblemContent,
+        mut content: ProblemContent,
     ) -> BoxFuture<'a, Result<(Problem, bool), Error>> {
         Box::pin(async move {
+            content.judging = self.judging_hash(owner, name, content.manifest).await?;
             let hash = content.manifest.hash;
             let needed = content.files.clone().into_iter();
             let command = Command::StoreProblem {
@@ -118,6 +123,36 @@ impl Problems {
                 _ => Err(Error::Unconfirmed),
             }
         })
+    }
+
+    /// Returns [`ProblemContent::judging`] for a new version of a problem.
+    async fn judging_hash(
+        &self,
+        owner: &str,
+        name: &str,
+        manifest: StoredContent,
+    ) -> Result<Option<FileHash>, Error> {
+        let old = match self.get(owner, name).await {
+            Ok(old) if old.content.manifest == manifest => return Ok(old.content.judging),
+            Ok(old) => Some(old.content),
+            Err(Error::NoProblem(_)) => None,
+            Err(error) => return Err(error),
+        };
+        let counters = ledger::read_few(&self.files.inner.consensus, |view| view.counters());
+        if counters.await?.rules < quorun_ledger::RULES_ATTEMPTS {
+            return Ok(None);
+        }
+
+        let hash = self.manifest(manifest).await?.judging_hash();
+        // An earlier release may have given the same content another hash. A problem whose manifest is
+        // lost must remain replaceable.
+        if let Some(old) = old.filter(|old| old.judging != Some(hash))
+            && let Ok(stored) = self.manifest(old.manifest).await
+            && stored.judging_hash() == hash
+        {
+            return Ok(Some(old.judging_hash()));
+        }
+        Ok(Some(hash))
     }
 
     /// Returns the first of these files that the owner does not have.

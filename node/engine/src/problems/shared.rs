@@ -133,6 +133,7 @@ impl Problems {
                 pictures: manifest.pictures.clone(),
                 starter: manifest.starter.clone(),
                 answers: manifest.answers,
+                discards_programs: manifest.discards_programs,
                 ..Manifest::default()
             })
         })

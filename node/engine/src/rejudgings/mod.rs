@@ -308,21 +308,19 @@ impl Rejudgings {
         };
         *open = counted;
         let mut jobs = Vec::with_capacity(found.len());
-        for (job, spec, problem) in found {
+        for selected in found {
             // The result with the highest ID counts.
-            let counted = job
-                .replaced_by
-                .as_ref()
-                .map(|by| uuid::Uuid::from_bytes(*by.job.as_bytes()));
+            let counted = Some(uuid::Uuid::from_bytes(*selected.counted.as_bytes()));
+            let spec = selected.spec.unwrap_or_default();
             let mut new = NewJob {
                 id: JobId::new(id_after(&self.consensus, counted)),
-                of: job.id,
+                of: selected.id,
                 manifest: None,
                 limits: None,
                 requires: Vec::new(),
                 environment: spec.environment.clone(),
             };
-            if let (Some(problem), Some(own)) = (problem, &spec.problem) {
+            if let (Some(problem), Some(own)) = (selected.problem, &spec.problem) {
                 let stored = problem.content.manifest;
                 new.manifest = Some(stored);
                 let manifest = self.problems.manifest(stored).await?;

@@ -7,8 +7,11 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use quorun_consensus::Records;
+use quorun_ledger::grades::Grade;
 use quorun_ledger::rejudging::{Phase, Rejudging};
-use quorun_ledger::{Job, JobId, JobSpec, Problem, QueueBound, StoreError, View, stored_size};
+use quorun_ledger::{
+    Job, JobFilter, JobId, JobSpec, Problem, QueueBound, StoreError, View, stored_size,
+};
 
 use super::SCANNED;
 
@@ -48,10 +51,26 @@ fn half(limit: u64) -> u64 {
     (limit / 2).max(1)
 }
 
+/// A job or a submission that is judged again.
+pub(super) struct Selected {
+    pub id: JobId,
+    /// The job whose result counts now.
+    pub counted: JobId,
+    /// What was submitted. If that is gone, the ledger only counts the submission.
+    pub spec: Option<JobSpec>,
+    /// The current version of its problem.
+    pub problem: Option<Problem>,
+}
+
+/// What the list of a rejudging names, or its filter finds.
+enum Candidate {
+    Job(Box<Job>),
+    Grade(Box<Grade>),
+}
+
 /// The jobs that a rejudging judges next.
 pub(super) struct Batch {
-    /// The jobs, with the current versions of their problems.
-    pub found: Vec<(Job, JobSpec, Option<Problem>)>,
+    pub found: Vec<Selected>,
     /// Position behind them, unless they are the last ones.
     pub next: Option<JobId>,
 }
@@ -68,10 +87,16 @@ pub(super) fn select(
     let (mut queued, mut bytes) = (counters.queued, counters.queued_bytes);
     let mut loads = BTreeMap::new();
     let (mut found, mut behind) = (Vec::new(), record.behind);
-    for job in candidates {
-        let id = job.id;
-        if let Some((spec, problem)) = submission(view, record, &job)? {
-            let size = stored_size::of_submission(&spec, None);
+    for (id, candidate) in candidates {
+        let selected = match candidate {
+            Candidate::Job(job) => select_job(view, record, &job)?,
+            Candidate::Grade(grade) => select_grade(view, record, &grade)?,
+        };
+        if let Some(Selected {
+            spec: Some(spec), ..
+        }) = &selected
+        {
+            let size = stored_size::of_submission(spec, None);
             let mut fits =
                 open.has_room(record, queue) && queue.refuses(queued, bytes, size).is_none();
             if let Some(owner) = &spec.owner {
@@ -92,39 +117,94 @@ pub(super) fn select(
             }
             (queued, bytes) = (queued + 1, bytes + size);
             open.add(record, 1);
-            found.push((job, spec, problem));
         }
+        found.extend(selected);
         behind = Some(id);
     }
     Ok((next.is_none() || next != record.behind).then_some(Batch { found, next }))
 }
 
-/// Returns the next jobs that the list names or the filter finds, and the position behind them, unless
-/// they are the last ones.
+/// Returns the next candidates, and the position behind them, unless they are the last ones.
+/// Submissions to problems are found by their grades, except before the migration.
 fn candidates(
     view: &View<Records>,
     record: &Rejudging,
-) -> Result<(Vec<Job>, Option<JobId>), StoreError> {
+) -> Result<(BTreeMap<JobId, Candidate>, Option<JobId>), StoreError> {
     let selection = &record.selection;
     let limit = OPEN.saturating_sub(record.jobs - record.finished) as usize;
+    let has_grades = view.has_grades()?;
+    let mut jobs = Vec::new();
+    let mut grades = Vec::new();
+    // Positions from which on candidates may be missing.
+    let mut ends = Vec::new();
+
     if selection.jobs.is_empty() {
-        let page = view.jobs(&selection.filter(), record.behind, limit, SCANNED)?;
-        return Ok((page.jobs, page.next));
+        if !has_grades || selection.problems.is_empty() {
+            let page = view.jobs(&selection.filter(), record.behind, limit, SCANNED)?;
+            jobs = page.jobs;
+            ends.extend(page.next);
+        }
+        if has_grades {
+            let filter = JobFilter {
+                problems: selection.problems.clone(),
+                verdicts: selection.verdicts.clone(),
+                ..selection.filter()
+            };
+            let page = view.grades(&filter, record.behind, limit, SCANNED)?;
+            grades = page.grades;
+            ends.extend(page.next);
+        }
+    } else {
+        let mut left = selection
+            .jobs
+            .iter()
+            .filter(|id| Some(**id) > record.behind);
+        let ids: Vec<JobId> = left.by_ref().take(limit).copied().collect();
+        ends.extend(left.next().and(ids.last().copied()));
+        for id in ids {
+            jobs.extend(view.job(id)?);
+            grades.extend(view.grade(id)?);
+        }
     }
-    let behind = |id: &&JobId| record.behind.is_none_or(|behind| **id > behind);
-    let mut left = selection.jobs.iter().filter(behind);
-    let ids: Vec<JobId> = left.by_ref().take(limit).copied().collect();
-    let next = left.next().and(ids.last().copied());
-    let jobs = ids.into_iter().filter_map(|id| view.job(id).transpose());
-    Ok((jobs.collect::<Result<_, _>>()?, next))
+
+    jobs.retain(|job| !has_grades || job.problem.is_none());
+    let jobs = jobs
+        .into_iter()
+        .map(|job| (job.id, Candidate::Job(Box::new(job))));
+    let grades = grades
+        .into_iter()
+        .map(|grade| (grade.id, Candidate::Grade(Box::new(grade))));
+    let mut found = BTreeMap::from_iter(jobs.chain(grades));
+    if found.len() > limit {
+        ends.extend(found.keys().take(limit).next_back());
+    }
+    let next = ends.into_iter().min();
+    found.retain(|id, _| next.is_none_or(|last| *id <= last));
+    Ok((found, next))
 }
 
-/// Returns the submission of a job and the current version of its problem, unless the job is left out.
-fn submission(
+fn select_grade(
+    view: &View<Records>,
+    record: &Rejudging,
+    grade: &Grade,
+) -> Result<Option<Selected>, StoreError> {
+    let problem = view.problem(&grade.author, &grade.problem)?;
+    if !record.selection.has_grade(grade) || problem.is_none() {
+        return Ok(None);
+    }
+    Ok(Some(Selected {
+        id: grade.id,
+        counted: grade.job,
+        spec: view.program(grade.id)?,
+        problem,
+    }))
+}
+
+fn select_job(
     view: &View<Records>,
     record: &Rejudging,
     job: &Job,
-) -> Result<Option<(JobSpec, Option<Problem>)>, StoreError> {
+) -> Result<Option<Selected>, StoreError> {
     if !record.selection.has(job) || job.samples_only {
         return Ok(None);
     }
@@ -132,10 +212,16 @@ fn submission(
     let Some(spec) = view.spec(job.id)?.filter(|spec| !spec.interactive) else {
         return Ok(None);
     };
-    let Some(name) = job.problem_name() else {
-        return Ok(Some((spec, None)));
+    let problem = match job.problem_name() {
+        // The job's own version of a removed problem would undo all later corrections.
+        Some(_) if !view.has_current_problem(job)? => return Ok(None),
+        Some(name) => view.problem(job.owner_of_tests(), name)?,
+        None => None,
     };
-    // The job's own version of a removed problem would undo all later corrections.
-    let problem = view.problem(job.owner_of_tests(), name)?;
-    Ok(problem.map(|problem| (spec, Some(problem))))
+    Ok(Some(Selected {
+        id: job.id,
+        counted: job.replaced_by.as_ref().map_or(job.id, |new| new.job),
+        spec: Some(spec),
+        problem,
+    }))
 }

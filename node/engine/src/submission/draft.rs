@@ -350,6 +350,8 @@ pub struct ProblemDraft {
     pub solution: Option<Box<Draft>>,
     /// Keep the solution for custom tests.
     pub keep_solution: bool,
+    /// Do not keep the programs of submissions beyond their jobs.
+    pub discards_programs: bool,
     /// Let the solution supply the expected values that are missing.
     pub fill_expected: bool,
 }

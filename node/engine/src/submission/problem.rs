@@ -170,6 +170,7 @@ impl Rules<'_> {
                 .map(|language| name(language))
                 .collect(),
             answers: draft.answers,
+            discards_programs: draft.discards_programs,
             statement: draft.statement.map(quorun_text::unix),
             statement_format: statement_format(draft.statement_format)?,
             starter: public_files("starter", draft.starter, MAX_STATEMENT)?,
@@ -526,6 +527,8 @@ mod tests {
             tests: 1,
             manifest: StoredContent { hash, size: 1 },
             files: Vec::new(),
+            judging: None,
+            discards_programs: false,
         };
         let stored = Problem {
             version: 1,

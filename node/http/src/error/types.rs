@@ -475,6 +475,12 @@ error_types! {
         member "limit" "the maximum number"
         example r#"{"detail": "this owner has reached the limit of 10000 problems; remove unused ones", "limit": 10000}"#
 
+    UnknownSubmission "unknown-submission" NOT_FOUND "Submission not found"
+        means "The job was no submission to a problem, or belongs to somebody else. Or its record was removed: on request, with its problem or end user, or by the quota."
+        remedy "List the submissions with `GET /v1/submissions`."
+        member "submission" "the id"
+        example r#"{"detail": "there is no submission 01900000-0000-7000-8000-000000000000", "submission": "01900000-0000-7000-8000-000000000000"}"#
+
     UnknownRejudging "unknown-rejudging" NOT_FOUND "Rejudging not found"
         means "The owner of the token has no rejudging with this id. It may have been discarded, or removed after 30 days."
         remedy "List the rejudgings with `GET /v1/rejudgings`."

@@ -98,6 +98,9 @@ fn requirement(method: &Method, route: Option<&str>, open_metrics: bool) -> Requ
         // The handlers look only for problems that the caller reaches.
         Some("/v1/problems" | "/v1/problems/{name}" | "/v1/results") if reads => Role::Read,
         Some("/v1/problems/{name}") => Role::Submit,
+        // The handlers look only for submissions that the caller sees.
+        Some("/v1/submissions" | "/v1/submissions/{id}") if reads => Role::Read,
+        Some("/v1/submissions/{id}") => Role::Submit,
         // The handlers look only at owners that the caller reaches.
         Some("/v1/usage") if reads => Role::Read,
         Some("/v1/end-users/{name}") => Role::Submit,

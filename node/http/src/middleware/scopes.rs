@@ -30,7 +30,7 @@ impl NeededScopes {
             }
             // Runs of sessions are jobs. `only_own_jobs` tells the two apart.
             ("jobs", Some("{id}")) => Self::Any(&[Jobs, Sessions]),
-            ("jobs" | "lang", _) => Self::All(&[Jobs]),
+            ("jobs" | "lang" | "submissions", _) => Self::All(&[Jobs]),
             ("problems", _) if reads => Self::Any(&[Jobs, Problems]),
             ("results" | "starters", _) => Self::Any(&[Jobs, Problems]),
             ("problems" | "rejudgings", _) => Self::All(&[Problems]),
@@ -72,6 +72,8 @@ pub(crate) fn admits_temporary(method: &Method, route: &str) -> bool {
         | "/v1/problems"
         | "/v1/problems/{name}"
         | "/v1/results"
+        | "/v1/submissions"
+        | "/v1/submissions/{id}"
         | "/v1/jobs/{id}/events"
         | "/v1/jobs/{id}/attach"
         | "/v1/sessions/{id}/runs/{run}"

@@ -191,7 +191,8 @@ fn timings(job: &ledger::Job, output: &Output) -> Timings {
     }
 }
 
-fn compile_step(compile: &Compile, encoding: Encoding) -> Compilation {
+/// Returns the result of a compiler.
+pub fn compile_step(compile: &Compile, encoding: Encoding) -> Compilation {
     let (stderr, stderr_base64) = encoding.output(&compile.stderr);
     let (stdout, stdout_base64) = encoding.output(&compile.stdout);
     Compilation {

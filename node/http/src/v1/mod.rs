@@ -9,5 +9,6 @@ pub mod languages;
 pub(crate) mod problems;
 pub(crate) mod rejudgings;
 pub mod sessions;
+pub(crate) mod submissions;
 pub(crate) mod tokens;
 pub(crate) mod usage;

@@ -37,7 +37,7 @@ const MAX_BODY: usize = 256 * 1024;
 /// Judge jobs again
 #[utoipa::path(
     post, path = "/v1/rejudgings", operation_id = "create_rejudging", tag = "rejudgings",
-    description = "Makes a new job for each of the selected ones that have finished, with the same program and the current version of its problem. The new jobs have low priority, and neither labels nor callbacks. Their results do not count until they are applied.",
+    description = "Makes a new job for each of the selected ones that have finished, with the same program and the current version of its problem. Submissions to problems are selected even if their jobs have expired. The new jobs have low priority, and neither labels nor callbacks. Their results do not count until they are applied.",
     request_body(content = RejudgingRequest, example = json!({ "problems": ["sum"], "verdicts": ["wrong_answer"] })),
     responses((status = 201, description = "The rejudging was created, and its jobs are being queued", body = api::Rejudging, example = json!(example()))),
     extensions(("x-problems" = json!([
@@ -281,6 +281,7 @@ fn representation(id: RejudgingId, rejudging: ledger::Rejudging) -> api::Rejudgi
             Phase::Applied => words::RejudgingState::Applied,
         },
         superseded: rejudging.superseded,
+        without_program: rejudging.without_program,
         verdicts: verdicts.collect(),
         owner: rejudging.selection.owner,
     }
@@ -316,6 +317,7 @@ fn example() -> api::Rejudging {
         owner: Some("judge".to_owned()),
         state: words::RejudgingState::Ready,
         superseded: 0,
+        without_program: 0,
         verdicts: vec![
             VerdictChange {
                 after: words::Verdict::Accepted,

@@ -16,7 +16,7 @@ use crate::keys;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 
-use super::released;
+use super::{grades, released};
 
 /// Maximum number of jobs that one command converts to new rules, so that no batch takes long to
 /// apply.
@@ -124,6 +124,9 @@ pub(super) fn begin<S: Store>(tx: &mut Transaction<S>, rules: u32) -> Result<Rep
     }
     if rules > RULES_FAIR_QUEUE && tx.counters.rules + 1 == rules {
         tx.counters.rules = rules;
+        if rules == RULES_ATTEMPTS {
+            grades::migration::begin(tx)?;
+        }
         if rules == RULES_FILES {
             // Nodes with labels announce them now.
             let nodes = tx

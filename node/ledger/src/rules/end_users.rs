@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 
 use crate::command::{Rejection, Reply};
-use crate::job::{Job, JobId, JobSpec};
+use crate::job::{Job, JobSpec};
 use crate::keys;
 use crate::owner::{EndUserLoad, Removed};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::view;
 
-use super::{cancel, expire, grades, purge};
+use super::{grades, purge};
 
 /// Returns a rejection if new jobs would take one of their end users over its limit.
 pub(super) fn refuses<'a, S: Store>(
@@ -95,29 +95,31 @@ pub(super) fn remove<S: Store>(
 ) -> Result<Reply, StoreError> {
     let jobs = keys::end_users::jobs(owner, name);
     let graded = keys::end_users::grades(owner, Some(name));
+    let history = keys::grades::by_submitter(owner, name);
+    // During the migration, a grade can exist in both forms.
+    let is_migrated = tx.view().has_grades_under(tx.counters.rules)?;
     let mut removed = Removed::default();
     for _ in 0..limit {
         if let Some((key, _)) = tx.first(&jobs.0, &jobs.1)? {
             let id = keys::job_of_owned(&key).ok_or_else(|| view::malformed(&key))?;
-            let job = discard(tx, id)?;
+            removed.jobs += purge::remove_submission(tx, id)?;
+            let job = purge::discard(tx, id)?;
             removed.jobs += 1;
             removed.sessions += u64::from(job.is_last_run());
         } else if let Some((key, _)) = tx.first(&graded.0, &graded.1)? {
             let (record, _) =
                 keys::end_users::parts_of_grade(&key).ok_or_else(|| view::malformed(&key))?;
-            removed.grades += grades::remove_record(tx, record)?;
+            let count = grades::released::remove_record(tx, record)?;
+            if !is_migrated {
+                removed.grades += count;
+            }
+        } else if let Some(grade) = tx.view().first_grade(&history)? {
+            removed.jobs += purge::remove_submission(tx, grade.id)?;
+            removed.grades += u64::from(is_migrated);
         } else {
             return Ok(Reply::EndUserRemoved(removed));
         }
     }
     removed.more = true;
     Ok(Reply::EndUserRemoved(removed))
-}
-
-/// Removes a job in any state, and returns it.
-fn discard<S: Store>(tx: &mut Transaction<S>, id: JobId) -> Result<Job, StoreError> {
-    cancel::cancel(tx, id)?;
-    let job = tx.view().job(id)?.ok_or_else(|| expire::missing(id))?;
-    purge::remove(tx, &job)?;
-    Ok(job)
 }

@@ -108,7 +108,7 @@ pub(super) fn postpone<S: Store>(
 
 /// Removes a job at the end of its retention. Unlike a purge, that leaves its grade.
 fn retire<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(), StoreError> {
-    grades::keep(tx, job)?;
+    grades::migration::job_expires(tx, job)?;
     remove(tx, job)
 }
 
@@ -125,6 +125,7 @@ pub(super) fn remove<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(),
     owners::expired(tx, job)?;
     end_users::expired(tx, job)?;
     callback::remove(tx, job)?;
+    grades::job_removed(tx, job)?;
     if let Some(expires) = job.expires_ms() {
         tx.remove(keys::expiry(expires, id))?;
     }

@@ -10,7 +10,8 @@ use crate::stored_size;
 use crate::transaction::Transaction;
 
 use super::{
-    callback, checkpoints, end_users, expire, files, owners, rejudge, released, turns, usage,
+    callback, checkpoints, end_users, expire, files, grades, owners, rejudge, released, turns,
+    usage,
 };
 
 /// Queues a new job after all other jobs of its owner in its level.
@@ -205,6 +206,9 @@ pub(super) fn finish<S: Store>(
     tx.put_new(keys::output(job.id), &result.output);
     tx.put(keys::job(job.id), &job)?;
     tx.events.push(Event::Finished { job: job.id });
+    if job.rejudge.is_none() {
+        grades::finished(tx, &job)?;
+    }
     rejudge::finished(tx, &job)?;
     callback::make_due(tx, &job)
 }

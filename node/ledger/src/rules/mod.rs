@@ -229,6 +229,11 @@ fn apply<S: Store>(
             content,
         } => problems::store(tx, &owner, &name, *content),
         Command::RemoveProblem { owner, name } => problems::remove(tx, &owner, &name),
+        Command::TidyGrades {
+            limit,
+            owner,
+            quota,
+        } => grades::tidy(tx, limit, &owner, quota),
         Command::Rejudge { id, selection } => rejudge::create(tx, id, *selection),
         Command::RejudgeJobs {
             id,

@@ -9,7 +9,7 @@ use crate::problem::{Problem, ProblemContent};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 
-use super::files;
+use super::{files, grades};
 
 /// Maximum number of problems of an owner. It is part of the rules, so it must be the same on all
 /// nodes.
@@ -64,8 +64,21 @@ pub(super) fn store<S: Store>(
     Ok(Reply::ProblemStored { version, created })
 }
 
-/// Removes a problem. Jobs that were accepted before are still judged by it.
+/// Removes a problem with its grades. Jobs that were accepted before are still judged by it.
 pub(super) fn remove<S: Store>(
+    tx: &mut Transaction<S>,
+    owner: &str,
+    name: &str,
+) -> Result<Reply, StoreError> {
+    let reply = remove_content(tx, owner, name)?;
+    if reply == Reply::ProblemRemoved {
+        grades::end_series(tx, owner, name)?;
+    }
+    Ok(reply)
+}
+
+/// Removes a problem, but not its grades.
+pub(super) fn remove_content<S: Store>(
     tx: &mut Transaction<S>,
     owner: &str,
     name: &str,
@@ -75,7 +88,6 @@ pub(super) fn remove<S: Store>(
     };
     files::release_for_problem(tx, owner, name, &old.content, &BTreeSet::new())?;
     unshare(tx, owner, name, &old.content)?;
-    super::grades::remove(tx, owner, name)?;
     tx.remove(keys::problem(owner, name))?;
     match tx.view().problems_of(owner)? {
         0 | 1 => tx.remove(keys::problem_count(owner))?,

@@ -6,8 +6,9 @@ use crate::job::{Job, JobId, JobState};
 use crate::keys;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
+use crate::view::decode;
 
-use super::{expire, files, runs};
+use super::{cancel, expire, files, grades, runs};
 
 /// Time for which the marker of a purged job is kept, in milliseconds. The job's submission can be
 /// proposed again by a node that does not know that it was accepted. Without the marker, this would
@@ -16,10 +17,15 @@ use super::{expire, files, runs};
 pub const PURGED_MS: u64 = 30_000;
 
 /// Removes a finished job with everything that belongs to it, including its idempotency key. It no
-/// longer counts towards any limit.
+/// longer counts towards any limit. The grade of a submission goes too, even if its job has expired.
 pub(super) fn purge<S: Store>(tx: &mut Transaction<S>, id: JobId) -> Result<Reply, StoreError> {
     let view = tx.view();
     let Some(job) = view.job(id)? else {
+        if view.stored_grade(id)?.is_some() {
+            remove_submission(tx, id)?;
+            mark(tx, id)?;
+            return Ok(Reply::Purged);
+        }
         // The command may have been proposed twice.
         return Ok(match view.was_purged(id)? {
             true => Reply::Purged,
@@ -43,7 +49,34 @@ pub(super) fn remove<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(),
     let left = runs::files_left_by(tx, job)?;
     expire::remove(tx, job)?;
     files::discard(tx, job.owner.as_deref().unwrap_or_default(), left)?;
+    if job.problem.is_some() {
+        remove_submission(tx, id)?;
+    }
     mark(tx, id)
+}
+
+/// Purges a job in any state, and returns it.
+pub(super) fn discard<S: Store>(tx: &mut Transaction<S>, id: JobId) -> Result<Job, StoreError> {
+    cancel::cancel(tx, id)?;
+    let job = tx.view().job(id)?.ok_or_else(|| expire::missing(id))?;
+    remove(tx, &job)?;
+    Ok(job)
+}
+
+/// Removes the grade of a submission, and the jobs that have judged it again, because they have
+/// copies of its program. Returns their number.
+pub(super) fn remove_submission<S: Store>(
+    tx: &mut Transaction<S>,
+    id: JobId,
+) -> Result<u64, StoreError> {
+    grades::remove(tx, id)?;
+    let (from, to) = keys::grades::copies(id);
+    let mut copies = 0;
+    while let Some((key, value)) = tx.first(&from, &to)? {
+        discard(tx, decode(&key, &value)?)?;
+        copies += 1;
+    }
+    Ok(copies)
 }
 
 /// Writes the marker of a purged job.

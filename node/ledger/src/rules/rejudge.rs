@@ -3,7 +3,8 @@
 use crate::callback::DeliveryState;
 use crate::command::{QueueBound, Rejection, Reply};
 use crate::event::Event;
-use crate::job::{Job, JobId, JobState, Verdict};
+use crate::grades::has_score;
+use crate::job::{Job, JobId, JobProblem, JobState};
 use crate::keys;
 use crate::language::Pinned;
 use crate::owner::Owner;
@@ -18,7 +19,7 @@ use crate::transaction::Transaction;
 use crate::versions::RULES_KEEPING;
 use crate::view;
 
-use super::{cancel, expire, submit};
+use super::{cancel, expire, grades, submit};
 
 /// Maximum number of rejudgings. It is part of the rules, so it must be the same on all nodes.
 pub const MAX_REJUDGINGS: usize = 1_000;
@@ -89,6 +90,7 @@ pub(super) fn add_jobs<S: Store>(
         match add_job(tx, id, &job, queue)? {
             Added::Created => record.jobs += 1,
             Added::Skipped => {}
+            Added::NoProgram => record.without_program += 1,
             Added::NoRoom => {
                 // An event without progress would make the leader try again at once.
                 if record.behind != behind {
@@ -112,6 +114,7 @@ enum Added {
     Created,
     /// The old job was removed in the meantime, or the new one exists.
     Skipped,
+    NoProgram,
     NoRoom,
 }
 
@@ -122,10 +125,19 @@ fn add_job<S: Store>(
     new: &NewJob,
     queue: Option<QueueBound>,
 ) -> Result<Added, StoreError> {
-    let old = tx.view().job(new.of)?;
-    let before = old.as_ref().and_then(Judgement::that_counts);
-    let (Some(before), Some(mut spec)) = (before, tx.view().spec(new.of)?) else {
+    let before = match tx.view().grade(new.of)? {
+        Some(grade) => grade.result,
+        None => tx
+            .view()
+            .job(new.of)?
+            .as_ref()
+            .and_then(Judgement::that_counts),
+    };
+    let Some(before) = before else {
         return Ok(Added::Skipped);
+    };
+    let Some(mut spec) = tx.view().program(new.of)? else {
+        return Ok(Added::NoProgram);
     };
     if let (Some(manifest), Some(problem)) = (new.manifest, &mut spec.problem) {
         problem.manifest = manifest;
@@ -144,7 +156,7 @@ fn add_job<S: Store>(
     spec.trace = None;
     spec.end_user_max_jobs = None;
     // Otherwise the submitter could cancel it, and keep the old result.
-    if let Some(name) = old.as_ref().and_then(Job::sharer) {
+    if let Some(name) = spec.problem.as_deref().and_then(JobProblem::sharer) {
         if spec.owner_name() != Some(name) {
             // Among the end users of the new owner, the name is somebody else's.
             spec.end_user = None;
@@ -170,6 +182,7 @@ fn add_job<S: Store>(
         job: new.id,
         before,
         after: None,
+        assessment: grades::assess(tx, new.of, &spec)?,
     };
     tx.put(keys::rejudged(rejudging, new.of), &rejudged)?;
     Ok(Added::Created)
@@ -187,6 +200,10 @@ pub(super) fn finished<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(
         return Ok(());
     };
     rejudged.after = Some(result);
+    if let (Some(assessment), Some(outcome)) = (&mut rejudged.assessment, &job.outcome) {
+        assessment.add_measurements(outcome);
+        grades::finished(tx, job)?;
+    }
     record.finished += 1;
     record.changed += u32::from(rejudged.is_changed());
     let (before, after) = (rejudged.before.verdict, result.verdict);
@@ -268,6 +285,7 @@ pub(super) fn proceed<S: Store>(
         if removing {
             // Before the job ends, so that its result is not recorded.
             tx.remove(key.to_vec())?;
+            grades::discard_report(tx, old, rejudged.job)?;
             if rejudged.after.is_none() {
                 cancel::cancel(tx, rejudged.job)?;
             }
@@ -303,6 +321,9 @@ fn is_superseded<S: Store>(
     if tx.counters.rules < RULES_KEEPING {
         return Ok(false);
     }
+    if let Some(grade) = tx.view().stored_grade(old)? {
+        return Ok(grade.job != old && grade.job > rejudged.job);
+    }
     let counts = tx.view().job(old)?.and_then(|job| job.replaced_by);
     Ok(counts.is_some_and(|counts| counts.job > rejudged.job))
 }
@@ -314,16 +335,15 @@ fn replace<S: Store>(
     old: JobId,
     rejudged: &RejudgedJob,
 ) -> Result<(), StoreError> {
-    let Some(result) = rejudged.after else {
+    let Some(result) = rejudged.after.filter(|result| has_score(result.verdict)) else {
         return Ok(());
     };
+    grades::replace(tx, old, rejudged)?;
+
     let job = tx.view().job(old)?;
     let Some(mut job) = job.filter(|job| job.state == JobState::Finished) else {
         return Ok(());
     };
-    if matches!(result.verdict, Verdict::Cancelled | Verdict::InternalError) {
-        return Ok(());
-    }
     let delivery = tx.view().delivery(old)?;
     let undelivered = delivery.is_some_and(|delivery| delivery.state == DeliveryState::Pending);
     expire::remove_finished(tx, &job)?;

@@ -10,7 +10,7 @@ use crate::stored_size;
 use crate::transaction::Transaction;
 use crate::view::KeyRecord;
 
-use super::{callback, end_users, files, jobs, owners, released, requirements, runs};
+use super::{callback, end_users, files, grades, jobs, owners, released, requirements, runs};
 
 /// Accepts a job, unless it was accepted before.
 ///
@@ -321,5 +321,6 @@ fn create_job<S: Store>(
     }
     end_users::accepted(tx, &job, spec)?;
     files::hold_for_job(tx, &job, spec)?;
+    grades::accepted(tx, &job, spec)?;
     jobs::enqueue_back(tx, job)
 }

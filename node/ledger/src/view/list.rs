@@ -98,7 +98,7 @@ impl JobFilter {
 
     /// Returns the part of `all` that can contain matching jobs. Keys have the time in a job's ID, but
     /// the filter compares its date. They differ by less than `margin_ms`.
-    fn range(&self, all: &keys::Range, margin_ms: u64) -> keys::Range {
+    pub(super) fn range(&self, all: &keys::Range, margin_ms: u64) -> keys::Range {
         let (mut from, mut to) = all.clone();
         let key_at = |time_ms| [&all.0[..], &keys::time_of_id(time_ms)].concat();
         if let Some(wanted) = self.from_ms {

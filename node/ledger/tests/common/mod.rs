@@ -6,14 +6,16 @@ pub mod salvage;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use quorun_ledger::grades::Grade;
 use quorun_ledger::time::Stopwatch;
 use quorun_ledger::usage::Usage;
 use quorun_ledger::view::UsageFilter;
 use quorun_ledger::{
-    Applied, Batch, Command, Content, Event, FileHash, JobId, JobResult, JobSpec, Labels, Language,
-    Limits, MemoryStore, NodeId, Outcome, Output, Owner, Priority, QueueBound, RULES,
-    RULES_ATTEMPTS, RULES_FAIR_QUEUE, RULES_FILES, RULES_HEALTH, RULES_KEEPING, RULES_RECORDS,
-    RULES_TEMPLATES, Reply, SourceFile, StepLimits, Transaction, Verdict, View, first_commands,
+    Applied, Batch, Command, Content, Event, FileHash, JobFilter, JobId, JobResult, JobSpec,
+    Labels, Language, Limits, MemoryStore, NodeId, Outcome, Output, Owner, Priority, QueueBound,
+    RULES, RULES_ATTEMPTS, RULES_FAIR_QUEUE, RULES_FILES, RULES_HEALTH, RULES_KEEPING,
+    RULES_RECORDS, RULES_TEMPLATES, Reply, SourceFile, StepLimits, Transaction, Verdict, View,
+    first_commands,
 };
 
 /// Selects all usage, as one sum.
@@ -146,6 +148,16 @@ pub fn begin_rules() -> [Vec<Command>; 9] {
             rules: RULES_ATTEMPTS,
         }],
     ]
+}
+
+/// Returns the grades of all submissions, oldest first.
+pub fn grades(store: &MemoryStore) -> Vec<Grade> {
+    let filter = JobFilter {
+        oldest_first: true,
+        ..JobFilter::default()
+    };
+    let page = View::new(store).grades(&filter, None, usize::MAX, usize::MAX);
+    page.unwrap().grades
 }
 
 pub fn id(n: u8) -> JobId {

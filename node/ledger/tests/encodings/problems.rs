@@ -1,7 +1,8 @@
 //! Samples of problems, and of the commands and replies about them.
 
 use quorun_ledger::codec::encode;
-use quorun_ledger::grades::{Grade, Grades};
+use quorun_ledger::grades::released::{ReleasedGrade, ReleasedGrades};
+use quorun_ledger::grades::{Assessment, Grade, Keeping, Quota};
 use quorun_ledger::job::{JobEnvironment, PinnedBuild};
 use quorun_ledger::job::{Judged, Judgement, Verdict};
 use quorun_ledger::{
@@ -14,6 +15,8 @@ use crate::common::{file, id};
 fn content() -> ProblemContent {
     ProblemContent {
         has_signature: false,
+        judging: None,
+        discards_programs: false,
         shared_with: [].into(),
         title: Some("Sum".to_owned()),
         tests: 2,
@@ -49,12 +52,13 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
             languages: vec!["c".to_owned()],
             answers: true,
             drivers: false,
+            discards_programs: false,
         }),
-        "grades" => encode(&Grades {
+        "grades" => encode(&ReleasedGrades {
             problem: own_name,
             end_user: None,
             owner,
-            grades: vec![Grade {
+            grades: vec![ReleasedGrade {
                 job: id(3),
                 submitted_ms: 1 << 40,
                 result: Some(Judgement {
@@ -64,6 +68,31 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
                 manifest: Some(file(7)),
             }],
             dropped: 2,
+        }),
+        "grade" => encode(&Grade {
+            id: id(3),
+            owner,
+            end_user: "u".to_owned(),
+            author: "a".to_owned(),
+            problem: own_name,
+            series: id(1),
+            submitted_ms: 1 << 40,
+            language: Some("c".to_owned()),
+            labels: vec!["l".to_owned()],
+            job: id(4),
+            result: None,
+            assessment: Assessment::default(),
+            program: Keeping::OverQuota,
+            bytes: 0,
+            dropped: 2,
+        }),
+        "tidy-grades" => encode(&Command::TidyGrades {
+            limit: 1,
+            owner,
+            quota: Quota {
+                grades: 2,
+                bytes: 3,
+            },
         }),
         "store-problem" => encode(&Command::StoreProblem {
             owner,

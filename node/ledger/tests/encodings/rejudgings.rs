@@ -47,6 +47,7 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
                 jobs: 1,
             }],
             superseded: 0,
+            without_program: 0,
         }),
         "superseded-rejudging" => encode(&Rejudging {
             superseded: 1,
@@ -56,6 +57,7 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
             job: id(2),
             before: judgement(),
             after: Some(judgement()),
+            assessment: None,
         }),
         "rejudge" => encode(&Command::Rejudge {
             id: rejudging,

@@ -136,8 +136,8 @@ fn end_users_need_their_rules() {
 }
 
 #[test]
-fn removal_takes_jobs_and_grades_of_one_end_user() {
-    let mut ledger = Ledger::newest();
+fn removal_takes_jobs_and_released_grades_of_one_end_user() {
+    let mut ledger = Ledger::default();
     let manifest = StoredContent {
         hash: file(1),
         size: 1,
@@ -145,6 +145,8 @@ fn removal_takes_jobs_and_grades_of_one_end_user() {
     let owner = || "site".to_owned();
     let content = ProblemContent {
         has_signature: false,
+        judging: None,
+        discards_programs: false,
         shared_with: [].into(),
         title: None,
         tests: 1,
@@ -207,7 +209,9 @@ fn removal_takes_jobs_and_grades_of_one_end_user() {
     }
     for (owner, end_user, problem) in [("site", "adam", "p"), ("other", "ada", "site/p")] {
         let view = ledger.view();
-        let left = view.grades_of_end_users(owner, None).map(Result::unwrap);
+        let left = view
+            .released_grades_of_end_users(owner, None)
+            .map(Result::unwrap);
         let left = Vec::from_iter(left.map(|own| [own.end_user.unwrap(), own.problem]));
         assert_eq!(left, [[end_user, problem]]);
     }

@@ -56,6 +56,8 @@ fn problem(manifest: u8, files: &[u8]) -> Command {
         name: "p".to_owned(),
         content: Box::new(ProblemContent {
             has_signature: false,
+            judging: None,
+            discards_programs: false,
             shared_with: [].into(),
             title: None,
             tests: 1,

@@ -23,6 +23,8 @@ fn number_of_problems_is_limited() {
         name: number.to_string(),
         content: Box::new(ProblemContent {
             has_signature: false,
+            judging: None,
+            discards_programs: false,
             shared_with: [].into(),
             title: None,
             tests: 1,

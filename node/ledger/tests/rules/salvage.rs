@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::tokens::{create, key, revoke};
 use super::with_key;
-use crate::common::{Ledger, complete, file, id, node_up, salvage, spec_of, submit};
+use crate::common::{Ledger, complete, file, grades, id, node_up, salvage, spec_of, submit};
 
 const OWNER: &str = "school";
 
@@ -101,6 +101,8 @@ fn play(ledger: &mut Ledger, commands: Vec<Command>) -> Vec<Batch> {
 fn filled() -> Ledger {
     let content = Box::new(ProblemContent {
         has_signature: false,
+        judging: None,
+        discards_programs: false,
         shared_with: ["other".to_owned()].into(),
         title: None,
         tests: 1,
@@ -160,7 +162,7 @@ fn filled() -> Ledger {
     ];
     let mut ledger = Ledger::newest();
     play(&mut ledger, commands);
-    assert_eq!(ledger.view().grades(OWNER).count(), 1);
+    assert_eq!(grades(&ledger.store).len(), 2);
     ledger
 }
 
@@ -226,7 +228,7 @@ fn log_keeps_its_results_and_removals_whatever_is_lost() {
                 .iter()
                 .all(|token| token.key == key(4))
         );
-        assert_eq!(view.grades(OWNER).count(), 0);
+        assert_eq!(grades(&salvaged.records), []);
         assert!(!view.has_file(file(3)).unwrap());
         for job in (1..=7).map(id) {
             let is_named = salvaged.losses.contains(&format!("job {job}"));
@@ -242,7 +244,6 @@ fn lost_records_are_named_by_their_indexes() {
     for (table, name) in [
         (b'p', "problem school/sum"),
         (b'X', "environment school/app"),
-        (b'N', "grades school/sum/school/ann"),
         (b'b', &format!("file {} of school", file(3))),
     ] {
         let losses = salvage::without(&intact, &(vec![table], vec![table + 1]), &[]).losses;
@@ -369,7 +370,7 @@ fn problem_with_lost_file_keeps_grades() {
     let records = replay(&ledger, b'b', vec![store]).records;
     salvage::check(&records);
     assert_eq!(View::new(&records).problem(OWNER, "sum").unwrap(), None);
-    assert_eq!(View::new(&records).grades(OWNER).count(), 1);
+    assert_eq!(grades(&records), grades(&ledger.store));
 }
 
 #[test]

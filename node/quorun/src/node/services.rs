@@ -317,6 +317,10 @@ fn default_settings(config: &Config) -> Effective {
     Effective {
         retention: Duration::from_secs(config.settings.retention_s),
         retention_bytes: config.settings.retention_mb << 20,
+        grades: quorun_ledger::grades::Quota {
+            grades: config.settings.submissions_per_owner,
+            bytes: config.settings.programs_per_owner_mb << 20,
+        },
         replace_voter: Duration::from_secs(config.settings.replace_voter_s),
     }
 }

@@ -161,6 +161,7 @@ pub fn problem(request: ProblemRequest) -> Result<ProblemDraft, Invalid> {
             .map(|solution| convert_solution(*solution))
             .transpose()?,
         keep_solution: request.keep_solution,
+        discards_programs: request.keep_programs == Some(false),
         fill_expected: request.fill_expected,
     })
 }

@@ -64,14 +64,7 @@ pub async fn list(
     let stale = allows_stale(&parameters)?;
     let mut filter = filter(&submissions.rules(), &parameters)?;
     confine(&mut filter, &requester.principal())?;
-    filter.oldest_first = match parameters.word("order")?.as_deref() {
-        None | Some("newest") => false,
-        Some("oldest") => true,
-        Some(other) => {
-            let should = "newest (the default) or oldest";
-            return Err(ApiError::no_such("order", other, should));
-        }
-    };
+    filter.oldest_first = wants_oldest_first(&parameters)?;
     let limit = limit(&parameters, PAGE, MAX_PAGE)?;
     let behind = match parameters.one("cursor")? {
         None => None,
@@ -83,6 +76,19 @@ pub async fn list(
         jobs: renderer.many(&requester, include, &page.jobs).await?,
         next_cursor: page.next.map(|id| cursor::after(id, &filter)),
     }))
+}
+
+/// Parses the `order` parameter.
+pub fn wants_oldest_first(parameters: &Parameters) -> Result<bool, ApiError> {
+    match parameters.word("order")?.as_deref() {
+        None | Some("newest") => Ok(false),
+        Some("oldest") => Ok(true),
+        Some(other) => Err(ApiError::no_such(
+            "order",
+            other,
+            "newest (the default) or oldest",
+        )),
+    }
 }
 
 /// Restricts a filter to the jobs that a caller may list.

@@ -115,6 +115,7 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         answers: manifest.answers,
         compile_args,
         keep_solution: solution.is_some(),
+        keep_programs: manifest.discards_programs.then_some(false),
         fill_expected: false,
         solution: solution.map(Box::new),
         statement: manifest.statement.clone(),

@@ -47,7 +47,7 @@ impl Losses {
         })?;
 
         let has_gap = |(from, to): &keys::Range| old.has_gap(from, to);
-        let kinds: [(&str, &[keys::Range]); 11] = [
+        let kinds: [(&str, &[keys::Range]); 12] = [
             ("jobs", &[keys::jobs(), keys::table(b's')]),
             ("sessions", &[keys::table(b'T'), keys::table(b's')]),
             ("files", &[keys::files(), keys::file_expiries()]),
@@ -55,6 +55,7 @@ impl Losses {
             ("tokens", &[keys::table(b'K')]),
             ("problems", &[keys::problems(None)]),
             ("grades", &[keys::table(b'N')]),
+            ("submissions", &[keys::grades::all(), keys::grades::by_id()]),
             ("environments", &[keys::environments(None)]),
             ("rejudgings", &[keys::rejudgings()]),
             ("changes to languages", &[keys::languages()]),

@@ -17,6 +17,7 @@
 
 mod losses;
 mod rebuild;
+mod rebuild_grades;
 mod rebuild_jobs;
 mod remains;
 mod replay;

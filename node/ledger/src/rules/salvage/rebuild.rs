@@ -2,18 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use super::{Losses, Remains, rebuild_jobs};
+use super::{Losses, Remains, rebuild_grades, rebuild_jobs};
 use crate::codec::Record;
 use crate::counters::{AgeIndex, Counters, SizeMethod};
 use crate::environment::Environment;
 use crate::file::{FileHash, StoredFile};
-use crate::grades::Grades;
 use crate::job::Job;
 use crate::keys;
 use crate::language::LanguageEntry;
 use crate::problem::Problem;
 use crate::rejudging::{Phase, RejudgedJob};
-use crate::rules::{files, grades};
+use crate::rules::files;
 use crate::settings::Settings;
 use crate::store::{MemoryStore, StoreError};
 use crate::time::{HOUR_MS, Stopwatch, Timeline};
@@ -42,6 +41,7 @@ pub(super) fn rebuild(old: &Remains, losses: &mut Losses) -> Result<MemoryStore,
     copy_problems(&mut tx, old)?;
     copy_environments(&mut tx, old)?;
     rebuild_jobs::copy_jobs(&mut tx, old, losses)?;
+    rebuild_grades::copy_grades(&mut tx, old, losses)?;
     copy_rejudgings(&mut tx, old)?;
 
     let writes = tx.finish()?;
@@ -181,7 +181,6 @@ fn copy_files(tx: &mut NewLedger<'_>, old: &Remains) -> Result<(), StoreError> {
     })
 }
 
-/// Copies the problems, and all grades. Those of a lost problem return when it is stored again.
 fn copy_problems(tx: &mut NewLedger<'_>, old: &Remains) -> Result<(), StoreError> {
     for pair in old.view().pairs(keys::problems(None)) {
         let (key, value) = pair?;
@@ -201,22 +200,7 @@ fn copy_problems(tx: &mut NewLedger<'_>, old: &Remains) -> Result<(), StoreError
         tx.put(keys::problem_count(owner), &(count + 1))?;
         tx.put(key.to_vec(), &problem)?;
     }
-
-    old.each(keys::table(b'N'), |key, record| {
-        put_grades(tx, key, &record)
-    })
-}
-
-/// Writes a record of grades, and its entry in the index by end user.
-pub(super) fn put_grades(
-    tx: &mut NewLedger<'_>,
-    key: &[u8],
-    record: &Grades,
-) -> Result<(), StoreError> {
-    if let Some(end_user) = &record.end_user {
-        grades::add_to_index(tx, &record.owner, end_user, key)?;
-    }
-    tx.put(key.to_vec(), record)
+    Ok(())
 }
 
 fn copy_environments(tx: &mut NewLedger<'_>, old: &Remains) -> Result<(), StoreError> {

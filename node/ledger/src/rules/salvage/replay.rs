@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 use super::losses::path;
-use super::rebuild::{NewLedger, put_grades};
+use super::rebuild::NewLedger;
 use super::{Losses, Remains, transact};
 use crate::command::{Batch, Command, Rejection, Reply, Submission};
 use crate::environment::Environment;
@@ -29,7 +29,6 @@ use crate::rules::{
 };
 use crate::store::{MemoryStore, Store as _, StoreError};
 use crate::token::TokenHash;
-use crate::view::decode;
 
 /// Applies the commands of the batches one by one. Skips those that the rules cannot apply.
 pub(super) fn replay(
@@ -271,15 +270,9 @@ impl Replay<'_> {
             }
             Command::StoreProblem { owner, name, .. } => {
                 losses.add_record(&keys::problem(owner, name));
-                // A replacement keeps the grades, which the removal takes with it.
-                let kept = Vec::from_iter(tx.view().pairs(keys::grades_of(owner, Some(name))));
-                problems::remove(tx, owner, name)?;
-                for pair in kept {
-                    let (key, value) = pair?;
-                    put_grades(tx, &key, &decode(&key, &value)?)?;
-                }
+                problems::remove_content(tx, owner, name)?;
             }
-            Command::RemoveProblem { owner, name } => grades::remove(tx, owner, name)?,
+            Command::RemoveProblem { owner, name } => grades::end_series(tx, owner, name)?,
             Command::SettleRejudging { id, apply: true } => {
                 losses.add(format!("application of rejudging {id}"));
             }

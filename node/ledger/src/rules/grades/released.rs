@@ -1,8 +1,8 @@
-//! Grades of shared problems and of end users. They begin where a job expires, and end with the
-//! problem or the end user.
+//! Grades by the rules of version 0.3.0. They begin where a job expires, and end with the problem or
+//! the end user.
 
 use crate::counters::RULES_RECORDS;
-use crate::grades::{Grade, Grades, MAX_END_USER_RECORDS};
+use crate::grades::released::{MAX_END_USER_RECORDS, ReleasedGrade, ReleasedGrades};
 use crate::job::{Job, Judgement};
 use crate::keys;
 use crate::store::{Store, StoreError};
@@ -10,7 +10,10 @@ use crate::transaction::Transaction;
 use crate::view;
 
 /// Keeps the result of a job that expires, if it is a submission to a shared problem or by an end user.
-pub(super) fn keep<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(), StoreError> {
+pub(in crate::rules) fn keep<S: Store>(
+    tx: &mut Transaction<S>,
+    job: &Job,
+) -> Result<(), StoreError> {
     let is_graded = job.end_user.is_some() || job.sharer().is_some() && job.owner.is_some();
     let Some(name) = job.problem_name().filter(|_| is_graded) else {
         return Ok(());
@@ -19,6 +22,7 @@ pub(super) fn keep<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(), S
     if tx.counters.rules < RULES_RECORDS
         || job.rejudge.is_some()
         || job.samples_only
+        || tx.view().has_grades_under(tx.counters.rules)?
         || tx.view().problem(sharer, name)?.is_none()
     {
         return Ok(());
@@ -33,13 +37,13 @@ pub(super) fn keep<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(), S
     }
 
     let key = keys::grades(sharer, name, owner, end_user);
-    let mut grades = tx.view().read(&key)?.unwrap_or_else(|| Grades {
+    let mut grades = tx.view().read(&key)?.unwrap_or_else(|| ReleasedGrades {
         problem: name.to_owned(),
         owner: owner.to_owned(),
         end_user: end_user.map(str::to_owned),
-        ..Grades::default()
+        ..ReleasedGrades::default()
     });
-    grades.add(Grade {
+    grades.add(ReleasedGrade {
         job: job.id,
         submitted_ms: job.submitted_ms,
         result: Judgement::that_counts(job),
@@ -49,7 +53,7 @@ pub(super) fn keep<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(), S
 }
 
 /// Adds the key of a record to the index by end user. Returns `false` if the owner has no room for it.
-pub(super) fn add_to_index<S: Store>(
+pub(in crate::rules) fn add_to_index<S: Store>(
     tx: &mut Transaction<S>,
     owner: &str,
     end_user: &str,
@@ -70,7 +74,7 @@ pub(super) fn add_to_index<S: Store>(
 }
 
 /// Removes the grades of a problem.
-pub(super) fn remove<S: Store>(
+pub(in crate::rules) fn remove<S: Store>(
     tx: &mut Transaction<S>,
     owner: &str,
     name: &str,
@@ -83,11 +87,11 @@ pub(super) fn remove<S: Store>(
 }
 
 /// Removes the record with this key, and returns the number of its grades.
-pub(super) fn remove_record<S: Store>(
+pub(in crate::rules) fn remove_record<S: Store>(
     tx: &mut Transaction<S>,
     key: &[u8],
 ) -> Result<u64, StoreError> {
-    let record: Grades = tx.view().read(key)?.ok_or_else(|| view::malformed(key))?;
+    let record: ReleasedGrades = tx.view().read(key)?.ok_or_else(|| view::malformed(key))?;
     if let Some(name) = &record.end_user {
         tx.remove(keys::end_users::grade(&record.owner, name, key))?;
         let count_key = keys::end_users::grade_count(&record.owner);
