@@ -320,9 +320,21 @@ pub enum Command {
         /// Maximum number of records to remove.
         limit: u32,
     },
-    /// Removes the oldest finished jobs, regardless of their retention, while all finished jobs
-    /// together exceed `keep_bytes`. Jobs with a pending callback are removed last, unless they
-    /// alone exceed half of `keep_bytes`. Has no effect until the index by age is complete.
+    /// Gives the slot of an attempt to a queued job. Its own job returns to the back of the queue, or
+    /// is cancelled if it cannot run twice.
+    Preempt {
+        /// The running job.
+        job: JobId,
+        /// Number of its attempt.
+        attempt: u32,
+        /// The queued job.
+        successor: JobId,
+    },
+    /// Removes finished jobs, regardless of their retention, while all of them together exceed
+    /// `keep_bytes`: the oldest of the owner and end user that hold the most. Jobs with a pending
+    /// callback are removed last, unless they alone exceed half of `keep_bytes`. Has no effect until
+    /// the index by age is complete. While jobs are [uncounted](crate::Counters::uncounted_below), it
+    /// counts some instead, and replies with their number.
     ExpireOldest {
         /// Maximum number of jobs to remove.
         limit: u32,
@@ -347,6 +359,19 @@ pub enum Command {
         /// Name by which the owner finds the file. Another file loses it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         name: Option<String>,
+    },
+    /// Like `StoreFile`, for a file that counts towards the share of an end user.
+    StoreEndUserFile {
+        /// Same as in `StoreFile`.
+        owner: String,
+        /// Name of the end user.
+        end_user: String,
+        /// Hash and size of the content.
+        content: crate::content::StoredContent,
+        /// Same as in `StoreFile`.
+        retention_ms: u64,
+        /// Same as in `StoreFile`.
+        max_bytes: u64,
     },
     /// Extends the retention of a file because it was used.
     KeepFile {
@@ -585,6 +610,8 @@ impl Command {
             Self::SettleUsage { .. } => "settle_usage",
             Self::ExpireOldest { .. } => "expire_oldest",
             Self::StoreFile { .. } => "store_file",
+            Self::StoreEndUserFile { .. } => "store_end_user_file",
+            Self::Preempt { .. } => "preempt",
             Self::KeepFile { .. } => "keep_file",
             Self::RemoveFile { .. } => "remove_file",
             Self::ExpireFiles { .. } => "expire_files",

@@ -72,6 +72,10 @@ pub struct Counters {
     /// the index of such jobs.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub undelivered_bytes: u64,
+    /// ID below which jobs are not yet in the sums of what owners and end users hold. It is set only
+    /// while the jobs of an older version are counted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uncounted_below: Option<JobId>,
     /// Number of the active rules, see [`RULES`]; 0 if they began before rules were numbered. A
     /// program that knows only older rules must not continue with this ledger, because its copy
     /// would diverge from those of the other nodes.
@@ -180,6 +184,7 @@ impl Default for Counters {
             ages: AgeIndex::Unkept,
             weights: SizeMethod::Payload,
             undelivered_bytes: 0,
+            uncounted_below: None,
             rules: 0,
             rounds: [FairQueue::default(); 3],
             purged: 0,
@@ -214,6 +219,12 @@ impl Counters {
     /// a ledger that a released program has begun is converted.
     pub(crate) const fn has_older_rules(&self) -> bool {
         self.rules < RULES_FAIR_QUEUE
+    }
+
+    /// Returns whether the sums of what owners and end users hold include a job.
+    #[must_use]
+    pub fn is_in_shares(&self, job: JobId) -> bool {
+        self.rules >= RULES_ATTEMPTS && self.uncounted_below.is_none_or(|below| job >= below)
     }
 
     /// Returns the jobs queued in a level.

@@ -257,6 +257,9 @@ impl Command {
             }
             Self::SetEnvironment { environment, expected: _, limit: _ } => environment.rules(),
             Self::CreateToken { token, rotation, revoked: _ } => token.rules().max(rotation.rules()),
+            Self::Preempt { job: _, attempt: _, successor: _ }
+            | Self::StoreEndUserFile { owner: _, end_user: _, content: _, retention_ms: _, max_bytes: _ }
+            => RULES_ATTEMPTS,
             Self::RevokeTokens { tokens: _ } => RULES_HEALTH,
             Self::RegisterTokenKey { key } => key.rules(),
             Self::SaveSession { id: _, epoch: _, saved, new: _, max_bytes: _ } => saved.rules(),

@@ -216,8 +216,9 @@ pub struct Job {
     /// The job whose result counts instead of this one's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced_by: Option<Box<Replacement>>,
-    /// Number of attempts that were [deferred](crate::Command::Defer), that ended on a draining node,
-    /// or that the restore of a backup took from a run. They do not count towards `max_attempts`.
+    /// Number of attempts that were [deferred](crate::Command::Defer) or preempted, that ended on a
+    /// draining node, or that the restore of a backup took from a run. They
+    /// do not count towards `max_attempts`.
     #[serde(default, skip_serializing_if = "is_never")]
     pub deferrals: u32,
     /// Number of attempts that were [declined](crate::Command::Decline). They do not count either.

@@ -3,6 +3,12 @@
 //!
 //! | letter | rest of the key | value |
 //! | --- | --- | --- |
+//! | `#` | [rivals](shares::Rivals), name | stored size of the finished jobs of an owner or end user |
+//! | `$` | rivals, rank, name | name; owners or end users by that size |
+//! | `%` | rivals, end user, 0, time, job | empty; finished jobs by end user and age |
+//! | `&` | file hash, owner | [`FileCharge`](crate::owner::FileCharge) of a file that an end user has created |
+//! | `*` | owner, 0, end user | [`FileTotals`] of these files |
+//! | `*` | owner, 0, end user, 0, file hash | file hash; these files by end user |
 //! | `A` | owner, 0, name | hash of the owner's file with this name |
 //! | `B` | file hash, owner, 0, name | empty; names of a file |
 //! | `C` | owner | number of the owner's sessions |
@@ -52,6 +58,7 @@
 //! | `J` | file hash, owner | time in the file's key in `H` |
 //! | `K` | – | [`TokenTotals`](crate::token::TokenTotals) |
 //! | `K` | 0, token hash | [`StoredToken`](crate::token::StoredToken) |
+//! | `K` | 2, request | hash of the token with this [`TokenOrigin`](crate::token::TokenOrigin) |
 //! | `K` | 1, token hash | [`TokenKey`](crate::token::TokenKey) of a token in the nodes' files |
 //! | `L` | owner | number of the records in `N` of the owner's end users |
 //! | `L` | owner, 0, end user, 0, key in `N` | empty; grades by end user |
@@ -104,6 +111,7 @@
 //! [`StoredFile`]: crate::file::StoredFile
 
 pub mod end_users;
+pub mod shares;
 pub mod usage;
 
 use uuid::Uuid;
@@ -745,6 +753,12 @@ pub fn file_of_environment(hash: FileHash, owner: &str, name: &str) -> Vec<u8> {
 #[must_use]
 pub fn token(hash: TokenHash) -> Vec<u8> {
     key(b'K', &[&[0], hash.as_bytes()])
+}
+
+/// Key of a token in the index by the request that has created it.
+#[must_use]
+pub fn token_request(request: TokenHash) -> Vec<u8> {
+    key(b'K', &[&[2], request.as_bytes()])
 }
 
 /// Range of all tokens.

@@ -97,6 +97,16 @@ impl Node {
         !self.lost && !self.draining && self.busy < self.slots
     }
 
+    /// Returns whether an attempt that the node has takes one of its slots.
+    pub(crate) fn has_in_slot(&self, job: JobId) -> bool {
+        !self.storing.contains(&job) && !self.hosting.runs.contains(&job)
+    }
+
+    /// Returns whether the node is full, and could run a job with these needs if one slot were freed.
+    pub(crate) fn lacks_only_slot(&self, needs: &str) -> bool {
+        !self.lost && !self.draining && self.busy == self.slots && self.can_run(needs)
+    }
+
     /// Returns whether the node meets the needs of a job, see [`Job::needs`](crate::Job::needs).
     #[must_use]
     pub fn can_run(&self, needs: &str) -> bool {

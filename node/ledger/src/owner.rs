@@ -43,9 +43,21 @@ pub struct OwnerLoad {
 pub struct EndUserLoad {
     /// Number of queued and running jobs.
     pub unfinished: u64,
+    /// Stored size of these jobs, in bytes.
+    #[serde(default, skip_serializing_if = "crate::codec::is_default")]
+    pub bytes: u64,
     /// Its state in the rounds between its owner's end users, in the order of the levels.
     #[serde(default, skip_serializing_if = "OwnerQueue::are_unused")]
     pub turns: [OwnerQueue; 3],
+}
+
+/// The end user towards whose share a stored file counts.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileCharge {
+    /// Name of the end user that has stored it first.
+    pub end_user: String,
+    /// True if somebody else may have stored the same content. The file then outlives the end user.
+    pub is_common: bool,
 }
 
 /// What a [`RemoveEndUser`](crate::Command::RemoveEndUser) has removed.

@@ -14,7 +14,7 @@ use crate::grades::Grades;
 use crate::job::{Job, JobId, JobSpec, Output};
 use crate::language::LanguageEntry;
 use crate::node::{Admission, Node};
-use crate::owner::{EndUserLoad, OwnerLoad};
+use crate::owner::{EndUserLoad, FileCharge, OwnerLoad};
 use crate::problem::{Manifest, Problem};
 use crate::rejudging::{RejudgedJob, Rejudging};
 use crate::session::Session;
@@ -53,6 +53,7 @@ records! {
     Environment,
     Event,
     FairQueue,
+    FileCharge,
     FileHash,
     FileTotals,
     Grades,

@@ -142,6 +142,18 @@ pub struct TokenKey {
     pub public: Bytes,
 }
 
+/// What a node needs to answer a repeated request for a token. The token's secret follows from the
+/// salt, the secret of the caller and the idempotency key. The last two are stored nowhere.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TokenOrigin {
+    /// Hash of the caller's secret and the idempotency key. No two tokens have the same.
+    pub request: TokenHash,
+    /// Fingerprint of what was asked for.
+    pub fingerprint: Bytes,
+    /// Random bytes.
+    pub salt: Bytes,
+}
+
 /// Record of a token. It outlasts the token's expiry, so that no jump of a clock removes it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredToken {
@@ -158,6 +170,9 @@ pub struct StoredToken {
     pub expires_ms: Option<u64>,
     /// Its successor, if it was rotated.
     pub replaced_by: Option<TokenHash>,
+    /// The request that has created it, if that had an idempotency key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<TokenOrigin>,
 }
 
 impl StoredToken {

@@ -34,6 +34,7 @@ pub const RULES_RECORDS: u32 = 7;
 pub const RULES_HEALTH: u32 = 8;
 
 /// Rules 9: an orderly stop costs a job no attempt, and its attempts go to different nodes.
+/// End users have shares of the finished jobs, the files, the queue and the slots.
 /// [Notices](crate::Notice) and awaited [resources](crate::Resource) are stored as values.
 pub const RULES_ATTEMPTS: u32 = 9;
 

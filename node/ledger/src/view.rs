@@ -9,6 +9,7 @@ mod files;
 mod grades;
 mod identity;
 mod list;
+mod preemption;
 mod problems;
 mod queue;
 mod rejudgings;

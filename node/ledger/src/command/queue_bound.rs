@@ -87,7 +87,7 @@ impl Owner {
     }
 
     /// Returns the limits of the owner's share of the queue. The share allows at least one job.
-    fn share_of(&self, queue: QueueBound) -> Option<QueueBound> {
+    pub(crate) fn share_of(&self, queue: QueueBound) -> Option<QueueBound> {
         let percent = u128::from(self.queue_percent?);
         let part = |whole: u64| u64::try_from(u128::from(whole) * percent / 100).unwrap_or(whole);
         Some(QueueBound {

@@ -189,6 +189,22 @@ pub enum Rejection {
         /// Maximum number of unfinished jobs.
         limit: u64,
     },
+    /// The end user holds more of the queue than its new jobs would leave free.
+    #[error("the end user has used up its share of the queue with {jobs} jobs")]
+    QueueShare {
+        /// Name of the end user.
+        name: String,
+        /// Number of its unfinished jobs.
+        jobs: u64,
+    },
+    /// The end user would hold more of its owner's quota of files than it leaves free.
+    #[error("the end user has {bytes} bytes of files, and may have {limit}")]
+    FileShare {
+        /// Size of its files, in bytes.
+        bytes: u64,
+        /// Its present share, in bytes.
+        limit: u64,
+    },
     /// The owner's queued jobs fill the owner's share of the queue.
     #[error("the owner has {jobs} jobs that wait, and may have {limit}")]
     OwnerQueueFull {

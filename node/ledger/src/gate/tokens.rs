@@ -1,13 +1,15 @@
 //! The rules that API tokens need. A node that dropped a field could grant more than was meant.
 
 use super::Gated;
-use crate::token::{EndUserLimits, Grant, Role, Rotation, Scope, StoredToken, TokenKey};
-use crate::versions::RULES_HEALTH;
+use crate::token::{
+    EndUserLimits, Grant, Role, Rotation, Scope, StoredToken, TokenKey, TokenOrigin,
+};
+use crate::versions::{RULES_ATTEMPTS, RULES_HEALTH};
 
 impl Gated for StoredToken {
     #[rustfmt::skip] // lists of fields
     fn rules(&self) -> u32 {
-        let Self { key, grant, description: _, created_ms: _, expires_ms: _, replaced_by: _ } = self;
+        let Self { key, grant, description: _, created_ms: _, expires_ms: _, replaced_by: _, origin } = self;
         let Grant {
             name: _, role: Role::Read | Role::Submit | Role::Admin, scopes, requests_per_s: _, burst: _,
             max_jobs: _, queue_percent: _, max_priority, inherits: _, root: _, requires: _,
@@ -16,7 +18,18 @@ impl Gated for StoredToken {
         for scope in scopes.iter().flatten() {
             let (Scope::Jobs | Scope::Sessions | Scope::Problems | Scope::Files | Scope::Environments) = scope;
         }
-        key.rules().max(max_priority.rules())
+        key.rules().max(max_priority.rules()).max(origin.rules())
+    }
+}
+
+impl Gated for TokenOrigin {
+    fn rules(&self) -> u32 {
+        let Self {
+            request: _,
+            fingerprint: _,
+            salt: _,
+        } = self;
+        RULES_ATTEMPTS
     }
 }
 

@@ -39,6 +39,12 @@ pub fn turns(owner: &str, level: Priority) -> Range {
     (with(level as u8), with(level as u8 + 1))
 }
 
+/// Range of those of them that have one requirement.
+#[must_use]
+pub fn turns_with(owner: &str, level: Priority, needs: &str) -> Range {
+    below(&[&turns(owner, level).0, needs.as_bytes()].concat())
+}
+
 /// Key of a job in that range.
 #[must_use]
 pub fn turn(job: &Job, turn: u64) -> Vec<u8> {

@@ -16,7 +16,7 @@ use crate::keys;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 
-use super::released;
+use super::{holdings, released};
 
 /// Maximum number of jobs that one command converts to new rules, so that no batch takes long to
 /// apply.
@@ -108,8 +108,8 @@ pub(super) fn stored_size<S: Store>(
 }
 
 /// Activates the rules [`RULES_FAIR_QUEUE`]: owners take turns within each level of the queue. Jobs
-/// that are already queued keep their places, before all new ones. Later rules change no record by
-/// themselves.
+/// that are already queued keep their places, before all new ones. [`RULES_ATTEMPTS`] begin to count
+/// the [`holdings`].
 pub(super) fn begin<S: Store>(tx: &mut Transaction<S>, rules: u32) -> Result<Reply, StoreError> {
     if rules > RULES {
         return Err(StoreError::Inconsistent(format!(
@@ -124,6 +124,9 @@ pub(super) fn begin<S: Store>(tx: &mut Transaction<S>, rules: u32) -> Result<Rep
     }
     if rules > RULES_FAIR_QUEUE && tx.counters.rules + 1 == rules {
         tx.counters.rules = rules;
+        if rules == RULES_ATTEMPTS {
+            holdings::begin(tx)?;
+        }
         if rules == RULES_FILES {
             // Nodes with labels announce them now.
             let nodes = tx

@@ -17,9 +17,9 @@ use crate::keys;
 use crate::session::{InMachine, Session};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
-use crate::versions::RULES_RECORDS;
+use crate::versions::{RULES_ATTEMPTS, RULES_RECORDS};
 
-use super::{files, history, identity, usage};
+use super::{file_shares, files, history, identity, usage};
 
 /// Retention of a segment that is saved between runs, in milliseconds. It is short, because a process that
 /// keeps writing replaces such segments every few seconds. Those in use stay.
@@ -29,6 +29,7 @@ const SEGMENT_RETENTION_MS: u64 = 120_000;
 const ENDED: &str = "the run was ended before it could save them";
 const GIVEN_UP: &str = "the session was rewound, paused or moved during the run";
 const NOT_STORED: &str = "the files of the session's owner have no room for them";
+const NO_SHARE: &str = "they exceed the end user's share of the owner's storage quota";
 
 /// Returns the session of a run in a machine.
 pub(super) fn session_of<S: Store>(
@@ -169,7 +170,9 @@ fn take_over<S: Store>(
     if !is_same_machine && current != new.base {
         saved.failure.get_or_insert_with(|| GIVEN_UP.to_owned());
     } else if !is_stored(tx, session.owner.as_deref(), new)? {
-        saved.failure.get_or_insert_with(|| NOT_STORED.to_owned());
+        let has_share = tx.counters.rules >= RULES_ATTEMPTS && session.settings.end_user.is_some();
+        let reason = if has_share { NO_SHARE } else { NOT_STORED };
+        saved.failure.get_or_insert_with(|| reason.to_owned());
     }
     if saved.failure.is_none() && (!is_same_machine || current.1 < new.version.1) {
         session.failed_on.clear();
@@ -337,14 +340,13 @@ pub(super) fn save<S: Store>(
         .stored_files()
         .filter(|stored| new.contains(&stored.hash))
     {
-        files::store(
+        file_shares::store(
             tx,
             session.owner.as_deref().unwrap_or_default(),
-            stored.hash,
-            stored.size,
+            session.settings.end_user.as_deref(),
+            *stored,
             SEGMENT_RETENTION_MS,
             max_bytes,
-            None,
         )?;
     }
     identity::discard_unrecorded(tx, new)?;

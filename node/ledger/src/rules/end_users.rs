@@ -3,15 +3,20 @@
 
 use std::collections::BTreeMap;
 
-use crate::command::{Rejection, Reply};
+use crate::command::{QueueBound, Rejection, Reply};
 use crate::job::{Job, JobId, JobSpec};
 use crate::keys;
 use crate::owner::{EndUserLoad, Removed};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
+use crate::versions::RULES_ATTEMPTS;
 use crate::view;
 
-use super::{cancel, expire, grades, purge};
+use super::{cancel, expire, file_shares, grades, purge};
+
+/// Number of unfinished jobs that are within an end user's share however small the queue is. It is
+/// part of the rules.
+const FEW_JOBS: u64 = 8;
 
 /// Returns a rejection if new jobs would take one of their end users over its limit.
 pub(super) fn refuses<'a, S: Store>(
@@ -37,6 +42,60 @@ pub(super) fn refuses<'a, S: Store>(
     Ok(None)
 }
 
+/// Returns a rejection if the end user of a job holds more than a request would leave free: of the queue,
+/// or of what its owner may have. The request has `jobs` new jobs with `bytes` bytes.
+///
+/// Only earlier jobs count as held, so every request passes once they have finished.
+pub(super) fn check_share<S: Store>(
+    tx: &Transaction<S>,
+    spec: &JobSpec,
+    jobs: u64,
+    bytes: u64,
+    queue: Option<QueueBound>,
+) -> Result<Option<Rejection>, StoreError> {
+    let (Some(name), Some(queue)) = (&spec.end_user, queue) else {
+        return Ok(None);
+    };
+    if tx.counters.rules < RULES_ATTEMPTS || spec.rejudge.is_some() {
+        return Ok(None);
+    }
+
+    let mut free_jobs = queue.jobs.saturating_sub(tx.counters.queued);
+    let mut free_bytes = queue.bytes.saturating_sub(tx.counters.queued_bytes);
+    if let Some(owner) = &spec.owner {
+        let load = tx.view().owner_load(&owner.name)?;
+        if let Some(max_jobs) = owner.max_jobs {
+            free_jobs = free_jobs.min(max_jobs.saturating_sub(load.unfinished));
+        }
+        if let Some(share) = owner.share_of(queue) {
+            free_jobs = free_jobs.min(share.jobs.saturating_sub(load.queued));
+            free_bytes = free_bytes.min(share.bytes.saturating_sub(load.queued_bytes));
+        }
+    }
+
+    let held = tx
+        .view()
+        .end_user_load(spec.owner_name().unwrap_or_default(), name)?;
+    let has_too_many =
+        held.unfinished >= FEW_JOBS && held.unfinished > free_jobs.saturating_sub(jobs);
+    if has_too_many || held.bytes > free_bytes.saturating_sub(bytes) {
+        return Ok(Some(Rejection::QueueShare {
+            name: name.clone(),
+            jobs: held.unfinished,
+        }));
+    }
+    Ok(None)
+}
+
+/// Returns the size with which an unfinished job counts for its end user, in bytes.
+fn counted_bytes<S>(tx: &Transaction<S>, job: &Job) -> u64 {
+    if tx.counters.is_in_shares(job.id) {
+        job.weight
+    } else {
+        0
+    }
+}
+
 /// Records a newly accepted job. One that judges an end user's job again is in the index too,
 /// because it has a copy of the program.
 pub(super) fn accepted<S: Store>(
@@ -47,13 +106,19 @@ pub(super) fn accepted<S: Store>(
     if let Some(name) = &spec.end_user {
         tx.put_new(keys::end_users::job(job.owner_name(), name, job.id), &());
     }
-    change(tx, job, |load| load.unfinished += 1)
+    let bytes = counted_bytes(tx, job);
+    change(tx, job, |load| {
+        load.unfinished += 1;
+        load.bytes += bytes;
+    })
 }
 
 /// Records that a job has finished.
 pub(super) fn finished<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(), StoreError> {
+    let bytes = counted_bytes(tx, job);
     change(tx, job, |load| {
         load.unfinished = load.unfinished.saturating_sub(1);
+        load.bytes = load.bytes.saturating_sub(bytes);
     })
 }
 
@@ -95,6 +160,7 @@ pub(super) fn remove<S: Store>(
 ) -> Result<Reply, StoreError> {
     let jobs = keys::end_users::jobs(owner, name);
     let graded = keys::end_users::grades(owner, Some(name));
+    let files = keys::shares::files(owner, name);
     let mut removed = Removed::default();
     for _ in 0..limit {
         if let Some((key, _)) = tx.first(&jobs.0, &jobs.1)? {
@@ -106,6 +172,8 @@ pub(super) fn remove<S: Store>(
             let (record, _) =
                 keys::end_users::parts_of_grade(&key).ok_or_else(|| view::malformed(&key))?;
             removed.grades += grades::remove_record(tx, record)?;
+        } else if let Some((key, hash)) = tx.first(&files.0, &files.1)? {
+            file_shares::erase(tx, owner, view::decode(&key, &hash)?)?;
         } else {
             return Ok(Reply::EndUserRemoved(removed));
         }

@@ -8,7 +8,12 @@ use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::view;
 
+use super::holdings::{self, Holder};
 use super::{callback, end_users, files, grades, owners, purge, released, runs};
+
+/// Number of holders that one command sets aside, so that no batch takes long to apply. Beyond it, the
+/// oldest jobs of all go. It is part of the rules.
+const MAX_SET_ASIDE: usize = 1000;
 
 /// Removes finished jobs in the order of their expiry, while they have expired or all finished jobs
 /// together exceed `keep_bytes`.
@@ -36,35 +41,57 @@ pub(super) fn expire<S: Store>(
     Ok(Reply::Expired { jobs })
 }
 
-/// Removes the jobs that finished first, up to those that finished at `finished_ms`, while all
-/// finished jobs together exceed `keep_bytes`. The order of expiry would be unfair here: jobs with
-/// a long retention would displace those of all other owners.
+/// Removes jobs that finished by `finished_ms`, while all finished jobs together exceed `keep_bytes`.
+/// The [largest holder](holdings) loses its oldest job. The order of expiry would be unfair here: jobs
+/// with a long retention would displace all others.
+///
+/// A holder whose jobs are all too young is set aside, and its bytes do not count meanwhile. So nobody
+/// pays for its excess, and it cannot hold up the removal of what the others have too much.
 pub(super) fn expire_oldest<S: Store>(
     tx: &mut Transaction<S>,
     limit: u32,
     finished_ms: u64,
     keep_bytes: u64,
 ) -> Result<Reply, StoreError> {
+    let counted = holdings::count_older_jobs(tx)?;
+    if tx.counters.uncounted_below.is_some() {
+        return Ok(Reply::Expired { jobs: counted });
+    }
+
     let mut jobs = 0;
+    let mut set_aside = Vec::new();
     // Until the age index is complete, the jobs that it lacks are the oldest ones.
     while tx.counters.ages == AgeIndex::Kept
         && jobs < limit
         && tx.counters.finished_bytes > keep_bytes
     {
         // An owner whose receiver never answers must not displace the jobs of all others.
-        let undelivered_first = tx.counters.undelivered_bytes > keep_bytes / 2;
-        let mut next = None;
-        for undelivered in [undelivered_first, !undelivered_first] {
-            if next.is_none() {
-                next = oldest_of(tx, undelivered, finished_ms)?;
-            }
-        }
-        let Some(id) = next else {
-            break;
+        let undelivered = tx.counters.undelivered_bytes > keep_bytes / 2;
+        let job = if set_aside.len() < MAX_SET_ASIDE
+            && let Some(holder) = Holder::largest(tx, undelivered)?
+        {
+            let Some(job) = holder
+                .oldest_job(tx)?
+                .filter(|job| job.since_ms() <= finished_ms)
+            else {
+                set_aside.push((holder.set_aside(tx)?, holder));
+                continue;
+            };
+            job
+        } else {
+            // Older rules have no holders.
+            let preferred = oldest_of(tx, undelivered, finished_ms)?;
+            let Some(id) = preferred.or(oldest_of(tx, !undelivered, finished_ms)?) else {
+                break;
+            };
+            tx.view().job(id)?.ok_or_else(|| missing(id))?
         };
-        let job = tx.view().job(id)?.ok_or_else(|| missing(id))?;
         retire(tx, &job)?;
         jobs += 1;
+    }
+
+    for (bytes, holder) in set_aside {
+        holder.put_back(tx, bytes)?;
     }
     Ok(Reply::Expired { jobs })
 }
@@ -149,6 +176,7 @@ pub(super) fn add_finished<S: Store>(
     if tx.counters.has_older_rules() {
         return released::index_finished(tx, job, finished_ms, undelivered);
     }
+    holdings::add(tx, job, undelivered)?;
     index_finished(tx, job, finished_ms, undelivered)
 }
 
@@ -178,7 +206,9 @@ pub(super) fn remove_finished<S: Store>(
     let Some(finished_ms) = job.steady_finished_ms() else {
         return Ok(());
     };
-    if tx.take(keys::undelivered(finished_ms, job.id))? {
+    let undelivered = tx.take(keys::undelivered(finished_ms, job.id))?;
+    holdings::remove(tx, job, undelivered)?;
+    if undelivered {
         tx.counters.undelivered_bytes -= job.weight;
         return Ok(());
     }

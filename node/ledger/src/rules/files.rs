@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::command::{Rejection, Reply};
+use crate::content::StoredContent;
 use crate::event::Event;
 use crate::file::{FileHash, FileTotals, StoredFile};
 use crate::job::{Job, JobEnvironment, JobSpec, Output};
@@ -13,7 +14,7 @@ use crate::transaction::Transaction;
 use crate::versions::RULES_KEEPING;
 use crate::view::{self, Selecting};
 
-use super::history;
+use super::{file_shares, history};
 
 /// Time by which the expiry of a file is postponed that is still needed, in milliseconds.
 const POSTPONED_MS: u64 = 3_600_000;
@@ -23,6 +24,8 @@ const MAX_NAMES: usize = 16;
 /// Reason for an output file that was not stored. It is part of the ledger, so all versions must use
 /// the same text.
 const NO_ROOM: &str = "the files of the job's owner have no room for it";
+/// Like [`NO_ROOM`], for the share of an end user.
+const NO_SHARE: &str = "it exceeds the end user's share of the owner's storage quota";
 
 /// Keeps the files that a new job refers to until the job has finished.
 pub(super) fn hold_for_job<S: Store>(
@@ -131,10 +134,19 @@ pub(super) fn store_outputs<S: Store>(
         let Some(hash) = file.stored else {
             continue;
         };
-        let stored = store(tx, owner, hash, file.size, retention_ms, max_bytes, None)?;
-        if matches!(stored, Reply::Rejected(_)) {
+        let content = StoredContent {
+            hash,
+            size: file.size,
+        };
+        let end_user = job.end_user.as_deref();
+        let stored = file_shares::store(tx, owner, end_user, content, retention_ms, max_bytes)?;
+        if let Reply::Rejected(rejection) = stored {
+            let reason = match rejection {
+                Rejection::FileShare { .. } => NO_SHARE,
+                _ => NO_ROOM,
+            };
             file.stored = None;
-            file.not_stored = Some(NO_ROOM.to_owned());
+            file.not_stored = Some(reason.to_owned());
         } else if job.run.is_some() {
             tx.put(keys::file_user(hash, owner, job.id), &())?;
         }
@@ -411,7 +423,7 @@ pub(super) fn keep_until<S: Store>(
     Ok(true)
 }
 
-fn missing(hash: FileHash) -> StoreError {
+pub(super) fn missing(hash: FileHash) -> StoreError {
     StoreError::Inconsistent(format!("file {hash} is to expire but is not there"))
 }
 
@@ -462,6 +474,7 @@ pub(super) fn remove_one<S: Store>(
         remove_name(tx, owner, hash, &name)?;
     }
     forget_versions(tx, owner, hash)?;
+    file_shares::discharge(tx, owner, hash, file.size)?;
     history::forget(tx, owner, hash, file.size)?;
     tx.remove(keys::file(hash, owner))?;
     tx.remove(keys::owned_file(owner, hash))?;

@@ -21,7 +21,7 @@ use crate::transaction::Transaction;
 use crate::versions::RULES_HEALTH;
 use crate::view;
 
-use super::files;
+use super::{file_shares, files};
 
 /// Number of segments and runs after which a search gives up, so that no batch takes long to apply.
 /// It is part of the rules.
@@ -50,6 +50,7 @@ pub(super) fn add<S: Store>(
         return Ok(());
     };
     forget(tx, owner, hash, file.size)?;
+    file_shares::discharge(tx, owner, hash, file.size)?;
 
     let now = tx.counters.steady_ms();
     tx.put(keys::history(owner, now, hash), &hash)?;

@@ -233,10 +233,24 @@ pub(super) fn requeue<S: Store>(
     mut job: Job,
     storage_wait: Option<String>,
 ) -> Result<(), StoreError> {
-    tx.counters.running -= 1;
+    leave_node(tx, &mut job);
     job.storage_wait = storage_wait;
+    enqueue_front(tx, job)
+}
+
+/// Returns a running job to the queue as if it were new.
+pub(super) fn requeue_back<S: Store>(
+    tx: &mut Transaction<S>,
+    mut job: Job,
+) -> Result<(), StoreError> {
+    leave_node(tx, &mut job);
+    tx.remove(keys::job(job.id))?;
+    enqueue_back(tx, job)
+}
+
+fn leave_node<S>(tx: &mut Transaction<S>, job: &mut Job) {
+    tx.counters.running -= 1;
     job.recorded_resource = None;
     job.node = None;
     job.started_ms = None;
-    enqueue_front(tx, job)
 }

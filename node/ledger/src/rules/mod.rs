@@ -12,9 +12,11 @@ mod complete;
 mod end_users;
 mod environments;
 mod expire;
+mod file_shares;
 mod files;
 mod grades;
 mod history;
+mod holdings;
 mod identity;
 mod jobs;
 mod languages;
@@ -22,6 +24,7 @@ mod machines;
 mod nodes;
 mod owners;
 mod placement;
+mod preempt;
 mod problems;
 mod purge;
 mod rejudge;
@@ -127,6 +130,11 @@ fn apply<S: Store>(
             reason,
             awaited,
         } => storage_wait::vacate(tx, job, attempt, node, reason, awaited),
+        Command::Preempt {
+            job,
+            attempt,
+            successor,
+        } => preempt::preempt(tx, job, attempt, successor),
         Command::Cancel { job } => cancel::cancel(tx, job),
         Command::NodeUp {
             node,
@@ -214,7 +222,31 @@ fn apply<S: Store>(
         } => {
             let name = name.as_deref();
             history::make_room(tx, &owner, &[(hash, size)].into(), max_bytes, None)?;
+            file_shares::note_use(tx, &owner, None, hash)?;
             files::store(tx, &owner, hash, size, retention_ms, max_bytes, name)
+        }
+        Command::StoreEndUserFile {
+            owner,
+            end_user,
+            content,
+            retention_ms,
+            max_bytes,
+        } => {
+            history::make_room(
+                tx,
+                &owner,
+                &[(content.hash, content.size)].into(),
+                max_bytes,
+                None,
+            )?;
+            file_shares::store(
+                tx,
+                &owner,
+                Some(&end_user),
+                content,
+                retention_ms,
+                max_bytes,
+            )
         }
         Command::KeepFile {
             owner,

@@ -63,6 +63,9 @@ pub(super) fn check_capacity<S: Store>(
     if let Some(rejection) = end_users::refuses(tx, [spec])? {
         return Ok(Some(rejection));
     }
+    if let Some(rejection) = end_users::check_share(tx, spec, 1, size, queue)? {
+        return Ok(Some(rejection));
+    }
     requirements::refuses(tx, [spec])
 }
 
@@ -164,11 +167,18 @@ fn check_submissions<S: Store>(
     if let Some(rejection) = end_users::refuses(tx, specs.iter().copied())? {
         return Ok(Some(rejection));
     }
-    if let Some(rejection) = requirements::refuses(tx, specs)? {
+    if let Some(rejection) = requirements::refuses(tx, specs.iter().copied())? {
         return Ok(Some(rejection));
     }
     for (owner, NewJobs { jobs, size }) in owners.into_values() {
         if let Some(rejection) = owners::refuses_all(tx, owner, jobs, size, queue)? {
+            return Ok(Some(rejection));
+        }
+    }
+    for spec in specs {
+        if let Some(rejection) =
+            end_users::check_share(tx, spec, new_jobs.jobs, new_jobs.size, queue)?
+        {
             return Ok(Some(rejection));
         }
     }

@@ -21,6 +21,14 @@ pub(super) fn create<S: Store>(
     if totals.revoked != revoked {
         return Ok(Reply::Rejected(Rejection::TokensOutdated));
     }
+    if let Some(origin) = &token.origin
+        && tx
+            .view()
+            .read::<TokenHash>(&keys::token_request(origin.request))?
+            .is_some()
+    {
+        return Ok(Reply::Rejected(Rejection::TokensOutdated));
+    }
     let takes_room = rotation.is_none_or(|rotation| rotation.grace_ms > 0);
     if takes_room && totals.tokens >= MAX_TOKENS {
         return Ok(Reply::Rejected(Rejection::TooManyTokens));
@@ -42,8 +50,20 @@ pub(super) fn create<S: Store>(
     }
 
     tx.put(keys::token(hash), token)?;
+    index_origin(tx, token)?;
     totals.tokens += 1;
     count_change(tx, totals)
+}
+
+/// Adds a token to the index by request, if it has an origin.
+pub(super) fn index_origin<S: Store>(
+    tx: &mut Transaction<S>,
+    token: &StoredToken,
+) -> Result<(), StoreError> {
+    match &token.origin {
+        Some(origin) => tx.put(keys::token_request(origin.request), &token.key.hash),
+        None => Ok(()),
+    }
 }
 
 /// Removes those of the tokens that exist.
@@ -91,6 +111,9 @@ fn remove<S: Store>(
     totals: &mut TokenTotals,
     hash: TokenHash,
 ) -> Result<(), StoreError> {
+    if let Some(origin) = tx.view().token(hash)?.and_then(|token| token.origin) {
+        tx.remove(keys::token_request(origin.request))?;
+    }
     if tx.take(keys::token(hash))? {
         totals.tokens = totals.tokens.saturating_sub(1);
         totals.revoked += 1;

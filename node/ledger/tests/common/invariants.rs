@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quorun_ledger::callback::MAX_ATTEMPTS;
+use quorun_ledger::keys::shares::Rivals;
 use quorun_ledger::{
     AgeIndex, Applied, Command, Counters, DeliveryState, Event, FairQueue, FileTotals, Job, JobId,
     JobState, MemoryStore, NodeId, Output, OwnerLoad, Priority, QueueSize, RULES_FAIR_QUEUE, Reply,
@@ -103,6 +104,7 @@ impl InvariantChecker {
         self.check_sizes(&now);
         check_owners(&now);
         check_end_users(&now);
+        check_holdings(&now);
         check_files(&now);
         check_rounds(&now);
         check_hash(store);
@@ -189,7 +191,7 @@ impl InvariantChecker {
             };
             let of_jobs = store
                 .iter()
-                .filter(|(key, _)| b"DEaefhijkoqsuw".contains(&key[0]) && !of_nobody(key));
+                .filter(|(key, _)| b"%DEaefhijkoqsuw".contains(&key[0]) && !of_nobody(key));
             let held: usize = of_jobs.map(|(key, value)| key.len() + value.len()).sum();
             assert!(held as u64 <= all, "{held} bytes weigh {all}");
         }
@@ -484,6 +486,49 @@ fn check_end_users(now: &State<'_>) {
     let kept = b"DEFO".iter().flat_map(|letter| now.table(*letter));
     assert_eq!(
         BTreeSet::from_iter(kept.map(|(key, _)| key.to_vec())),
+        expected
+    );
+}
+
+/// Checks the sums, the ranks and the index of what owners and end users hold.
+fn check_holdings(now: &State<'_>) {
+    let mut expected = BTreeMap::new();
+    let mut finished = BTreeMap::<_, u64>::new();
+    let mut unfinished = BTreeMap::<_, u64>::new();
+    for job in now.jobs.values() {
+        let owner = job.owner_name();
+        let name = job.end_user.as_deref().unwrap_or_default();
+        let is_counted = now.counters.is_in_shares(job.id);
+        let load = unfinished.entry((owner, name)).or_default();
+        if is_counted && job.state != JobState::Finished && job.end_user.is_some() {
+            *load += job.weight;
+        }
+        if is_counted && job.state == JobState::Finished && !job.is_last_run() {
+            let pending = now.store.get(&keys::undelivered(job.since_ms(), job.id));
+            let undelivered = pending.unwrap().is_some();
+            let rivals = Rivals {
+                undelivered,
+                owner: Some(owner),
+            };
+            expected.insert(rivals.job(name, job.since_ms(), job.id), codec::encode(&()));
+            *finished.entry((undelivered, None, owner)).or_default() += job.weight;
+            *finished
+                .entry((undelivered, Some(owner), name))
+                .or_default() += job.weight;
+        }
+    }
+
+    for ((owner, name), bytes) in unfinished {
+        assert_eq!(now.view.end_user_load(owner, name).unwrap().bytes, bytes);
+    }
+    for ((undelivered, owner, name), bytes) in finished {
+        let rivals = Rivals { undelivered, owner };
+        expected.insert(rivals.bytes(name), codec::encode(&bytes));
+        expected.insert(rivals.rank(name, bytes).unwrap(), codec::encode(&name));
+    }
+    let kept = b"#$%".iter().flat_map(|letter| now.table(*letter));
+    assert_eq!(
+        BTreeMap::from_iter(kept.map(|(key, value)| (key.to_vec(), value.to_vec()))),
         expected
     );
 }

@@ -1,9 +1,11 @@
 //! Samples of the records of end users and usage, and of the commands and replies about them.
 
 use quorun_ledger::codec::encode;
-use quorun_ledger::owner::{EndUserLoad, Removed};
+use quorun_ledger::owner::{EndUserLoad, FileCharge, Removed};
 use quorun_ledger::usage::{Meter, OwnerUsage, Usage};
-use quorun_ledger::{Command, OwnerQueue, Rejection, Reply};
+use quorun_ledger::{Command, OwnerQueue, Rejection, Reply, StoredContent};
+
+use crate::common::{file, id};
 
 pub fn sample(sample: &str) -> Option<Vec<u8>> {
     let owner = "o".to_owned();
@@ -16,6 +18,7 @@ pub fn sample(sample: &str) -> Option<Vec<u8>> {
     Some(match sample {
         "end-user-load" => encode(&EndUserLoad {
             unfinished: 3,
+            bytes: 0,
             turns: [OwnerQueue { jobs: 1, last: 2 }; 3],
         }),
         "end-user-busy" => encode(&Reply::Rejected(Rejection::EndUserBusy {
@@ -23,6 +26,34 @@ pub fn sample(sample: &str) -> Option<Vec<u8>> {
             jobs: 1,
             limit: 2,
         })),
+        "end-user-bytes" => encode(&EndUserLoad {
+            bytes: 1,
+            ..EndUserLoad::default()
+        }),
+        "file-charge" => encode(&FileCharge {
+            end_user: name,
+            is_common: true,
+        }),
+        "file-share" => encode(&Reply::Rejected(Rejection::FileShare {
+            bytes: 1,
+            limit: 2,
+        })),
+        "queue-share" => encode(&Reply::Rejected(Rejection::QueueShare { name, jobs: 1 })),
+        "preempt" => encode(&Command::Preempt {
+            job: id(1),
+            attempt: 2,
+            successor: id(3),
+        }),
+        "store-end-user-file" => encode(&Command::StoreEndUserFile {
+            owner,
+            end_user: name,
+            content: StoredContent {
+                hash: file(1),
+                size: 2,
+            },
+            retention_ms: 3,
+            max_bytes: 4,
+        }),
         "remove-end-user" => encode(&Command::RemoveEndUser {
             owner,
             name,

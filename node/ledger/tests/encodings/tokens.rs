@@ -2,7 +2,7 @@
 
 use quorun_ledger::codec::encode;
 use quorun_ledger::token::{
-    EndUserLimits, Grant, Role, Rotation, Scope, StoredToken, TokenKey, TokenTotals,
+    EndUserLimits, Grant, Role, Rotation, Scope, StoredToken, TokenKey, TokenOrigin, TokenTotals,
 };
 use quorun_ledger::{Command, Rejection, Reply};
 
@@ -33,6 +33,7 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
                 created_ms: 1,
                 expires_ms: Some(2),
                 replaced_by: None,
+                origin: None,
             }),
             rotation: Some(Rotation {
                 old: file(8),
@@ -44,6 +45,11 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
             tokens: vec![file(7)],
         }),
         "register-token-key" => encode(&Command::RegisterTokenKey { key }),
+        "token-origin" => encode(&TokenOrigin {
+            request: file(7),
+            fingerprint: "f".into(),
+            salt: "s".into(),
+        }),
         "token-totals" => encode(&TokenTotals::default()),
         "tokens-changed" => encode(&Reply::TokensChanged),
         "tokens-outdated" => encode(&Reply::Rejected(Rejection::TokensOutdated)),

@@ -75,6 +75,9 @@ fn command() -> impl Strategy<Value = Command> {
         2 => (job.clone(), attempt.clone(), node.clone()).prop_map(|(n, attempt, node)| Command::Defer {
             job: id(n), attempt, node, reason: "down".to_owned(),
         }),
+        2 => (job.clone(), 1..3_u32, job.clone()).prop_map(|(n, attempt, other)| Command::Preempt {
+            job: id(n), attempt, successor: id(other),
+        }),
         1 => (0..3_u32).prop_map(|limit| Command::Resume { limit }),
         2 => (job.clone(), attempt.clone(), node.clone()).prop_map(|(n, attempt, node)| Command::Vacate {
             job: id(n), attempt, node, reason: Some("slow".to_owned()), awaited: None,

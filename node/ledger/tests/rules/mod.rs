@@ -22,6 +22,7 @@ mod salvage;
 mod session_bytes;
 mod session_records;
 mod sessions;
+mod shares;
 mod storage_wait;
 mod submissions;
 mod time;

@@ -1,9 +1,11 @@
 //! Records of API tokens.
 
-use quorun_ledger::token::{Grant, MAX_TOKENS, Rotation, StoredToken, TokenHash, TokenKey};
-use quorun_ledger::{Command, RULES_HEALTH, Rejection, Reply};
+use quorun_ledger::token::{
+    Grant, MAX_TOKENS, Rotation, StoredToken, TokenHash, TokenKey, TokenOrigin,
+};
+use quorun_ledger::{Command, RULES_ATTEMPTS, RULES_HEALTH, Rejection, Reply};
 
-use crate::common::Ledger;
+use crate::common::{Ledger, salvage};
 
 const OUTDATED: Reply = Reply::Rejected(Rejection::TokensOutdated);
 
@@ -24,6 +26,7 @@ pub fn create(n: u64, replaces: Option<(u64, u64)>) -> Command {
         created_ms: 100,
         expires_ms: Some(200),
         replaced_by: None,
+        origin: None,
     };
     Command::CreateToken {
         token: Box::new(token),
@@ -98,4 +101,28 @@ fn older_nodes_get_no_command() {
     for command in [create(0, None), revoke(0), register(0)] {
         assert_eq!(command.needed_rules(), RULES_HEALTH);
     }
+}
+
+#[test]
+fn request_has_one_token_at_a_time() {
+    let try_of = |n, revocations| {
+        let mut command = create(n, None);
+        if let Command::CreateToken { token, revoked, .. } = &mut command {
+            *revoked = revocations;
+            token.origin = Some(TokenOrigin {
+                request: key(9).hash,
+                fingerprint: "f".into(),
+                salt: "s".into(),
+            });
+        }
+        command
+    };
+    assert_eq!(try_of(1, 0).needed_rules(), RULES_ATTEMPTS);
+    let mut ledger = Ledger::newest();
+    assert_eq!(ledger.run(try_of(1, 0)).0, Reply::TokensChanged);
+    assert_eq!(ledger.run(try_of(2, 0)).0, OUTDATED);
+    ledger.store = salvage::without(&ledger.store, &(vec![b'K', 2], vec![b'K', 3]), &[]).records;
+    assert_eq!(ledger.run(try_of(2, 0)).0, OUTDATED);
+    ledger.run(revoke(1));
+    assert_eq!(ledger.run(try_of(2, 1)).0, Reply::TokensChanged);
 }

@@ -13,7 +13,7 @@ use crate::keys;
 use crate::language::LanguageEntry;
 use crate::problem::Problem;
 use crate::rejudging::{Phase, RejudgedJob};
-use crate::rules::{files, grades};
+use crate::rules::{file_shares, files, grades, tokens};
 use crate::settings::Settings;
 use crate::store::{MemoryStore, StoreError};
 use crate::time::{HOUR_MS, Stopwatch, Timeline};
@@ -128,6 +128,9 @@ fn copy_settings(tx: &mut NewLedger<'_>, old: &Remains) -> Result<(), StoreError
 }
 
 fn copy_tokens(tx: &mut NewLedger<'_>, old: &Remains) -> Result<(), StoreError> {
+    old.each(keys::tokens(), |_, token: StoredToken| {
+        tokens::index_origin(tx, &token)
+    })?;
     let mut totals = old.view().token_totals()?;
     if old.may_lack(keys::TOKEN_TOTALS) {
         // So the log creates no token: it may repeat the creation of one that was revoked since.
@@ -160,6 +163,9 @@ fn copy_files(tx: &mut NewLedger<'_>, old: &Remains) -> Result<(), StoreError> {
         let (hash, owner) = keys::parts_of_file(key).ok_or_else(|| malformed(key))?;
         files::insert(tx, owner, hash, file)?;
         copy::<()>(tx, old, keys::versions_with_file(hash, owner))?;
+        if let Some(record) = old.view().read(&keys::shares::file_charge(hash, owner))? {
+            file_shares::charge(tx, owner, hash, &record)?;
+        }
 
         if let Some(since_ms) = old.view().read(&keys::history_since(hash, owner))? {
             tx.put(keys::history(owner, since_ms, hash), &hash)?;

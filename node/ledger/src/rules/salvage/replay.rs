@@ -263,6 +263,9 @@ impl Replay<'_> {
         match command {
             Command::Purge { job } => self.discard(tx, *job)?,
             Command::StoreFile { owner, hash, .. } => losses.add_record(&keys::file(*hash, owner)),
+            Command::StoreEndUserFile { owner, content, .. } => {
+                losses.add_record(&keys::file(content.hash, owner));
+            }
             Command::RemoveFile { only, hash } => {
                 while let Some((owner, file)) = tx.view().find_file(only.as_deref(), *hash)? {
                     losses.add_record(&keys::file(*hash, &owner));

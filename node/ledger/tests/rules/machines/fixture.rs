@@ -112,6 +112,8 @@ impl Cluster {
             run: Some(Box::new(run)),
             ..spec("bash")
         };
+        let record = self.ledger.view().session(id.session).unwrap();
+        spec.end_user = record.and_then(|record| record.settings.end_user);
         if self.repeat == Repeat::Never {
             spec.max_attempts = 1;
         }

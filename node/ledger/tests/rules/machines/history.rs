@@ -65,3 +65,23 @@ fn nothing_goes_for_a_checkpoint_that_cannot_fit() {
     );
     assert_eq!(cluster.files_after(0), [1, 2, 3]);
 }
+
+#[test]
+fn checkpoints_count_for_their_end_user_until_they_are_history() {
+    let mut cluster = Cluster::new();
+    let [greedy, modest] = ["greedy", "modest"].map(|name| {
+        let mut settings = settings();
+        settings.end_user = Some(name.to_owned());
+        cluster.create(settings, saved((0, 0), &[]).checkpoint)
+    });
+    assert_eq!(cluster.run(greedy, saved((1, 1), &[1])).failure, None);
+    assert_eq!(cluster.run(greedy, saved((1, 2), &[])).failure, None);
+    assert_eq!(cluster.run(greedy, saved((1, 3), &[2])).failure, None);
+
+    let refused = cluster.run(greedy, saved((1, 4), &[2, 3, 4]));
+    assert!(refused.failure.unwrap().contains("share"));
+    cluster.start(greedy);
+    let epoch = cluster.session(greedy).epoch;
+    assert_ne!(cluster.save(greedy, epoch, saved((1, 5), &[2, 3])), STAYS);
+    assert_eq!(cluster.run(modest, saved((2, 1), &[5])).failure, None);
+}

@@ -24,6 +24,7 @@ fn create_token(number: u8) -> Command {
         created_ms: 0,
         expires_ms: None,
         replaced_by: None,
+        origin: None,
     };
     Command::CreateToken {
         token: Box::new(token),
