@@ -6,7 +6,7 @@ use http::{HeaderName, Method, StatusCode, header};
 use quorun_api::job::Job;
 use quorun_api::words::JobState;
 use quorun_client::error::{ErrorResponse, NoAnswer};
-use quorun_client::{Client, parse, read};
+use quorun_client::{Client, IDEMPOTENCY_KEY, parse, read, success_body};
 use serde_json::Value;
 
 /// Maximum time for which one request is retried while nodes reject it.
@@ -15,6 +15,18 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(600);
 const PAUSE: Duration = Duration::from_secs(1);
 /// Time after which a silent node is passed over. It is longer than any request waits for its job.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// Posts a request with a new idempotency key, so that it can be retried on another node.
+pub(crate) async fn post_once(
+    client: &Client,
+    path: &str,
+    request: &Value,
+) -> anyhow::Result<Value> {
+    let key = uuid::Uuid::now_v7().to_string();
+    let headers = [(IDEMPOTENCY_KEY, key.as_str())];
+    let answer = client.send_with(Method::POST, path, Some(request), &headers);
+    success_body(answer.await?).await
+}
 
 /// Waits for the job of an answer. Returns it once it has finished, also as it was received.
 pub async fn finished(client: &Client, mut body: Value) -> anyhow::Result<(Value, Job)> {

@@ -7,13 +7,14 @@ use clap::{Args, Subcommand};
 use futures::future::LocalBoxFuture;
 use http::Method;
 use quorun_api::token::{TemporaryToken, Token, TokenList};
-use quorun_client::Client;
 use quorun_client::error::UsageError;
 use quorun_client::target::Target;
+use quorun_client::{Client, parse};
 use serde_json::{Map, Value, json};
 
 use crate::files::remove;
 use crate::pages::{all_pages, escaped};
+use crate::retry::post_once;
 use crate::table::{cell, table};
 
 const TOKENS: &str = "/v1/tokens";
@@ -255,7 +256,7 @@ pub async fn all(client: &Client) -> anyhow::Result<Vec<Token>> {
 /// # Errors
 /// Returns an error if the request fails.
 pub async fn post(client: &Client, request: &Value) -> anyhow::Result<Token> {
-    client.ask(Method::POST, TOKENS, Some(request)).await
+    parse(&post_once(client, TOKENS, request).await?)
 }
 
 async fn create(args: CreateArgs) -> anyhow::Result<()> {
@@ -273,11 +274,7 @@ async fn create(args: CreateArgs) -> anyhow::Result<()> {
 async fn rotate(args: RotateArgs) -> anyhow::Result<()> {
     let path = format!("{TOKENS}/{}/rotate", escaped(&args.id));
     let request = json!({ "grace_s": args.grace, "expires_in_s": args.expires_in });
-    let token = args
-        .target
-        .client()?
-        .ask(Method::POST, &path, Some(&request))
-        .await?;
+    let token = parse(&post_once(&args.target.client()?, &path, &request).await?)?;
     show_new(&token, &args.target);
     Ok(())
 }

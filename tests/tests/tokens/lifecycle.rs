@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorun_tests::{Client, Cluster, Executor, Plan, Tokens};
+use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::connections::{attach, close_code};
@@ -29,6 +30,49 @@ async fn all_reject(cluster: &Cluster, bearer: &Client) {
     for node in cluster.clients() {
         becomes(&at(node, bearer), 401).await;
     }
+}
+
+#[test]
+async fn retry_gets_the_same_token_from_any_node() {
+    let file = Tokens::new();
+    let mut cluster = start(&file, 3, &[]).await;
+    let executor = join_executor(&mut cluster).await;
+    let admin = cluster.client(1);
+    let nodes = [1, 2, 3, executor].map(|node| at(cluster.client(node), admin));
+    let post = async |node: &Client, path: &str, key: &str, body: &Value| {
+        let request = node.request(Method::POST, path).json(body);
+        node.send(request.header("Idempotency-Key", key)).await
+    };
+    let everywhere = async |path: &str, key: &str, body: &Value| {
+        let tries = nodes.iter().map(|node| post(node, path, key, body));
+        let answers = futures::future::join_all(tries).await;
+        let token = post(admin, path, key, body).await.expect(201);
+        for answer in answers {
+            assert_eq!(answer.expect(201), token);
+        }
+        all_accept(&cluster, &admin.bearing(text(&token["token"]))).await;
+        token
+    };
+
+    let asked = json!({ "name": "site", "role": "submit" });
+    let first = everywhere("/v1/tokens", "a", &asked).await;
+    let other = json!({ "name": "site", "role": "admin" });
+    post(admin, "/v1/tokens", "a", &other)
+        .await
+        .problem(409, "idempotency-conflict");
+    let rotate = format!("/v1/tokens/{}/rotate", text(&first["id"]));
+    everywhere(&rotate, "b", &json!({})).await;
+    let listed = admin.get("/v1/tokens?name=site").await.expect(200);
+    assert_eq!(listed["tokens"].as_array().unwrap().len(), 1);
+
+    // A key neither revives a revoked secret, nor shows one to another admin.
+    let again = post(admin, "/v1/tokens", "a", &asked).await.expect(201);
+    assert_ne!(again["token"], first["token"]);
+    let (colleague, _) = create(admin, json!({ "name": "root", "role": "admin" })).await;
+    let own = post(&colleague, "/v1/tokens", "a", &asked)
+        .await
+        .expect(201);
+    assert_ne!(own["token"], again["token"]);
 }
 
 #[test]

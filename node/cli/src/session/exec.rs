@@ -11,7 +11,8 @@ use quorun_client::parse;
 use quorun_client::target::Target;
 use serde_json::{Value, json};
 
-use super::{exit_code, path, post_once, report, show};
+use super::{exit_code, path, report, show};
+use crate::retry::post_once;
 use crate::run::attach::{self, AttachOptions};
 use crate::run::input::StdinReader;
 use crate::run::{job, watch_from_queue};

@@ -179,7 +179,7 @@ async fn put(session: &str, files: &[PathBuf], target: &Target) -> anyhow::Resul
     let client = target.client()?;
     let files = expand_wildcards(files);
     let request = json!({ "files": stored(&client, &files).await? });
-    let body = super::post_once(&client, &path, &request).await?;
+    let body = crate::retry::post_once(&client, &path, &request).await?;
     let SessionRun { job, not_saved, .. } = parse(&body)?;
     if let Some(why) = not_saved {
         let said = job.stderr.unwrap_or_default();

@@ -29,6 +29,8 @@ use super::outcome::{self, SIGNALLED, narrow};
 use super::run::{input, job, outputs, watch_from_queue};
 use super::table::{cell, table};
 
+use crate::retry::post_once;
+
 /// API path that lists the sessions of the user.
 const SESSIONS: &str = "/v1/sessions";
 /// Formats of images, each with its extension.
@@ -193,14 +195,6 @@ fn path(id: &str) -> anyhow::Result<String> {
     let parsed = id.parse::<uuid::Uuid>();
     let id = parsed.map_err(|_| usage(&anyhow!("\"{id}\" is not the id of a session")))?;
     Ok(format!("{SESSIONS}/{id}"))
-}
-
-/// Posts a request with a new idempotency key, so that it can be retried on another node.
-async fn post_once(client: &Client, path: &str, request: &Value) -> anyhow::Result<Value> {
-    let key = uuid::Uuid::now_v7().to_string();
-    let headers = [(IDEMPOTENCY_KEY, key.as_str())];
-    let answer = client.send_with(Method::POST, path, Some(request), &headers);
-    success_body(answer.await?).await
 }
 
 /// Creates a session, and prints its id.

@@ -20,7 +20,7 @@ use quorun_consensus::{Handle, ProposeError};
 use quorun_ledger::token::{
     MAX_TOKENS, Rotation, StoredToken, TokenHash, TokenKey, TokenTotals, id_of,
 };
-use quorun_ledger::{Command, Rejection, Reply};
+use quorun_ledger::{Command, RULES_ATTEMPTS, Rejection, Reply};
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep};
 use tracing::debug;
@@ -95,6 +95,17 @@ impl Snapshot {
                 .collect(),
             keys: keys.into_iter().map(|key| (id_of(key.hash), key)).collect(),
         }
+    }
+
+    /// Returns the token that a request with an idempotency key has created.
+    #[must_use]
+    pub fn created_by(&self, request: TokenHash) -> Option<&StoredToken> {
+        self.tokens.values().find(|token| {
+            token
+                .origin
+                .as_ref()
+                .is_some_and(|origin| origin.request == request)
+        })
     }
 
     /// Returns the token with this id.
@@ -194,16 +205,27 @@ impl ClusterTokens {
         }
     }
 
-    /// Stores a token. If the cluster has too many, those that have expired make room.
+    /// Returns whether tokens can have an origin, which older nodes do not know.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster cannot be reached.
+    pub async fn keeps_origins(&self) -> Result<bool, Unavailable> {
+        ledger::catch_up(&self.consensus).await?;
+        let counters = ledger::read_few(&self.consensus, |view| view.counters()).await?;
+        Ok(counters.rules >= RULES_ATTEMPTS)
+    }
+
+    /// Stores a token. If the cluster has too many, those that have expired make room. Returns it, or
+    /// else the token that the same request has created before.
     ///
     /// # Errors
     /// Returns an error if there is no room, the old token of a rotation is gone or has a successor,
     /// or the cluster does not confirm.
     pub async fn create(
         &self,
-        token: &StoredToken,
+        token: StoredToken,
         rotation: Option<Rotation>,
-    ) -> Result<(), Error> {
+    ) -> Result<StoredToken, Error> {
         let deadline = Instant::now() + ledger::DEADLINE;
         let mut known = self.local().snapshot;
         while Instant::now() < deadline {
@@ -217,10 +239,15 @@ impl ClusterTokens {
                 if rotation.is_some() {
                     self.show_change().await;
                 }
-                return Ok(());
+                return Ok(token);
             };
 
             known = self.refresh().await?;
+            if let Some(origin) = &token.origin
+                && let Some(earlier) = known.created_by(origin.request)
+            {
+                return Ok(earlier.clone());
+            }
             if let Some(rotation) = rotation {
                 let old = known.tokens.get(&rotation.old).ok_or(Error::NotFound)?;
                 if let Some(successor) = old.replaced_by {

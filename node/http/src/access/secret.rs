@@ -30,13 +30,23 @@ pub enum Source {
 /// # Errors
 /// Returns an error if the operating system cannot provide random bytes.
 pub fn generate(source: Source) -> anyhow::Result<String> {
+    Ok(encode(source, &draw()?))
+}
+
+/// Returns 256 random bits.
+pub(crate) fn draw() -> anyhow::Result<[u8; 32]> {
     let mut random = [0; 32];
     getrandom::fill(&mut random).map_err(|error| anyhow::anyhow!("draw a token: {error}"))?;
+    Ok(random)
+}
+
+/// Returns the secret with these bits.
+pub(crate) fn encode(source: Source, random: &[u8; 32]) -> String {
     let mark = match source {
         Source::File => MARK,
         Source::Cluster => CLUSTER_MARK,
     };
-    Ok(format!("{mark}{}", URL_SAFE_NO_PAD.encode(random)))
+    format!("{mark}{}", URL_SAFE_NO_PAD.encode(random))
 }
 
 /// Returns whether a secret has the form of the cluster's tokens.

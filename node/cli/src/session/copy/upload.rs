@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::{CONCURRENCY, HOME, PERMISSIONS, Transfer, join, label, own_name};
 use crate::pages::escaped;
-use crate::session::post_once;
+use crate::retry::post_once;
 use crate::system;
 use crate::uploads::content;
 

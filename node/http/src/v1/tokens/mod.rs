@@ -1,6 +1,7 @@
 //! `/v1/tokens`: the API tokens of the cluster.
 
 mod request;
+mod retry;
 pub(crate) mod rights;
 pub(crate) mod temporary;
 
@@ -29,6 +30,7 @@ use crate::request::cursor;
 use crate::request::path_parameters::path;
 use crate::request::query::{Parameters, RawQuery};
 use request::{internal, issuer};
+use retry::RepeatableRequest;
 
 /// Default number of tokens on a page.
 const PAGE: usize = 100;
@@ -41,9 +43,13 @@ const MAX_LIFETIME_S: u64 = 10 * 365 * 86_400;
 #[utoipa::path(
     post, path = "/v1/tokens", operation_id = "create_token", tag = "tokens",
     description = "Creates an API key that is valid at every node. Only this response contains its secret.",
+    params(
+        ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
+            description = "A retry by the same caller with the same key gets the same token, with its secret"),
+    ),
     request_body(content = TokenRequest, example = json!({ "name": "site", "role": "submit" })),
     responses((status = 201, description = "Created", body = Token, example = json!(example(Some("quorun_c_…"))))),
-    extensions(("x-problems" = json!(["tokens-disabled", "too-many-tokens", "older-nodes", "no-quorum", "unconfirmed", "node-failing"]))),
+    extensions(("x-problems" = json!(["idempotency-conflict", "tokens-disabled", "too-many-tokens", "older-nodes", "no-quorum", "unconfirmed", "node-failing"]))),
 )]
 pub async fn create(
     State(tokens): State<Arc<Authenticator>>,
@@ -51,7 +57,7 @@ pub async fn create(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, ApiError> {
-    let mut asked: TokenRequest = request::read(&headers, body).await?;
+    let (mut asked, sent) = request::read::<TokenRequest>(&headers, body).await?;
     issuer(&caller)?;
     check_description(asked.description.as_deref().unwrap_or_default())?;
     let new = NewToken {
@@ -60,18 +66,22 @@ pub async fn create(
         grant: request::grant(asked)?,
         rotation: None,
     };
-    issue(&tokens, new).await
+    issue(&tokens, new, RepeatableRequest::of(&headers, sent)?).await
 }
 
 /// Rotate a token
 #[utoipa::path(
     post, path = "/v1/tokens/{id}/rotate", operation_id = "rotate_token", tag = "tokens",
     description = "Creates a token with the same rights and a new secret. The old one ends after `grace_s`.",
-    params(("id" = String, Path, description = "Id of the old token")),
+    params(
+        ("id" = String, Path, description = "Id of the old token"),
+        ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
+            description = "A retry by the same caller with the same key gets the same token, with its secret"),
+    ),
     request_body(content = Option<RotationRequest>, example = json!({ "grace_s": 3600 })),
     responses((status = 201, description = "The new token", body = Token, example = json!(example(Some("quorun_c_…"))))),
     extensions(("x-problems" = json!([
-        "no-such-token", "token-of-file", "token-rotated", "tokens-disabled", "too-many-tokens", "no-quorum", "unconfirmed", "node-failing",
+        "no-such-token", "token-of-file", "token-rotated", "idempotency-conflict", "tokens-disabled", "too-many-tokens", "no-quorum", "unconfirmed", "node-failing",
     ]))),
 )]
 pub async fn rotate(
@@ -81,14 +91,24 @@ pub async fn rotate(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, ApiError> {
-    let asked: RotationRequest = request::read(&headers, body).await?;
+    let (asked, sent) = request::read::<RotationRequest>(&headers, body).await?;
     issuer(&caller)?;
     let grace_s = asked.grace_s.unwrap_or(0);
     if grace_s > MAX_LIFETIME_S {
         return Err(ApiError::over_limit("grace_s", grace_s, MAX_LIFETIME_S));
     }
 
-    let old = stored(&tokens, &path(id)?).await?;
+    let id = path(id)?;
+    let repeatable = RepeatableRequest::of(&headers, serde_json::json!([id, sent]))?;
+    let old = stored(&tokens, &id).await;
+    // An earlier try may have revoked the old token. The search has brought this node up to date.
+    if let Some(request) = &repeatable
+        && let Some(token) = tokens.cluster.local().snapshot.created_by(request.hash())
+    {
+        return Ok(created(&tokens, token, request.recover_secret(token)?));
+    }
+
+    let old = old?;
     let old_lifetime_ms = old
         .expires_ms
         .map(|expires_ms| expires_ms.saturating_sub(old.created_ms));
@@ -101,7 +121,7 @@ pub async fn rotate(
             grace_ms: grace_s * 1000,
         }),
     };
-    issue(&tokens, new).await
+    issue(&tokens, new, repeatable).await
 }
 
 /// Revoke a token
@@ -234,9 +254,25 @@ struct NewToken {
     rotation: Option<Rotation>,
 }
 
-/// Stores a token, and returns the only response that has its secret.
-async fn issue(tokens: &Authenticator, new: NewToken) -> Result<Response, ApiError> {
-    let secret = secret::generate(Source::Cluster).map_err(|error| internal(&error))?;
+/// Stores a token, unless an earlier try of the request has done so.
+async fn issue(
+    tokens: &Authenticator,
+    new: NewToken,
+    mut repeatable: Option<RepeatableRequest>,
+) -> Result<Response, ApiError> {
+    // The clients send a key with every request, so an upgrade must not make it an error.
+    if repeatable.is_some() && !tokens.cluster.keeps_origins().await.map_err(Error::from)? {
+        tracing::warn!(
+            "a token is created without its Idempotency-Key, because some nodes are older"
+        );
+        repeatable = None;
+    }
+
+    let mut origin = None;
+    let mut secret = match &repeatable {
+        Some(request) => request.derive_secret(origin.insert(request.draw_origin()?)),
+        None => secret::generate(Source::Cluster).map_err(|error| internal(&error))?,
+    };
     let signer = Signer::new(secret.as_bytes()).map_err(|error| internal(&error))?;
     let now_ms = tokens.cluster.now_ms();
     let token = StoredToken {
@@ -246,19 +282,28 @@ async fn issue(tokens: &Authenticator, new: NewToken) -> Result<Response, ApiErr
         created_ms: now_ms,
         expires_ms: new.lifetime_ms.map(|lifetime_ms| now_ms + lifetime_ms),
         replaced_by: None,
+        origin,
     };
-    tokens.cluster.create(&token, new.rotation).await?;
 
+    let token = tokens.cluster.create(token, new.rotation).await?;
+    if let Some(request) = &repeatable {
+        secret = request.recover_secret(&token)?;
+    }
+    Ok(created(tokens, &token, secret))
+}
+
+/// Returns the only response that has the secret of a token.
+fn created(tokens: &Authenticator, token: &StoredToken, secret: String) -> Response {
     let body = Token {
         token: Some(secret),
-        ..of_cluster(&token, now_ms)
+        ..of_cluster(token, tokens.cluster.now_ms())
     };
     let headers = [(header::CACHE_CONTROL, "no-store")];
-    Ok((
+    (
         StatusCode::CREATED,
         headers,
-        Extension(Subject::of(&token)),
+        Extension(Subject::of(token)),
         Json(body),
     )
-        .into_response())
+        .into_response()
 }

@@ -10,6 +10,7 @@ use quorun_engine::tokens::check_grant;
 use quorun_ledger::Priority;
 use quorun_ledger::token::{Grant, Role, Scope};
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use crate::access::Caller;
 use crate::access::tokens::{Token, end_user_limits};
@@ -19,13 +20,17 @@ use crate::request::body;
 /// Maximum size of a request's body, in bytes.
 const MAX_BODY: usize = 64 << 10;
 
-/// Reads a JSON body, which may be empty.
+/// Reads a JSON body, which may be empty. Also returns it as it was sent, for its fingerprint.
 pub(super) async fn read<T: DeserializeOwned>(
     headers: &HeaderMap,
     body: Body,
-) -> Result<T, ApiError> {
+) -> Result<(T, Value), ApiError> {
     let bytes = body::read(headers, body, MAX_BODY).await?;
-    body::json(if bytes.is_empty() { b"{}" } else { &bytes })
+    let json: &[u8] = if bytes.is_empty() { b"{}" } else { &bytes };
+    Ok((
+        body::json(json)?,
+        serde_json::from_slice(json).unwrap_or_default(),
+    ))
 }
 
 /// Returns the token of a caller who changes tokens. A node that checks none must not issue any.

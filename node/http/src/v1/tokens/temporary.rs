@@ -51,7 +51,7 @@ pub async fn create(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, ApiError> {
-    let asked: TemporaryTokenRequest = request::read(&headers, body).await?;
+    let (asked, _) = request::read::<TemporaryTokenRequest>(&headers, body).await?;
     let parent = issuer(&caller)?;
     let cluster = &app.authenticator.cluster;
 
