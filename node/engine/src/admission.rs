@@ -3,7 +3,8 @@
 //! The queue belongs to the whole cluster, and its limit is a rule of the ledger. This module has
 //! the limits of a single node: connections, waiting clients, and bytes of request bodies in
 //! memory. Each limit applies to all clients together. Each also has a lower limit per client
-//! address, so that one client cannot use up the whole capacity.
+//! address, so that one client cannot use up the whole capacity. An end user with a temporary token
+//! has a still lower one, because all browsers behind a proxy have the same address.
 //!
 //! Every admitted amount is held by a guard that releases it on drop. Nothing waits here. A request
 //! that does not fit is rejected immediately, while there is still capacity to send the response.
@@ -12,6 +13,7 @@ pub mod disk_space;
 pub mod retry_after;
 
 use std::collections::HashMap;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -41,23 +43,49 @@ pub struct Bounds {
 /// Identity of a client for the limits: its IPv4 address or, as one client usually has many IPv6
 /// addresses, its IPv6 network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Client(IpAddr);
+pub struct Client {
+    address: IpAddr,
+    /// Hash of the owner and the end user of its temporary token.
+    end_user: Option<u64>,
+}
+
+impl Client {
+    /// Returns the same client, whose requests also count for an end user.
+    #[must_use]
+    pub fn with_end_user(mut self, owner: &str, name: &str) -> Self {
+        let mut hasher = DefaultHasher::new();
+        (owner, name).hash(&mut hasher);
+        self.end_user = Some(hasher.finish());
+        self
+    }
+}
+
+/// Somebody who has a limit below that of the node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Account {
+    Address(IpAddr),
+    EndUser(u64),
+}
 
 impl std::fmt::Display for Client {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.0.fmt(f)
+        self.address.fmt(f)
     }
 }
 
 impl From<SocketAddr> for Client {
     fn from(address: SocketAddr) -> Self {
-        match address.ip().to_canonical() {
+        let address = match address.ip().to_canonical() {
             IpAddr::V6(ip) => {
                 // A client usually has a whole /64 network, which has 2^64 addresses.
                 let network = u128::from(ip) & !u128::from(u64::MAX);
-                Self(Ipv6Addr::from(network).into())
+                Ipv6Addr::from(network).into()
             }
-            ip @ IpAddr::V4(_) => Self(ip),
+            ip @ IpAddr::V4(_) => ip,
+        };
+        Self {
+            address,
+            end_user: None,
         }
     }
 }
@@ -76,6 +104,8 @@ pub enum Resource {
 /// Scope of a limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
+    /// The limit of one end user.
+    EndUser,
     /// The limit of one client.
     Client,
     /// The limit of the node, for all clients together.
@@ -101,6 +131,11 @@ pub struct LimitExceeded {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Load([u64; RESOURCES]);
 
+/// Part of an address's limit that one end user can use, as a divisor.
+const END_USER_PART: u64 = 8;
+/// Number of waiting requests that an end user can have however low that limit is.
+const FEW_REQUESTS: u64 = 4;
+
 const RESOURCES: usize = 3;
 /// Number of shards of the client table. Shards reduce lock contention.
 const SHARDS: usize = 16;
@@ -112,7 +147,7 @@ struct Inner {
     /// Number of releases of each resource.
     freed: [AtomicU64; RESOURCES],
     retry_estimators: [RetryEstimator; RESOURCES],
-    clients: [Mutex<HashMap<Client, Load>>; SHARDS],
+    clients: [Mutex<HashMap<Account, Load>>; SHARDS],
 }
 
 /// Admission control of this node. Cheap to clone.
@@ -171,26 +206,34 @@ impl AdmissionControl {
             all.fetch_sub(amount, Ordering::Relaxed);
             return Err(full(Scope::Node, value, for_all));
         }
-        let value = {
-            let mut clients = inner.shard(client);
-            let load = clients.entry(client).or_default();
-            let value = load.0[resource as usize].saturating_add(amount);
-            if value <= for_one {
-                load.0[resource as usize] = value;
-                return Ok(Permit {
-                    admission: self.clone(),
-                    client,
-                    resource,
-                    amount,
-                });
-            }
-            if *load == Load::default() {
-                clients.remove(&client);
-            }
-            value
+
+        let address = Account::Address(client.address);
+        if let Err(value) = inner.add(address, resource, amount, for_one) {
+            all.fetch_sub(amount, Ordering::Relaxed);
+            return Err(full(Scope::Client, value, for_one));
+        }
+
+        // A request that is larger than the share must still be possible beside a small one.
+        let share = (for_one / END_USER_PART).max(FEW_REQUESTS);
+        let share = if amount > share {
+            share + amount
+        } else {
+            share
         };
-        all.fetch_sub(amount, Ordering::Relaxed);
-        Err(full(Scope::Client, value, for_one))
+        if let Some(end_user) = client.end_user
+            && amount > 0
+            && let Err(value) = inner.add(Account::EndUser(end_user), resource, amount, share)
+        {
+            inner.subtract(address, resource, amount);
+            all.fetch_sub(amount, Ordering::Relaxed);
+            return Err(full(Scope::EndUser, value, share));
+        }
+        Ok(Permit {
+            admission: self.clone(),
+            client,
+            resource,
+            amount,
+        })
     }
 
     /// Reserves memory for a response of `bytes` bytes. A response counts for at most a quarter of
@@ -216,10 +259,11 @@ impl Bounds {
 }
 
 impl Inner {
-    fn shard(&self, client: Client) -> MutexGuard<'_, HashMap<Client, Load>> {
-        let bytes = match client.0 {
-            IpAddr::V4(ip) => u128::from(u32::from(ip)),
-            IpAddr::V6(ip) => u128::from(ip) >> 64,
+    fn shard(&self, account: Account) -> MutexGuard<'_, HashMap<Account, Load>> {
+        let bytes = match account {
+            Account::Address(IpAddr::V4(ip)) => u128::from(u32::from(ip)),
+            Account::Address(IpAddr::V6(ip)) => u128::from(ip) >> 64,
+            Account::EndUser(hash) => u128::from(hash),
         };
         let place = (bytes % SHARDS as u128) as usize;
         self.clients[place]
@@ -235,11 +279,38 @@ impl Inner {
     fn release(&self, client: Client, resource: Resource, amount: u64) {
         self.node[resource as usize].fetch_sub(amount, Ordering::Relaxed);
         self.freed[resource as usize].fetch_add(1, Ordering::Relaxed);
-        let mut clients = self.shard(client);
-        if let Some(load) = clients.get_mut(&client) {
+        self.subtract(Account::Address(client.address), resource, amount);
+        if let Some(end_user) = client.end_user {
+            self.subtract(Account::EndUser(end_user), resource, amount);
+        }
+    }
+
+    /// Adds an amount to an account. Returns the sum as an error if it would exceed `limit`.
+    fn add(
+        &self,
+        account: Account,
+        resource: Resource,
+        amount: u64,
+        limit: u64,
+    ) -> Result<(), u64> {
+        let mut clients = self.shard(account);
+        let held = clients
+            .get(&account)
+            .map_or(0, |load| load.0[resource as usize]);
+        let value = held.saturating_add(amount);
+        if value > limit {
+            return Err(value);
+        }
+        clients.entry(account).or_default().0[resource as usize] = value;
+        Ok(())
+    }
+
+    fn subtract(&self, account: Account, resource: Resource, amount: u64) {
+        let mut clients = self.shard(account);
+        if let Some(load) = clients.get_mut(&account) {
             load.0[resource as usize] -= amount;
             if *load == Load::default() {
-                clients.remove(&client);
+                clients.remove(&account);
             }
         }
     }
@@ -290,6 +361,34 @@ mod tests {
     fn known(admission: &AdmissionControl) -> usize {
         let shards = admission.inner.clients.iter();
         shards.map(|shard| shard.lock().unwrap().len()).sum()
+    }
+
+    #[test]
+    fn greedy_end_user_leaves_room_at_its_address() {
+        let admission = AdmissionControl::new(Bounds {
+            connections: 1,
+            client_connections: 1,
+            waiting: 160,
+            client_waiting: 80,
+            body_bytes: 160,
+        });
+        let greedy = |address| client(address).with_end_user("site", "greedy");
+        let modest = client("10.0.0.1").with_end_user("site", "modest");
+        for resource in [Resource::Waiting, Resource::BodyBytes] {
+            let take = |client, amount| admission.acquire(client, resource, amount);
+            let held = Vec::from_iter((0..80).filter_map(|_| take(greedy("10.0.0.1"), 1).ok()));
+            assert_eq!(held.len(), 10);
+            assert_eq!(
+                take(greedy("10.0.0.2"), 1).unwrap_err().scope,
+                Scope::EndUser
+            );
+            take(modest, 70).unwrap();
+            assert_eq!(take(modest, 71).unwrap_err().scope, Scope::Client);
+
+            drop(held);
+            assert_eq!(admission.now(resource), 0);
+            take(greedy("10.0.0.1"), 10).unwrap();
+        }
     }
 
     #[test]

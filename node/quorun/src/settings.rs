@@ -354,7 +354,8 @@ pub struct Settings {
     pub retention_s: u64,
     /// Maximum size of all finished jobs, in MiB
     ///
-    /// The oldest are removed first. Jobs with an undelivered callback are removed last, unless
+    /// The owner and end user that hold the most lose their oldest first.
+    /// Jobs with an undelivered callback are removed last, unless
     /// they take more than half.
     #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(KEPT_MB), default_value_t = 1024)]
     pub retention_mb: u64,

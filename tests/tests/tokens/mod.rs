@@ -3,6 +3,7 @@
 mod connections;
 mod lifecycle;
 mod routes;
+mod shares;
 mod temporary;
 
 use quorun_tests::{Client, Cluster, Tokens, eventually};

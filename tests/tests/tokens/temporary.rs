@@ -249,7 +249,7 @@ async fn last_session_of_an_end_user_can_be_requested_again() {
 }
 
 /// Repeats a request until the rate limit of its end user rejects it.
-async fn exhaust(request: impl AsyncFn() -> Answer) {
+pub async fn exhaust(request: impl AsyncFn() -> Answer) {
     for _ in 0..100 {
         let answer = request().await;
         if answer.status == 429 {

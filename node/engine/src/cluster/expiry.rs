@@ -1,12 +1,12 @@
 //! Expiry: a loop on the leader that removes the records whose retention is over. It also has the
-//! time of live sessions counted.
+//! time of live sessions counted, and takes slots from end users who have held too many for too long.
 
 use std::time::Duration;
 
 use quorun_consensus::{Handle, Records};
-use quorun_ledger::{Command, Reply, Store, StoreError, View};
+use quorun_ledger::{Command, RULES_ATTEMPTS, Reply, Store, StoreError, View};
 use tokio::time::Instant;
-use tracing::debug;
+use tracing::{debug, info};
 
 use crate::cluster::settings::ClusterSettings;
 use crate::ledger;
@@ -33,6 +33,7 @@ impl Expiry {
             tokio::time::sleep(EXPIRE_EVERY).await;
             if self.consensus.status().borrow().leading {
                 self.record_time();
+                self.preempt().await;
                 self.expire().await;
             }
         }
@@ -44,6 +45,21 @@ impl Expiry {
         let recorded_ms = self.consensus.metrics().clocks().ledger_ms;
         if self.consensus.time_ms().abs_diff(recorded_ms) >= RECORD_EVERY_MS {
             self.consensus.schedule();
+        }
+    }
+
+    /// Gives slots to the jobs that an end user has shut out.
+    async fn preempt(&self) {
+        loop {
+            let now_ms = self.consensus.time_ms();
+            let due = ledger::read(&self.consensus, move |view| view.due_preemption(now_ms));
+            let Ok(Some(command @ Command::Preempt { job, successor, .. })) = due.await else {
+                return;
+            };
+            let Some(Reply::Assigned { .. }) = self.propose(command).await else {
+                return;
+            };
+            info!(%job, %successor, "job preempted, because its end user held several slots");
         }
     }
 
@@ -133,15 +149,26 @@ fn due_usage<S: Store>(view: &View<S>, now: u64) -> Result<Option<Command>, Stor
 }
 
 /// Returns the command that removes the oldest jobs if all finished jobs together exceed the size
-/// limit.
+/// limit. The same command counts the jobs of an older version.
 fn over_size<S: Store>(
     view: &View<S>,
     keep_bytes: u64,
     now: u64,
 ) -> Result<Option<Command>, StoreError> {
-    if view.counters()?.finished_bytes <= keep_bytes {
+    let counters = view.counters()?;
+    if counters.finished_bytes <= keep_bytes && counters.uncounted_below.is_none() {
         return Ok(None);
     }
+    if counters.rules >= RULES_ATTEMPTS {
+        // The jobs of the largest holder can be anywhere in the order of age.
+        let least_ms = u64::try_from(MIN_RETENTION.as_millis()).unwrap_or(u64::MAX);
+        return Ok(Some(Command::ExpireOldest {
+            limit: u32::try_from(EXPIRE_AT_ONCE).unwrap_or(u32::MAX),
+            finished_ms: now.saturating_sub(least_ms),
+            keep_bytes,
+        }));
+    }
+
     // Jobs with an undelivered callback have an order of their own, and the ledger's rule decides
     // when to remove from it. `limit` ensures that only jobs read here are removed. `finished_ms`
     // excludes jobs that are too young: if one job of an order is too young, all jobs behind it
@@ -327,6 +354,28 @@ mod tests {
         kept.expire(u64::MAX);
         assert!(!others.iter().any(|job| kept.has(*job)));
         assert_eq!(hoard.iter().filter(|job| kept.has(**job)).count(), 3);
+    }
+
+    #[test]
+    fn jobs_of_older_version_are_counted_without_excess() {
+        let mut kept = Kept::new();
+        for _ in 0..1_100 {
+            kept.job(3_600, 1);
+        }
+        kept.run(vec![Command::Begin {
+            rules: RULES_ATTEMPTS,
+        }]);
+        for _ in 0..2 {
+            let command = over_size(&kept.view(), u64::MAX, kept.now).unwrap();
+            kept.run(vec![command.unwrap()]);
+        }
+        assert_eq!(over_size(&kept.view(), u64::MAX, kept.now).unwrap(), None);
+
+        for (passed_ms, jobs) in [(29_999, 0), (1, 500)] {
+            kept.now += passed_ms;
+            let command = over_size(&kept.view(), 0, kept.now).unwrap();
+            assert_eq!(kept.run(vec![command.unwrap()]), [Reply::Expired { jobs }]);
+        }
     }
 
     #[test]

@@ -40,6 +40,18 @@ pub enum Error {
         /// Maximum total size, in bytes.
         limit: u64,
     },
+    /// An end user's files would exceed its share of that size.
+    #[error(
+        "storage quota exceeded: this end user's files use {bytes} bytes, and {size} more would exceed its share of {limit}"
+    )]
+    Share {
+        /// Size of the new file, in bytes.
+        size: u64,
+        /// Total size of the end user's files, in bytes.
+        bytes: u64,
+        /// Its present share, in bytes.
+        limit: u64,
+    },
     /// The owner has no such problem.
     #[error("there is no problem {0}")]
     NoProblem(String),

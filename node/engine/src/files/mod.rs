@@ -59,7 +59,8 @@ use futures::future::BoxFuture;
 use quorun_consensus::{Handle, ProposeError, ReadError};
 use quorun_files::{FileStore, Reader, Upload};
 use quorun_ledger::{
-    Command, FileFilter, FileHash, FilePage, NodeId, Rejection, Reply, StoredFile,
+    Command, FileFilter, FileHash, FilePage, NodeId, RULES_ATTEMPTS, Rejection, Reply,
+    StoredContent, StoredFile,
 };
 use quorun_opaque::OpaqueArc;
 use tokio::sync::Notify;
@@ -67,6 +68,7 @@ use tokio::time::Instant;
 use tracing::{debug, info};
 
 use crate::admission::disk_space::DiskSpace;
+use crate::caller::Principal;
 use crate::jobs::{self, DEADLINE};
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::ledger;
@@ -250,22 +252,62 @@ impl Files {
         size: u64,
         name: Option<String>,
     ) -> BoxFuture<'a, Result<(StoredFile, bool), Error>> {
+        let command = Command::StoreFile {
+            owner: owner.to_owned(),
+            hash,
+            size,
+            retention_ms: self.inner.retention_ms(),
+            max_bytes: self.inner.limits.owner_bytes,
+            name,
+        };
+        self.commit_upload(owner, hash, size, command)
+    }
+
+    /// Like [`add`](Self::add), for a file of the caller. With a temporary token, it counts towards
+    /// the share of the end user.
+    ///
+    /// # Errors
+    /// Same as [`add`](Self::add).
+    pub fn add_for<'a>(
+        &'a self,
+        caller: &'a Principal,
+        hash: FileHash,
+        size: u64,
+    ) -> BoxFuture<'a, Result<(StoredFile, bool), Error>> {
+        let owner = caller.owner_name();
+        let has_shares = self.inner.consensus.rules() >= RULES_ATTEMPTS;
+        let Some(end_user) = caller.end_user().filter(|_| has_shares) else {
+            return self.add(owner, hash, size);
+        };
+        let command = Command::StoreEndUserFile {
+            owner: owner.to_owned(),
+            end_user: end_user.to_owned(),
+            content: StoredContent { hash, size },
+            retention_ms: self.inner.retention_ms(),
+            max_bytes: self.inner.limits.owner_bytes,
+        };
+        self.commit_upload(owner, hash, size, command)
+    }
+
+    /// Replicates an uploaded file, and proposes the command that records it.
+    fn commit_upload<'a>(
+        &'a self,
+        owner: &'a str,
+        hash: FileHash,
+        size: u64,
+        command: Command,
+    ) -> BoxFuture<'a, Result<(StoredFile, bool), Error>> {
         Box::pin(async move {
             let inner = &self.inner;
             self.check_room(owner, hash, size).await?;
             self.replicate(hash).await?;
-            let command = Command::StoreFile {
-                owner: owner.to_owned(),
-                hash,
-                size,
-                retention_ms: inner.retention_ms(),
-                max_bytes: inner.limits.owner_bytes,
-                name,
-            };
             match inner.propose(command).await? {
                 Reply::FileStored { file, created } => {
                     info!(%hash, size, owner, created, "file stored");
                     Ok((file, created))
+                }
+                Reply::Rejected(Rejection::FileShare { bytes, limit }) => {
+                    Err(Error::Share { size, bytes, limit })
                 }
                 Reply::Rejected(Rejection::FileQuota { bytes, limit }) => {
                     Err(Error::Quota { size, bytes, limit })
@@ -286,13 +328,22 @@ impl Files {
         name: Option<String>,
     ) -> BoxFuture<'a, Result<FileHash, Error>> {
         Box::pin(async move {
-            let (mut upload, quota) = self.upload(owner, None).await?;
-            quota.check(content.len() as u64)?;
-            upload.write(content).await?;
-            let (hash, size) = upload.finish(None).await?;
+            let (hash, size) = self.write_to_disk(owner, content).await?;
             self.add_named(owner, hash, size, name).await?;
             Ok(hash)
         })
+    }
+
+    /// Uploads content that is in memory to this node, and returns its hash and its size.
+    pub(crate) async fn write_to_disk(
+        &self,
+        owner: &str,
+        content: bytes::Bytes,
+    ) -> Result<(FileHash, u64), Error> {
+        let (mut upload, quota) = self.upload(owner, None).await?;
+        quota.check(content.len() as u64)?;
+        upload.write(content).await?;
+        Ok(upload.finish(None).await?)
     }
 
     /// Returns the hash of the owner's file with this name.

@@ -8,6 +8,9 @@ use crate::admission::disk_space::Low;
 use crate::ledger::{ReadFailed, Unavailable};
 use crate::metrics::Failure;
 
+/// Name of the limit that an end user meets when it holds more of the queue than is free.
+const QUEUE_SHARE: &str = "end_user.share";
+
 /// Reasons why a request about jobs fails.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -170,6 +173,13 @@ impl Error {
                 limit,
                 retry_s,
             }),
+            Rejection::QueueShare { ref name, jobs } => Self::OwnerBusy(OwnerBusy {
+                owner: format!("the end user {name:?}"),
+                field: QUEUE_SHARE,
+                value: jobs,
+                limit: jobs,
+                retry_s,
+            }),
             Rejection::OwnerQueueFull { jobs, limit } => busy("queue.jobs", jobs, limit),
             Rejection::OwnerQueueHeavy { bytes, limit } => busy("queue.bytes", bytes, limit),
             Rejection::TooManySessions { limit } => Self::TooManySessions { limit },
@@ -204,12 +214,12 @@ impl From<Unavailable> for Error {
 
 /// Error for an owner that has reached a limit of its token.
 #[derive(Debug, thiserror::Error)]
-#[error("{owner} has {value} {} of the {limit} that its token allows in the whole cluster", self.what())]
+#[error("{owner} has {value} {} of the {limit} that {} allows in the whole cluster", self.what(), self.limited_by())]
 pub struct OwnerBusy {
     /// Name of the owner, or the words for one of its end users.
     pub owner: String,
-    /// The exceeded limit: `jobs` or `end_user.jobs` (unfinished jobs), `queue.jobs` (waiting jobs) or
-    /// `queue.bytes` (size of the waiting jobs).
+    /// The exceeded limit: `jobs`, `end_user.jobs` or `end_user.share` (unfinished jobs), `queue.jobs`
+    /// (waiting jobs) or `queue.bytes` (size of the waiting jobs).
     pub field: &'static str,
     /// Current value.
     pub value: u64,
@@ -220,9 +230,16 @@ pub struct OwnerBusy {
 }
 
 impl OwnerBusy {
+    fn limited_by(&self) -> &'static str {
+        match self.field {
+            QUEUE_SHARE => "its share of the queue",
+            _ => "its token",
+        }
+    }
+
     fn what(&self) -> &'static str {
         match self.field {
-            "jobs" | "end_user.jobs" => "unfinished jobs",
+            "jobs" | "end_user.jobs" | QUEUE_SHARE => "unfinished jobs",
             "queue.jobs" => "waiting jobs",
             _ => "bytes of waiting jobs, and with this job would have more",
         }

@@ -79,11 +79,11 @@ impl Failure {
 /// Returns the label of a limit of admission control.
 const fn limit_label(scope: Scope, resource: Resource) -> &'static str {
     match (scope, resource) {
-        (Scope::Client, Resource::Connections) => "client_connections",
+        (Scope::Client | Scope::EndUser, Resource::Connections) => "client_connections",
         (Scope::Node, Resource::Connections) => "node_connections",
-        (Scope::Client, Resource::Waiting) => "client_waiting",
+        (Scope::Client | Scope::EndUser, Resource::Waiting) => "client_waiting",
         (Scope::Node, Resource::Waiting) => "node_waiting",
-        (Scope::Client, Resource::BodyBytes) => "client_body_bytes",
+        (Scope::Client | Scope::EndUser, Resource::BodyBytes) => "client_body_bytes",
         (Scope::Node, Resource::BodyBytes) => "node_body_bytes",
     }
 }

@@ -360,7 +360,11 @@ impl Submissions {
         caller: &'a Principal,
         content: Bytes,
     ) -> BoxFuture<'a, Result<FileHash, Error>> {
-        let written = self.inner.files.write(caller.owner_name(), content, None);
-        Box::pin(async move { Ok(written.await?) })
+        Box::pin(async move {
+            let files = &self.inner.files;
+            let (hash, size) = files.write_to_disk(caller.owner_name(), content).await?;
+            files.add_for(caller, hash, size).await?;
+            Ok(hash)
+        })
     }
 }

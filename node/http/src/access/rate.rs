@@ -41,12 +41,16 @@ pub struct Exceeded {
 
 impl Rates {
     /// Counts a request against all limits of its token. Those of the end user come first, so that
-    /// its rejected requests take nothing from the others.
+    /// its rejected requests take nothing from the others. An end user without a limit has half of its
+    /// parent's.
     pub(crate) fn count(&self, token: &Token, now: Instant) -> Result<Rate, Exceeded> {
         let grant = &token.grant;
         let mut rates = [None; 3];
         if let Some(claims) = &token.temporary {
-            let own = Policy::of_end_user(claims.limits);
+            let mut own = Policy::of_end_user(claims.limits);
+            if own.is_none() && grant.end_user_limits.requests_per_s.is_none() {
+                own = Policy::new(grant.requests_per_s, grant.burst).map(Policy::half);
+            }
             // Equal limits share a bucket.
             if own != Policy::of_end_user(grant.end_user_limits) {
                 rates[0] = self.take(token, Some(&claims.end_user), own, now)?;
@@ -123,6 +127,13 @@ impl Policy {
             per_second: per_second?.min(MOST),
             burst: burst.or(per_second)?.min(MOST),
         })
+    }
+
+    const fn half(self) -> Self {
+        Self {
+            per_second: self.per_second.div_ceil(2),
+            burst: self.burst.div_ceil(2),
+        }
     }
 
     fn of_end_user(limits: EndUserLimits) -> Option<Self> {

@@ -274,6 +274,12 @@ impl From<LimitExceeded> for ApiError {
             ..
         } = full;
         let problem = match full.scope {
+            Scope::EndUser => Self::new(
+                ErrorType::ClientBusy,
+                format!(
+                    "this end user would have {value} {what} at this node, but the limit is {limit}; wait for some to finish"
+                ),
+            ),
             Scope::Client => Self::new(
                 ErrorType::ClientBusy,
                 format!(
@@ -512,9 +518,11 @@ impl From<files::Error> for ApiError {
             )
             .with("field", "body")
             .with("sha256", hash.to_string()),
-            Error::Quota { size, bytes, limit } => Self::new(ErrorType::FileQuota, detail)
-                .with("value", bytes.saturating_add(size))
-                .with("limit", limit),
+            Error::Quota { size, bytes, limit } | Error::Share { size, bytes, limit } => {
+                Self::new(ErrorType::FileQuota, detail)
+                    .with("value", bytes.saturating_add(size))
+                    .with("limit", limit)
+            }
             Error::NoProblem(name) => {
                 Self::new(ErrorType::UnknownProblem, detail).with("problem", name)
             }

@@ -263,10 +263,10 @@ error_types! {
         example r#"{"detail": "job 01900000-0000-7000-8000-000000000000 has no callback", "job": "01900000-0000-7000-8000-000000000000"}"#
 
     IdempotencyConflict "idempotency-conflict" CONFLICT "The Idempotency-Key was used for another request"
-        means "A job was already submitted with this key and a different request."
+        means "A job or a token was already created with this key and a different request."
         remedy "Use a new key for a new request. If it should be the same request, compare the two."
         member "field" "`Idempotency-Key`"
-        member "job" "the job that has the key"
+        member "job" "the job that has the key, if it is a job"
         example r#"{"detail": "the Idempotency-Key was used for job 01900000-0000-7000-8000-000000000000 with a different request; use a new key for a new request", "field": "Idempotency-Key", "job": "01900000-0000-7000-8000-000000000000"}"#
 
     OlderNodes "older-nodes" CONFLICT "Some nodes need an upgrade"
@@ -359,7 +359,7 @@ error_types! {
         means "The owner, or one of its end users, has reached its limit of unfinished work."
         remedy "Retry after `Retry-After`, when some of its jobs have finished."
         retry true
-        member "field" "`jobs` or `end_user.jobs` for unfinished jobs; `queue.jobs` or `queue.bytes` for queued jobs"
+        member "field" "`jobs`, `end_user.jobs` or `end_user.share` for unfinished jobs; `queue.jobs` or `queue.bytes` for queued jobs"
         member "value" "the current amount"
         member "limit" "the maximum amount"
         example r#"{"detail": "team-7 has 4 unfinished jobs of the 4 that its token allows in the whole cluster", "field": "jobs", "limit": 4, "value": 4}"#
@@ -374,7 +374,7 @@ error_types! {
         example r#"{"detail": "the queue is full with 100000 jobs; retry later", "field": "queue.jobs", "limit": 100000, "value": 100000}"#
 
     ClientBusy "client-busy" TOO_MANY_REQUESTS "Too many concurrent requests from this client"
-        means "This address has reached its limit of open requests or bytes at this node."
+        means "This address or end user has reached its limit of open requests or bytes at this node."
         remedy "Wait until some requests end. Clients behind one address share [the limits](configuration.md)."
         retry true
         member "field" "`connections`, `waiting` (requests that wait for a job, or follow one) or `body_bytes` (of requests and large responses in progress)"
@@ -509,7 +509,7 @@ error_types! {
         example r#"{"detail": "the file is needed by problem sum", "needed_by": [{"id": "sum", "kind": "problem"}], "sha256": "5891b5b522d5df086d0ff0b110fbd9d21bb4fc7163af34d08286a2e846f6be03"}"#
 
     FileQuota "file-quota" CONFLICT "Storage quota exceeded"
-        means "The owner's files and the last runs of its sessions are larger than the cluster allows, or would be with this file."
+        means "The owner's files and the last runs of its sessions are larger than the cluster allows, or would be with this file. An end user has only a share of that."
         remedy "Remove unused files or sessions, or ask the operator to raise `--files-per-owner-mb`."
         member "value" "the total size in bytes, including this file"
         member "limit" "the quota in bytes"

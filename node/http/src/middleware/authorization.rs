@@ -15,11 +15,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use axum::RequestExt as _;
-use axum::extract::{Extension, MatchedPath, Query, RawPathParams, Request, State};
+use axum::extract::{ConnectInfo, Extension, MatchedPath, Query, RawPathParams, Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::uri::Authority;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
+use quorun_engine::admission::Client;
 use quorun_engine::jobs::Jobs;
 use quorun_ledger::Job;
 
@@ -204,6 +205,11 @@ async fn serve_bearer(
         return refusal.rate(rate).answer(request).await;
     }
 
+    if let Some(claims) = &token.temporary
+        && let Some(ConnectInfo(client)) = request.extensions_mut().get_mut::<ConnectInfo<Client>>()
+    {
+        *client = client.with_end_user(&token.grant.name, &claims.end_user);
+    }
     request.extensions_mut().insert(caller);
     match revocation::run_while_valid(authenticator, &token, request, next).await {
         Ok(response) => with_rate_limit(response, rate),

@@ -18,6 +18,7 @@ use uuid::Uuid;
 pub(super) struct Hosted {
     pub(super) id: Uuid,
     pub(super) owner: Option<String>,
+    pub(super) end_user: Option<String>,
     pub(super) epoch: u64,
     pub(super) machine: Arc<Machine>,
     /// Name of the machine's image.

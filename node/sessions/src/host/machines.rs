@@ -173,6 +173,7 @@ impl Host {
         let in_use = InUse::new(Arc::new(Hosted {
             id: *id,
             owner: session.owner.clone(),
+            end_user: session.settings.end_user.clone(),
             epoch: session.epoch,
             machine,
             image: image.clone(),

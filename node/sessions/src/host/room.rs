@@ -2,7 +2,8 @@
 //!
 //! While there is room, an owner can use all of it. When there is none, sessions that lose nothing by it
 //! are parked first. Then the owner that uses most gives way, and never one that uses less than the owner
-//! who needs the room. A run for which nobody gives way waits.
+//! who needs the room. The same holds between the end users of that owner. A run for which nobody gives
+//! way waits.
 //!
 //! Decisions never wait for a checkpoint: a session stops counting as soon as it is told to leave.
 
@@ -40,6 +41,8 @@ const NO_MACHINE: &str = "the node has too many live sessions (--live-sessions)"
 struct Tenant<'a> {
     /// Empty without tokens.
     owner: &'a str,
+    /// Empty without one.
+    end_user: &'a str,
     /// Its part of the resource.
     takes: u64,
     is_idle: bool,
@@ -47,9 +50,36 @@ struct Tenant<'a> {
     used: Instant,
 }
 
-/// Returns the index of the session that gives way. `newcomer` is the owner that needs room and how much,
+/// The owner and the end user of a session that needs room.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Newcomer<'a> {
+    owner: &'a str,
+    end_user: &'a str,
+}
+
+/// Sums the parts of each name. Returns the sums, largest first.
+fn rank<'a>(parts: impl Iterator<Item = (&'a str, u64)>) -> Vec<(&'a str, u64)> {
+    let mut sums = BTreeMap::<&str, u64>::new();
+    for (name, takes) in parts {
+        *sums.entry(name).or_default() += takes;
+    }
+    let mut ranked = Vec::from_iter(sums);
+    ranked.sort_by_key(|(_, takes)| Reverse(*takes));
+    ranked
+}
+
+fn sum_of(ranked: &[(&str, u64)], name: &str) -> u64 {
+    let found = ranked.iter().find(|(other, _)| *other == name);
+    found.map_or(0, |(_, takes)| *takes)
+}
+
+/// Returns the index of the session that gives way. `newcomer` says who needs room and how much,
 /// if there is one. Sessions that are not idle give way only if the bound `is_hard`.
-fn choose(tenants: &[Tenant<'_>], newcomer: Option<(&str, u64)>, is_hard: bool) -> Option<usize> {
+fn choose(
+    tenants: &[Tenant<'_>],
+    newcomer: Option<(Newcomer<'_>, u64)>,
+    is_hard: bool,
+) -> Option<usize> {
     let indexed = || tenants.iter().enumerate();
     let idlest = |is_candidate: &dyn Fn(&Tenant<'_>) -> bool| {
         let idle = indexed().filter(|(_, tenant)| tenant.is_idle && is_candidate(tenant));
@@ -60,25 +90,40 @@ fn choose(tenants: &[Tenant<'_>], newcomer: Option<(&str, u64)>, is_hard: bool) 
         return Some(unharmed);
     }
 
-    let mut usage: BTreeMap<&str, u64> = newcomer.into_iter().collect();
-    for tenant in tenants {
-        *usage.entry(tenant.owner).or_default() += tenant.takes;
-    }
+    let parts = tenants.iter().map(|tenant| (tenant.owner, tenant.takes));
+    let owners = rank(parts.chain(newcomer.map(|(who, takes)| (who.owner, takes))));
     let least = match newcomer {
-        Some((owner, _)) => usage[owner],
-        None => *usage.values().max()?,
+        Some((who, _)) => sum_of(&owners, who.owner),
+        None => owners.first()?.1,
     };
 
-    let mut owners = Vec::from_iter(usage.into_iter().filter(|(_, takes)| *takes >= least));
-    owners.sort_by_key(|(_, takes)| Reverse(*takes));
-    owners.into_iter().find_map(|(owner, takes)| {
-        let of_owner = indexed().filter(|(_, tenant)| tenant.owner == owner);
-        // An owner who then had less than the newcomer would take the room back at once.
-        let busy = of_owner
-            .filter(|(_, tenant)| is_hard && (newcomer.is_none() || takes - tenant.takes >= least))
-            .max_by_key(|(_, tenant)| tenant.takes);
-        idlest(&|tenant| tenant.owner == owner).or(busy.map(|(n, _)| n))
-    })
+    for (owner, of_owner) in owners.into_iter().filter(|(_, takes)| *takes >= least) {
+        let sibling = newcomer.filter(|(who, _)| who.owner == owner);
+        let sessions = tenants.iter().filter(|tenant| tenant.owner == owner);
+        let parts = sessions.map(|tenant| (tenant.end_user, tenant.takes));
+        let end_users = rank(parts.chain(sibling.map(|(who, takes)| (who.end_user, takes))));
+        let of_sibling = sibling.map_or(0, |(who, _)| sum_of(&end_users, who.end_user));
+
+        for (end_user, of_end_user) in end_users
+            .into_iter()
+            .filter(|(_, takes)| *takes >= of_sibling)
+        {
+            // Whoever then had less than the newcomer would take the room back at once.
+            let surplus = match (newcomer, sibling) {
+                (None, _) => u64::MAX,
+                (_, None) => of_owner - least,
+                (_, Some(_)) => of_end_user - of_sibling,
+            };
+            let is_own = |tenant: &Tenant<'_>| tenant.owner == owner && tenant.end_user == end_user;
+            let busy = indexed()
+                .filter(|(_, tenant)| is_hard && is_own(tenant) && tenant.takes <= surplus)
+                .max_by_key(|(_, tenant)| tenant.takes);
+            if let Some(chosen) = idlest(&is_own).or(busy.map(|(n, _)| n)) {
+                return Some(chosen);
+            }
+        }
+    }
+    None
 }
 
 impl Hosted {
@@ -86,6 +131,7 @@ impl Hosted {
         let activity = self.activity();
         Tenant {
             owner: self.owner.as_deref().unwrap_or_default(),
+            end_user: self.end_user.as_deref().unwrap_or_default(),
             takes,
             is_idle: activity.users == 0,
             loses: activity.loses,
@@ -129,8 +175,8 @@ impl Host {
     }
 
     /// Tells sessions to leave until the others are within the node's bounds, also with a new session of
-    /// the owner `newcomer`. Returns the tasks that save them.
-    pub(super) fn shed(&self, newcomer: Option<&str>) -> Vec<JoinHandle<()>> {
+    /// `newcomer`. Returns the tasks that save them.
+    pub(super) fn shed(&self, newcomer: Option<Newcomer<'_>>) -> Vec<JoinHandle<()>> {
         let more = u64::from(newcomer.is_some());
         let _alone = self.0.shedding.lock();
         let mut staying = self.live();
@@ -140,11 +186,11 @@ impl Host {
         loop {
             let (chosen, reason) = if !self.has_memory(&staying, more * OVERHEAD) {
                 let tenants = Vec::from_iter(staying.iter().map(|one| one.tenant(one.bytes())));
-                let newcomer = newcomer.map(|owner| (owner, OVERHEAD));
+                let newcomer = newcomer.map(|who| (who, OVERHEAD));
                 (choose(&tenants, newcomer, true), NO_MEMORY)
             } else if staying.len() + more as usize > self.0.node.max_machines {
                 let tenants = Vec::from_iter(staying.iter().map(|one| one.tenant(1)));
-                let newcomer = newcomer.map(|owner| (owner, 1));
+                let newcomer = newcomer.map(|who| (who, 1));
                 (choose(&tenants, newcomer, false), NO_MACHINE)
             } else {
                 return leaving;
@@ -175,11 +221,14 @@ impl Host {
     /// it waits.
     pub(super) async fn wait_for_room(&self, session: Uuid, task: &Task) -> Result<(), NotRun> {
         let _step = Step::begin(2 * ROOM_TIMEOUT);
-        let owner = task.spec.owner_name().unwrap_or_default();
+        let newcomer = Newcomer {
+            owner: task.spec.owner_name().unwrap_or_default(),
+            end_user: task.spec.end_user.as_deref().unwrap_or_default(),
+        };
         let mut is_announced = false;
         let waiting = async {
             while self.find(session).is_none() {
-                let leaving = self.shed(Some(owner));
+                let leaving = self.shed(Some(newcomer));
                 let must_wait = leaving.is_empty();
                 join_all(leaving).await;
                 if self.has_memory(&self.live(), OVERHEAD) {
@@ -238,6 +287,7 @@ mod tests {
     fn busy(owner: &str, takes: u64) -> Tenant<'_> {
         Tenant {
             owner,
+            end_user: "",
             takes,
             is_idle: false,
             loses: SERVER,
@@ -250,6 +300,24 @@ mod tests {
             is_idle: true,
             ..busy(owner, takes)
         }
+    }
+
+    fn new<'a>(owner: &'a str, end_user: &'a str) -> (Newcomer<'a>, u64) {
+        (Newcomer { owner, end_user }, 5)
+    }
+
+    #[test]
+    fn end_user_that_uses_most_gives_way() {
+        let of = |end_user, tenant| Tenant { end_user, ..tenant };
+        let tenants = [
+            of("modest", idle("site", 10)),
+            of("greedy", busy("site", 20)),
+            of("greedy", busy("site", 30)),
+        ];
+        for newcomer in [None, Some(new("other", "")), Some(new("site", "modest"))] {
+            assert_eq!(choose(&tenants, newcomer, true), Some(2));
+        }
+        assert_eq!(choose(&tenants, Some(new("site", "greedy")), true), None);
     }
 
     #[test]
@@ -265,15 +333,15 @@ mod tests {
     fn owner_that_uses_most_gives_way() {
         let tenants = [idle("bob", 10), busy("alice", 20), busy("alice", 30)];
         assert_eq!(choose(&tenants, None, true), Some(2));
-        assert_eq!(choose(&tenants, Some(("carol", 5)), true), Some(2));
-        assert_eq!(choose(&tenants, Some(("bob", 5)), true), Some(2));
-        assert_eq!(choose(&tenants, Some(("alice", 5)), true), None);
+        assert_eq!(choose(&tenants, Some(new("carol", "")), true), Some(2));
+        assert_eq!(choose(&tenants, Some(new("bob", "")), true), Some(2));
+        assert_eq!(choose(&tenants, Some(new("alice", "")), true), None);
         assert_eq!(choose(&tenants, None, false), None);
     }
 
     #[test]
     fn equal_owners_do_not_displace_each_other() {
         let tenants = [busy("alice", 20), busy("bob", 20)];
-        assert_eq!(choose(&tenants, Some(("carol", 5)), true), None);
+        assert_eq!(choose(&tenants, Some(new("carol", "")), true), None);
     }
 }

@@ -49,7 +49,9 @@ pub(super) async fn receive(
     .await
     {
         Ok((hash, size)) => {
-            app.files.add(owner, hash, size).await?;
+            app.files
+                .add_for(&client.user.principal, hash, size)
+                .await?;
             Ok(Content::Stored(StoredContent { hash, size }))
         }
         Err(error) => Err(body::reject(error, headers, body).await),

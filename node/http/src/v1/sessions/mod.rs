@@ -141,7 +141,7 @@ pub async fn create(
     client
         .requester
         .count_end_user(request.end_user.as_deref())?;
-    restricted::restrict_session(&client, &mut request, key.as_ref()).await?;
+    let _creating = restricted::restrict_session(&client, &mut request, key.as_ref()).await?;
     let default = client.sessions.default_settings();
     let mut settings = SessionSettings {
         language: request

@@ -6,6 +6,7 @@
 
 use quorun_api::session::{RunRequest, SessionRequest};
 use quorun_api::submission::{FilesRequest, LimitsRequest};
+use quorun_engine::admission::Permit;
 use quorun_engine::caller::Principal;
 use quorun_engine::submission::{Invalid, check_maxima};
 use quorun_ledger::IdempotencyKey;
@@ -16,15 +17,16 @@ use crate::error::{ApiError, ErrorType};
 /// Number of an end user's sessions from which its temporary tokens cannot create another.
 const MAX_SESSIONS: usize = 4;
 
-/// Checks a new session against the caller's token, whose limits become its defaults.
+/// Checks a new session against the caller's token, whose limits become its defaults. Hold the permit
+/// until the session exists: it bounds the requests that pass the count of sessions together.
 pub(super) async fn restrict_session(
     client: &SessionClient,
     request: &mut SessionRequest,
     key: Option<&IdempotencyKey>,
-) -> Result<(), ApiError> {
+) -> Result<Option<Permit>, ApiError> {
     let caller = &client.user.principal;
     let Some(restrictions) = caller.restrictions() else {
-        return Ok(());
+        return Ok(None);
     };
     #[rustfmt::skip] // list of fields
     let SessionRequest {
@@ -70,6 +72,8 @@ pub(super) async fn restrict_session(
         cpus: limits.cpus.or(maxima.cpus),
     };
 
+    let permit = client.requester.waiting_slot()?;
+
     // A repeated request gets its session, which may be the one that has reached the limit.
     let sessions = &client.sessions;
     let count = sessions.list(caller, None, None, MAX_SESSIONS).await?.len();
@@ -77,7 +81,7 @@ pub(super) async fn restrict_session(
         let detail = format!("this end user has {MAX_SESSIONS} sessions; remove one first");
         return Err(ApiError::new(ErrorType::TooManySessions, detail).with("limit", MAX_SESSIONS));
     }
-    Ok(())
+    Ok(Some(permit))
 }
 
 /// Checks a run against the caller's token.
