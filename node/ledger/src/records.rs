@@ -16,7 +16,7 @@ use crate::grades::{Grade, GradeTotals, Migration, Report};
 use crate::job::{Job, JobId, JobSpec, Output};
 use crate::language::LanguageEntry;
 use crate::node::{Admission, Node};
-use crate::owner::{EndUserLoad, OwnerLoad};
+use crate::owner::{EndUserLoad, FileCharge, OwnerLoad};
 use crate::problem::{Manifest, Problem};
 use crate::rejudging::{RejudgedJob, Rejudging};
 use crate::session::Session;
@@ -56,6 +56,7 @@ records! {
     Environment,
     Event,
     FairQueue,
+    FileCharge,
     FileHash,
     FileTotals,
     Grade,

@@ -16,7 +16,7 @@ use crate::keys;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 
-use super::{grades, released};
+use super::{grades, holdings, released};
 
 /// Maximum number of jobs that one command converts to new rules, so that no batch takes long to
 /// apply.
@@ -108,8 +108,8 @@ pub(super) fn stored_size<S: Store>(
 }
 
 /// Activates the rules [`RULES_FAIR_QUEUE`]: owners take turns within each level of the queue. Jobs
-/// that are already queued keep their places, before all new ones. Later rules change no record by
-/// themselves.
+/// that are already queued keep their places, before all new ones. [`RULES_ATTEMPTS`] begin to count
+/// the [`holdings`].
 pub(super) fn begin<S: Store>(tx: &mut Transaction<S>, rules: u32) -> Result<Reply, StoreError> {
     if rules > RULES {
         return Err(StoreError::Inconsistent(format!(
@@ -126,6 +126,7 @@ pub(super) fn begin<S: Store>(tx: &mut Transaction<S>, rules: u32) -> Result<Rep
         tx.counters.rules = rules;
         if rules == RULES_ATTEMPTS {
             grades::migration::begin(tx)?;
+            holdings::begin(tx)?;
         }
         if rules == RULES_FILES {
             // Nodes with labels announce them now.
