@@ -7,3 +7,4 @@ export { Session } from "./session.js";
 export type { TokenSource } from "./token.js";
 export type { ClientOptions } from "./transport.js";
 export { verifyWebhook, type WebhookOptions } from "./webhooks.js";
+export { parseJson, stringify as stringifyJson } from "./json.js";

@@ -44,6 +44,7 @@ export interface Case extends Input {
   expected?: string;
   expected_base64?: string;
   expected_sha256?: string;
+  /** Integers from 2⁵³ on must be `bigint`s, also in `returns`. */
   arguments?: unknown[];
   returns?: unknown;
   assertion?: string;
@@ -160,8 +161,11 @@ export interface ProblemOptions extends Judging {
   starter?: SourceFile[];
   shared_with?: string[];
   grader?: Record<string, unknown>;
+  /** Stops at the first failed case, and shows it to the submitter even if it is hidden. */
+  feedback?: "first_failure";
   time_factors?: Record<string, number>;
-  compile_args?: string[];
+  /** One list for all `languages`, or lists by language. */
+  compile_args?: string[] | Record<string, string[]>;
   solution?: Record<string, unknown>;
   keep_solution?: boolean;
   fill_expected?: boolean;

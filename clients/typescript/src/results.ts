@@ -62,6 +62,10 @@ export interface CaseResult extends Partial<Judged> {
   stdin_base64?: string;
   stdin_sha256?: string;
   hidden: boolean;
+  /** True for the failed case that the problem's `feedback` shows, even if it is `hidden`. */
+  revealed?: boolean;
+  /** Type of the exception or crash, such as `IndexError`. */
+  exception?: string;
   group?: string;
   weight?: number;
   limits?: { cpu_ms: number | null; wall_ms: number | null };

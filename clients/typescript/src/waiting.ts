@@ -8,8 +8,11 @@ import { Retries, segment, type Transport } from "./transport.js";
 export const WAIT_MS = 10_000;
 const EVENTS = ["state", "output", "test", "replaced", "finished"];
 
-/** Throws if a finished job says nothing about its program. */
+/** Throws if a finished job says nothing about its program. Invalid custom input is a result. */
 export function requireVerdict<T extends Job>(job: T): T {
+  if (job.cause?.reason === "invalid_input") {
+    return job;
+  }
   if (job.verdict === "internal_error" || job.verdict === "cancelled") {
     const reason = job.message ? `: ${job.message}` : "";
     throw new JobError(`job ${job.id} has the verdict ${job.verdict}${reason}`, job);

@@ -48,6 +48,11 @@ pub struct TestEvent {
     #[schema(nullable = false)]
     pub cause: Option<Cause>,
     pub cpu_ms: u64,
+    /// Type of the exception or crash that ended the program, such as `IndexError`. A hidden test case
+    /// has it only if it is a standard type.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub exception: Option<String>,
     #[schema(required = true)]
     pub exit_code: Option<i32>,
     pub hidden: bool,

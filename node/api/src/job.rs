@@ -482,6 +482,11 @@ pub struct TestResult {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub cpu_ms: Option<u64>,
+    /// Type of the exception or crash that ended the program, such as `IndexError`. A hidden test case
+    /// has it only if it is a standard type.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub exception: Option<String>,
     #[serde(
         default,
         deserialize_with = "present",
@@ -536,6 +541,10 @@ pub struct TestResult {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub returned: Option<String>,
+    /// True for the failed test case that a problem's `feedback` shows, even if it is `hidden`. It has
+    /// its output, `expected`, and `arguments` or `stdin`. A long value is truncated and ends with `…`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub revealed: bool,
     /// Score of the test case, from 0 to 1, before its weight is applied.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, minimum = 0, maximum = 1)]

@@ -1,8 +1,11 @@
 //! Problems that submissions are judged by. (Errors are described by [`problem`](super::problem).)
 
 use std::collections::BTreeMap;
+use std::fmt;
 
-use serde::{Deserialize, Serialize};
+use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
+use serde::de::{MapAccess, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
@@ -67,6 +70,10 @@ pub struct ProblemRequest {
     /// Stop after the first test case that is not accepted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stop_on_failure: bool,
+    /// With `first_failure`, judging stops at the first failed test case, and the submitter sees that
+    /// case even if it is hidden.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub feedback: Option<Feedback>,
     /// Method that compares the output with the expected output.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checker: Option<CheckerRequest>,
@@ -129,7 +136,8 @@ pub struct ProblemRequest {
     /// override them.
     #[serde(default)]
     pub limits: LimitsRequest,
-    /// Multipliers for the CPU and wall-clock time limits, by language.
+    /// Multipliers for the CPU and wall-clock time limits, by language. They also apply to the
+    /// default limits, and to those of single test cases.
     #[serde(default, skip_serializing_if = "is_empty")]
     #[schema(value_type = BTreeMap<String, f64>)]
     pub time_factors: BoundedMap<f64, MAX_LANGUAGES>,
@@ -157,10 +165,9 @@ pub struct ProblemRequest {
     /// whose name begins with the last argument of the case.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub answers: bool,
-    /// Extra compiler arguments, for each of the `languages`.
-    #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
-    #[schema(value_type = Vec<String>, max_items = 256)]
-    pub compile_args: BoundedVec<String, MAX_ARGS>,
+    /// Extra compiler arguments.
+    #[serde(default, skip_serializing_if = "CompileArgs::is_empty")]
+    pub compile_args: CompileArgs,
     /// Reference solution. The problem is stored only if this solution passes and an empty
     /// submission fails. The solution itself is stored only with `keep_solution`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -172,6 +179,62 @@ pub struct ProblemRequest {
     /// Compute missing expected values of `tests` by running the `solution`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fill_expected: bool,
+}
+
+/// What a submitter learns about hidden test cases, beyond their verdicts.
+#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Feedback {
+    FirstFailure,
+}
+
+/// Compiler arguments of a problem: one list for all of its `languages`, or lists by language, such as
+/// `{"cpp": ["-fsanitize=address"]}`.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(untagged)]
+pub enum CompileArgs {
+    #[schema(value_type = Vec<String>)]
+    Common(BoundedVec<String, MAX_ARGS>),
+    #[schema(value_type = BTreeMap<String, Vec<String>>)]
+    ByLanguage(BoundedMap<BoundedVec<String, MAX_ARGS>, MAX_LANGUAGES>),
+}
+
+impl CompileArgs {
+    fn is_empty(&self) -> bool {
+        match self {
+            Self::Common(args) => args.is_empty(),
+            Self::ByLanguage(lists) => is_empty(lists),
+        }
+    }
+}
+
+impl Default for CompileArgs {
+    fn default() -> Self {
+        Self::Common(BoundedVec::default())
+    }
+}
+
+/// Not derived, because an untagged enum could not report which item is wrong.
+impl<'de> Deserialize<'de> for CompileArgs {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Either;
+        impl<'de> Visitor<'de> for Either {
+            type Value = CompileArgs;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a list of arguments, or an object with a list for each language")
+            }
+
+            fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<CompileArgs, A::Error> {
+                BoundedVec::deserialize(SeqAccessDeserializer::new(list)).map(CompileArgs::Common)
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<CompileArgs, A::Error> {
+                BoundedMap::deserialize(MapAccessDeserializer::new(map)).map(CompileArgs::ByLanguage)
+            }
+        }
+        deserializer.deserialize_any(Either)
+    }
 }
 
 /// A reference solution, with these fields of a submission.

@@ -77,6 +77,7 @@ words! {
         EndedEarly,
         NotCompiled,
         InvalidResult,
+        InvalidInput,
         Interrupted,
         Internal,
     }
