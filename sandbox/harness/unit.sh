@@ -112,7 +112,14 @@ each() { # FUNCTION SUCCESS NOISE
     echo '# end' >&3
 }
 
-build_go() { # FILE...
+build_go() { # [ARGUMENT_OF_GO...] -- FILE...
+    local options=()
+    while [[ $1 != -- ]]; do
+        options+=("$1")
+        shift
+    done
+    shift
+
     [[ -e go.mod ]] || go mod init solution 2> /dev/null
     # Debian's testify has no version, so only a GOPATH finds it.
     if [[ ! -e vendor ]] && grep -q '"github.com/stretchr/testify/' "$@"; then
@@ -122,7 +129,7 @@ build_go() { # FILE...
         export GOFLAGS GO111MODULE=off GOPATH=/usr/share/gocode:$PWD/__quorun__
     fi
     for file; do
-        [[ $file != *_test.go || -e ${file%/*}/quorun.test ]] || go test -c -vet=off -ldflags='-s -w' -o "${file%/*}/quorun.test" "${file%/*}" || exit
+        [[ $file != *_test.go || -e ${file%/*}/quorun.test ]] || go test -c -vet=off -ldflags='-s -w' "${options[@]}" -o "${file%/*}/quorun.test" "${file%/*}" || exit
     done
 }
 

@@ -49,7 +49,7 @@ pub struct TestEvent {
     pub cause: Option<Cause>,
     pub cpu_ms: u64,
     /// Type of the exception or crash that ended the program, such as `IndexError`. A hidden test case
-    /// has it only if it is a standard type.
+    /// names only standard types, and otherwise says `other exception`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub exception: Option<String>,

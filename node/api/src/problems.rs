@@ -230,7 +230,8 @@ impl<'de> Deserialize<'de> for CompileArgs {
             }
 
             fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<CompileArgs, A::Error> {
-                BoundedMap::deserialize(MapAccessDeserializer::new(map)).map(CompileArgs::ByLanguage)
+                BoundedMap::deserialize(MapAccessDeserializer::new(map))
+                    .map(CompileArgs::ByLanguage)
             }
         }
         deserializer.deserialize_any(Either)
@@ -315,6 +316,9 @@ pub struct Problem {
     pub trial: Option<Trial>,
     /// Version number, which starts at 1 and increases with each change.
     pub version: u64,
+    /// Fields that have no effect, and what the trial could not show. Only in the response to `PUT`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// The unit tests by which submissions are measured. Only in the response to `PUT`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]

@@ -30,6 +30,7 @@
 pub mod answers;
 mod blame;
 mod case_format;
+pub mod exceptions;
 mod families;
 mod family;
 pub mod frameworks;

@@ -329,6 +329,7 @@ impl JobSpec {
             solution,
             checker_needs_expected,
             collects_answers,
+            reveals_failure,
         } = self;
         // An older node would take a missing value for a broken test.
         let lacks_returns = checker.calls().is_some_and(Calls::is_function)
@@ -368,6 +369,7 @@ impl JobSpec {
             if_used(self.has_custom_tests(), RULES_HEALTH),
             if_used(*checker_needs_expected, RULES_HEALTH),
             if_used(*collects_answers, RULES_HEALTH),
+            if_used(*reveals_failure, RULES_ATTEMPTS),
             solution
                 .as_ref()
                 .map_or(ALWAYS, |spec| spec.needed_rules().max(RULES_HEALTH)),
@@ -407,7 +409,9 @@ impl Manifest {
             .included
             .values()
             .chain([&self.starter, &self.pictures]);
-        newest(files.map(Gated::rules)).max(self.judging.needed_rules())
+        newest(files.map(Gated::rules))
+            .max(self.judging.needed_rules())
+            .max(if_used(!self.compile_args.is_empty(), RULES_ATTEMPTS))
     }
 }
 
@@ -753,8 +757,11 @@ impl JobResult {
             let TestResult {
                 outcome, stdout: _, stderr: _, stdout_truncated: _, stderr_truncated: _, name: _,
                 hidden: _, score: _, checker: _, group: _, team_message: _, points: _, skipped: _,
-                returned: _, arguments, expected,
+                returned: _, arguments, expected, exception, revealed: _, stdin: _,
             } = test;
+            if rules < RULES_ATTEMPTS {
+                *exception = None;
+            }
             if rules < RULES_HEALTH {
                 arguments.clear();
                 *expected = None;
@@ -785,6 +792,11 @@ fn restrict(outcome: &mut Outcome, rules: u32) {
     } = outcome;
     // An older node cannot decode a new verdict, so the worker must not report one.
     debug_assert!(verdict.rules() <= rules);
+    if let Some(Cause { party: _, reason: reason @ Reason::InvalidInput }) = recorded_cause
+        && rules < RULES_ATTEMPTS
+    {
+        *reason = Reason::InvalidResult;
+    }
     recorded_cause.take_if(|cause| cause.rules() > rules);
     if rules < RULES_ATTEMPTS {
         *recorded_notices = None;
@@ -849,6 +861,7 @@ impl Gated for Cause {
             | Reason::InvalidResult
             | Reason::Internal => RULES_KEEPING,
             Reason::Interrupted => RULES_RECORDS,
+            Reason::InvalidInput => RULES_ATTEMPTS,
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Problems that submissions are judged by. The ledger has a record of each; what judging needs is
 //! in stored files.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -75,6 +76,9 @@ pub struct Manifest {
     /// are not named.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub included: BTreeMap<String, Vec<SourceFile>>,
+    /// Arguments of the compiler, by language. Those for all languages are in `judging`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub compile_args: BTreeMap<String, Vec<String>>,
     /// Languages in which the problem may be solved; all of them if it is empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub languages: Vec<String>,
@@ -158,15 +162,37 @@ impl Manifest {
         }
     }
 
+    /// Returns the test cases, with their own time limits as they apply to a language.
+    #[must_use]
+    pub fn tests_in(&self, language: &str) -> Cow<'_, [TestCase]> {
+        let mut tests = Cow::from(&self.judging.tests);
+        if let Some((cpu_ms, wall_ms)) = self.limits.case_ceilings_ms {
+            for case in tests.to_mut() {
+                case.cpu_ms = case
+                    .cpu_ms
+                    .map(|own| self.limits.scale(own, language).min(cpu_ms));
+                case.wall_ms = case
+                    .wall_ms
+                    .map(|own| self.limits.scale(own, language).min(wall_ms));
+            }
+        }
+        tests
+    }
+
     fn add_tests(&self, spec: &mut JobSpec) {
         let judging = &self.judging;
-        spec.tests.clone_from(&judging.tests);
+        spec.tests = match &spec.problem {
+            Some(problem) if problem.tests_only => judging.tests.clone(),
+            _ => self.tests_in(&spec.language).into_owned(),
+        };
         spec.groups.clone_from(&judging.groups);
         spec.grader.clone_from(&judging.grader);
         spec.passes = judging.passes;
         spec.stop_on_failure |= judging.stop_on_failure;
         if spec.problem.as_ref().is_some_and(|own| own.samples_only) {
             keep_samples(spec);
+        } else {
+            spec.reveals_failure = judging.reveals_failure;
         }
     }
 
@@ -189,8 +215,12 @@ impl Manifest {
     }
 
     fn complete_program(&self, spec: &mut JobSpec) {
-        spec.compile_args
-            .splice(..0, self.judging.compile_args.iter().cloned());
+        let args = self
+            .compile_args
+            .get(&spec.language)
+            .unwrap_or(&self.judging.compile_args);
+        spec.compile_args.splice(..0, args.iter().cloned());
+
         let own = self.included.get(&spec.language);
         for file in own.or_else(|| self.included.get("")).into_iter().flatten() {
             spec.files.retain(|submitted| submitted.name != file.name);
@@ -276,4 +306,19 @@ pub struct ProblemLimits {
     /// Factors by which languages have more or less time, in thousandths.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub time_factors: BTreeMap<String, u32>,
+    /// CPU time and wall-clock time up to which the factors raise the limits of single test cases, in
+    /// milliseconds. Without them, the factors do not apply to such limits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub case_ceilings_ms: Option<(u64, u64)>,
+}
+
+impl ProblemLimits {
+    /// Multiplies a time by the factor of a language.
+    #[must_use]
+    pub fn scale(&self, time_ms: u64, language: &str) -> u64 {
+        match self.time_factors.get(language) {
+            Some(factor) => (time_ms.saturating_mul((*factor).into()) / 1000).max(1),
+            None => time_ms,
+        }
+    }
 }

@@ -53,17 +53,24 @@ static inline int quorun_begin_list(int size) {
 }
 #pragma GCC pop_options
 
-/// The last argument reads `items[index]`. One more item is zero, so an array of characters is also a string.
-#define QUORUN_READ_LIST(items, size, index, ...) \
-    size = quorun_read_length();                  \
-    items = calloc(size + 1u, sizeof *items);     \
+/// Number of zeros behind an array. With one, an array of characters is also a string. In others it would hide a mistake from the sanitizer.
+#ifdef __SANITIZE_ADDRESS__
+#define QUORUN_SPARE(items) _Generic(*items, char: 1u, default: 0u)
+#else
+#define QUORUN_SPARE(items) 1u
+#endif
+
+/// The last argument reads `items[index]`.
+#define QUORUN_READ_LIST(items, size, index, ...)              \
+    size = quorun_read_length();                               \
+    items = calloc(size + QUORUN_SPARE(items), sizeof *items); \
     for (int index = 0; index < size; index++) { __VA_ARGS__ }
 
 /// The last argument reads `rows[index]` and `sizes[index]`.
-#define QUORUN_READ_GRID(rows, size, sizes, index, ...) \
-    size = quorun_read_length();                        \
-    rows = calloc(size + 1u, sizeof *rows);             \
-    sizes = calloc(size + 1u, sizeof *sizes);           \
+#define QUORUN_READ_GRID(rows, size, sizes, index, ...)        \
+    size = quorun_read_length();                               \
+    rows = calloc(size + QUORUN_SPARE(rows), sizeof *rows);    \
+    sizes = calloc(size + QUORUN_SPARE(sizes), sizeof *sizes); \
     for (int index = 0; index < size; index++) { __VA_ARGS__ }
 
 /// The last argument writes the item at `index`.

@@ -65,6 +65,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn floats_keep_their_last_digit() {
+        let json = Value::from_iter((1..1000).map(|n| f64::from(n) / 997.0)).to_string();
+        assert_eq!(text(&parse(json.as_bytes()).unwrap()), json);
+    }
+
+    #[test]
     fn numbers_are_written_as_they_were_read() {
         let json =
             r#"[-123456789012345678901234567890,NaN,-Infinity,1.5,"NaN \" 12345678901234567890"]"#;

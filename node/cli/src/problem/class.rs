@@ -43,6 +43,12 @@ pub struct PutArgs {
         requires = "lang"
     )]
     compile_arg: Vec<String>,
+    /// Extra compiler argument for one language, such as cpp=-fsanitize=address; repeatable
+    #[arg(long, value_name = "LANG=WORD", value_parser = language_and_word, conflicts_with = "compile_arg")]
+    compile_arg_for: Vec<(String, String)>,
+    /// Stop at the first failed case, and show it to the submitter even if it is hidden
+    #[arg(long, value_name = "KIND", value_parser = ["first_failure"])]
+    feedback: Option<String>,
     /// Display title
     #[arg(long, value_name = "TEXT")]
     title: Option<String>,
@@ -68,6 +74,15 @@ pub struct PutArgs {
     target: Target,
 }
 
+fn language_and_word(text: &str) -> Result<(String, String), &'static str> {
+    match text.split_once('=') {
+        Some((language, word)) if language.starts_with(char::is_alphanumeric) => {
+            Ok((language.to_owned(), word.to_owned()))
+        }
+        _ => Err("it should begin with a language, as in cpp=-fsanitize=address"),
+    }
+}
+
 pub async fn put(args: &PutArgs) -> anyhow::Result<ExitCode> {
     let (client, mut problem) = (args.target.client()?, args.tests.read()?);
     problem["title"] = json!(args.title);
@@ -87,6 +102,15 @@ pub async fn put(args: &PutArgs) -> anyhow::Result<ExitCode> {
     if !args.compile_arg.is_empty() {
         problem["compile_args"] = json!(args.compile_arg);
     }
+    for (language, word) in &args.compile_arg_for {
+        match &mut problem["compile_args"][language] {
+            serde_json::Value::Array(words) => words.push(json!(word)),
+            missing => *missing = json!([word]),
+        }
+    }
+    if let Some(feedback) = &args.feedback {
+        problem["feedback"] = json!(feedback);
+    }
     // Older nodes reject these fields, even if they are false.
     if args.keep_solution {
         problem["keep_solution"] = true.into();
@@ -103,8 +127,10 @@ pub async fn put(args: &PutArgs) -> anyhow::Result<ExitCode> {
         version,
         owner,
         trial,
+        warnings,
         ..
     } = parse(&stored)?;
+    super::warn(&warnings);
     if !args.target.json {
         trial::show(&client, trial).await?;
     }

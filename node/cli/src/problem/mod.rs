@@ -223,6 +223,13 @@ fn path(name: &str) -> anyhow::Result<String> {
     Ok(format!("/v1/problems/{name}"))
 }
 
+/// Prints the warnings about a problem that was just stored.
+fn warn(warnings: &[String]) {
+    for warning in warnings {
+        eprintln!("quorun: {}", crate::printable::line(warning));
+    }
+}
+
 /// Returns a name for a problem that exists only during a command, so that no other one changes.
 fn temporary_name() -> String {
     format!("temporary-{}", uuid::Uuid::now_v7())

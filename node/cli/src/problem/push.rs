@@ -196,6 +196,7 @@ pub async fn push(
         return Ok(ExitCode::SUCCESS);
     }
     let stored: Problem = quorun_client::parse(&stored)?;
+    super::warn(&stored.warnings);
     println!("{name}: version {}, {} tests", stored.version, stored.tests);
     Ok(ExitCode::SUCCESS)
 }

@@ -21,11 +21,11 @@ pub fn expected(test: &TestResult) -> Option<&str> {
     test.expected.as_ref()?.as_deref()
 }
 
-/// Describes the first visible case that has failed, if it has called a function.
+/// Describes the first visible case that has failed, if it has called a function or is revealed.
 pub fn first_failed_call(job: &Job) -> Option<String> {
     let (number, test) = visible(job).find(|(_, test)| failed(test))?;
     // A function without parameters that raises an exception leaves only the expected value.
-    (is_call(test) || test.expected.is_some()).then(|| describe(number, test))
+    (test.revealed || is_call(test) || test.expected.is_some()).then(|| describe(number, test))
 }
 
 /// Describes the calls that expect no value, and are there to show their result.
@@ -43,10 +43,10 @@ pub fn all(job: &Job) -> String {
         .collect()
 }
 
-/// Returns the cases that have run and are not hidden, with their numbers.
+/// Returns the cases that have run and are not hidden or are revealed, with their numbers.
 fn visible(job: &Job) -> impl Iterator<Item = (u64, &TestResult)> {
     let tests = (1..).zip(job.tests.iter().flatten());
-    tests.filter(|(_, test)| test.verdict.is_some() && !test.hidden)
+    tests.filter(|(_, test)| test.verdict.is_some() && (test.revealed || !test.hidden))
 }
 
 fn describe(number: u64, test: &TestResult) -> String {

@@ -120,6 +120,7 @@ impl Problems {
                 judging: JobSpec {
                     checker,
                     tests,
+                    reveals_failure: manifest.judging.reveals_failure,
                     environment: manifest.judging.environment.clone(),
                     ..JobSpec::default()
                 },

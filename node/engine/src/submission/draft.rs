@@ -346,6 +346,10 @@ pub struct ProblemDraft {
     pub answers: bool,
     /// Further arguments of the compiler.
     pub compile_args: Vec<String>,
+    /// Further arguments of the compiler, by language.
+    pub compile_args_by_language: BTreeMap<String, Vec<String>>,
+    /// Stop at the first failed test case, and show it to the submitter.
+    pub reveals_failure: bool,
     /// A model solution.
     pub solution: Option<Box<Draft>>,
     /// Keep the solution for custom tests.

@@ -1,5 +1,6 @@
 //! Validation of a job as a whole: fills in the defaults and turns a draft into a [`JobSpec`].
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use quorun_languages::frameworks::{self, replaces};
@@ -75,6 +76,10 @@ impl Rules<'_> {
             &self.default_limits(language, has_unit_tests),
             runs,
         )?;
+        // The test cases at which the job stops can be those of its problem.
+        let stops_in_problem = manifest.is_some()
+            && !has_unit_tests
+            && std::mem::take(&mut draft.judging.stop_on_failure);
         let Judging {
             mut tests,
             checker,
@@ -97,19 +102,23 @@ impl Rules<'_> {
 
         // A job only refers to its problem, so the problem's cases and checker are in the manifest.
         let stored = manifest.map(|manifest| &manifest.judging);
-        let effective_tests = stored.map_or(&tests, |judging| &judging.tests);
+        let effective_tests = match manifest {
+            Some(manifest) if has_problem => manifest.tests_in(&language.name),
+            Some(manifest) => Cow::from(&manifest.judging.tests),
+            None => Cow::from(&tests),
+        };
         let effective_checker = stored.map_or(&checker, |judging| &judging.checker);
         let effective_passes = stored.map_or(passes, |judging| judging.passes);
         if draft.limits.wall_ms.is_none() {
             self.fit_wall(
-                effective_tests,
+                &effective_tests,
                 effective_checker,
                 &mut limits,
                 effective_passes,
             );
         }
         self.check_wall(
-            effective_tests,
+            &effective_tests,
             effective_checker,
             &limits,
             effective_passes,
@@ -147,7 +156,7 @@ impl Rules<'_> {
             entrypoint,
             stdin,
             tests,
-            stop_on_failure,
+            stop_on_failure: stop_on_failure || stops_in_problem,
             checker,
             groups,
             passes,
@@ -188,6 +197,7 @@ impl Rules<'_> {
             solution: None,
             checker_needs_expected: false,
             collects_answers: false,
+            reveals_failure: false,
             network,
         };
 

@@ -65,6 +65,7 @@
 mod callback;
 mod calls;
 mod checker;
+mod checker_trial;
 mod containers;
 mod custom_tests;
 mod draft;
@@ -93,6 +94,7 @@ mod stored_cases;
 mod storing;
 mod trial;
 mod unit_tests;
+mod warnings;
 mod yardstick;
 
 pub use containers::ContainerNeed;

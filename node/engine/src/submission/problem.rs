@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use quorun_api::problems::{DEFAULT_INCLUDED, MAX_PICTURES, MAX_STATEMENT};
 use quorun_api::submission::LimitsRequest;
-use quorun_ledger::{Checker, JobProblem, JobSpec, Limits, Manifest, ProblemLimits, SourceFile};
+use quorun_ledger::{
+    Checker, JobProblem, JobSpec, Language, Limits, Manifest, ProblemLimits, SourceFile,
+};
 use quorun_text::statement::{FORMATS, PICTURES, is_picture};
 
 use super::calls::check_judged;
@@ -82,6 +84,10 @@ impl Rules<'_> {
             let detail = "unit_tests.list_tests is only for jobs; it would show hidden tests";
             return Err(Invalid::new("unit_tests.list_tests", detail));
         }
+        if draft.reveals_failure && checker.unit_tests().is_some() {
+            let detail = "feedback cannot be combined with unit_tests; their visible files show each failure";
+            return Err(Invalid::new("feedback", detail));
+        }
         if !draft.fill_expected {
             check_judged(&tests, &checker, |_| true)?;
         }
@@ -92,11 +98,7 @@ impl Rules<'_> {
             ..limits
         };
         self.check_wall(&tests, &checker, &least, passes)?;
-        let name = |name: &str| match self.languages.find(name) {
-            Some(known) => known.language.name.clone(),
-            // The cluster may get it later.
-            None => name.to_owned(),
-        };
+        let name = |name: &str| self.language_name(name);
         let mut time_factors = BTreeMap::new();
         for (language, factor) in draft.time_factors {
             let field = format!("time_factors.{language}");
@@ -115,7 +117,7 @@ impl Rules<'_> {
         if !draft.compile_args.is_empty() && draft.languages.is_empty() {
             return Err(Invalid::new(
                 "compile_args",
-                "compile_args needs the languages whose compilers take them",
+                "compile_args needs the languages whose compilers take them, or a list for each language",
             ));
         }
         words("compile_args", &draft.compile_args)?;
@@ -132,6 +134,14 @@ impl Rules<'_> {
                     .map_err(|refusal| Invalid::new("languages", refusal.to_string()))?;
             }
         }
+        let has_case_limits = tests
+            .iter()
+            .any(|case| case.cpu_ms.or(case.wall_ms).is_some());
+        let case_ceilings_ms = if has_case_limits && !time_factors.is_empty() {
+            Some((ceilings.cpu_ms, ceilings.wall_ms))
+        } else {
+            None
+        };
         let asked = draft.limits;
         let mut manifest = Manifest {
             judging: JobSpec {
@@ -145,6 +155,7 @@ impl Rules<'_> {
                 passes,
                 parallel,
                 stop_on_failure,
+                reveals_failure: draft.reveals_failure,
                 compile_args: draft.compile_args,
                 environment: draft.environment.map(environment::named).transpose()?,
                 requires: requirements::parse(&draft.requires)?.into_iter().collect(),
@@ -161,9 +172,11 @@ impl Rules<'_> {
                 file_kb: asked.file_kb,
                 source_kb: draft.source_kb,
                 time_factors,
+                case_ceilings_ms,
             },
             drivers: !added.is_empty(),
             included: added,
+            compile_args: self.compile_args_by_language(draft.compile_args_by_language)?,
             languages: draft
                 .languages
                 .iter()
@@ -176,6 +189,15 @@ impl Rules<'_> {
             pictures: pictures(draft.pictures)?,
         };
 
+        for language in manifest.limits.time_factors.keys() {
+            self.check_wall(
+                &manifest.tests_in(language),
+                &manifest.judging.checker,
+                &least,
+                passes,
+            )?;
+        }
+
         let solution = draft.solution.as_deref();
         if draft.fill_expected {
             usable_solution("fill_expected", solution, &manifest)?;
@@ -185,6 +207,32 @@ impl Rules<'_> {
             manifest.judging.solution = Some(self.kept_solution(solution.clone(), &manifest)?);
         }
         Ok(manifest)
+    }
+
+    /// Resolves an alias. An unknown name stays, because the cluster may get that language later.
+    pub(super) fn language_name(&self, name: &str) -> String {
+        match self.languages.find(name) {
+            Some(known) => known.language.name.clone(),
+            None => name.to_owned(),
+        }
+    }
+
+    /// Validates the arguments that a problem has for the compilers of single languages.
+    fn compile_args_by_language(
+        &self,
+        asked: BTreeMap<String, Vec<String>>,
+    ) -> Result<BTreeMap<String, Vec<String>>, Invalid> {
+        let mut lists = BTreeMap::new();
+        for (name, args) in asked {
+            let field = format!("compile_args.{name}");
+            words(&field, &args)?;
+            if let Some(known) = self.languages.find(&name) {
+                check_compile_args(&args, None, &known.language)
+                    .map_err(|error| Invalid { field, ..error })?;
+            }
+            lists.insert(self.language_name(&name), args);
+        }
+        Ok(lists)
     }
 
     /// Applies the problem that a submission names, if it names one. Returns the reference of the job.
@@ -325,25 +373,62 @@ impl Rules<'_> {
     pub(crate) fn limits_by_problem(&self, language: &str, manifest: &Manifest) -> Option<Limits> {
         let language = self.language(language).ok()?;
         let mut limits = LimitsRequest::default();
-        self.add_limits(&mut limits, &manifest.limits, &language.name);
+        self.add_limits(&mut limits, manifest, language);
         let defaults =
             self.default_limits(language, manifest.judging.checker.unit_tests().is_some());
         let mut own = self.limits(&limits, &defaults, 1).ok()?;
         if limits.wall_ms.is_none() {
             let judging = &manifest.judging;
-            self.fit_wall(&judging.tests, &judging.checker, &mut own, judging.passes);
+            self.fit_wall(
+                &manifest.tests_in(&language.name),
+                &judging.checker,
+                &mut own,
+                judging.passes,
+            );
         }
         Some(own)
     }
 
-    /// Adds the limits of a problem to those that a submission sets.
-    fn add_limits(&self, limits: &mut LimitsRequest, own: &ProblemLimits, language: &str) {
-        let factor = own.time_factors.get(language).copied().unwrap_or(1000);
-        let most = &self.ceilings.limits;
-        let time = |limit: Option<u64>, most: u64| {
-            limit.map(|limit| (limit.saturating_mul(factor.into()) / 1000).clamp(1, most))
+    /// Returns the CPU limit to which the factor of a language applies, in milliseconds.
+    pub(super) fn unscaled_cpu_ms(&self, manifest: &Manifest, language: &Language) -> u64 {
+        let has_unit_tests = manifest.judging.checker.unit_tests().is_some();
+        let defaults = self.default_limits(language, has_unit_tests);
+        manifest.limits.cpu_ms.unwrap_or(defaults.cpu_ms)
+    }
+
+    /// Returns the highest wall-clock limit with which all cases fit into a job, in milliseconds.
+    fn longest_case_ms(&self, manifest: &Manifest, language: &Language) -> u64 {
+        let judging = &manifest.judging;
+        let mut limits = Limits {
+            cpu_ms: LEAST.cpu_ms,
+            ..self.ceilings.limits
         };
-        limits.cpu_ms = limits.cpu_ms.or(time(own.cpu_ms, most.cpu_ms));
+        self.fit_wall(
+            &manifest.tests_in(&language.name),
+            &judging.checker,
+            &mut limits,
+            judging.passes,
+        );
+        limits.wall_ms
+    }
+
+    /// Adds the limits of a problem to those that a submission sets.
+    fn add_limits(&self, limits: &mut LimitsRequest, manifest: &Manifest, language: &Language) {
+        let own = &manifest.limits;
+        let mut cpu_ms = own.cpu_ms;
+        let mut most = self.ceilings.limits;
+        if own.time_factors.contains_key(&language.name) {
+            let unscaled = *cpu_ms.insert(self.unscaled_cpu_ms(manifest, language));
+            // A factor must not make the job too long to be accepted.
+            let share = self.longest_case_ms(manifest, language);
+            most.cpu_ms = most.cpu_ms.min(share.max(unscaled));
+            most.wall_ms = share;
+        }
+
+        let time = |limit: Option<u64>, most: u64| {
+            limit.map(|limit| own.scale(limit, &language.name).min(most))
+        };
+        limits.cpu_ms = limits.cpu_ms.or(time(cpu_ms, most.cpu_ms));
         limits.wall_ms = limits.wall_ms.or(time(own.wall_ms, most.wall_ms));
         limits.memory_kb = limits.memory_kb.or(own.memory_kb);
         limits.output_kb = limits.output_kb.or(own.output_kb);
@@ -358,7 +443,8 @@ impl Rules<'_> {
         if manifest.answers && draft.language == ANSWERS {
             print_answers(draft)?;
         }
-        let language = &self.language(&draft.language)?.name;
+        let definition = self.language(&draft.language)?;
+        let language = &definition.name;
         if !manifest.languages.is_empty() && !manifest.languages.contains(language) {
             let known = manifest.languages.join(", ");
             let detail = format!(
@@ -368,7 +454,7 @@ impl Rules<'_> {
             return Err(Invalid::new("language", detail).with_value(language.as_str()));
         }
         let own = &manifest.limits;
-        self.add_limits(&mut draft.limits, own, language);
+        self.add_limits(&mut draft.limits, manifest, definition);
         if let Some(source_kb) = own.source_kb {
             let files = draft.files.iter().map(|file| sent_size(&file.data));
             let size = files.sum::<usize>() + draft.source.as_ref().map_or(0, String::len);

@@ -75,7 +75,8 @@ impl Submissions {
         let unanswered = judging.unanswered();
         let spec = JobSpec {
             stop_on_failure: true,
-            ..solution.answering(judging)
+            // Its own cases have the time limits of its language.
+            ..solution.clone().answering(&solution)
         };
         let Answers(answers) = self.answers(spec, &unanswered, permit).await?;
 

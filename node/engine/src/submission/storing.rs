@@ -22,13 +22,16 @@ pub struct CheckedProblem {
     trial: TrialPlan,
     /// True if the solution must first fill in expected values. That takes another job.
     is_unfilled: bool,
+    warnings: Vec<String>,
 }
 
 impl CheckedProblem {
     /// Returns the number of jobs that its trial takes.
     #[must_use]
     pub const fn trials(&self) -> usize {
-        self.trial.specs.len() + self.is_unfilled as usize
+        self.trial.specs.len()
+            + self.trial.of_checker.is_some() as usize
+            + self.is_unfilled as usize
     }
 }
 
@@ -42,6 +45,8 @@ pub struct StoredProblem {
     pub trial: Option<Trial>,
     /// The unit tests by which its submissions are measured.
     pub yardstick: Option<Yardstick>,
+    /// Its fields that have no effect, and what its trial could not show.
+    pub warnings: Vec<String>,
 }
 
 impl Submissions {
@@ -68,6 +73,7 @@ impl Submissions {
             self.store_large_cases(caller, &mut draft.judging).await?;
             // Its checker also runs in the jobs of others.
             draft.requires.extend_from_slice(caller.requires());
+            let warnings = self.rules().warn_of_languages(&draft);
             let mut manifest = self.rules().problem(draft)?;
             // An older node could not read the manifest, or would ignore a part of it.
             let rules = manifest.needed_rules();
@@ -98,6 +104,7 @@ impl Submissions {
                 manifest,
                 trial,
                 is_unfilled,
+                warnings,
             })
         })
     }
@@ -131,6 +138,7 @@ impl Submissions {
         if let Some(proven) = stored_tests.yardstick.take().filter(Yardstick::is_proven)
             && stored_tests == *tests
             && stored.included == manifest.included
+            && stored.compile_args == manifest.compile_args
             && stored.judging.compile_args == manifest.judging.compile_args
             && stored.judging.environment == manifest.judging.environment
         {
@@ -171,11 +179,15 @@ impl Submissions {
                 .await?;
                 // The trial then also shows whether the solution agrees with itself.
                 for spec in &mut checked.trial.specs {
-                    spec.tests.clone_from(&manifest.judging.tests);
+                    spec.tests = manifest.tests_in(&spec.language).into_owned();
                 }
             }
 
-            let (trial, measured) = self.try_problem(checked.trial, permits).await?;
+            let mut warnings = checked.warnings;
+            warnings.extend(self.rules().warn_of_settings(&manifest));
+            let (trial, measured) = self
+                .try_problem(checked.trial, permits, &manifest.judging, &mut warnings)
+                .await?;
             if let Some(measured) = &measured {
                 yardstick::install(&mut Arc::make_mut(&mut manifest).judging, measured);
             }
@@ -200,6 +212,7 @@ impl Submissions {
                 is_new,
                 trial,
                 yardstick: tests.and_then(|tests| tests.yardstick.clone()),
+                warnings,
             })
         })
     }

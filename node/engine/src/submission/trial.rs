@@ -18,6 +18,7 @@ use quorun_ledger::{
 };
 use quorun_text::report::{is_named, is_test_file};
 
+use super::checker_trial::{Finding, falsified_cases, finding};
 use super::draft::{Data, Draft, DraftFile};
 use super::error::{Error, Invalid};
 use super::rules::Rules;
@@ -50,6 +51,8 @@ pub(super) struct TrialPlan {
     pub(super) specs: Vec<JobSpec>,
     /// Paths of the solution's files, if its runs list their unit tests.
     solution_files: Option<Vec<String>>,
+    /// The [job that tries a function's checker](super::checker_trial).
+    pub(super) of_checker: Option<Box<JobSpec>>,
 }
 
 /// One of these jobs after its end.
@@ -119,6 +122,10 @@ impl Submissions {
             solution_files = Some(paths);
         }
         Ok(TrialPlan {
+            of_checker: specs
+                .get(1)
+                .and_then(|solution| rules.checker_trial(solution))
+                .map(Box::new),
             specs,
             solution_files,
         })
@@ -169,8 +176,11 @@ impl Submissions {
         TrialPlan {
             specs,
             solution_files,
+            of_checker,
         }: TrialPlan,
-        permits: Vec<SubmissionPermit>,
+        mut permits: Vec<SubmissionPermit>,
+        problem: &JobSpec,
+        warnings: &mut Vec<String>,
     ) -> Result<(Option<Trial>, Option<Yardstick>), Error> {
         let field = if specs.len() > 1 {
             "solution"
@@ -189,6 +199,7 @@ impl Submissions {
         );
 
         let deadline = Instant::now() + TIMEOUT;
+        let of_checker = of_checker.and_then(|spec| Some((spec, permits.pop()?)));
         let mut jobs = Vec::from_iter(specs.into_iter().zip(permits));
         let mut runs = Vec::new();
         let mut measured = None;
@@ -229,11 +240,61 @@ impl Submissions {
             );
             return Err(Invalid::new(field, detail).into());
         }
+        if let Some(solution) = solution
+            && problem
+                .checker
+                .calls()
+                .is_some_and(|calls| calls.checker.is_some())
+        {
+            warnings
+                .extend(Box::pin(self.try_checker(of_checker, problem, solution, deadline)).await?);
+        }
+
         let trial = Trial {
             empty: empty.job,
             solution: solution.map(|own| own.job),
         };
         Ok((Some(trial), measured))
+    }
+
+    /// Gives wrong results to the checker of a function. Returns a warning if that proves nothing.
+    async fn try_checker(
+        &self,
+        job: Option<(Box<JobSpec>, SubmissionPermit)>,
+        problem: &JobSpec,
+        solution: &Tried,
+        deadline: Instant,
+    ) -> Result<Option<String>, Error> {
+        let Some((mut spec, permit)) = job else {
+            return Ok(Some(
+                "checker: it was not tried with wrong results, which needs bash or python"
+                    .to_owned(),
+            ));
+        };
+        let cases = falsified_cases(problem, &solution.output.tests);
+        spec.tests.clone_from(&cases);
+        let tried = self
+            .run_all(vec![(*spec, permit)], deadline)
+            .await?
+            .remove(0);
+        if tried.is_lost() {
+            return Err(Error::NotTried(tried.describe()));
+        }
+
+        match finding(&cases, &tried.output.tests, &solution.output.tests) {
+            Finding::Rejects => Ok(None),
+            Finding::Unproven => Ok(Some(format!(
+                "checker: a wrong result gets {}",
+                tried.describe()
+            ))),
+            Finding::AcceptsAll => {
+                let detail = format!(
+                    "the checker accepts wrong results, and rejects none (job {}); it must reject by its exit code",
+                    tried.job
+                );
+                Err(Invalid::new("checker", detail).into())
+            }
+        }
     }
 }
 

@@ -21,6 +21,7 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::calls::{Function, Shown};
+use super::feedback;
 use super::judge::CheckResult;
 use crate::attempt::output_log::OutputLog;
 use crate::attempt::text;
@@ -311,6 +312,11 @@ impl<'a> Cases<'a> {
         self.changed.notify_waiters();
     }
 
+    /// Returns whether a case with this verdict is shown to the submitter, and ends the job.
+    fn reveals(&self, verdict: Verdict) -> bool {
+        self.task.spec.reveals_failure && verdict != Verdict::Accepted && !is_unjudged(verdict)
+    }
+
     /// Returns the result of a case with that of its check, if there was one.
     fn judged(
         &self,
@@ -331,9 +337,11 @@ impl<'a> Cases<'a> {
             outcome.recorded_cause = checked.cause;
             outcome.message.clone_from(&checked.message);
         }
+        let revealed = self.reveals(outcome.verdict);
         let limit = match self.task.spec.tests.len() {
             // As much as without test cases.
             1 => kept_output(&self.task.spec.limits),
+            _ if revealed => MAX_CASE_OUTPUT,
             cases => case_output_limit(cases),
         };
         let mut ended = TestResult {
@@ -341,8 +349,10 @@ impl<'a> Cases<'a> {
             stderr_truncated: output.stderr_truncated || output.stderr.len() > limit,
             stdout: beginning(&output.stdout, limit),
             stderr: beginning(&output.stderr, limit),
+            revealed,
             ..TestResult::new(case, outcome)
         };
+        let is_explained = checked.is_some();
         if let Some(checked) = checked {
             ended.score = checked.score;
             ended.returned = checked.returned;
@@ -350,6 +360,7 @@ impl<'a> Cases<'a> {
             ended.team_message = checked.team_message;
             ended.points = checked.points;
         }
+        feedback::name_exception(&mut ended, &output.stderr, is_explained);
 
         // A custom test can make another owner's checker crash, and the error can quote its source.
         let problem = self.task.spec.problem.as_ref();
@@ -394,10 +405,17 @@ impl<'a> Turn<'a> {
         self.cases.task.spec.tests.get(self.index)
     }
 
-    /// Lets the result show the arguments and the expected value, however the case ends.
-    pub(crate) async fn show_case(&mut self) {
-        if let (Some(function), Some(case)) = (self.cases.function(), self.case()) {
-            self.shown = Box::pin(function.show(case)).await;
+    /// Lets the result show those data of the case that the submitter may see after this run.
+    pub(crate) async fn show_case(&mut self, run: &JobResult, check: Option<&CheckResult>) {
+        let Some(case) = self.case() else {
+            return;
+        };
+        let verdict = check.map_or(run.outcome.verdict, |check| check.verdict);
+        let is_revealed = self.cases.reveals(verdict);
+        if let Some(function) = self.cases.function() {
+            self.shown = Box::pin(function.show(case, is_revealed)).await;
+        } else if is_revealed {
+            self.shown = Box::pin(feedback::show_texts(self.cases.task, case)).await;
         }
     }
 
@@ -415,10 +433,12 @@ impl<'a> Turn<'a> {
         let Shown {
             arguments,
             expected,
+            stdin,
         } = std::mem::take(&mut self.shown);
         let mut result = TestResult {
             arguments,
             expected,
+            stdin,
             ..self.cases.judged(case, result, checked)
         };
         if let Some(first_run) = self.cases.progress().first_runs.remove(&self.index) {
@@ -431,7 +451,7 @@ impl<'a> Turn<'a> {
 
         let verdict = result.outcome.verdict;
         let failed = verdict != Verdict::Accepted;
-        let stops = failed && self.cases.task.spec.stop_on_failure;
+        let stops = result.revealed || (failed && self.cases.task.spec.stop_on_failure);
         let last = last || is_unjudged(verdict) || stops;
         self.cases.ended(self.index, Ended { result, last });
     }

@@ -66,6 +66,7 @@ mod built_in;
 mod calls;
 mod case_runner;
 mod cases;
+mod feedback;
 mod grader;
 mod interaction;
 mod judge;

@@ -1,9 +1,11 @@
 //! The model solution of a problem, which supplies the expected values of custom tests.
 //!
-//! It runs before the job's program, as a task of its own. Only its answers and its verdicts leave
-//! that task: anything that it prints or raises could quote its source.
+//! It runs before the job's program, as a task of its own. Only its answers, its verdicts and the texts
+//! with which it [rejects an input](input_rejection) leave that task: anything else that it prints or
+//! raises could quote its source.
 
-use quorun_ledger::job::{Answers, JobResult, Party, Reason, Verdict};
+use quorun_languages::exceptions::input_rejection;
+use quorun_ledger::job::{Answers, JobResult, Party, Reason};
 
 use super::calls::quote_up_to;
 use super::cases::{MAX_CASE_OUTPUT, is_unjudged};
@@ -21,8 +23,8 @@ pub(crate) fn take_task(task: &mut Task) -> Option<Box<Task>> {
 pub(crate) struct SolutionAnswers {
     /// Beginnings of its answers.
     answered: Vec<(usize, String)>,
-    /// Its verdicts where it has no answer.
-    failed: Vec<(usize, Verdict)>,
+    /// Reasons and messages where it has no answer.
+    failed: Vec<(usize, Reason, String)>,
 }
 
 impl SolutionAnswers {
@@ -40,9 +42,8 @@ impl SolutionAnswers {
                     .push((index, quote_up_to(&answer, MAX_CASE_OUTPUT)));
                 task.spec.tests[index].expected = Some(answer.into());
             } else {
-                let case = run.output.tests.get(n);
-                let outcome = case.map_or(&run.outcome, |case| &case.outcome);
-                supplied.failed.push((index, outcome.verdict));
+                let (reason, message) = explain_failure(run, n);
+                supplied.failed.push((index, reason, message));
             }
         }
         supplied
@@ -62,15 +63,11 @@ impl SolutionAnswers {
             }
         }
 
-        let cause = Party::Checker.failed(Reason::InvalidResult);
-        for (index, verdict) in self.failed {
+        for (index, reason, message) in self.failed {
             let Some(case) = result.output.tests.get_mut(index) else {
                 break;
             };
-            let message = format!(
-                "the problem's own solution fails on this input ({}), so there is no expected value; check that the input meets the problem's constraints",
-                verdict.as_str()
-            );
+            let cause = Party::Checker.failed(reason);
             if !is_unjudged(result.outcome.verdict) {
                 let total = task.spec.tests.len();
                 result
@@ -80,7 +77,24 @@ impl SolutionAnswers {
             if !is_unjudged(case.outcome.verdict) {
                 case.outcome.fail(cause, message);
                 case.checker = None;
+                case.exception = None;
             }
         }
     }
+}
+
+/// Returns why the run of a solution has no answer for its case `index`.
+fn explain_failure(run: &JobResult, index: usize) -> (Reason, String) {
+    let Some(case) = run.output.tests.get(index) else {
+        let verdict = run.outcome.verdict.as_str();
+        let message = format!("the problem's own solution cannot run ({verdict})");
+        return (Reason::InvalidResult, message);
+    };
+    let message = input_rejection(&case.stderr).unwrap_or_else(|| {
+        format!(
+            "the problem's own solution fails on this input ({}), so there is no expected value; check that the input meets the problem's constraints",
+            case.outcome.verdict.as_str()
+        )
+    });
+    (Reason::InvalidInput, message)
 }

@@ -34,10 +34,8 @@ pub(super) fn summarize_cases(cases: &Cases<'_>, compile: Option<&Compile>) -> J
         memory_kb: most(|outcome| outcome.memory_kb),
         message: first.map(|index| {
             let which = format!("test {} of {}", index + 1, cases.task().spec.tests.len());
-            match &deciding.message {
-                Some(message) => format!("{which}: {message}"),
-                None => which + &how_it_failed(case),
-            }
+            let parts = [Some(which), how_it_ended(case), why_it_failed(case)];
+            Vec::from_iter(parts.into_iter().flatten()).join(": ")
         }),
         ..deciding.clone()
     };
@@ -52,19 +50,33 @@ pub(super) fn summarize_cases(cases: &Cases<'_>, compile: Option<&Compile>) -> J
     }
 }
 
-/// Returns the exit code of a failed case and the last line of its stderr. They go into the job's
-/// message, for readers who do not look at the case itself.
-fn how_it_failed(case: &TestResult) -> String {
-    let Some(code) = case.outcome.exit_code.filter(|code| *code != 0) else {
-        return String::new();
-    };
-    let stderr = String::from_utf8_lossy(&case.stderr);
-    let last = stderr.trim_end().lines().next_back().unwrap_or_default();
-    let last: String = last.trim().chars().take(MAX_QUOTE).collect();
-    if last.is_empty() || case.hidden {
-        return format!(": exit code {code}");
+/// Returns the message of a failed case, or else its exit code.
+fn how_it_ended(case: &TestResult) -> Option<String> {
+    match (&case.outcome.message, case.outcome.exit_code) {
+        (Some(message), _) => Some(message.clone()),
+        (None, None | Some(0)) => None,
+        (None, Some(code)) => Some(format!("exit code {code}")),
     }
-    format!(": exit code {code}: {last}")
+}
+
+/// Returns the exception of a failed case, or else the last line of its stderr. It goes into the job's
+/// message, for readers who do not look at the case itself.
+fn why_it_failed(case: &TestResult) -> Option<String> {
+    if case.is_secret() {
+        return case.unmentioned_exception().cloned();
+    }
+
+    let stderr = String::from_utf8_lossy(&case.stderr);
+    let line = match (
+        &case.exception,
+        &case.outcome.message,
+        case.outcome.exit_code,
+    ) {
+        (Some(_), _, _) => case.checker.as_deref()?,
+        (None, None, Some(1..)) => stderr.trim_end().lines().next_back()?,
+        _ => return None,
+    };
+    Some(line.trim().chars().take(MAX_QUOTE).collect())
 }
 
 /// Returns the result of a job with test cases whose program cannot run at all. The interpreter's

@@ -161,11 +161,12 @@ pub fn ended(attempt: u32, index: u32, result: &ledger::TestResult) -> TestEvent
         attempt,
         cause: cause(outcome),
         cpu_ms: us_to_ms(outcome.cpu_us),
+        exception: result.exception.clone(),
         exit_code: outcome.exit_code,
         hidden: result.hidden,
         index,
         memory_kb: outcome.memory_kb,
-        message: message(result, result.hidden),
+        message: message(result, result.is_secret()),
         name: result.name.clone(),
         score: score(result.score()),
         signal: outcome.signal,
@@ -176,7 +177,11 @@ pub fn ended(attempt: u32, index: u32, result: &ledger::TestResult) -> TestEvent
 
 /// Returns the reason of the verdict, with the message of the checker unless that is secret.
 fn message(result: &ledger::TestResult, secret: bool) -> Option<String> {
-    let words = result.checker.as_ref().filter(|_| !secret);
+    let words = if secret {
+        result.unmentioned_exception()
+    } else {
+        result.checker.as_ref()
+    };
     match (&result.outcome.message, words) {
         (Some(message), Some(words)) => Some(format!("{message}: {words}")),
         (message, words) => message.as_ref().or(words).cloned(),
@@ -184,7 +189,7 @@ fn message(result: &ledger::TestResult, secret: bool) -> Option<String> {
 }
 
 fn test(result: &ledger::TestResult, show: &ViewOptions) -> TestResult {
-    let secret = result.hidden && !show.reveals;
+    let secret = result.is_secret() && !show.reveals;
     if result.skipped {
         let mut shown = TestResult {
             hidden: result.hidden,
@@ -205,11 +210,13 @@ fn test(result: &ledger::TestResult, show: &ViewOptions) -> TestResult {
     let mut shown = TestResult {
         cause: cause(outcome),
         cpu_ms: Some(us_to_ms(outcome.cpu_us)),
+        exception: result.exception.clone(),
         exit_code: Some(outcome.exit_code),
         hidden: result.hidden,
         memory_kb: Some(outcome.memory_kb),
         message: Some(message(result, secret)),
         name: result.name.clone(),
+        revealed: result.revealed,
         signal: Some(outcome.signal),
         team_message: result.team_message.clone(),
         verdict: Some(verdict(outcome.verdict)),
@@ -228,6 +235,7 @@ fn test(result: &ledger::TestResult, show: &ViewOptions) -> TestResult {
         shown.arguments = arguments.collect();
         shown.expected = result.expected.clone().map(Some);
         shown.returned.clone_from(&result.returned);
+        shown.stdin.clone_from(&result.stdin);
         (shown.stdout, shown.stdout_base64) = show.encoding.output(&result.stdout);
         (shown.stderr, shown.stderr_base64) = show.encoding.output(&result.stderr);
         shown.truncated = Some(Truncated {

@@ -81,6 +81,7 @@ pub fn cause(outcome: &Outcome) -> Option<Cause> {
         Reason::EndedEarly => words::Reason::EndedEarly,
         Reason::NotCompiled => words::Reason::NotCompiled,
         Reason::InvalidResult => words::Reason::InvalidResult,
+        Reason::InvalidInput => words::Reason::InvalidInput,
         Reason::Interrupted => words::Reason::Interrupted,
         Reason::Internal => words::Reason::Internal,
     };

@@ -43,7 +43,8 @@ impl Framework for Go {
     fn prepare(&self, Plan { language, spec }: &mut Plan, sources: &Sources<'_>) {
         language.compile = Some(script(&["build_go"]));
         language.run = script(&["run_go"]);
-        spec.compile_args = sources.scripts().paths();
+        spec.compile_args.push("--".to_owned());
+        spec.compile_args.extend(sources.scripts().paths());
         spec.args.extend(test_paths(sources));
     }
 

@@ -42,7 +42,7 @@ impl JobSpec {
     }
 
     /// Returns the job in which this program answers the [`unanswered`](Self::unanswered) cases of
-    /// another. Nothing judges its answers.
+    /// another. Nothing judges its answers, so each gets a process of its own.
     #[must_use]
     pub fn answering(self, other: &Self) -> Self {
         let cases = other.unanswered().into_iter().map(|index| TestCase {
@@ -53,6 +53,7 @@ impl JobSpec {
         let checker = match other.checker.calls() {
             Some(calls) => Checker::Calls(Box::new(Calls {
                 checker: None,
+                share_process: false,
                 ..calls.clone()
             })),
             None => Checker::default(),
@@ -63,6 +64,7 @@ impl JobSpec {
             groups: Vec::new(),
             grader: None,
             collects_answers: true,
+            reveals_failure: false,
             ..self
         }
     }

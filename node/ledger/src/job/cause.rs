@@ -98,6 +98,8 @@ pub enum Reason {
     NotCompiled,
     /// The checker, interactor or grader gave a result that its protocol does not allow.
     InvalidResult,
+    /// The problem's solution has rejected the input of a custom test, or has failed on it.
+    InvalidInput,
     /// A run lost its machine after a part of its writes was saved, and so was not repeated.
     Interrupted,
     /// The cluster failed.

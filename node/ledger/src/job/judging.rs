@@ -489,7 +489,7 @@ pub struct TestResult {
     /// Score given by the checker, if it does not follow from the verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub score: Option<Score>,
-    /// Message of the checker.
+    /// Message of the checker, or text of the exception. Either can quote the case.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checker: Option<String>,
     /// Index of the group to which the case belongs directly.
@@ -507,12 +507,21 @@ pub struct TestResult {
     /// Beginning of the value that the function has returned, in JSON.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub returned: Option<String>,
-    /// Arguments of the function, if the case is not hidden.
+    /// Arguments of the function, if the case is not secret.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub arguments: Vec<Argument>,
     /// Beginning of the value that such a case expects, or of what a model solution has printed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected: Option<String>,
+    /// Type of the exception or crash. It is public, so a secret case has one of a fixed list.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exception: Option<String>,
+    /// True if the submitter sees this failed case, hidden or not.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub revealed: bool,
+    /// Beginning of the input of a revealed case that calls no function.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stdin: Option<String>,
 }
 
 /// An argument of a function, as a result shows it.
@@ -545,6 +554,9 @@ impl TestResult {
             returned: None,
             arguments: Vec::new(),
             expected: None,
+            exception: None,
+            revealed: false,
+            stdin: None,
         }
     }
 
@@ -555,6 +567,21 @@ impl TestResult {
             skipped: true,
             ..Self::new(case, Outcome::without_run(Verdict::Cancelled, "skipped"))
         }
+    }
+
+    /// Returns whether only the owner of the tests may see the case's data and output.
+    #[must_use]
+    pub const fn is_secret(&self) -> bool {
+        self.hidden && !self.revealed
+    }
+
+    /// Returns the name of the exception, unless the outcome's message has it already.
+    #[must_use]
+    pub fn unmentioned_exception(&self) -> Option<&String> {
+        let message = self.outcome.message.as_deref().unwrap_or_default();
+        self.exception
+            .as_ref()
+            .filter(|name| !message.contains(*name))
     }
 
     /// Returns the verdict, or `None` if the case was skipped.

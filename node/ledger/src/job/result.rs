@@ -72,9 +72,10 @@ impl Verdict {
                 | Reason::Signal(_)
                 | Reason::ExitCode
                 | Reason::NotStarted => Self::RuntimeError,
-                Reason::InvalidResult | Reason::Interrupted | Reason::Internal => {
-                    Self::InternalError
-                }
+                Reason::InvalidResult
+                | Reason::InvalidInput
+                | Reason::Interrupted
+                | Reason::Internal => Self::InternalError,
             },
         }
     }

@@ -167,6 +167,9 @@ pub struct JobSpec {
     /// True if the result has the whole [`Answers`](super::Answers) of the program.
     #[serde(default, skip_serializing_if = "is_false")]
     pub collects_answers: bool,
+    /// True if the first failed test case ends the job, and its result shows it even if it is hidden.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub reveals_failure: bool,
 }
 
 impl JobSpec {

@@ -46,6 +46,7 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
             },
             included: [("c".to_owned(), judged_spec().files)].into(),
             judging: judged_spec(),
+            compile_args: [].into(),
             languages: vec!["c".to_owned()],
             answers: true,
             drivers: false,

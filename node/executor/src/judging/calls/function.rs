@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{MAX_QUOTE, broken_test, quote, quote_up_to};
 use crate::judging::built_in;
+use crate::judging::cases::MAX_CASE_OUTPUT;
 use crate::judging::judge::{CheckResult, Judge, Pass, can_judge};
 use crate::running::task::Task;
 use crate::running::tries::EarlyEnd;
@@ -40,6 +41,7 @@ pub(crate) struct Function<'a> {
 pub(crate) struct Shown {
     pub(crate) arguments: Vec<Argument>,
     pub(crate) expected: Option<String>,
+    pub(crate) stdin: Option<String>,
 }
 
 impl<'a> Function<'a> {
@@ -221,15 +223,21 @@ impl<'a> Function<'a> {
 
     /// Returns what the result of a case shows of it. Whatever cannot be read or parsed is left out,
     /// because the check of the case reports that.
-    pub(crate) async fn show(&self, case: &TestCase) -> Shown {
+    pub(crate) async fn show(&self, case: &TestCase, is_revealed: bool) -> Shown {
         let mut shown = Shown::default();
-        if case.hidden {
+        if case.hidden && !is_revealed {
             return shown;
         }
+
+        // A job reveals only one case, and its submitter has no other way to read it.
+        let (longest, room) = if is_revealed {
+            (MAX_CASE_OUTPUT, MAX_SHOWN_BYTES)
+        } else {
+            (MAX_QUOTE, MAX_SHOWN_BYTES / self.task.spec.tests.len())
+        };
         if let Ok(json) = self.read(&case.stdin).await {
-            let room = MAX_SHOWN_BYTES / self.task.spec.tests.len();
             let named = self.compute(json.len(), move |format| {
-                name_arguments(format, &json, room)
+                name_arguments(format, &json, longest, room)
             });
             shown.arguments = named.await.unwrap_or_default();
         }
@@ -238,7 +246,7 @@ impl<'a> Function<'a> {
         {
             let compact = self.compute(json.len(), move |_| {
                 let value = Value::parse(&json).ok()?;
-                Some(quote(&value.to_string().into()))
+                Some(quote_up_to(&value.to_string().into(), longest))
             });
             shown.expected = compact.await.unwrap_or_default();
         }
@@ -258,8 +266,8 @@ fn read_result(format: &CaseFormat, arguments: &[u8], record: Bytes) -> Result<B
     Ok(record)
 }
 
-/// Returns the beginnings of a case's arguments, with at most `room` bytes together.
-fn name_arguments(format: &CaseFormat, json: &[u8], room: usize) -> Vec<Argument> {
+/// Returns the beginnings of a case's arguments, with at most `longest` bytes each and `room` together.
+fn name_arguments(format: &CaseFormat, json: &[u8], longest: usize, room: usize) -> Vec<Argument> {
     let values = match Value::parse(json) {
         Ok(Value::List(values)) if values.len() <= MAX_SHOWN_ARGUMENTS => values,
         _ => return Vec::new(),
@@ -273,10 +281,7 @@ fn name_arguments(format: &CaseFormat, json: &[u8], room: usize) -> Vec<Argument
             Some(name) => (*name).to_owned(),
             None => format!("argument {}", n + 1),
         },
-        value: quote_up_to(
-            &value.to_string().into(),
-            MAX_QUOTE.min(room / values.len()),
-        ),
+        value: quote_up_to(&value.to_string().into(), longest.min(room / values.len())),
     });
     arguments.collect()
 }

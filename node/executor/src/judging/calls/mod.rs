@@ -334,6 +334,7 @@ fn split_records(file: &Bytes, cases: usize) -> (Vec<Bytes>, Option<Bytes>) {
 /// Names the usual reasons for the signal of a crash, which has no exception.
 fn crash(outcome: &Outcome) -> Option<Bytes> {
     let reasons = match outcome.signal? {
+        4 | 5 => "unreachable code was reached: look for a missing return, or a null pointer",
         8 => "an integer was divided by zero, or the quotient is too large",
         11 => {
             "invalid memory access: look for a null pointer, an index out of range, or endless recursion"

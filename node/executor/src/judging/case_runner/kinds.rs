@@ -227,7 +227,8 @@ impl<'a> CaseRunner<'a> {
                 .has_syntax_error(&result, link, self.cancel)
                 .await
         {
-            let result = as_syntax_error(result, run.pass.case.hidden);
+            let is_secret = run.pass.case.hidden && !self.task.spec.reveals_failure;
+            let result = as_syntax_error(result, is_secret);
             return Err(Obstacle::Unrunnable(Box::new(result)));
         }
         Ok(result)

@@ -302,7 +302,7 @@ impl<'a> CaseRunner<'a> {
         let Some(mut turn) = self.turn.take() else {
             return;
         };
-        turn.show_case().await;
+        turn.show_case(&result, check.as_ref()).await;
         self.passes.end_case(&mut result.outcome);
         self.timing.end_case();
 

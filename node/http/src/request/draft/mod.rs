@@ -6,11 +6,13 @@
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use quorun_api::bounded::BoundedVec;
 use quorun_api::judging::InteractorRequest;
-use quorun_api::problems::{ProblemRequest, SolutionRequest};
+use quorun_api::problems::{CompileArgs, Feedback, ProblemRequest, SolutionRequest};
 use quorun_api::submission::{
     CallbackRequest, CheckerObject, CheckerRequest, CustomTest, FilesRequest, JobRequest,
     TestRequest, TestsRequest, UnitTestsRequest,
@@ -105,6 +107,16 @@ pub fn problem(request: ProblemRequest) -> Result<ProblemDraft, Invalid> {
         let files = convert_files(&format!("included.{language}"), files)?;
         Ok((language, files))
     });
+    let (compile_args, compile_args_by_language) = match request.compile_args {
+        CompileArgs::Common(args) => (args.0, BTreeMap::new()),
+        CompileArgs::ByLanguage(lists) => {
+            let lists = lists
+                .0
+                .into_iter()
+                .map(|(language, args)| (language, args.0));
+            (Vec::new(), lists.collect())
+        }
+    };
     Ok(ProblemDraft {
         title: request.title,
         statement: request.statement,
@@ -155,7 +167,9 @@ pub fn problem(request: ProblemRequest) -> Result<ProblemDraft, Invalid> {
         environment: request.environment,
         included: included.collect::<Result<_, Invalid>>()?,
         answers: request.answers,
-        compile_args: request.compile_args.0,
+        compile_args,
+        compile_args_by_language,
+        reveals_failure: request.feedback == Some(Feedback::FirstFailure),
         solution: request
             .solution
             .map(|solution| convert_solution(*solution))

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use quorun_api::bounded::{BoundedMap, BoundedVec};
-use quorun_api::problems::{DEFAULT_INCLUDED, ProblemRequest, SolutionRequest};
+use quorun_api::problems::{
+    CompileArgs, DEFAULT_INCLUDED, Feedback, ProblemRequest, SolutionRequest,
+};
 use quorun_api::submission::{JobRequest, LimitsRequest};
 use quorun_ledger::{Manifest, ProblemLimits};
 
@@ -51,6 +53,7 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         file_kb,
         source_kb,
         time_factors,
+        case_ceilings_ms: _,
     } = &manifest.limits;
     let factors = time_factors.iter();
     let factors = factors.map(|(language, factor)| (language.clone(), f64::from(*factor) / 1000.0));
@@ -59,6 +62,13 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         let name = language.unwrap_or(DEFAULT_INCLUDED).to_owned();
         (name, resubmission::files(files))
     });
+    let compile_args = if manifest.compile_args.is_empty() {
+        CompileArgs::Common(compile_args)
+    } else {
+        let lists = manifest.compile_args.clone().into_iter();
+        let lists = lists.map(|(language, args)| (language, BoundedVec(args)));
+        CompileArgs::ByLanguage(BoundedMap(lists.collect()))
+    };
     let solution = manifest
         .judging
         .solution
@@ -79,6 +89,10 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
             .map(resubmission::judge)
             .map(Box::new),
         stop_on_failure,
+        feedback: manifest
+            .judging
+            .reveals_failure
+            .then_some(Feedback::FirstFailure),
         checker,
         interactor,
         groups,
@@ -151,6 +165,7 @@ mod tests {
             "limits": { "cpu_ms": 700, "memory_kb": 65536 },
             "time_factors": { "python": 2.5 },
             "source_kb": 9,
+            "feedback": "first_failure", "compile_args": { "c": ["-g"] },
             "languages": ["python", "c"],
             "included": { "python": [{ "name": "h.py", "content": "" }], "default": [{ "name": "h", "content": "x" }] },
             "answers": true,

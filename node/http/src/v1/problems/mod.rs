@@ -87,6 +87,7 @@ pub async fn put(
             empty: trial.empty.to_string(),
             solution: trial.solution.map(|job| job.to_string()),
         }),
+        warnings: stored.warnings,
         yardstick: stored.yardstick.as_ref().map(yardstick),
         ..render(&caller, owner, name, stored.problem)
     };
@@ -311,6 +312,7 @@ fn render(
         signature: None,
         starters: None,
         version: problem.version,
+        warnings: Vec::new(),
     }
 }
 
@@ -331,5 +333,6 @@ fn example() -> api::Problem {
         signature: None,
         starters: None,
         version: 2,
+        warnings: Vec::new(),
     }
 }

@@ -37,8 +37,38 @@ pub(super) const OF_TESTS: [Package<'_>; 9] = [
     ("time", "Now"),
 ];
 
-/// Returns the imports that a source lacks among the packages, each behind a semicolon, and
-/// declarations that use them.
+/// Packages of the library `gods`, which problems assume too.
+const GODS: &str = "lists/arraylist lists/doublylinkedlist lists/singlylinkedlist maps/hashbidimap \
+    maps/hashmap maps/linkedhashmap maps/treebidimap maps/treemap queues/arrayqueue \
+    queues/circularbuffer queues/linkedlistqueue queues/priorityqueue sets/hashset \
+    sets/linkedhashset sets/treeset stacks/arraystack stacks/linkedliststack trees/avltree \
+    trees/binaryheap trees/btree trees/redblacktree utils";
+
+/// Returns the imports of `gods` that a source lacks. Type arguments select its version 2.
+fn missing_gods(tokens: &[&str], head: &str) -> String {
+    let mut imports = String::new();
+    for path in GODS.split(' ') {
+        let name = path.rsplit('/').next().unwrap_or(path);
+        let uses = || tokens.windows(4).filter(|near| near[..2] == [name, "."]);
+        // Variables have such names too, but no such members.
+        let is_package = uses().any(|near| match name {
+            "utils" => near[2].ends_with("Comparator"),
+            _ => near[2] == "New" || near[2].starts_with("NewWith"),
+        });
+        if is_package && !head.contains(&format!("{name}\"")) {
+            let version = if uses().any(|near| near[3] == "[") {
+                "/v2"
+            } else {
+                ""
+            };
+            imports += &format!("; import \"github.com/emirpasic/gods{version}/{path}\"");
+        }
+    }
+    imports
+}
+
+/// Returns the imports that a source lacks among the packages and `gods`, each behind a semicolon,
+/// and declarations that use them.
 pub(super) fn missing(source: &str, packages: &[Package<'_>]) -> (String, String) {
     let tokens = tokens(source);
     // Imports come before the first block.
@@ -47,7 +77,7 @@ pub(super) fn missing(source: &str, packages: &[Package<'_>]) -> (String, String
         None => source,
     };
 
-    let mut imports = String::new();
+    let mut imports = missing_gods(&tokens, head);
     let mut uses = String::new();
     for (path, member) in packages {
         let name = path.rsplit('/').next().unwrap_or(path);

@@ -1,0 +1,122 @@
+//! Fields of a valid problem that will have no effect, or less than they ask for.
+//!
+//! They are not refused, because one problem can serve clusters with other languages and ceilings.
+
+use std::collections::BTreeMap;
+
+use quorun_api::problems::DEFAULT_INCLUDED;
+use quorun_ledger::{Checker, Manifest};
+
+use super::draft::ProblemDraft;
+use super::rules::Rules;
+use crate::wording::quoted;
+
+impl Rules<'_> {
+    /// Returns warnings about the names of languages in a draft.
+    pub(super) fn warn_of_languages(&self, draft: &ProblemDraft) -> Vec<String> {
+        let permitted = Vec::from_iter(draft.languages.iter().map(|name| self.language_name(name)));
+        let included = draft
+            .included
+            .keys()
+            .filter(|name| *name != DEFAULT_INCLUDED);
+        let fields = [
+            ("languages", Vec::from_iter(&draft.languages)),
+            ("time_factors", draft.time_factors.keys().collect()),
+            (
+                "compile_args",
+                draft.compile_args_by_language.keys().collect(),
+            ),
+            ("included", included.collect()),
+        ];
+
+        let mut warnings = Vec::new();
+        for (field, names) in fields {
+            let mut seen = BTreeMap::new();
+            for name in names {
+                let language = self.language_name(name);
+                let fault = if self.languages.find(name).is_none() {
+                    "has no effect until the cluster has that language".to_owned()
+                } else if !permitted.is_empty() && !permitted.contains(&language) {
+                    "has no effect, because it is not in languages".to_owned()
+                } else if field != "languages"
+                    && let Some(alias) = seen.insert(language, name)
+                {
+                    format!("replaces {}, which is the same language", quoted(alias))
+                } else {
+                    continue;
+                };
+                warnings.push(format!("{field}: {} {fault}", quoted(name)));
+            }
+        }
+        warnings
+    }
+
+    /// Returns warnings about the other settings of a problem that has its expected values.
+    pub(super) fn warn_of_settings(&self, manifest: &Manifest) -> Vec<String> {
+        let judging = &manifest.judging;
+        let has_statement = manifest.statement.is_some();
+        let compares = !matches!(
+            judging.checker,
+            Checker::Lines
+                | Checker::Program(_)
+                | Checker::Interactor(_)
+                | Checker::Calls(_)
+                | Checker::UnitTests(_)
+        );
+        let has_command = judging
+            .checker
+            .unit_tests()
+            .is_some_and(|tests| !tests.command.is_empty());
+
+        let mut warnings = Vec::new();
+        for (is_idle, field, condition) in [
+            (
+                !has_statement && manifest.statement_format.is_some(),
+                "statement_format",
+                "without a statement",
+            ),
+            (
+                !has_statement && !manifest.pictures.is_empty(),
+                "pictures",
+                "without a statement",
+            ),
+            (
+                compares && judging.tests.iter().all(|case| case.expected.is_none()),
+                "checker",
+                "without an expected output",
+            ),
+            (
+                judging.grader.is_some() && judging.tests.iter().any(|case| case.weight != 1),
+                "weight",
+                "with a grader",
+            ),
+            (
+                has_command
+                    && !(judging.compile_args.is_empty() && manifest.compile_args.is_empty()),
+                "compile_args",
+                "with unit_tests.command",
+            ),
+        ] {
+            if is_idle {
+                warnings.push(format!("{field} has no effect {condition}"));
+            }
+        }
+
+        for name in manifest.limits.time_factors.keys() {
+            if let Ok(language) = self.language(name)
+                && let Some(limits) = self.limits_by_problem(name, manifest)
+                && limits.cpu_ms
+                    < manifest
+                        .limits
+                        .scale(self.unscaled_cpu_ms(manifest, language), name)
+            {
+                warnings.push(format!(
+                    "time_factors: {} gets only {} ms of CPU time, the most that the cluster permits",
+                    quoted(name),
+                    limits.cpu_ms
+                ));
+            }
+        }
+        warnings
+    }
+}
