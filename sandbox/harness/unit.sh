@@ -121,8 +121,8 @@ build_go() { # [ARGUMENT_OF_GO...] -- FILE...
     shift
 
     [[ -e go.mod ]] || go mod init solution 2> /dev/null
-    # Debian's testify has no version, so only a GOPATH finds it.
-    if [[ ! -e vendor ]] && grep -q '"github.com/stretchr/testify/' "$@"; then
+    # Debian's libraries have no version, so only a GOPATH finds them.
+    if [[ ! -e vendor ]] && grep -qrE --include='*.go' '"github.com/(stretchr/testify|emirpasic/gods)/' .; then
         place=$PWD/__quorun__/src/$(sed -nE 's/^module\s+"?([^"[:space:]]+).*/\1/p' go.mod)
         mkdir -p "${place%/*}" && ln -s "$PWD" "$place"
         GOFLAGS=-gcflags=-lang=$(go env GOVERSION | grep -oE '^go[0-9]+\.[0-9]+')

@@ -160,6 +160,17 @@ ARG ATTEMPT
 COPY build/online build/contest-headers host.* /tmp/contest/
 RUN cd /tmp/contest && sh ./online sh ./contest-headers /out
 
+# Sources of Go's library gods. Only the next release of Debian has the versions of practice sites, 1.18 and 2. A mirror may lack it.
+FROM system AS gods
+ARG DEBIAN_MIRROR
+ARG ATTEMPT
+RUN set -eu; mkdir /out; \
+    echo 'deb http://deb.debian.org/debian forky main' >> /etc/apt/sources.list; \
+    if sh /usr/local/lib/quorun/debian install golang-github-emirpasic-gods-dev golang-github-emirpasic-gods-v2-dev; then \
+        cp -R --parents /usr/share/gocode/src/github.com/emirpasic /usr/share/doc/golang-github-emirpasic-* /out; \
+        find /out '(' -name examples -o -name testutils -o -name '*_test.go' ')' -prune -exec rm -r {} +; \
+    fi
+
 FROM system AS sandbox
 COPY --from=node /opt/node /opt/node
 COPY --from=node /tmp/npm/node_modules /node_modules
@@ -232,6 +243,15 @@ COPY --from=python-hooks /out/ /
 
 COPY --from=practice /out/ /
 COPY --from=contest-headers /out/ /
+
+# gods joins the compiled standard library.
+COPY --from=gods /out/ /
+RUN set -eu; cd /usr/local/lib/quorun; \
+    if [ ! -d /usr/share/gocode/src/github.com/emirpasic ]; then echo 'gods: the download failed' >> missing; exit; fi; \
+    GO111MODULE=off GOPATH=/usr/share/gocode \
+        go list -export -f 'packagefile {{.ImportPath}}={{.Export}}' github.com/emirpasic/gods/... > /tmp/gods; \
+    tee -a go-packages < /tmp/gods >> go-public-packages; \
+    rm -rf /tmp/gods /root/.config /root/.cache
 
 # Python's headers, with which pip compiles extensions.
 COPY --from=compiler /tmp/headers/usr/include /usr/include
