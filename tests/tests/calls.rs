@@ -1,10 +1,12 @@
 //! Test cases that call a function or are assertions.
 
 mod eval;
+mod feedback;
 mod practice;
 mod python;
 mod signatures;
 mod sql;
+mod trial;
 
 use quorun_tests::{Client, SharedCluster};
 use reqwest::Method;

@@ -55,7 +55,9 @@ class WebhookError(QuorunError):
 
 
 def require_verdict(job: Job) -> Job:
-    """Raises if a finished job says nothing about its program."""
+    """Raises if a finished job says nothing about its program. Invalid custom input is a result."""
+    if job.cause is not None and job.cause.reason == "invalid_input":
+        return job
     if job.verdict in ("internal_error", "cancelled"):
         raise JobError(f"job {job.id} has the verdict {job.verdict}" + (f": {job.message}" if job.message else ""), job)
     return job

@@ -177,8 +177,9 @@ class ProblemOptions(_Judging, total=False):
     starter: Sequence[File]
     shared_with: Sequence[str]
     grader: Mapping[str, Any]
+    feedback: Literal["first_failure"]
     time_factors: Mapping[str, float]
-    compile_args: Sequence[str]
+    compile_args: Sequence[str] | Mapping[str, Sequence[str]]
     solution: Mapping[str, Any]
     keep_solution: bool
     fill_expected: bool

@@ -66,6 +66,10 @@ class Argument(_Answer):
 class CaseResult(_Judged):
     name: str | None
     hidden: bool = False
+    revealed: bool = False
+    """True for the failed case that the problem's `feedback` shows, even if it is `hidden`."""
+    exception: str | None = None
+    """Type of the exception or crash, such as `IndexError`."""
     arguments: list[Argument] = []
     stdin: str | None = None
     stdin_base64: str | None = None
@@ -331,6 +335,8 @@ class Problem(_Answer):
     yardstick: dict[str, Any] | None = None
     """After storing: the unit tests by which submissions are measured."""
     trial: dict[str, str | None] | None = None
+    warnings: list[str] = []
+    """After storing: fields that have no effect, and what the trial could not show."""
     content: dict[str, Any] | None = None
     signature: dict[str, Any] | None = None
     result_argument: int | None = None

@@ -162,3 +162,20 @@ def test_attachment_names_what_is_wrong(client: Client) -> None:
     with client.attach(waiting.id) as program, pytest.raises(JobError, match="cancelled"):
         client.cancel(waiting.id)
         list(program)
+
+
+def test_learner_sees_exact_numbers_and_invalid_input(admin: Client) -> None:
+    site = Client(token=admin.create_token(name="teaching", role="submit").token)
+    site.put_problem(
+        "next",
+        function="f",
+        tests=[{"arguments": [2**70], "returns": 2**70 + 1, "hidden": True}],
+        feedback="first_failure",
+        limits={"cpu_ms": 20_000, "wall_ms": 60_000},
+        solution={"language": "python", "source": "def f(n):\n assert n, 'invalid input: n is 0'\n return n + 1"},
+        keep_solution=True,
+    )
+    [case] = site.run("python", "def f(n): return n", problem="next").tests
+    assert (case.revealed, case.returned, case.expected) == (True, str(2**70), str(2**70 + 1))
+    [case] = site.run("python", "def f(n): return n", problem="next", custom_tests=[{"arguments": [0]}]).tests
+    assert case.message == "invalid input: n is 0"

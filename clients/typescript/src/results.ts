@@ -277,6 +277,8 @@ export interface Problem {
   starters?: Record<string, string>;
   /** Jobs that have judged the model solution and an empty submission. */
   trial?: { solution: string | null; empty: string };
+  /** After storing: fields that have no effect, and what the trial could not show. */
+  warnings?: string[];
   /** Paths at which the unit tests expect the files of a submission. */
   layout?: string[];
   /** After storing: the unit tests by which submissions are measured. */

@@ -6,7 +6,15 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test, type TestContext } from "node:test";
 import { setTimeout } from "node:timers/promises";
-import { BuildError, Client, ClusterError, type LogEntry, type Submission } from "quorun";
+import {
+  BuildError,
+  Client,
+  ClusterError,
+  parseJson,
+  stringifyJson,
+  type LogEntry,
+  type Submission,
+} from "quorun";
 
 const { QUORUN_URL, PIDS, GATE } = process.env as Record<string, string>;
 const client = new Client(undefined, { timeout_s: 120 });
@@ -55,6 +63,29 @@ test("a function is judged", async () => {
     limits,
   });
   assert.deepEqual([job.score, job.tests[1].returned], [0.5, "6"]);
+});
+
+test("long integers keep their digits", async () => {
+  const text = String.raw`[-9007199254740995,9007199254740991,0.12345678901234568,"\" 9007199254740995\\",9007199254740993]`;
+  const values = parseJson<unknown[]>(text);
+  assert.deepEqual(values.slice(0, 2), [-9007199254740995n, 9007199254740991]);
+  assert.equal(stringifyJson(values), text);
+  assert.throws(() => stringifyJson(JSON.parse(text)), /may have been rounded/);
+
+  const tests = [{ arguments: [2n ** 53n + 1n], returns: 2n ** 53n + 3n }];
+  const job = await client.run("python", "f = lambda n: n + 2", { function: "f", tests, limits });
+  assert.deepEqual([job.verdict, job.tests[0].returned], ["accepted", "9007199254740995"]);
+});
+
+test("invalid custom input is a result", async () => {
+  await client.putProblem("picky", {
+    tests: [{ stdin: "1\n", expected: "1" }],
+    solution: { language: "bash", source: "grep 1" },
+    keep_solution: true,
+    limits,
+  });
+  const job = await client.run("bash", "cat", { problem: "picky", custom_tests: [{ stdin: "" }] });
+  assert.equal(job.cause?.reason, "invalid_input");
 });
 
 test("a starter fails with named arguments", async () => {

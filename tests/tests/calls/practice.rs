@@ -8,17 +8,17 @@ use serde_json::{Value, json};
 use super::{column, limits};
 
 /// Returns the signature of `f(x)`.
-fn signature(parameter: &str, returns: &str) -> Value {
+pub(super) fn signature(parameter: &str, returns: &str) -> Value {
     json!({ "name": "f", "parameters": [{ "name": "x", "type": parameter }], "returns": returns })
 }
 
 /// Returns a program whose `f(x)` has this body.
-fn program(body: &str) -> Value {
+pub(super) fn program(body: &str) -> Value {
     let body = body.replace('\n', "\n  ");
     json!({ "language": "python", "source": format!("class Solution:\n def f(self, x):\n  {body}\n") })
 }
 
-fn with(mut object: Value, fields: &Value) -> Value {
+pub(super) fn with(mut object: Value, fields: &Value) -> Value {
     object
         .as_object_mut()
         .unwrap()
@@ -31,33 +31,33 @@ fn job(body: &str, fields: &Value) -> Value {
 }
 
 /// Returns the two ways to name `f`.
-fn callees(parameter: &str, returns: &str) -> [Value; 2] {
+pub(super) fn callees(parameter: &str, returns: &str) -> [Value; 2] {
     [
         json!({ "function": "f" }),
         json!({ "signature": signature(parameter, returns) }),
     ]
 }
 
-async fn put(client: &Client, name: &str, problem: &Value) -> Answer {
+pub(super) async fn put(client: &Client, name: &str, problem: &Value) -> Answer {
     let problem = with(json!({ "limits": limits() }), problem);
     let request = client.request(Method::PUT, &format!("/v1/problems/{name}"));
     client.send(request.json(&problem)).await
 }
 
 /// Returns a job with all its optional parts.
-async fn whole(client: &Client, job: &Value) -> Value {
+pub(super) async fn whole(client: &Client, job: &Value) -> Value {
     let id = job["id"].as_str().unwrap();
     let path = format!("/v1/jobs/{id}?include=source,tests,submission");
     client.get(&path).await.expect(200)
 }
 
 #[track_caller]
-fn assert_has(value: &Value, words: &str) {
+pub(super) fn assert_has(value: &Value, words: &str) {
     assert!(value.to_string().contains(words), "{words} in {value}");
 }
 
 #[track_caller]
-fn assert_no_secret(value: &Value) {
+pub(super) fn assert_no_secret(value: &Value) {
     assert!(!value.to_string().contains("SECRET"), "{value}");
 }
 

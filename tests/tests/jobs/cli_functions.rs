@@ -113,6 +113,17 @@ async fn failed_call_shows_its_values() {
 }
 
 #[test]
+async fn first_failure_is_printed() {
+    let user = Workspace::new().await;
+    user.write_tests(&json!([{ "arguments": [[7], 3], "returns": [21], "hidden": true }]));
+    let put = "problem put revealing --tests scale.json --feedback first_failure --compile-arg-for cppp=-g";
+    user.expect(put, 0, "has no effect until the cluster has that language")
+        .await;
+    user.expect("run --problem revealing wrong.py", 1, "values = [7]")
+        .await;
+}
+
+#[test]
 async fn learner_starts_and_tries_own_cases() {
     let user = Workspace::new().await;
     let options = "--solution right.py --keep-solution --fill-expected";

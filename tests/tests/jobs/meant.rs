@@ -374,7 +374,10 @@ async fn a_job_says_what_failed_first() {
     assert_eq!(done["message"], says);
     judged["tests"][1]["hidden"] = true.into();
     let done = client.run(&judged).await;
-    assert_eq!(done["message"], "test 2 of 2: exit code 1");
+    assert_eq!(
+        done["message"],
+        "test 2 of 2: exit code 1: ZeroDivisionError"
+    );
     // If nothing could be run, each test case reports it.
     let mut broken = job("c", "no");
     broken["tests"] = json!([{ "name": "first" }, { "hidden": true }]);

@@ -191,6 +191,7 @@ fn shown_case_changes_no_byte_before_its_rules() {
         unreachable!("it is a report")
     };
     result.output.tests[0].expected = Some("1".to_owned());
+    result.output.tests[0].exception = Some("KeyError".to_owned());
     result.output.tests[0].arguments.push(Argument {
         name: "n".to_owned(),
         value: "1".to_owned(),
@@ -200,6 +201,37 @@ fn shown_case_changes_no_byte_before_its_rules() {
     let mut released = running();
     assert_eq!(new.run(command), released.run(report(None)));
     assert_eq!(new.store, released.store);
+}
+
+#[test]
+fn feedback_waits_for_its_rules() {
+    use quorun_ledger::{Manifest, Party, RULES_ATTEMPTS, Reason};
+
+    let mut revealing = Manifest::default();
+    revealing.judging.reveals_failure = true;
+    let sanitized = Manifest {
+        compile_args: [("c".to_owned(), vec!["-g".to_owned()])].into(),
+        ..Manifest::default()
+    };
+    assert_eq!(revealing.needed_rules(), RULES_ATTEMPTS);
+    assert_eq!(sanitized.needed_rules(), RULES_ATTEMPTS);
+
+    let Command::Complete { mut result, .. } = report(None) else {
+        unreachable!("it is a report")
+    };
+    result
+        .outcome
+        .fail(Party::Checker.failed(Reason::InvalidInput), "why");
+    for (rules, reason) in [
+        (RULES_ATTEMPTS, Reason::InvalidInput),
+        (RULES_HEALTH, Reason::InvalidResult),
+    ] {
+        result.restrict_to(rules);
+        assert_eq!(
+            result.outcome.recorded_cause,
+            Some(Party::Checker.failed(reason))
+        );
+    }
 }
 
 #[test]
