@@ -62,6 +62,9 @@ pub(super) fn read_summary(line: &str) -> Option<Exception> {
     static SUMMARY: LazyLock<Regex> = LazyLock::new(|| {
         fixed(r"^(SQL error|[A-Za-z_]\S*?)(?: \[\w+\]| in line \d+)?(?:: (.*)|:?$)")
     });
+    if let Some(value) = line.strip_prefix("Uncaught ") {
+        return Some(Exception::new("thrown value", value));
+    }
     let parts = SUMMARY.captures(beginning(line, WINDOW))?;
     Some(Exception::new(
         &parts[1],

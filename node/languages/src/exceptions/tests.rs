@@ -56,3 +56,16 @@ fn other_output_is_no_exception() {
         assert_eq!(Exception::from_stderr(stderr.as_bytes()), None, "{stderr}");
     }
 }
+
+#[test]
+fn summary_of_a_harness_is_named() {
+    for (line, name) in [
+        ("std::out_of_range: a: b", Some("std::out_of_range")),
+        ("SQL error in line 2: no such table", Some("SQL error")),
+        ("Uncaught 'text'", Some("thrown value")),
+        ("ended by signal 11 (SIGSEGV)", None),
+    ] {
+        let found = Exception::from_summary(line).map(|exception| exception.standard_name());
+        assert_eq!(found.as_deref(), name, "{line}");
+    }
+}
