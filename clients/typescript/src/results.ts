@@ -62,6 +62,10 @@ export interface CaseResult extends Partial<Judged> {
   stdin_base64?: string;
   stdin_sha256?: string;
   hidden: boolean;
+  /** True for the failed case that the problem's `feedback` shows, even if it is `hidden`. */
+  revealed?: boolean;
+  /** Type of the exception or crash, such as `IndexError`. */
+  exception?: string;
   group?: string;
   weight?: number;
   limits?: { cpu_ms: number | null; wall_ms: number | null };
@@ -273,6 +277,8 @@ export interface Problem {
   starters?: Record<string, string>;
   /** Jobs that have judged the model solution and an empty submission. */
   trial?: { solution: string | null; empty: string };
+  /** After storing: fields that have no effect, and what the trial could not show. */
+  warnings?: string[];
   /** Paths at which the unit tests expect the files of a submission. */
   layout?: string[];
   /** After storing: the unit tests by which submissions are measured. */
