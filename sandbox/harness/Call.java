@@ -119,7 +119,7 @@ public class Call extends Harness {
             String name = prefix.concat(file.getName());
             if (file.isDirectory() && !name.equals("__quorun__")) findClasses(file, name.concat("."), found);
             if (name.endsWith(".class") && !name.contains("$")) {
-                found.add(file.getName().equals("Solution.class") ? 0 : found.size(), Class.forName(name.substring(0, name.length() - 6), false, Call.class.getClassLoader()));
+                found.add(file.getName().equals("Solution.class") ? 0 : found.size(), programClass(name.substring(0, name.length() - 6)));
             }
         }
     }
@@ -175,8 +175,17 @@ public class Call extends Harness {
         return "?" + mismatch;
     }
 
-    String[] names;
+    final String[] names;
     List<Method> methods;
+
+    Call(String[] names) {
+        this.names = names;
+    }
+
+    @Override
+    protected Harness unbound() {
+        return new Call(names);
+    }
 
     @Override
     protected String runCase() throws ReflectiveOperationException {
@@ -185,8 +194,6 @@ public class Call extends Harness {
     }
 
     public static void main(String[] args) throws Throwable {
-        Call harness = new Call();
-        harness.names = args[0].split(",");
-        harness.runCases();
+        new Call(args[0].split(",")).run();
     }
 }

@@ -152,12 +152,34 @@ public abstract class Harness {
     /** Runs the case in `text`, and returns its record. */
     protected abstract String runCase() throws ReflectiveOperationException;
 
-    protected void runCases() throws Throwable {
+    /** Returns a harness for the same calls that has seen no class of the program. */
+    protected abstract Harness unbound();
+
+    /** Finds a class of the program, and does not initialize it. */
+    protected static Class<?> programClass(String name) throws ClassNotFoundException {
+        return Class.forName(name, false, Thread.currentThread().getContextClassLoader());
+    }
+
+    /** Runs all cases, and ends the process. */
+    protected void run() throws Throwable {
         // By default, reflection generates classes, which takes longer than most tests.
         System.setProperty("jdk.reflect.useNativeAccessorOnly", "true");
+        OutputStream records = new FileOutputStream("__quorun__/records", true);
+        if (new File(Series.ENDED).exists()) {
+            Series series = new Series();
+            do {
+                Thread.currentThread().setContextClassLoader(series.newLoader());
+                unbound().runCases(records);
+            } while (series.awaitNextCase());
+        } else {
+            runCases(records);
+        }
+        Runtime.getRuntime().halt(0);
+    }
+
+    private void runCases(OutputStream records) throws Throwable {
         String[] cases = new String(System.in.readAllBytes(), "UTF-8").split("\0");
         byte[] separator = cases.length > 1 ? new byte[] {0, 0x1e} : new byte[0];
-        OutputStream records = new FileOutputStream("__quorun__/records");
 
         try {
             for (String arguments : cases) {
@@ -178,6 +200,5 @@ public abstract class Harness {
             records.write("^".concat(summary.substring(0, Math.min(summary.length(), 1024))).concat("\n").getBytes("UTF-8"));
             throw error;
         }
-        Runtime.getRuntime().halt(0);
     }
 }

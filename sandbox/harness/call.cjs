@@ -10,7 +10,9 @@ const errors = require("./errors.cjs");
 const { Array, JSON, Map, Number, Object, Promise, Set, String, process } = globalThis;
 Object.defineProperty(globalThis, "eval", { configurable: false, writable: false });
 const runScript = Function.prototype.call.bind(Script.prototype.runInThisContext);
-const run = (code, filename) => runScript(new Script(code, { filename }));
+/** The context of one case, if contexts.cjs has loaded this copy of the file. */
+const { context } = module;
+const run = context?.run ?? ((code, filename) => runScript(new Script(code, { filename })));
 
 const RESULT_ARGUMENT = process.env.QUORUN_RESULT_ARGUMENT;
 
@@ -34,11 +36,11 @@ function encode(value, depth = 0) {
 
 /** Runs the program, and makes its exports global. Returns a function that evaluates code in its scope. */
 async function load(path, hidesHarness) {
-  const source = readFileSync(path, "utf8");
+  const source = context?.read(path) ?? readFileSync(path, "utf8");
   errors.rewriteStackTraces(path, source, hidesHarness);
   let script;
   try {
-    script = new Script(source, { filename: path });
+    if (!context) script = new Script(source, { filename: path });
   } catch (error) {
     if (!/^\s*(import|export)\b/m.test(source)) throw error;
     writeFileSync(`${path}.mjs`, `${source}\n;export const __evaluate = (code) => eval(code);`);
@@ -48,7 +50,8 @@ async function load(path, hidesHarness) {
   }
   const own = { exports: {} };
   Object.assign(globalThis, { module: own, exports: own.exports });
-  runScript(script, { displayErrors: !hidesHarness });
+  if (context) run(source, path);
+  else runScript(script, { displayErrors: !hidesHarness });
   Object.assign(globalThis, typeof own.exports === "function" ? { [own.exports.name]: own.exports } : own.exports);
   return run;
 }
@@ -90,13 +93,15 @@ async function startUntyped(path, names) {
   return (text) => call(evaluate, places, JSON.parse(text), conversions);
 }
 
-async function exit(status) {
-  // A write to a full pipe may still be waiting.
+/** Waits for the writes to full pipes, and then calls `next` before the program's own promises go on. */
+async function flush(next) {
   for (const stream of [process.stdout, process.stderr]) {
     if (stream.writableLength) await new Promise((written) => stream.write("", written));
   }
-  process.exit(status);
+  next?.();
 }
+
+const exit = (status) => flush(() => process.exit(status));
 
 function take(name) {
   const text = readFileSync(`__quorun__/${name}`, "utf8");
@@ -104,35 +109,35 @@ function take(name) {
   return text;
 }
 
-async function main() {
-  const [, program, names] = process.argv.splice(1, 3, resolve(process.argv[2]));
-  const cases = readFileSync(0, "utf8").split("\0");
-  closeSync(0);
-  openSync("/dev/null", "r");
-  const records = openSync("__quorun__/records", "w");
-  const write = (record) => writeFileSync(records, record.replaceAll("\n", " ") + "\n");
-  const runCases = async (count, record) => {
-    for (let n = 0; n < count; n++) {
-      write(await record(n));
-      if (cases.length > 1) for (const stream of [process.stdout, process.stderr]) stream.write("\0\x1e");
-    }
-    await exit(0);
-  };
-
-  const isPlain = names === "--plain";
-  const assertions = names && !isPlain ? null : new (require("./check.cjs"))(take("setup"), cases, take("proofs").split("\n"), isPlain);
-  if (assertions?.broken) return write(assertions.broken);
-  const path = resolve(program);
-  const requireBeside = createRequire(path);
+/** Defines what a module at this path would have. */
+function defineModuleNames(path, requireBeside) {
   Object.assign(globalThis, { require: requireBeside, __filename: path, __dirname: resolve(path, "..") });
-  if (assertions) {
-    assertions.prepare(await load(path, false), requireBeside, (record) => {
-      write(record);
-      process.exit(0);
-    });
-    return runCases(assertions.scripts.length, (n) => assertions.check(n));
-  }
+}
 
+/** Writes the records of the first `count` cases. */
+async function runCases({ cases, finish, write }, count, record) {
+  for (let n = 0; n < count; n++) {
+    write(await record(n));
+    if (cases.length > 1) for (const stream of [process.stdout, process.stderr]) stream.write("\0\x1e");
+  }
+  await finish();
+}
+
+async function runAssertions(job) {
+  const { cases, names, path, requireBeside, write } = job;
+  const assertions = new (require("./check.cjs"))(take("setup"), cases, take("proofs").split("\n"), names === "--plain");
+  if (assertions.broken) return write(assertions.broken);
+  defineModuleNames(path, requireBeside);
+  assertions.prepare(await load(path, false), requireBeside, (record) => {
+    write(record);
+    process.exit(0);
+  });
+  await runCases(job, assertions.scripts.length, (n) => assertions.check(n));
+}
+
+async function runCalls(job) {
+  const { cases, names, path, requireBeside, write } = job;
+  defineModuleNames(path, requireBeside);
   const fail = (error) => {
     write("^" + errors.summary(error));
     process.stderr.write(errors.report(error));
@@ -145,7 +150,7 @@ async function main() {
   try {
     const startTyped = () => require("./typed/call.cjs")({ load: () => load(path, true), run, encode, NotJson });
     const record = await (names === "--signature" ? startTyped() : startUntyped(path, names));
-    await runCases(cases.length, (n) => record(cases[n]));
+    await runCases(job, cases.length, (n) => record(cases[n]));
   } catch (error) {
     if (programHasHandler()) throw error;
     if (!errors.isSyntaxErrorOfModule(error)) return fail(error);
@@ -154,4 +159,22 @@ async function main() {
   }
 }
 
-main();
+async function main() {
+  const [, program, names] = process.argv.splice(1, 3, resolve(process.argv[2]));
+  const cases = readFileSync(0, "utf8").split("\0");
+  closeSync(0);
+  openSync("/dev/null", "r");
+  const records = openSync("__quorun__/records", "a");
+  const write = (record) => writeFileSync(records, record.replaceAll("\n", " ") + "\n");
+  const path = resolve(program);
+  const job = { cases, names, path, requireBeside: createRequire(path), write, finish: () => exit(0) };
+  if (!names || names === "--plain") return runAssertions(job);
+
+  const contexts = existsSync("__quorun__/ended") ? require("./contexts.cjs") : null;
+  if (!contexts?.suits(path)) return runCalls(job);
+  await contexts.runSeries((harness, text) => harness.runCalls({ ...job, cases: [text], finish: flush }));
+  process.exit(0);
+}
+
+exports.runCalls = runCalls;
+if (!context) main();

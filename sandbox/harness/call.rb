@@ -96,22 +96,44 @@ module QuorunHarness
     end
   end
 
+  # Returns in a new child for each case of a series, with a function that the child calls before its end. If a child fails, the
+  # parent ends as it did. `judging::calls::reuse` in the executor describes the protocol.
+  def self.fork_for_each_case
+    ended, resume = File.open("__quorun__/ended", "wb"), File.open("__quorun__/resume", "rb")
+    # Ruby does not tell a parent the memory of its child.
+    reader, writer = IO.pipe
+    # Each child would collect the same garbage.
+    GC.start
+    while (child = Process.fork)
+      _, status = Process.wait2(child)
+      # Ruby keeps its own handlers for the signals of a crash.
+      Process.exec("/bin/sh", "-c", "kill -#{status.termsig} $$") if status.signaled?
+      exit!(status.exitstatus) unless status.success?
+      ended.syswrite(reader.read_nonblock(4096, exception: false)[/VmHWM:\s*(\d+)/, 1] || "0")
+      resume.sysread(1)
+    end
+    -> { writer.syswrite(File.binread("/proc/self/status", 4096)) }
+  end
+
+  def self.read_cases = STDIN.read.force_encoding(Encoding::UTF_8).split("\0").tap { STDIN.reopen(File::NULL) }
+
   def self.take(name) = File.read("__quorun__/#{name}").tap { File.delete("__quorun__/#{name}") }
 
   def self.main
     path, names = ARGV.shift, ARGV.shift.split(",")
-    cases = STDIN.read.force_encoding(Encoding::UTF_8).split("\0")
-    STDIN.reopen(File::NULL)
-    records = File.open("__quorun__/records", "wb")
+    records = File.open("__quorun__/records", "ab")
     records.sync = true
     write = ->(record) { records.write(record.b.tr("\n", " "), "\n") }
     is_plain = names == ["--plain"]
     if names.empty? || is_plain
       require_relative "check"
+      cases = read_cases
       assertions = Assertions.new(File.expand_path(path), take("setup"), cases, take("proofs").split, is_plain)
       return write.call(assertions.broken) if assertions.broken
     else
       calls = prepare_calls(path, names)
+      report_memory = fork_for_each_case if File.exist?("__quorun__/ended")
+      cases = read_cases
     end
     load File.expand_path(path)
     assertions&.prepare
@@ -120,6 +142,7 @@ module QuorunHarness
       [STDOUT, STDERR].reject(&:closed?).each { _1.write("\0\x1e") } if cases.size > 1
     end
     STDOUT.flush unless STDOUT.closed?
+    report_memory&.call
     exit!(0)
   rescue Exception => error
     if calls && !error.is_a?(SystemExit)

@@ -2,6 +2,7 @@
 
 import builtins
 import functools
+import gc
 import json
 import os
 import sys
@@ -19,7 +20,11 @@ MAX_ITEMS = 2_000_000
 MAX_DEPTH = 200
 MAX_FRAMES = 1000
 MAX_SUMMARY = 1000
+CACHE_STACK_BYTES = 128 << 20
+"""Stack for about 250,000 calls through the cache of functools."""
 native_cache = vars(functools)["_lru_cache_wrapper"]
+cases: list[bytes] = []
+"""The cases of this process. They are read just before the program runs."""
 conversions: dict[str, Callable[[Any], Any]] = {}
 """Functions that convert further classes to JSON, by the name of the class."""
 
@@ -59,6 +64,18 @@ def deep_cache(function: Any, size: int | None, typed: bool, info: Any) -> Any:
 
     vars(cached).update(cache_clear=clear, cache_info=lambda: info(calls - len(known), len(known), None, len(known)))
     return cached
+
+
+def use_native_cache() -> None:
+    """Goes back to the cache of functools, which is faster, if the image lets it recurse as deep as the stack allows."""
+    if not getattr(sys.modules.get("sitecustomize"), "__file__", "").endswith(".so"):
+        return
+    import resource
+
+    soft, hard = resource.getrlimit(resource.RLIMIT_STACK)
+    if hard == resource.RLIM_INFINITY:
+        resource.setrlimit(resource.RLIMIT_STACK, (max(soft, CACHE_STACK_BYTES), hard))
+        vars(functools)["_lru_cache_wrapper"] = native_cache
 
 
 def plain(value: Any) -> Any:
@@ -106,8 +123,41 @@ def as_json(value: Any) -> str:
         return encode(rebuilt(value))
 
 
+def fork_for_each_case() -> None:
+    """Returns in a new child for each case of a series. If a child fails, the parent ends as it did. See `judging::calls::reuse`."""
+    ended = os.open("__quorun__/ended", os.O_WRONLY)
+    resume = os.open("__quorun__/resume", os.O_RDONLY)
+    if hasattr(gc, "freeze"):
+        # A collection would make each child copy the memory of the parent's objects.
+        gc.freeze()
+
+    try:
+        while child := os.fork():
+            _, status, usage = os.wait4(child, 0)
+            if status:
+                end_like_child(status)
+            os.write(ended, b"%d" % usage.ru_maxrss)
+            os.read(resume, 1)
+    except BlockingIOError:
+        # Without room for a child, the parent runs the case itself.
+        return
+
+
+def end_like_child(status: int) -> None:
+    if os.WIFSIGNALED(status):
+        number = os.WTERMSIG(status)
+        signal = sys.modules["_signal"]
+        if number != signal.SIGKILL:
+            signal.signal(number, signal.SIG_DFL)
+        os.kill(os.getpid(), number)
+    os._exit(os.WEXITSTATUS(status))
+
+
 def load(path: str, classes: Callable[[set[str]], dict[str, Any]]) -> dict[str, Any]:
-    """Runs the program, and returns what it defines. `classes` supplies the classes of nodes for the names that it uses."""
+    """Runs the program, and returns what it defines. `classes` supplies the classes of nodes for the names that it uses.
+
+    In a series, this returns once for each case, in a process of its own.
+    """
     with open(path, "rb") as source:
         code = compile(source.read(), path, "exec")
     used = names_in(code) - vars(builtins).keys()
@@ -116,6 +166,10 @@ def load(path: str, classes: Callable[[set[str]], dict[str, Any]]) -> dict[str, 
     program = sys.modules["solution"] = ModuleType("solution")
     vars(program).update(imports, __file__=os.path.abspath(path))
     sys.path[0] = os.path.dirname(os.path.abspath(path))
+    if os.path.exists("__quorun__/ended"):
+        use_native_cache()
+        fork_for_each_case()
+    cases.extend(sys.stdin.buffer.read().split(b"\0"))
     exec(code, vars(program))  # noqa: S102 (it is the program)
     return {name: value for name, value in vars(program).items() if value is not imports.get(name) or name in code.co_names}
 
@@ -159,7 +213,6 @@ def recursion_limit(max_recursion: int) -> int:
 def run_cases(start: Callable[[str], Callable[[Any], str]], max_recursion: int) -> None:
     """Runs all cases, and ends the process. `start` loads the program at a path, and returns a function from a case to its record."""
     del sys.argv[0]
-    cases = sys.stdin.buffer.read().split(b"\0")
     streams = sys.stdout, sys.stderr
     sys.setrecursionlimit(recursion_limit(max_recursion))
     sys.set_int_max_str_digits(0)
@@ -170,7 +223,7 @@ def run_cases(start: Callable[[str], Callable[[Any], str]], max_recursion: int) 
         records.flush()
 
     status = 0
-    with open("__quorun__/records", "wb") as records:
+    with open("__quorun__/records", "ab") as records:
         try:
             call = start(sys.argv[0])
             for case in cases:

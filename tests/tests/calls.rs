@@ -3,6 +3,7 @@
 mod eval;
 mod practice;
 mod python;
+mod reuse;
 mod signatures;
 mod sql;
 
@@ -259,6 +260,14 @@ async fn mistakes_name_their_field() {
     );
     for (field, mut job) in [
         ("function", json!({ "function": "f" })),
+        (
+            "reuse_runtime",
+            json!({ "reuse_runtime": true, "tests": assertion }),
+        ),
+        (
+            "reuse_runtime",
+            json!({ "reuse_runtime": true, "share_process": true, "function": "f", "tests": call }),
+        ),
         ("function", json!({ "function": "f(); g", "tests": call })),
         ("function", json!({ "function": "f", "tests": assertion })),
         ("tests[0].arguments", json!({ "tests": call })),

@@ -126,6 +126,7 @@ class _Judging(TypedDict, total=False):
     any_order: bool
     any_order_depths: Sequence[int]
     share_process: bool
+    reuse_runtime: bool
     plain_assertions: bool
     unit_tests: Mapping[str, Any]
     stop_on_failure: bool

@@ -196,6 +196,7 @@ class Job(_Judged):
     environment: str | None = None
     environment_build: str | None = None
     samples_only: bool = False
+    runtime_ms: int | None = None
     submitted_at: str = ""
     started_at: str | None = None
     finished_at: str | None = None

@@ -111,6 +111,7 @@ interface Judging extends StarterOptions {
   any_order?: boolean;
   any_order_depths?: number[];
   share_process?: boolean;
+  reuse_runtime?: boolean;
   plain_assertions?: boolean;
   unit_tests?: Record<string, unknown>;
   stop_on_failure?: boolean;

@@ -153,6 +153,8 @@ export interface Job extends Judged {
   priority: Priority;
   problem?: string;
   samples_only?: boolean;
+  /** CPU time of all test cases together. */
+  runtime_ms?: number;
   queue_position?: number;
   wait_estimate_ms?: number | null;
   submitted_at: string;

@@ -129,6 +129,10 @@ pub struct Job {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub replaced_by: Option<Box<Judgement>>,
+    /// CPU time of all test cases together. It is not in lists.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub runtime_ms: Option<u64>,
     /// True if the job runs only the sample tests of its problem.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub samples_only: bool,

@@ -140,6 +140,10 @@ pub struct JobRequest {
     /// Let calls of the function, or assertions, run in the same process.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub share_process: bool,
+    /// Start the language's runtime once, and give each call of the function a fresh copy of the
+    /// program in it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reuse_runtime: bool,
     /// Run each assertion as one script with the program. It passes if it reaches its end.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub plain_assertions: bool,

@@ -341,6 +341,7 @@ public class Typed extends Harness {
         }
     }
 
+    final Map<?, ?> description;
     final String shape;
     final List<?> classNames;
     final List<Table> tables = new ArrayList<>();
@@ -353,11 +354,17 @@ public class Typed extends Harness {
     int itemCount;
 
     Typed(Map<?, ?> description) {
+        this.description = description;
         shape = (String) description.get("shape");
         classNames = (List<?>) description.get("classes");
         for (Object table : (List<?>) description.get("tables")) tables.add(new Table((Map<?, ?>) table));
         constructor = new Member((Map<?, ?>) description.get("constructor"));
         for (Object method : (List<?>) description.get("methods")) methods.add(new Member((Map<?, ?>) method));
+    }
+
+    @Override
+    protected Harness unbound() {
+        return new Typed(description);
     }
 
     /** Enters a list or a map. */
@@ -413,7 +420,7 @@ public class Typed extends Harness {
         Mismatch first = null;
         for (Object name : classNames) {
             try {
-                Class<?> owner = Class.forName((String) name, false, Typed.class.getClassLoader());
+                Class<?> owner = programClass((String) name);
                 boolean needsObject = shape.equals("class");
                 for (Member method : methods) {
                     method.bind(methodsNamed(method.name, owner));
@@ -471,6 +478,6 @@ public class Typed extends Harness {
 
     public static void main(String[] args) throws Throwable {
         text = args[0];
-        new Typed((Map<?, ?>) parse()).runCases();
+        new Typed((Map<?, ?>) parse()).run();
     }
 }

@@ -311,6 +311,28 @@ function hide_harness(\Throwable $error): void
     }
 }
 
+/**
+ * Returns in a new child for each case of a series. If a child fails, the parent ends as it did. `judging::calls::reuse` in the
+ * executor describes the protocol.
+ */
+function fork_for_each_case(): void
+{
+    $ended = fopen('__quorun__/ended', 'w');
+    $resume = fopen('__quorun__/resume', 'r');
+    // Without room for a child, the parent runs the case itself.
+    while (($child = @pcntl_fork()) > 0) {
+        pcntl_waitpid($child, $status, 0, $usage);
+        if (pcntl_wifsignaled($status)) {
+            posix_kill(posix_getpid(), pcntl_wtermsig($status));
+        }
+        if ($status !== 0) {
+            exit(pcntl_wexitstatus($status) ?: 1);
+        }
+        fwrite($ended, (string) $usage['ru_maxrss']);
+        fread($resume, 1);
+    }
+}
+
 /** The input and the records of the process. The program could change global variables. */
 final class Run
 {
@@ -320,6 +342,9 @@ final class Run
     /** Returns the path of the program. */
     public static function prepare(): string
     {
+        if (file_exists('__quorun__/ended') && function_exists('pcntl_fork') && function_exists('posix_kill')) {
+            fork_for_each_case();
+        }
         self::$cases = explode("\0", stream_get_contents(STDIN));
         self::$records = fopen('__quorun__/records', 'w');
         spl_autoload_register(define_nodes(...));

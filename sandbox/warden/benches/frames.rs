@@ -54,6 +54,7 @@ fn run(source: usize) -> Request {
         terminal: None,
         zygote: None,
         template: None,
+        is_series: false,
     }))
 }
 

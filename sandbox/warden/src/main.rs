@@ -28,6 +28,7 @@ mod pattern;
 mod processes;
 mod remains;
 mod scheduling;
+mod series;
 mod socket;
 mod socket_count;
 mod spawn;

@@ -42,6 +42,14 @@ impl OutputReader {
         self.pace = Some(OutputPace::new(Instant::now()));
     }
 
+    /// Counts the output from 0 again.
+    pub(crate) fn restart(&mut self) {
+        self.total = 0;
+        if self.pace.is_some() {
+            self.read_in_batches();
+        }
+    }
+
     /// Returns the time until which the warden need not wait for output.
     pub(crate) fn paused_until(&self, now: Instant) -> Option<Instant> {
         self.pace.as_ref()?.paused_until(now)

@@ -32,6 +32,8 @@
 //! to the warden. The node may [`Request::Fetch`] the archive and keep it for a later job with the
 //! same source, which then begins with [`Request::Load`].
 //!
+//! In a [`series`], one run serves several test cases.
+//!
 //! A run may name a [`Zygote`]: an interpreter that the warden starts after the run and its
 //! cleanup, and that waits for the next run. No event announces it. [`Event::Started`] says whether
 //! a run used a waiting interpreter. A run may also name a [`Template`], from which its program is
@@ -47,6 +49,7 @@ pub mod handover;
 pub mod machine;
 pub mod native;
 pub mod network;
+pub mod series;
 
 use std::fmt;
 
@@ -56,7 +59,7 @@ pub use frame::{Decoder, FrameError, HEADER, MAX_FRAME, encode};
 use network::Traffic;
 
 /// Version of the protocol. It changes whenever one of its types changes.
-pub const VERSION: u32 = 18;
+pub const VERSION: u32 = 19;
 
 /// Environment variable with a token and the path of a socket, separated by a blank. The warden sends
 /// the token there, and receives a connection ([`handover`]) that it uses in place of its stdin and
@@ -129,6 +132,14 @@ pub enum Request {
     },
     /// Send [`Event::StdoutClosed`] during this run.
     ReportStdoutClosed,
+    /// Begin the next case of a [`series`]. Allowed only after [`Event::Paused`].
+    Resume {
+        /// Input of the case.
+        #[serde(with = "serde_bytes")]
+        stdin: Vec<u8>,
+        /// Files to send after the case. They have the names of [`Run::collect`].
+        collect: Collect,
+    },
 }
 
 /// Initial content of the box.
@@ -179,6 +190,8 @@ pub struct Run {
     /// Interpreter to fork the program from. With `None`, or if that fails, [`Self::run`] is
     /// executed.
     pub template: Option<Template>,
+    /// Makes the run a [`series`]. [`Self::stdin`] is the whole input of its first case.
+    pub is_series: bool,
 }
 
 /// Files in the box that the node wants after the program has ended, however it ended.
@@ -433,6 +446,13 @@ pub enum Event {
     Delayed {
         /// Time of waiting since the last such event, in microseconds.
         us: u64,
+    },
+    /// A case of a [`series`] has ended. The run waits for [`Request::Resume`] or [`Request::Kill`].
+    Paused {
+        /// Outcome and measurements of this case alone.
+        report: Report,
+        /// `false` if the case has left something that would affect the next one.
+        can_resume: bool,
     },
 }
 

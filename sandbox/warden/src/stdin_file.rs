@@ -92,7 +92,11 @@ pub(crate) fn can_be_named(run: &Run) -> bool {
 pub(crate) fn is_file(run: &Run) -> bool {
     let memory_kb = run.run.as_ref().map_or(0, |step| step.limits.memory_kb);
     let size = run.stdin.len() as u64 + run.stdin_rest;
-    run.close_stdin && run.terminal.is_none() && size <= protocol::largest_stdin_file(memory_kb)
+    // A series has a file of its own.
+    !run.is_series
+        && run.close_stdin
+        && run.terminal.is_none()
+        && size <= protocol::largest_stdin_file(memory_kb)
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use crate::cgroup::Cgroup;
 use crate::files::ActingAs;
 use crate::largest_process::LargestProcess;
 use crate::output_reader::OutputReader;
-use crate::processes::{self, Reaped};
+use crate::processes::{self, Reaped, Status};
 use crate::scheduling::Delay;
 use crate::spawn::Started;
 use crate::stdin_buffer::StdinBuffer;
@@ -38,6 +38,13 @@ const KILL_PATIENCE: Duration = Duration::from_secs(10);
 /// Delay of a step after which the node is told again that it lasts longer.
 const ANNOUNCE_EVERY: Duration = Duration::from_millis(500);
 
+/// CPU time after which a process serves no further case of a series, in microseconds. The kernel's
+/// limit is for its whole life, and exceeds that of a case by more than this.
+const REUSED_CPU_US: u64 = 900_000;
+
+/// A process serves no further case of a series once it keeps this fraction of the memory limit.
+const REUSED_MEMORY_DIVISOR: u64 = 4;
+
 /// Sources of measurements, and properties of the machine.
 #[derive(Debug)]
 pub(crate) struct Meters {
@@ -56,6 +63,13 @@ impl Meters {
     pub(crate) fn only_templates_left(&self) -> bool {
         // gVisor has no templates, and its count is not known to include processes that are ending.
         !gvisor::is_kernel() && self.cgroup.tasks() == Some(1 + self.templates.len() as u64)
+    }
+
+    /// Returns `true` if there is one process besides the warden and its templates.
+    fn has_one_process(&self) -> bool {
+        let has_one_thread = self.cgroup.tasks() == Some(2 + self.templates.len() as u64);
+        has_one_thread && !gvisor::is_kernel()
+            || processes::others(&self.templates).is_ok_and(|pids| pids.len() == 1)
     }
 
     /// Kills every process that can be found but the warden and its templates. Returns `false` if
@@ -105,6 +119,10 @@ pub(crate) struct RunningStep {
     inherited_kb: u64,
     /// CPU time of the processes reaped so far, in microseconds.
     reaped_cpu_us: u64,
+    /// Part of the processes' CPU time that belongs to earlier cases of a series, in microseconds.
+    earlier_cpu_us: u64,
+    /// `true` between two cases of a series. All limits apply but that of the wall clock.
+    is_paused: bool,
     peak_kb: u64,
     largest: LargestProcess,
     /// Time that does not count against the wall-clock limit.
@@ -151,6 +169,8 @@ impl RunningStep {
             ahead_cpu_us: program.cpu_us,
             inherited_kb: program.inherited_kb,
             reaped_cpu_us: 0,
+            earlier_cpu_us: 0,
+            is_paused: false,
             peak_kb: 0,
             largest: LargestProcess::new(
                 limits.memory_kb + program.inherited_kb,
@@ -207,6 +227,62 @@ impl RunningStep {
     /// Returns `true` if no process of the step is left.
     pub(crate) fn is_over(&self) -> bool {
         self.gone
+    }
+
+    /// Returns `true` if the first process has ended or is being killed.
+    pub(crate) fn is_ending(&self) -> bool {
+        self.ended.is_some() || self.killing.is_some()
+    }
+
+    /// Ends a case of a series, in which a child has used this much memory. Returns its report, and
+    /// whether the process is fit for another case, for which all further use counts.
+    pub(crate) fn pause(&mut self, child_kb: u64, meters: &Meters) -> (Report, bool) {
+        let status = Status::of(self.main.as_raw_pid());
+        // gVisor has only the figure `VmRSS`.
+        let resident_kb = status.number("VmRSS:");
+        let own_peak_kb = status.number("VmHWM:").max(resident_kb);
+        let kept_kb = resident_kb.saturating_sub(status.number("RssFile:"));
+        self.peak_kb = self.peak_kb.max(own_peak_kb).max(child_kb);
+
+        let counters = StartCounters::now(meters);
+        self.delay.end(counters.started, self.next_check);
+        let report = Report {
+            exit_code: Some(0),
+            ..self.report(meters)
+        };
+
+        self.is_paused = true;
+        self.cgroup_cpu_us = counters.cgroup_cpu_us;
+        self.own_cpu_us = counters.own_cpu_us;
+        self.earlier_cpu_us += report.cpu_us;
+        self.ahead_cpu_us = 0;
+        self.peak_kb = 0;
+        self.delayed = Duration::ZERO;
+        self.announced = Duration::ZERO;
+        self.stdout.restart();
+        self.stderr.restart();
+
+        let is_fit = report.limit.is_none()
+            && kept_kb < self.limits.memory_kb / REUSED_MEMORY_DIVISOR + self.inherited_kb
+            && processes::cpu_us_of(self.main) < REUSED_CPU_US
+            && meters.has_one_process();
+        (report, is_fit)
+    }
+
+    /// Starts the wall clock for the next case of a series.
+    pub(crate) fn resume(&mut self) {
+        self.is_paused = false;
+        self.started = Instant::now();
+        self.delay = Delay::new(self.started, Duration::from_micros(self.limits.wall_us));
+        self.next_check = self.next_check.min(self.deadline());
+    }
+
+    /// Kills the first process if it still exists, and waits for its end.
+    pub(crate) fn end_first_process(&self) -> std::io::Result<()> {
+        match self.ended {
+            Some(_) => Ok(()),
+            None => processes::end(self.main),
+        }
     }
 
     /// Returns `true` if killed processes have not ended in time.
@@ -293,7 +369,12 @@ impl RunningStep {
 
     /// Returns the time at which the wall-clock limit runs out, unless the step is delayed further.
     fn deadline(&self) -> Instant {
-        self.started + self.excused + self.delayed + Duration::from_micros(self.limits.wall_us)
+        let started = if self.is_paused {
+            Instant::now()
+        } else {
+            self.started
+        };
+        started + self.excused + self.delayed + Duration::from_micros(self.limits.wall_us)
     }
 
     fn sample_delay(&mut self, meters: &Meters, now: Instant) {
@@ -327,7 +408,7 @@ impl RunningStep {
         }
         // A sample at any other time would favour the moments at which the program prints.
         let is_sampled = now >= self.next_check && now >= self.delay.next_sample();
-        if is_sampled || now >= self.deadline().max(self.next_check) {
+        if !self.is_paused && (is_sampled || now >= self.deadline().max(self.next_check)) {
             self.sample_delay(meters, now);
             if now >= self.deadline() {
                 return self.stop(LimitHit::Wall, meters);
@@ -394,7 +475,7 @@ impl RunningStep {
     /// Returns the CPU time as measured for each process. `living_cpu_us` is the part of living
     /// processes.
     fn processes_cpu(&self, living_cpu_us: u64) -> u64 {
-        self.reaped_cpu_us + living_cpu_us
+        (self.reaped_cpu_us + living_cpu_us).saturating_sub(self.earlier_cpu_us)
     }
 
     /// Returns the CPU time as measured by the cgroup since the step began, without the warden's
@@ -415,12 +496,11 @@ impl RunningStep {
         }
     }
 
-    /// Returns the report of the step. Call it when no process is left and all output has been
-    /// read.
+    /// Returns the report of the step. Call it when all output has been read.
     pub(crate) fn report(&self, meters: &Meters) -> Report {
         let cpu_us = self
             .cgroup_cpu(meters)
-            .unwrap_or_else(|| self.processes_cpu(0));
+            .unwrap_or_else(|| self.processes_cpu(processes::sample().cpu_us));
         let (wall_us, exit_code, signal) = match &self.ended {
             Some((main, wall)) => (*wall, main.exit_code, main.signal),
             None => (self.started.elapsed(), None, None),

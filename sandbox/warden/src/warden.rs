@@ -7,6 +7,7 @@ mod cleanup;
 mod collect;
 mod network;
 mod out_queue;
+mod pauses;
 mod run;
 mod templates;
 mod zygotes;
@@ -36,6 +37,7 @@ use crate::options::Options;
 use crate::pattern;
 use crate::processes::{self, Reap};
 use crate::remains::InitialResources;
+use crate::series::Series;
 use crate::stdin_buffer::StdinBuffer;
 use crate::stdin_file::StdinFile;
 use crate::step::{Meters, RunningStep};
@@ -135,6 +137,11 @@ struct Job {
     forked: bool,
     /// Files that the node is sending. Nothing runs meanwhile.
     arriving: Option<Arriving>,
+    /// Input of the first case of a series, until that has its files.
+    first_input: Option<Vec<u8>>,
+    series: Option<Series>,
+    /// `true` between two cases of the series. The node then gets no event.
+    is_paused: bool,
     cancelled: bool,
 }
 
@@ -146,6 +153,7 @@ enum Source {
     Signals,
     Stdin,
     Output(Stream),
+    CaseEnded,
     Template,
     Network(network::Ready),
 }
@@ -269,6 +277,7 @@ impl Warden {
                             self.forward_output(stream, READS_PER_TURN)?;
                         }
                     }
+                    Source::CaseEnded => self.end_case()?,
                     Source::Template => self.finish_import()?,
                     Source::Network(ready) => self.serve_network(ready)?,
                 }
@@ -320,7 +329,9 @@ impl Warden {
         if self.out.is_due(now) || self.sending.is_some() {
             sources.push((Source::NodeOut, stdio::stdout(), PollFlags::OUT));
         }
-        if let Some(active) = active {
+        if let (Some(job), Some(active)) = (&self.job, active)
+            && !job.is_paused
+        {
             if self.out.len() <= OUT_HIGH {
                 for (stream, reader) in [
                     (Stream::Stdout, &active.stdout),
@@ -336,6 +347,9 @@ impl Warden {
             if let Some(fd) = active.stdin.wants() {
                 sources.push((Source::Stdin, fd.as_fd(), PollFlags::OUT));
             }
+            if let Some(series) = &job.series {
+                sources.push((Source::CaseEnded, series.ended(), PollFlags::IN));
+            }
         }
         if let (Some(network), true) = (&self.network, self.job.is_some()) {
             sources.extend(network.sources(self.out.len() <= OUT_HIGH));
@@ -345,6 +359,8 @@ impl Warden {
             sources.push((Source::Template, socket.as_fd(), PollFlags::IN));
         }
         let next = match active {
+            // Its end is reported after the pause.
+            Some(active) if active.is_over() => None,
             Some(active) => Some(active.next_check()),
             None => self.renewal_time(),
         };
@@ -500,6 +516,8 @@ impl Warden {
                 }
                 Ok(())
             }
+            (Request::Resume { stdin, collect }, Some(_)) => self.resume(stdin, collect),
+            (Request::Kill, Some(job)) if job.is_paused => self.end_series(),
             (Request::Kill, Some(job)) => {
                 job.cancelled = true;
                 if let Some(active) = &mut job.active {
@@ -602,6 +620,9 @@ impl Warden {
 impl Job {
     /// Returns the stdin and the stdout of the run step, each unless it leads to the warden.
     fn streams(&self) -> io::Result<[Option<OwnedFd>; 2]> {
+        if let Some(series) = &self.series {
+            return Ok([Some(series.stdin()?), None]);
+        }
         Ok(match &self.pipes {
             Some([input, output]) => [Some(input.try_clone()?), Some(output.try_clone()?)],
             None => [

@@ -125,6 +125,7 @@ fn job() -> Run {
         terminal: None,
         zygote: None,
         template: None,
+        is_series: false,
     }
 }
 

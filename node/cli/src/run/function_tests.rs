@@ -8,7 +8,7 @@ use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
 /// Members of a submission that say what is called, and how its results are compared.
-pub const MEMBERS: [&str; 7] = [
+pub const MEMBERS: [&str; 8] = [
     "signature",
     "function",
     "result_argument",
@@ -16,6 +16,7 @@ pub const MEMBERS: [&str; 7] = [
     "any_order",
     "any_order_depths",
     "share_process",
+    "reuse_runtime",
 ];
 
 /// A JSON object whose values stay as they are written.

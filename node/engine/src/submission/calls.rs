@@ -18,6 +18,7 @@ impl DraftCalls {
         let others = [
             ("setup", self.setup.is_some()),
             ("share_process", self.share_process),
+            ("reuse_runtime", self.reuse_runtime),
             ("plain_assertions", self.plain_assertions),
         ];
         self.callee_field()
@@ -47,6 +48,15 @@ impl DraftCalls {
         }
         if self.plain_assertions && !has_assertions {
             return Err(invalid("plain_assertions", "needs tests with an assertion"));
+        }
+        if self.reuse_runtime && self.callee_field().is_none() {
+            return Err(invalid("reuse_runtime", "needs function or signature"));
+        }
+        if self.reuse_runtime && self.share_process {
+            return Err(invalid(
+                "reuse_runtime",
+                "cannot be combined with share_process; send one of them",
+            ));
         }
         match (self.callee_field(), self.result_field()) {
             (Some(field), _) if has_assertions => Err(invalid(
@@ -138,6 +148,7 @@ impl Rules<'_> {
             any_order: asked.any_order,
             any_order_depths: asked.any_order_depths,
             share_process: asked.share_process,
+            reuse_runtime: asked.reuse_runtime,
             plain_assertions: asked.plain_assertions,
             checker: program,
         };

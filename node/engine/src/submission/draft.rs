@@ -236,6 +236,8 @@ pub struct DraftCalls {
     pub any_order_depths: Vec<usize>,
     /// Let test cases run in the same process.
     pub share_process: bool,
+    /// Let test cases run in the same runtime, each with a fresh copy of the program.
+    pub reuse_runtime: bool,
     /// Let an assertion pass if it reaches its end.
     pub plain_assertions: bool,
 }

@@ -15,7 +15,7 @@ use crate::attempt::input::Input;
 use crate::attempt::output_log::OutputLog;
 use crate::attempt::{files, text};
 use crate::backends::folders::box_bytes;
-use crate::backends::warden_client::{Cleanup, Interrupted, Link, SandboxError, Transcript};
+use crate::backends::warden_client::{Cleanup, Interrupted, Link, SandboxError, Start, Transcript};
 use crate::running::artefacts::{self, Artefact, ArtefactKey};
 use crate::running::request;
 use crate::running::task::Task;
@@ -76,7 +76,7 @@ impl WarmStarts {
         }
 
         // A zygote has pipes for its output and a file as its stdin.
-        let has_plain_streams = run.terminal.is_none() && run.close_stdin;
+        let has_plain_streams = run.terminal.is_none() && run.close_stdin && !run.is_series;
         // Where there are templates, a job that gets none wants or needs a start of its own.
         let is_template_or_cold = self.forks.is_some()
             && (!task.language.preload.is_empty() || task.spec.fresh_interpreter);
@@ -124,6 +124,9 @@ pub(crate) struct RunParams {
     pub(crate) collect: Option<Collect>,
     /// Other runs follow.
     pub(crate) has_further_runs: bool,
+    /// The run is a case of a [series](quorun_warden::protocol::series): of the paused one if there is
+    /// one, and else of a new one. Its stdin must be inline.
+    pub(crate) is_series: bool,
 }
 
 impl RunParams {
@@ -137,6 +140,7 @@ impl RunParams {
             data: Vec::new(),
             collect: None,
             has_further_runs: false,
+            is_series: false,
         }
     }
 }
@@ -224,16 +228,26 @@ impl<'a> JobProgram<'a> {
         cancel.run_until_cancelled(inlined).await;
 
         let limits = params.limits;
-        let content = match input.take_pipes().map(|pipes| link.send_pipes(&pipes)) {
-            Some(Err(error)) => Err(error),
-            _ => self.load_box(params.has_further_runs, link).await,
+        let start = if params.is_series
+            && link.can_resume()
+            && let Some(stdin) = params.stdin.inline()
+        {
+            Start::NextCase {
+                stdin: stdin.to_vec(),
+                collect: params.collect.unwrap_or_default(),
+            }
+        } else {
+            let content = match input.take_pipes().map(|pipes| link.send_pipes(&pipes)) {
+                Some(Err(error)) => Err(error),
+                _ => self.load_box(params.has_further_runs, link).await,
+            };
+            let content = content.map_err(Interrupted::before_start)?;
+            self.build_request(params, content, input).into()
         };
-        let content = content.map_err(Interrupted::before_start)?;
 
         let timeout = run_timeout(self.task, &limits);
-        let run = self.build_request(params, content, input);
         let transcript = link
-            .run(run, &self.task.files, output, input, cancel, timeout)
+            .run(start, &self.task.files, output, input, cancel, timeout)
             .await?;
 
         if let Some(warm_starts) = self.warm_starts {
@@ -283,10 +297,12 @@ impl<'a> JobProgram<'a> {
             data,
             has_further_runs,
             collect,
+            is_series,
         } = params;
         let from_source = matches!(content, BoxContent::Files(_));
         let mut run = request::compile_and_run(self.task, &limits, content);
         run.collect = collect.unwrap_or(run.collect);
+        run.is_series = is_series;
 
         // Stored files are only announced. The warden asks for their content in this order.
         let files = &self.task.files;

@@ -167,6 +167,7 @@ pub(crate) fn compile_and_run(task: &Task, limits: &job::Limits, program: Progra
         terminal: spec.terminal.map(input::window_size),
         zygote: None,
         template: None,
+        is_series: false,
     }
 }
 

@@ -179,5 +179,6 @@ fn small_job() -> Run {
         terminal: None,
         zygote: None,
         template: None,
+        is_series: false,
     }
 }

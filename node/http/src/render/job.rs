@@ -113,6 +113,7 @@ pub fn details_as(details: &Details, options: &ViewOptions) -> Job {
         groups,
         notices: details.notices().iter().map(notice).collect(),
         queue_position: waits.as_ref().map(|waits| waits.position),
+        runtime_ms: runtime_ms(job, output),
         stderr,
         stderr_base64,
         stdout,
@@ -150,6 +151,17 @@ pub fn restored(restored: quorun_sessions::Restored) -> Restored {
         changed: restored.changed,
         processes: restored.processes,
     }
+}
+
+/// Returns the CPU time of all test cases, if any have run.
+fn runtime_ms(job: &ledger::Job, output: &Output) -> Option<u64> {
+    let outcome = job.outcome.as_ref()?;
+    if output.tests.is_empty() {
+        return None;
+    }
+    // Unit tests have only the time of their whole run.
+    let cases = output.tests.iter().map(|test| test.outcome.cpu_us);
+    Some(us_to_ms(cases.sum::<u64>().max(outcome.cpu_us)))
 }
 
 /// Returns the time spent in each phase of a job; null if unknown.

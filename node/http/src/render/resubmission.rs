@@ -112,6 +112,7 @@ pub fn request(spec: &JobSpec) -> JobRequest {
                 request.any_order_depths = BoundedVec(calls.any_order_depths.clone());
                 request.any_order = calls.any_order;
                 request.share_process = calls.share_process;
+                request.reuse_runtime = calls.reuse_runtime;
                 request.plain_assertions = calls.plain_assertions;
             }
             other => request.checker = checker(other),

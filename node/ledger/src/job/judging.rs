@@ -296,6 +296,9 @@ pub struct Calls {
     /// Lets test cases run in the same process.
     #[serde(default, skip_serializing_if = "is_false")]
     pub share_process: bool,
+    /// Lets test cases run in the same runtime, each with a fresh copy of the program.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub reuse_runtime: bool,
     /// Names and types of what is called, in JSON. It takes the place of `function`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signature: Option<String>,

@@ -145,6 +145,10 @@ fn new_function_tests_need_their_rules() {
     };
     assert_eq!(needed(|_, calls| calls.any_order = true), RULES_KEEPING);
     assert_eq!(
+        needed(|_, calls| calls.reuse_runtime = true),
+        quorun_ledger::RULES_ATTEMPTS
+    );
+    assert_eq!(
         needed(|_, calls| calls.plain_assertions = true),
         quorun_ledger::RULES_ATTEMPTS
     );

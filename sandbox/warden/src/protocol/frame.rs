@@ -182,6 +182,7 @@ mod tests {
             terminal: None,
             zygote: None,
             template: None,
+            is_series: false,
         }))
     }
 

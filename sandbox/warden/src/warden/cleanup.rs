@@ -59,7 +59,7 @@ impl Warden {
         left
     }
 
-    fn processes_left(&self) -> Vec<String> {
+    pub(super) fn processes_left(&self) -> Vec<String> {
         let mut left = Vec::new();
         if self.meters.only_templates_left() {
             return left;

@@ -12,7 +12,7 @@ use crate::files::{self, ActingAs};
 use crate::pattern;
 
 impl Warden {
-    /// Sends the files that the run asked for. No process of the run is left, except those that
+    /// Sends the files that the run asked for. Processes may be left, in a series or if they
     /// could not be killed. Each file is read as it is, as far as the read succeeds.
     pub(super) fn send_files(&mut self) -> io::Result<()> {
         let Some(job) = &mut self.job else {

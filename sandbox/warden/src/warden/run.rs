@@ -63,7 +63,9 @@ impl Warden {
             terminal,
             zygote,
             template: _,
+            is_series,
         } = run;
+        let first_input = is_series.then(|| std::mem::take(&mut stdin));
 
         // Files whose remaining bytes the node sends after this request.
         let mut incomplete = Vec::new();
@@ -108,6 +110,9 @@ impl Warden {
             zygote: waiting_zygote,
             forked,
             arriving: None,
+            first_input,
+            series: None,
+            is_paused: false,
             cancelled: false,
         });
 
@@ -205,6 +210,10 @@ impl Warden {
         let Some(step) = step else {
             return self.finish(End::Compiled);
         };
+
+        if let Err(error) = self.create_series() {
+            return self.reject_files(files::write_error("stdin", &error));
+        }
 
         // Patterns collect only new and changed files, so note those that match already.
         if let Some(job) = &mut self.job {
@@ -346,7 +355,7 @@ impl Warden {
 
             let now = Instant::now();
             active.check(&self.meters, now);
-            if !active.is_over() && !active.is_stuck(now) {
+            if job.is_paused || !active.is_over() && !active.is_stuck(now) {
                 return Ok(());
             }
 
@@ -386,6 +395,12 @@ impl Warden {
         match kind {
             StepKind::Run => {
                 self.send_files()?;
+                let has_succeeded = report.exit_code == Some(0) && report.limit.is_none();
+                // A template is prepared for one fork in each run.
+                let can_restart = |job: &Job| job.series.is_some() && !job.forked && !job.cancelled;
+                if has_succeeded && self.job.as_ref().is_some_and(can_restart) {
+                    return self.pause(report, self.processes_left().is_empty());
+                }
                 self.finish(End::Ran(report))
             }
             StepKind::Compile => {

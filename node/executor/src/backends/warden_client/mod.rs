@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use futures::FutureExt;
 use quorun_warden::protocol::{
-    self, Decoder, End, Event, FrameError, MAX_OUTPUT, Ready, Request, Run,
+    self, Collect, Decoder, End, Event, FrameError, LimitHit, MAX_OUTPUT, Ready, Request, Run,
 };
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::Instant;
@@ -22,6 +22,7 @@ pub use self::network::Network;
 use self::output_files::OutputFiles;
 use self::progress::RunProgress;
 pub(crate) use self::progress::{Compiled, Transcript};
+use crate::attempt::cpu_meter;
 use crate::attempt::deadline::{self, STOP_TIMEOUT, Step};
 use crate::attempt::files::JobFiles;
 use crate::attempt::input::Input;
@@ -66,6 +67,32 @@ pub(crate) struct Link {
     socket: Option<OwnedFd>,
     /// Network of the programs, if they have one.
     pub(crate) network: Option<Network>,
+    pause: Option<Pause>,
+}
+
+/// State of a [series](protocol::series) that waits after a case.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Pause {
+    Resumable,
+    /// It can only be ended.
+    Spent,
+}
+
+/// The ways to let a program run.
+#[derive(Debug)]
+pub(crate) enum Start {
+    Run(Box<Run>),
+    /// The next case of a series that [can resume](Link::can_resume).
+    NextCase {
+        stdin: Vec<u8>,
+        collect: Collect,
+    },
+}
+
+impl From<Run> for Start {
+    fn from(run: Run) -> Self {
+        Self::Run(Box::new(run))
+    }
 }
 
 /// Failure of the connection during a run.
@@ -105,6 +132,7 @@ impl Link {
             unsent: Vec::new(),
             socket: None,
             network: None,
+            pause: None,
         }
     }
 
@@ -189,24 +217,38 @@ impl Link {
         self.event().now_or_never().is_none()
     }
 
-    /// Runs a program to its end, for at most `timeout`. Large output files are added to `files`.
+    /// Returns whether a series waits for its next case.
+    pub(crate) fn can_resume(&self) -> bool {
+        self.pause == Some(Pause::Resumable)
+    }
+
+    /// Runs a program to its end or its next pause, for at most `timeout`. Large output files are added
+    /// to `files`.
     pub(crate) async fn run(
         &mut self,
-        run: Run,
+        start: impl Into<Start>,
         files: &JobFiles,
         output: &OutputLog,
         input: &mut Input,
         cancel: &CancellationToken,
         timeout: Duration,
     ) -> Result<Transcript, Interrupted> {
+        let (collect, request) = match start.into() {
+            Start::Run(run) => (run.collect.clone(), Request::Run(run)),
+            Start::NextCase { stdin, collect } => {
+                (collect.clone(), Request::Resume { stdin, collect })
+            }
+        };
         let mut progress = RunProgress {
-            files: OutputFiles::new(run.collect.clone(), files.clone()),
+            started: self.pause.is_some(),
+            files: OutputFiles::new(collect, files.clone()),
             ..RunProgress::default()
         };
         deadline::note_begun();
         let ended = self
-            .exchange_frames(run, output, input, cancel, timeout, &mut progress)
+            .exchange_frames(request, output, input, cancel, timeout, &mut progress)
             .await;
+        self.pause = progress.pause;
         // Only the warden can tell that nothing has run.
         if !progress.started && ended.is_ok() {
             deadline::note_not_started();
@@ -231,7 +273,7 @@ impl Link {
     /// Sends a run and its input, and handles the events of the warden until the run has ended.
     async fn exchange_frames(
         &mut self,
-        run: Run,
+        start: Request,
         output: &OutputLog,
         input: &mut Input,
         cancel: &CancellationToken,
@@ -239,7 +281,8 @@ impl Link {
         progress: &mut RunProgress,
     ) -> Result<End, SandboxError> {
         let mut outgoing = std::mem::take(&mut self.unsent);
-        protocol::encode(&Request::Run(Box::new(run)), &mut outgoing)?;
+        protocol::encode(&start, &mut outgoing)?;
+        drop(start);
         if input.busy.is_some() {
             protocol::encode(&Request::ReportBusy, &mut outgoing)?;
         }
@@ -390,13 +433,25 @@ impl Link {
         }
     }
 
-    /// Waits until the warden has cleaned the sandbox after a run.
+    /// Waits until the warden has cleaned the sandbox after a run. Ends a paused series first.
     pub(crate) async fn wait_for_cleanup(&mut self) -> Result<Cleanup, SandboxError> {
+        let mut is_out_of_memory = false;
+        if self.pause.take().is_some() {
+            self.send(&Request::Kill).await?;
+            match self.event_within(END_TIMEOUT).await? {
+                Event::Done(End::Ran(report)) => {
+                    cpu_meter::add(report.cpu_us);
+                    is_out_of_memory = report.limit == Some(LimitHit::Memory);
+                }
+                other => return Err(unexpected(&other)),
+            }
+        }
+
         match self.event_within(END_TIMEOUT).await? {
             Event::Clean {
                 ok: false, left, ..
             } => Ok(Cleanup::Incomplete(left)),
-            Event::Clean { worn: true, .. } => Ok(Cleanup::Worn),
+            Event::Clean { worn, .. } if worn || is_out_of_memory => Ok(Cleanup::Worn),
             Event::Clean { .. } => Ok(Cleanup::Clean),
             other => Err(unexpected(&other)),
         }
@@ -447,6 +502,7 @@ fn unexpected(event: &Event) -> SandboxError {
         Event::Busy { .. } => "Busy",
         Event::StdoutClosed => "StdoutClosed",
         Event::Delayed { .. } => "Delayed",
+        Event::Paused { .. } => "Paused",
     };
     SandboxError::Unexpected(format!("{kind} at the wrong time"))
 }

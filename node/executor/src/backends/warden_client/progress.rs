@@ -4,7 +4,7 @@ use quorun_ledger::job::OutputFile;
 use quorun_warden::protocol::{self, End, Event, Report, StepKind};
 
 use super::output_files::OutputFiles;
-use super::{SandboxError, unexpected};
+use super::{Pause, SandboxError, unexpected};
 use crate::attempt::cpu_meter;
 use crate::attempt::output_log::{OutputLog, Stream};
 
@@ -44,6 +44,7 @@ pub(super) struct RunProgress {
     pub(super) zygote: bool,
     pub(super) forked: bool,
     pub(super) files: OutputFiles,
+    pub(super) pause: Option<Pause>,
 }
 
 impl RunProgress {
@@ -96,16 +97,18 @@ impl RunProgress {
             Event::Held { refused } => self.held = Some(refused.map_or(Ok(()), Err)),
             Event::Done(end) => {
                 if let End::Ran(report) = &end {
-                    cpu_meter::add(report.cpu_us);
-                    let truncated = [
-                        (report.stdout_truncated, Stream::Stdout),
-                        (report.stderr_truncated, Stream::Stderr),
-                    ];
-                    for (_, stream) in truncated.into_iter().filter(|(cut, _)| *cut) {
-                        output.cut(stream);
-                    }
+                    note_report(report, output);
                 }
                 return Ok(Some(end));
+            }
+            Event::Paused { report, can_resume } => {
+                note_report(&report, output);
+                self.pause = Some(if can_resume {
+                    Pause::Resumable
+                } else {
+                    Pause::Spent
+                });
+                return Ok(Some(End::Ran(report)));
             }
             event @ (Event::Ready(_)
             | Event::Clean { .. }
@@ -118,5 +121,16 @@ impl RunProgress {
             | Event::Archive { .. }) => return Err(unexpected(&event)),
         }
         Ok(None)
+    }
+}
+
+/// Counts the CPU time of a program, and marks its streams that were cut.
+fn note_report(report: &Report, output: &OutputLog) {
+    cpu_meter::add(report.cpu_us);
+    if report.stdout_truncated {
+        output.cut(Stream::Stdout);
+    }
+    if report.stderr_truncated {
+        output.cut(Stream::Stderr);
     }
 }

@@ -47,6 +47,7 @@ fn job() -> Run {
         terminal: None,
         zygote: None,
         template: None,
+        is_series: false,
     }
 }
 

@@ -36,9 +36,12 @@
 //! its end, and each run decides at least one case. After each case the harness prints a separator, by
 //! which the node divides the output. A run that fails after its last record loses that record, so that
 //! some case always bears the failure.
+//!
+//! [`reuse`] is nearly as fast, and keeps the cases apart.
 
 pub(crate) mod bytecode;
 mod function;
+pub(crate) mod reuse;
 
 use std::hash::{BuildHasher, RandomState};
 
@@ -153,6 +156,13 @@ impl<'a> Batch<'a> {
             Bytes::from(inputs.join(&0)).into()
         };
 
+        let task = self.all.task();
+        if reuse::suits(task, &self.cases[0]) {
+            let stdin = task.files.read(&params.stdin).await;
+            params.stdin = stdin.map_err(EarlyEnd::Retry)?.into();
+            params.is_series = true;
+        }
+
         if !self.calls.is_function() {
             let proofs = Vec::from_iter((0..self.cases.len()).map(|case| self.proof(case)));
             params.data.push(file(PROOFS, proofs.join("\n")));
@@ -192,6 +202,7 @@ impl<'a> Batch<'a> {
 
         let (mut records, exception) = split_records(&file.content, self.cases.len());
         records.truncate(most);
+        let begun = self.cases.len().min(records.len() + 1) as u64;
         let mut results = Vec::new();
         for (n, record) in records.into_iter().enumerate() {
             let case = &self.cases[n];
@@ -211,7 +222,7 @@ impl<'a> Batch<'a> {
             };
             let ends_job = is_unjudged(checked.verdict);
             results.push(CheckedRun {
-                result: self.take_share(&mut run),
+                result: self.take_share(&mut run, begun),
                 check: Some(checked),
             });
             if ends_job {
@@ -243,8 +254,9 @@ impl<'a> Batch<'a> {
         })
     }
 
-    /// Takes the next case's part of a run: its own output, and the figures of the whole process.
-    fn take_share(&self, run: &mut JobResult) -> JobResult {
+    /// Takes the next case's part of a run that has begun so many cases: its own output, and an equal
+    /// share of the times.
+    fn take_share(&self, run: &mut JobResult, begun: u64) -> JobResult {
         if !self.is_shared() {
             return run.clone();
         }
@@ -254,6 +266,8 @@ impl<'a> Batch<'a> {
             outcome: Outcome {
                 exit_code: Some(0),
                 signal: None,
+                cpu_us: run.outcome.cpu_us / begun,
+                wall_us: run.outcome.wall_us / begun,
                 ..run.outcome.clone()
             },
             output: Output {
@@ -362,10 +376,14 @@ fn raised(case: &TestCase, outcome: &Outcome, exception: &Bytes) -> Option<Check
 
 /// Returns whether a case can run in the process of another. A visible case must not see a hidden one.
 fn can_share(first: &TestCase, case: &TestCase) -> bool {
-    (first.hidden, first.cpu_ms, first.wall_ms) == (case.hidden, case.cpu_ms, case.wall_ms)
+    first.hidden == case.hidden && starts_alike(first, case) && case.stdin.stored().is_none()
+}
+
+/// Returns whether the processes of two cases have the same limits, arguments and files.
+fn starts_alike(first: &TestCase, case: &TestCase) -> bool {
+    (first.cpu_ms, first.wall_ms) == (case.cpu_ms, case.wall_ms)
         && first.args == case.args
         && first.files == case.files
-        && case.stdin.stored().is_none()
 }
 
 fn broken_test(message: String) -> CheckResult {

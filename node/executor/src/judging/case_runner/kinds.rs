@@ -9,7 +9,7 @@ use super::{CaseRunner, Obstacle};
 use crate::attempt::input::Input;
 use crate::attempt::output_log::OutputLog;
 use crate::backends::warden_client::{Link, Transcript};
-use crate::judging::calls::{Batch, SHARED_PROCESS_ENDED};
+use crate::judging::calls::{Batch, SHARED_PROCESS_ENDED, reuse};
 use crate::judging::judge::{CheckResult, CheckedRun, Pass, can_judge};
 use crate::judging::summary::as_syntax_error;
 use crate::judging::{built_in, interaction};
@@ -146,6 +146,10 @@ impl<'a> CaseRunner<'a> {
 
         let transcript = self.run_program(run, params, link).await?;
         let result = self.read_result(run, transcript, link).await?;
+        if self.is_resumed && result.outcome.verdict == Verdict::MemoryLimit {
+            self.cases.note_repetition(run.index, reuse::LACKED_MEMORY);
+            return Ok(Vec::new());
+        }
 
         let checked = batch
             .check_records(result, &mut self.judge, self.cancel)

@@ -1,6 +1,6 @@
 //! Runs test cases one after the other, in the same sandbox for as long as it remains usable.
 //!
-//! Each case starts from the archive of the compiled program, in a wiped box and as another user. If
+//! Each run starts from the archive of the compiled program, in a wiped box and as another user. If
 //! a case makes the sandbox unusable, for example by exhausting its memory, the archive moves to a
 //! new one. This file has what all cases share, and [`kinds`] has the path of each [`CaseKind`].
 
@@ -10,7 +10,7 @@ use quorun_ledger::job::{JobResult, TestCase};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::calls::{Batch, SHARED_PROCESS_ENDED};
+use super::calls::{Batch, SHARED_PROCESS_ENDED, reuse};
 use super::cases::{Cases, Turn};
 use super::judge::{CheckResult, CheckedRun, Judge};
 use super::passes::{AfterPass, Passes};
@@ -44,6 +44,8 @@ pub(super) struct CaseRunner<'a> {
     timing: Timing,
     /// False once a sandbox has run out of memory. Each further case has its own process then.
     may_share_process: bool,
+    /// True if the current case continues the run of the previous one. See [`reuse`].
+    is_resumed: bool,
 }
 
 /// Relation of a runner to the others of its task. Only a task with `parallel` has several.
@@ -127,6 +129,7 @@ impl<'a> CaseRunner<'a> {
             passes: Passes::default(),
             timing: Timing::of(cases.task(), kind),
             may_share_process: true,
+            is_resumed: false,
         }
     }
 
@@ -161,6 +164,7 @@ impl<'a> CaseRunner<'a> {
 
     async fn run_cases_in_sandbox(&mut self, link: &mut Link) -> Result<(), Obstacle> {
         self.program.enter_sandbox();
+        self.is_resumed = false;
         while let Some((index, case)) = self.current_case() {
             if index > 0 {
                 self.send_programs_to_spare_slots(link).await?;
@@ -171,10 +175,17 @@ impl<'a> CaseRunner<'a> {
             for (index, run) in (index..).zip(checked_runs) {
                 self.record_run(index, run).await;
             }
-            if self.turn.is_none() {
+            let Some((_, next)) = self.current_case() else {
                 break;
-            }
+            };
 
+            // The program can be copied for spare slots only between two runs.
+            self.is_resumed = link.can_resume()
+                && reuse::can_follow(self.task, case, next)
+                && !matches!(self.role, Role::Main(Some(_)));
+            if self.is_resumed {
+                continue;
+            }
             if self.program.is_lost() {
                 return Err(Obstacle::ProgramLost);
             }
@@ -248,6 +259,10 @@ impl<'a> CaseRunner<'a> {
             for index in first..first + batch.size() {
                 self.cases.note_repetition(index, SHARED_PROCESS_ENDED);
             }
+        } else if self.is_resumed
+            && let Some((index, _)) = self.current_case()
+        {
+            self.cases.note_repetition(index, reuse::LACKED_MEMORY);
         } else {
             self.end_case(out_of_memory, None, false).await;
         }

@@ -263,6 +263,7 @@ impl<'a> Judge<'a> {
             compared: None,
             data,
             has_further_runs: self.has_further_runs,
+            is_series: false,
         }
     }
 

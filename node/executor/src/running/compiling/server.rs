@@ -270,5 +270,6 @@ fn start() -> Run {
         terminal: None,
         zygote: None,
         template: None,
+        is_series: false,
     }
 }

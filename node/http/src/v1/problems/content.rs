@@ -26,6 +26,7 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         any_order_depths,
         setup,
         share_process,
+        reuse_runtime,
         plain_assertions,
         mut unit_tests,
         requires,
@@ -92,6 +93,7 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         any_order_depths,
         setup,
         share_process,
+        reuse_runtime,
         plain_assertions,
         unit_tests,
         limits: LimitsRequest {

@@ -22,9 +22,16 @@ use crate::tokens::{end_of, tokens};
 pub(crate) const IMPORTS: &str = "import java.math.*; import java.util.*; import java.util.function.*; import java.util.stream.*; ";
 
 // The first file of each has `main`.
-const UNTYPED_HARNESS: &[Harness] = &[harness!("Call.java"), harness!("Harness.java")];
-pub(super) const TYPED_HARNESS: &[Harness] =
-    &[harness!("typed/Typed.java"), harness!("Harness.java")];
+const UNTYPED_HARNESS: &[Harness] = &[
+    harness!("Call.java"),
+    harness!("Harness.java"),
+    harness!("Series.java"),
+];
+pub(super) const TYPED_HARNESS: &[Harness] = &[
+    harness!("typed/Typed.java"),
+    harness!("Harness.java"),
+    harness!("Series.java"),
+];
 
 pub(super) const RUNTIME: Runtime = Runtime {
     out_of_memory: &[(End::Exit(1), "java.lang.OutOfMemoryError")],

@@ -54,6 +54,7 @@ fn install_calls(plan: &mut Plan, conversions: Harness) {
     harness!("call.cjs").run_before_program(plan);
     let parts = [
         conversions,
+        harness!("contexts.cjs"),
         harness!("errors.cjs"),
         harness!("libraries/globals.cjs"),
         harness!("libraries/priority_queues.cjs"),

@@ -1,0 +1,42 @@
+//! Cases that reuse their runtime (`reuse_runtime`).
+//!
+//! They are a [series](quorun_warden::protocol::series), in which the warden keeps their limits,
+//! output, files and processes apart. A harness that finds the pipes of a series gives each case a
+//! fresh copy of the program:
+//!
+//! | languages | a case has its own |
+//! | --- | --- |
+//! | Python, Ruby, PHP | fork of a process that has run nothing of the program |
+//! | Java, Kotlin | class loader |
+//! | JavaScript, TypeScript | context, with its own built-in objects |
+//!
+//! Any other harness exits after its case, and so does one that cannot undo what a case has done. The
+//! warden then starts it again.
+//!
+//! A hostile program can carry data from one case of a series to the next. That never reveals a hidden
+//! case, because the sandbox has no later case, and a visible one does not follow a hidden one.
+
+use quorun_ledger::job::TestCase;
+
+use super::starts_alike;
+use crate::running::task::Task;
+
+/// Description of the first run of a case that may have lacked the memory of earlier ones.
+pub(crate) const LACKED_MEMORY: &str = "ran out of memory in a reused runtime";
+
+/// Maximum size of the arguments of a case in a series, in bytes. They take room in the box.
+const MAX_ARGUMENTS: u64 = 1 << 20;
+
+/// Returns whether a case runs in a series.
+pub(super) fn suits(task: &Task, case: &TestCase) -> bool {
+    let calls = task.spec.checker.calls();
+    calls.is_some_and(|calls| calls.reuse_runtime)
+        && case.stdin.size() <= MAX_ARGUMENTS
+        // Connections last as long as a run.
+        && task.network.is_none()
+}
+
+/// Returns whether a case can continue the series of the previous one.
+pub(crate) fn can_follow(task: &Task, previous: &TestCase, case: &TestCase) -> bool {
+    suits(task, case) && starts_alike(previous, case) && (case.hidden || !previous.hidden)
+}
