@@ -13,6 +13,8 @@ final class Series {
     private final OutputStream ended = new FileOutputStream(ENDED);
     private final InputStream resume = new FileInputStream("__quorun__/resume");
     private final List<Object> initialState = sharedState();
+    /** True if the program may have added a shutdown hook. The JDK does not list those. */
+    private boolean mayHaveHook;
 
     private class Loader extends ClassLoader {
         @Override
@@ -28,7 +30,11 @@ final class Series {
 
     private synchronized byte[] classFile(String name) throws ClassNotFoundException {
         try {
-            if (!classFiles.containsKey(name)) classFiles.put(name, readOwnFile(name.replace('.', '/').concat(".class")));
+            if (!classFiles.containsKey(name)) {
+                byte[] code = readOwnFile(name.replace('.', '/').concat(".class"));
+                mayHaveHook |= code != null && new String(code, "ISO-8859-1").contains("addShutdownHook");
+                classFiles.put(name, code);
+            }
             return classFiles.get(name);
         } catch (IOException error) {
             throw new ClassNotFoundException(name, error);
@@ -80,7 +86,7 @@ final class Series {
 
     /** Ends a case, and waits for the next one. Returns false at once if that needs a new process. */
     boolean awaitNextCase() throws IOException {
-        if (!sharedState().equals(initialState)) return false;
+        if (mayHaveHook || !sharedState().equals(initialState)) return false;
         ended.write('0');
         return resume.read() >= 0;
     }

@@ -137,7 +137,7 @@ async function runAssertions(job) {
 
 async function runCalls(job) {
   const { cases, names, path, requireBeside, write } = job;
-  defineModuleNames(path, requireBeside);
+  defineModuleNames(path, context?.watch(requireBeside) ?? requireBeside);
   const fail = (error) => {
     write("^" + errors.summary(error));
     process.stderr.write(errors.report(error));

@@ -109,8 +109,10 @@ module QuorunHarness
       # Ruby keeps its own handlers for the signals of a crash.
       Process.exec("/bin/sh", "-c", "kill -#{status.termsig} $$") if status.signaled?
       exit!(status.exitstatus) unless status.success?
-      ended.syswrite(reader.read_nonblock(4096, exception: false)[/VmHWM:\s*(\d+)/, 1] || "0")
-      resume.sysread(1)
+      ended.write(reader.read_nonblock(4096, exception: false)[/VmHWM:\s*(\d+)/, 1] || "0")
+      ended.flush
+      # `sysread` would fail if the signal of the child's end came late.
+      resume.readbyte
     end
     -> { writer.syswrite(File.binread("/proc/self/status", 4096)) }
   end

@@ -54,6 +54,15 @@ class Context {
 
   run = (code, filename) => compilerFor(filename)(code).runInContext(this.#global, { displayErrors: false });
 
+  /** Returns a function of Node whose calls count as a use of it. */
+  watch(nodeFunction) {
+    const apply = (...call) => {
+      this.hasUsedNode = true;
+      return Reflect.apply(...call);
+    };
+    return new Proxy(nodeFunction, { apply });
+  }
+
   /** Returns the exports of this context's copy of a module. */
   require(path) {
     if (!this.#modules.has(path)) {

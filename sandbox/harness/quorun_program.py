@@ -167,7 +167,8 @@ def load(path: str, classes: Callable[[set[str]], dict[str, Any]]) -> dict[str, 
     vars(program).update(imports, __file__=os.path.abspath(path))
     sys.path[0] = os.path.dirname(os.path.abspath(path))
     if os.path.exists("__quorun__/ended"):
-        use_native_cache()
+        if used & {"cache", "lru_cache"}:
+            use_native_cache()
         fork_for_each_case()
     cases.extend(sys.stdin.buffer.read().split(b"\0"))
     exec(code, vars(program))  # noqa: S102 (it is the program)

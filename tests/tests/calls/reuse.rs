@@ -72,7 +72,7 @@ begins_fresh! {
     python: PYTHON_ACTIONS,
     ruby: [],
     php: [],
-    javascript: [("timer", "accepted"), ("queue", "accepted"), ("throw", "runtime_error")],
+    javascript: [("module", "accepted"), ("timer", "accepted"), ("queue", "accepted"), ("throw", "runtime_error")],
     java: [("thread", "accepted"), ("property", "accepted"), ("close", "accepted")],
     c: [],
 }
@@ -151,6 +151,15 @@ async fn visible_case_never_follows_hidden_one_in_a_runtime() {
 }
 
 #[test]
+async fn small_limit_of_processes_has_room_for_the_program() {
+    let cluster = SharedCluster::with_containers().await;
+    let mut job = job("ruby", &["look"; 3]);
+    job["limits"]["processes"] = 2.into();
+    let done = cluster.any().run(&job).await;
+    assert_eq!(done["verdict"], "accepted", "{done}");
+}
+
+#[test]
 async fn cache_is_native_and_recurses_deeply() {
     let cluster = SharedCluster::with_containers().await;
     let mut job = job("python", &["cache"]);
@@ -169,6 +178,10 @@ async fn shared_process_is_counted_once() {
     let done = cluster.any().run(&job).await;
     let runtime = done["runtime_ms"].as_u64().unwrap();
     assert!((350..1600).contains(&runtime), "{done}");
+    assert!(
+        done["tests"][1]["cpu_ms"].as_u64() < Some(runtime / 2),
+        "{done}"
+    );
     let timings = &done["timings"];
     assert!(
         timings["run_ms"].as_u64() <= timings["attempt_ms"].as_u64(),

@@ -13,8 +13,9 @@
 //! Any other harness exits after its case, and so does one that cannot undo what a case has done. The
 //! warden then starts it again.
 //!
-//! A hostile program can carry data from one case of a series to the next. That never reveals a hidden
-//! case, because the sandbox has no later case, and a visible one does not follow a hidden one.
+//! A hostile program can carry data from one case of a series to the next. So a visible case does
+//! not follow a hidden one, and the sandbox has no later case. A hidden case that is revealed for its
+//! failure can show only cases that the program has passed, and could have revealed by failing them.
 
 use quorun_ledger::job::TestCase;
 
@@ -27,11 +28,15 @@ pub(crate) const LACKED_MEMORY: &str = "ran out of memory in a reused runtime";
 /// Maximum size of the arguments of a case in a series, in bytes. They take room in the box.
 const MAX_ARGUMENTS: u64 = 1 << 20;
 
+/// Minimum limit of processes and threads that has room for a waiting interpreter.
+const MIN_PROCESSES: u32 = 16;
+
 /// Returns whether a case runs in a series.
 pub(super) fn suits(task: &Task, case: &TestCase) -> bool {
     let calls = task.spec.checker.calls();
     calls.is_some_and(|calls| calls.reuse_runtime)
         && case.stdin.size() <= MAX_ARGUMENTS
+        && task.spec.limits.processes >= MIN_PROCESSES
         // Connections last as long as a run.
         && task.network.is_none()
 }
