@@ -21,6 +21,9 @@ use super::yardstick::Yardstick;
 /// Maximum number of languages that a problem names.
 pub const MAX_LANGUAGES: usize = 256;
 
+/// Maximum number of labels of a problem.
+pub const MAX_LABELS: usize = 32;
+
 /// Maximum size of a statement, and of all starter files, in bytes.
 pub const MAX_STATEMENT: usize = 256 << 10;
 
@@ -39,6 +42,11 @@ pub struct ProblemRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 256)]
     pub title: Option<String>,
+    /// Labels such as `easy`, `arrays` or `published`, of 1 to 128 bytes each. Lists and temporary
+    /// tokens select by them. Everybody who sees the problem can read them.
+    #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
+    #[schema(value_type = Vec<String>, max_items = 32)]
+    pub labels: BoundedVec<String, MAX_LABELS>,
     /// Problem statement. Comments in its markup are hidden from the owners with whom the problem
     /// is shared.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -211,7 +219,7 @@ pub struct Problem {
     /// Time of the current version.
     #[schema(format = DateTime)]
     pub changed_at: String,
-    /// With `include=content`: a request that stores the same problem. Those with whom it is shared get only
+    /// With `include`: a request that stores the same problem. Those with whom it is shared get only
     /// statement, pictures, starter files, limits, languages, signature and visible cases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, value_type = Option<ProblemRequest>)]
@@ -219,6 +227,9 @@ pub struct Problem {
     /// Time of the first version.
     #[schema(format = DateTime)]
     pub created_at: String,
+    /// Labels, sorted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub labels: Vec<String>,
     /// Paths at which the unit tests expect a submission's files: those of the solution, or
     /// `submitted_files`. Only in the response to `GET` of one problem.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

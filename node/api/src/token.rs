@@ -151,6 +151,11 @@ pub struct TemporaryTokenRequest {
     /// Problems that the token can read and submit to, as `NAME` or `OWNER/NAME`; all by default.
     #[schema(value_type = Option<Vec<String>>, max_items = 64)]
     pub problems: Option<BoundedVec<String, MAX_ITEMS>>,
+    /// Labels that a problem must all have, such as `published`. Other problems do not exist for the
+    /// token. Nor do those of other owners, unless `problems` names them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<String>>, min_items = 1, max_items = 32)]
+    pub problem_labels: Option<BoundedVec<String, { crate::problems::MAX_LABELS }>>,
     /// Languages of its jobs; by default all that have no network.
     #[schema(value_type = Option<Vec<String>>, max_items = 64)]
     pub languages: Option<BoundedVec<String, MAX_ITEMS>>,

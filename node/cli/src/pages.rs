@@ -11,14 +11,16 @@ pub async fn all_pages<Page: DeserializeOwned, Item>(
     parts: impl Fn(Page) -> (Vec<Item>, Option<String>),
 ) -> anyhow::Result<Vec<Item>> {
     let mut all = Vec::new();
-    let mut path = format!("{list}?limit=500");
+    let separator = if list.contains('?') { '&' } else { '?' };
+    let first = format!("{list}{separator}limit=500");
+    let mut path = first.clone();
     loop {
         let (items, cursor) = parts(client.ask(Method::GET, &path, None).await?);
         all.extend(items);
         let Some(cursor) = cursor else {
             return Ok(all);
         };
-        path = format!("{list}?limit=500&cursor={cursor}");
+        path = format!("{first}&cursor={cursor}");
     }
 }
 

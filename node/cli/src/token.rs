@@ -198,6 +198,9 @@ pub struct TemporaryArgs {
     /// Problems that the token can use (comma-separated) [default: all]
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     problems: Option<Vec<String>>,
+    /// Allow only problems that have this label, such as published; repeatable
+    #[arg(long, value_name = "LABEL")]
+    problem_label: Vec<String>,
     /// Languages that the token can use (comma-separated) [default: all without network access]
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     languages: Option<Vec<String>>,
@@ -292,11 +295,14 @@ fn show_new(token: &Token, target: &Target) {
 }
 
 async fn temporary(args: TemporaryArgs) -> anyhow::Result<()> {
-    let request = json!({
+    let mut request = json!({
         "end_user": args.end_user, "expires_in_s": args.expires_in, "scopes": args.scopes,
         "problems": args.problems, "languages": args.languages, "environments": args.environments,
         "max_jobs": args.max_jobs, "requests_per_s": args.requests_per_s,
     });
+    if !args.problem_label.is_empty() {
+        request["problem_labels"] = json!(args.problem_label);
+    }
     let path = format!("{TOKENS}/temporary");
     let token: TemporaryToken = args
         .target

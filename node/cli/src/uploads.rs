@@ -85,7 +85,7 @@ pub async fn store(
 }
 
 /// Returns the SHA-256 of a file in hexadecimal digits, and its length.
-fn hash(file: &Path) -> io::Result<(String, u64)> {
+pub fn hash(file: &Path) -> io::Result<(String, u64)> {
     let mut hash = Sha256::new();
     let length = io::copy(&mut std::fs::File::open(file)?, &mut hash)?;
     Ok((format!("{:x}", hash.finalize()), length))

@@ -1,5 +1,7 @@
 //! The caller of a request, as far as the engine knows it: whose things it makes and whose it sees.
 
+use std::collections::BTreeSet;
+
 use quorun_api::submission::LimitsRequest;
 use quorun_ledger::{Job, Owner, Priority};
 use serde::{Deserialize, Serialize};
@@ -24,6 +26,9 @@ pub struct Restrictions {
     /// Problems as `NAME` or `OWNER/NAME`. `None` means all that the owner can use.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problems: Option<Vec<String>>,
+    /// Labels that a problem must all have.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub problem_labels: BTreeSet<String>,
     /// Names of languages. `None` means all without a network.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub languages: Option<Vec<String>>,
@@ -122,9 +127,17 @@ impl Principal {
 
     /// Returns whether the caller's token allows a problem. Others do not exist for it.
     #[must_use]
-    pub fn may_use_problem(&self, owner: &str, name: &str) -> bool {
-        let Some(listed) = self.restrictions().and_then(|own| own.problems.as_ref()) else {
+    pub fn may_use_problem(&self, owner: &str, name: &str, labels: &BTreeSet<String>) -> bool {
+        let Some(restrictions) = self.restrictions() else {
             return true;
+        };
+        if !restrictions.problem_labels.is_subset(labels) {
+            return false;
+        }
+
+        let Some(listed) = &restrictions.problems else {
+            // Any other owner could share a problem that has these labels.
+            return restrictions.problem_labels.is_empty() || owner == self.owner_name();
         };
         listed.iter().any(|reference| {
             reference

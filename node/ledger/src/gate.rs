@@ -415,6 +415,7 @@ impl Gated for ProblemContent {
     fn rules(&self) -> u32 {
         let Self {
             title: _,
+            labels,
             tests: _,
             manifest: _,
             files: _,
@@ -422,6 +423,7 @@ impl Gated for ProblemContent {
             has_signature,
         } = self;
         if_used(!shared_with.is_empty(), RULES_KEEPING)
+            .max(if_used(!labels.is_empty(), RULES_ATTEMPTS))
             .max(if_used(*has_signature, RULES_HEALTH))
             .max(RULES_FILES)
     }

@@ -35,6 +35,9 @@ pub struct ProblemContent {
     /// Title for people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,
+    /// Labels by which lists and temporary tokens select the problem.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub labels: BTreeSet<String>,
     /// Number of test cases.
     pub tests: u32,
     /// File with the [`Manifest`].

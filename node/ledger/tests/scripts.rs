@@ -546,6 +546,7 @@ fn command(kind: &str, args: &mut ArgumentConsumer<'_>) -> Outcome<Command> {
             content: Box::new(ProblemContent {
                 has_signature: false,
                 shared_with: [].into(),
+                labels: [].into(),
                 title: None,
                 tests: 1,
                 manifest: StoredContent {

@@ -2,6 +2,8 @@
 
 #[path = "cli_class.rs"]
 mod class;
+#[path = "cli_export.rs"]
+mod export;
 #[path = "cli_functions.rs"]
 mod functions;
 

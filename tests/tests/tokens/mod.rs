@@ -1,5 +1,6 @@
 //! Tokens of the cluster, scopes, and temporary tokens.
 
+mod catalogue;
 mod connections;
 mod lifecycle;
 mod routes;

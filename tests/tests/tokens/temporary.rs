@@ -10,7 +10,7 @@ use crate::files::{put, sha256};
 const HIDDEN: &str = "not-for-end-users";
 
 /// Asserts that a job is rejected for a field, alone and in a batch.
-async fn rejects(client: &Client, fields: Value, status: u16, field: &str) {
+pub(super) async fn rejects(client: &Client, fields: Value, status: u16, field: &str) {
     let job = with(bash("cat"), &fields);
     let answer = client.post_json("/v1/jobs", &job).await;
     assert_eq!(answer.expect(status)["field"], field, "{fields}");

@@ -46,6 +46,9 @@ pub struct PutArgs {
     /// Display title
     #[arg(long, value_name = "TEXT")]
     title: Option<String>,
+    /// Label of the problem, such as easy or published; repeatable
+    #[arg(long, value_name = "LABEL")]
+    label: Vec<String>,
     /// File with the problem statement: .md, .tex or .html. Other files are read as plain text
     #[arg(long, value_name = "FILE")]
     statement: Option<PathBuf>,
@@ -71,6 +74,9 @@ pub struct PutArgs {
 pub async fn put(args: &PutArgs) -> anyhow::Result<ExitCode> {
     let (client, mut problem) = (args.target.client()?, args.tests.read()?);
     problem["title"] = json!(args.title);
+    if !args.label.is_empty() {
+        problem["labels"] = json!(args.label);
+    }
     if let Some(path) = &args.statement {
         let (path, text) = task::read_statement(path)?;
         task::add_statement(&mut problem, &path, &text, &task::local_file);

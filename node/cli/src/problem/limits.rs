@@ -19,7 +19,7 @@ pub const ALL_RUNS_MS: u64 = 3_600_000;
 const CHECKED_MB: u64 = 16;
 
 /// Limits that replace those of the package.
-#[derive(Debug, Default, clap::Args)]
+#[derive(Debug, Default, PartialEq, clap::Args)]
 pub struct LimitOptions {
     /// CPU time limit per test case [default: the package's, or derived from the reference
     /// solutions]

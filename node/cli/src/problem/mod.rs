@@ -3,6 +3,7 @@
 mod class;
 mod contents;
 mod default_validator;
+mod export;
 mod inputs;
 mod judge;
 mod limits;
@@ -31,7 +32,7 @@ use serde_json::{Value, json};
 
 use self::push::PushOptions;
 use self::verify::VerifyOptions;
-use super::pages::all_pages;
+use super::pages::{all_pages, escaped};
 use super::table::{cell, table};
 
 /// Languages of packages, further dialects of them, and whether problemtools uses that dialect.
@@ -45,8 +46,8 @@ const DIALECTS: [(&str, &str, bool); 4] = [
 /// Manage problems: stored tests against which submissions are judged.
 #[derive(Debug, Subcommand)]
 pub enum ProblemCommand {
-    /// Import a Kattis, DOMjudge or Polygon problem package, or a directory of inputs and answers.
-    /// A problem with the same name is replaced
+    /// Import a Kattis, DOMjudge or Polygon problem package, a directory of inputs and answers, or the
+    /// result of `pull`. A problem with the same name is replaced
     Push {
         /// Package and problem.
         #[command(flatten)]
@@ -58,6 +59,8 @@ pub enum ProblemCommand {
         #[command(flatten)]
         target: Target,
     },
+    /// Export problems with all their files, each into a directory that `push` imports
+    Pull(export::PullArgs),
     /// Check the inputs of a package, and the verdicts and times of its reference solutions
     Verify {
         /// Package and problem.
@@ -78,6 +81,12 @@ pub enum ProblemCommand {
     Results(class::ResultsArgs),
     /// List the problems
     List {
+        /// Filter by label; repeat it to require several
+        #[arg(long, value_name = "LABEL")]
+        label: Vec<String>,
+        /// Filter by words of the title or name
+        #[arg(long, value_name = "WORDS")]
+        search: Option<String>,
         /// Cluster to talk to.
         #[command(flatten)]
         target: Target,
@@ -175,11 +184,15 @@ pub fn problem(command: ProblemCommand) -> LocalBoxFuture<'static, anyhow::Resul
             ProblemCommand::Put(args) => class::put(&args).await,
             ProblemCommand::Start(args) => task::start(&args).await,
             ProblemCommand::Results(args) => class::results(&args).await,
+            ProblemCommand::Pull(args) => export::pull(&args).await,
             ProblemCommand::Push {
                 package,
                 options,
                 target,
             } => {
+                if export::is_export(&package.package) {
+                    return export::import(&package, &options, &target).await;
+                }
                 let (package, name) = package.read(&target).await?;
                 push::push(&package, &name, &options, &target).await
             }
@@ -191,7 +204,11 @@ pub fn problem(command: ProblemCommand) -> LocalBoxFuture<'static, anyhow::Resul
                 let (package, name) = package.read(&target).await?;
                 verify::verify(&package, &name, &options, &target).await
             }
-            ProblemCommand::List { target } => list(&target).await,
+            ProblemCommand::List {
+                label,
+                search,
+                target,
+            } => list(&label, search.as_deref(), &target).await,
             ProblemCommand::Delete {
                 problems,
                 owner,
@@ -249,15 +266,30 @@ async fn delete(client: &Client, name: &str, owner: Option<&str>) -> anyhow::Res
     Ok(())
 }
 
-async fn list(target: &Target) -> anyhow::Result<ExitCode> {
+async fn list(
+    labels: &[String],
+    search: Option<&str>,
+    target: &Target,
+) -> anyhow::Result<ExitCode> {
+    let labels = labels
+        .iter()
+        .map(|label| format!("label={}", escaped(label)));
+    let search = search.map(|words| format!("search={}", escaped(words)));
+    let path = format!(
+        "/v1/problems?{}",
+        Vec::from_iter(labels.chain(search)).join("&")
+    );
+
     let client = target.client()?;
     let parts = |page: ProblemList| (page.problems, page.next_cursor);
-    let problems = all_pages(&client, "/v1/problems", parts).await?;
+    let problems = all_pages(&client, path.trim_end_matches('?'), parts).await?;
     if target.json {
         println!("{:#}", json!({ "problems": problems }));
         return Ok(ExitCode::SUCCESS);
     }
-    let head = ["name", "title", "tests", "version", "owner", "changed"];
+    let head = [
+        "name", "title", "tests", "version", "owner", "changed", "labels",
+    ];
     let mut rows = vec![head.map(str::to_owned).to_vec()];
     rows.extend(problems.into_iter().map(|problem| {
         vec![
@@ -267,6 +299,7 @@ async fn list(target: &Target) -> anyhow::Result<ExitCode> {
             problem.version.to_string(),
             cell(problem.owner),
             problem.changed_at,
+            problem.labels.join(", "),
         ]
     }));
     print!("{}", table(&rows));

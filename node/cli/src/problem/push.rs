@@ -54,6 +54,46 @@ pub struct PushOptions {
     /// Share the problem with these owners (comma-separated), or '*' for everyone
     #[arg(long, value_name = "OWNERS", value_delimiter = ',')]
     share: Vec<String>,
+    /// Label of the problem, such as easy or published; repeatable
+    #[arg(long, value_name = "LABEL")]
+    label: Vec<String>,
+}
+
+impl PushOptions {
+    /// Returns whether an option is set that changes how a package is converted.
+    pub(super) fn converts_package(&self) -> bool {
+        #[rustfmt::skip] // list of fields
+        let Self {
+            limits, statement, starter, full_points, time_factor, parallel,
+            require: _, environment: _, share: _, label: _,
+        } = self;
+        *limits != LimitOptions::default()
+            || statement.is_some()
+            || !starter.is_empty()
+            || full_points.is_some()
+            || !time_factor.is_empty()
+            || parallel.is_some()
+    }
+
+    /// Sets where the submissions to a problem run.
+    pub(super) fn set_placement(&self, problem: &mut Value) {
+        if let Some(name) = &self.environment {
+            problem["environment"] = json!(name);
+        }
+        if !self.require.is_empty() {
+            problem["requires"] = json!(self.require);
+        }
+    }
+
+    /// Sets who sees a problem.
+    pub(super) fn set_audience(&self, problem: &mut Value) {
+        if !self.share.is_empty() {
+            problem["shared_with"] = json!(self.share);
+        }
+        if !self.label.is_empty() {
+            problem["labels"] = json!(self.label);
+        }
+    }
 }
 
 /// Imports a package as the problem `name`.
@@ -136,12 +176,7 @@ pub async fn push(
     );
     options.limits.apply(package, &mut problem)?;
     problem["time_factors"] = json!(time_factors(&options.time_factor)?);
-    if let Some(name) = &options.environment {
-        problem["environment"] = json!(name);
-    }
-    if !options.require.is_empty() {
-        problem["requires"] = json!(options.require);
-    }
+    options.set_placement(&mut problem);
     upload(&client, package, &contents.stored).await?;
     let store = async |name: &str, problem: &mut Value| {
         let path = path(name)?;
@@ -172,9 +207,7 @@ pub async fn push(
         // The solutions above ran one case after the other, for exact times.
         problem["parallel"] = parallel.into();
     }
-    if !options.share.is_empty() {
-        problem["shared_with"] = json!(options.share);
-    }
+    options.set_audience(&mut problem);
     let mut whole = problem;
     if let Some((path, text)) = &statement {
         task::add_statement(
@@ -191,11 +224,16 @@ pub async fn push(
         whole["starter"] = starter.into();
     }
     let stored = store(name, &mut whole).await?;
+    print_stored(name, &stored, target)
+}
+
+/// Prints the response to the request that has stored a problem.
+pub fn print_stored(name: &str, stored: &Value, target: &Target) -> anyhow::Result<ExitCode> {
     if target.json {
         println!("{stored:#}");
         return Ok(ExitCode::SUCCESS);
     }
-    let stored: Problem = quorun_client::parse(&stored)?;
+    let stored: Problem = quorun_client::parse(stored)?;
     println!("{name}: version {}, {} tests", stored.version, stored.tests);
     Ok(ExitCode::SUCCESS)
 }

@@ -23,7 +23,7 @@ impl Problems {
             let owner = caller.owner_name();
             match self.of_owner(caller, owner, name).await {
                 Err(Error::NoProblem(_)) if caller.inherits() => {
-                    Ok((String::new(), self.get("", name).await?))
+                    Ok((String::new(), self.of_owner(caller, "", name).await?))
                 }
                 found => Ok((owner.to_owned(), found?)),
             }
@@ -36,7 +36,7 @@ impl Problems {
             return self.of_owner(caller, owner, name).await;
         }
         let owner = caller.owner_name();
-        match self.get(owner, name).await {
+        match self.of_owner(caller, owner, name).await {
             Err(Error::NoProblem(_)) if caller.inherits() => self.inherit(owner, name).await,
             found => found,
         }

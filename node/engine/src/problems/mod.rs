@@ -2,6 +2,7 @@
 //! test data are stored files.
 
 mod inherited;
+mod list;
 pub mod results;
 mod shared;
 
@@ -12,10 +13,11 @@ use bytes::BytesMut;
 use futures::future::BoxFuture;
 use quorun_ledger::codec::Record as _;
 use quorun_ledger::{
-    Command, FileHash, JobProblem, JobSpec, Manifest, Problem, ProblemContent, ProblemPage,
-    Rejection, Reply, StoredContent,
+    Command, FileHash, JobProblem, JobSpec, Manifest, Problem, ProblemContent, Rejection, Reply,
+    StoredContent,
 };
 
+pub use self::list::ProblemFilter;
 use crate::files::{Error, Files};
 use crate::ledger;
 
@@ -61,6 +63,7 @@ impl Problems {
         &'a self,
         owner: &'a str,
         title: Option<String>,
+        labels: BTreeSet<String>,
         shared_with: BTreeSet<String>,
         manifest: &'a Manifest,
     ) -> BoxFuture<'a, Result<ProblemContent, Error>> {
@@ -79,6 +82,7 @@ impl Problems {
                 has_signature: calls.is_some_and(|calls| calls.signature.is_some()),
                 shared_with,
                 title,
+                labels,
                 tests: u32::try_from(manifest.judging.tests.len()).unwrap_or(u32::MAX),
                 manifest: StoredContent { hash, size },
                 files,
@@ -238,30 +242,6 @@ impl Problems {
         })
     }
 
-    /// Lists the problems of an owner, or of all owners, behind the position `behind` of an earlier
-    /// page. The read is linearizable unless `stale` is set.
-    ///
-    /// # Errors
-    /// Returns an error if the cluster cannot be reached.
-    pub fn list(
-        &self,
-        owner: Option<String>,
-        behind: Option<Vec<u8>>,
-        limit: usize,
-        stale: bool,
-    ) -> BoxFuture<'_, Result<ProblemPage, Error>> {
-        Box::pin(async move {
-            let inner = &self.files.inner;
-            if !stale {
-                inner.linearize().await?;
-            }
-            let page = ledger::read(&inner.consensus, move |view| {
-                view.problems(owner.as_deref(), behind, limit)
-            });
-            Ok(page.await?)
-        })
-    }
-
     /// Gives an owner a copy of the problem that has this name and no owner.
     ///
     /// # Errors
@@ -273,7 +253,13 @@ impl Problems {
         match self.get(owner, name).await {
             Err(Error::NoProblem(_)) => {
                 let own = self
-                    .upload(owner, content.title, BTreeSet::new(), &manifest)
+                    .upload(
+                        owner,
+                        content.title,
+                        content.labels,
+                        BTreeSet::new(),
+                        &manifest,
+                    )
                     .await?;
                 Ok(self.store(owner, name, own).await?.0)
             }

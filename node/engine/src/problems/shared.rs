@@ -1,11 +1,7 @@
 //! Problems that their owners share. Others name such a problem `OWNER/NAME`.
 
-use std::collections::BTreeSet;
-
-use futures::future::{BoxFuture, join_all};
-use quorun_ledger::{
-    Calls, Checker, Content, JobSpec, ListedProblem, Manifest, Problem, ProblemPage, TestCase,
-};
+use futures::future::BoxFuture;
+use quorun_ledger::{Calls, Checker, Content, JobSpec, Manifest, Problem, TestCase};
 use quorun_text::statement::without_comments;
 
 use super::Problems;
@@ -28,60 +24,17 @@ impl Problems {
     ) -> BoxFuture<'a, Result<Problem, Error>> {
         Box::pin(async move {
             // The byte 0 separates the parts of the ledger's keys.
-            if !owner.contains('\0') && caller.may_use_problem(owner, name) {
+            if !owner.contains('\0') {
                 let problem = self.get(owner, name).await?;
-                if caller.reaches(owner) || problem.content.is_shared_with(caller.owner_name()) {
+                let content = &problem.content;
+                let has_access =
+                    caller.reaches(owner) || content.is_shared_with(caller.owner_name());
+                if has_access && caller.may_use_problem(owner, name, &content.labels) {
                     return Ok(problem);
                 }
             }
             Err(Error::NoProblem(name.to_owned()))
         })
-    }
-
-    /// Returns a page of the problems that a temporary token names, as far as they exist.
-    ///
-    /// # Errors
-    /// Returns an error if the cluster cannot be reached.
-    pub async fn list_named(
-        &self,
-        caller: &Principal,
-        references: &[String],
-        behind: Option<Vec<u8>>,
-        limit: usize,
-    ) -> Result<ProblemPage, Error> {
-        let position = |owner: &str, name: &str| Some(format!("{owner}\0{name}").into_bytes());
-        let named: BTreeSet<(&str, &str)> = references
-            .iter()
-            .map(|text| text.split_once('/').unwrap_or((caller.owner_name(), text)))
-            .filter(|(owner, name)| position(owner, name) > behind)
-            .collect();
-        let mut lookups = Vec::new();
-        for (owner, name) in &named {
-            lookups.push(self.of_owner(caller, owner, name));
-        }
-        let found = join_all(lookups).await;
-
-        let mut problems = Vec::new();
-        for (&(owner, name), found) in named.iter().zip(found) {
-            match found {
-                Ok(problem) => problems.push(ListedProblem {
-                    owner: owner.to_owned(),
-                    name: name.to_owned(),
-                    problem,
-                }),
-                Err(Error::NoProblem(_)) => {}
-                Err(error) => return Err(error),
-            }
-        }
-
-        let mut next = None;
-        if problems.len() > limit {
-            problems.truncate(limit);
-            next = problems
-                .last()
-                .and_then(|last| position(&last.owner, &last.name));
-        }
-        Ok(ProblemPage { problems, next })
     }
 
     /// Returns what those may know of a problem with whom it is shared. They cannot read its stored files, so

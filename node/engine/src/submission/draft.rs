@@ -314,6 +314,8 @@ pub struct DraftJudge {
 pub struct ProblemDraft {
     /// Title for people.
     pub title: Option<String>,
+    /// Labels by which it is selected.
+    pub labels: Vec<String>,
     /// The task, as text.
     pub statement: Option<String>,
     /// Name of its format.

@@ -51,7 +51,7 @@ impl Rules<'_> {
         check_variables(&draft.env)?;
 
         // The job's record.
-        check_labels(&draft.labels)?;
+        check_labels("labels", &draft.labels)?;
         if let Some(end_user) = &draft.end_user {
             check_end_user(end_user)?;
         }
@@ -340,10 +340,14 @@ pub(super) fn check_compile_args(
     words("compile_args", args)
 }
 
-pub(super) fn check_labels(labels: &[String]) -> Result<(), Invalid> {
+/// Validates the labels in a field of a request.
+///
+/// # Errors
+/// Returns an error if one is empty, too long or not printable.
+pub fn check_labels(field: &str, labels: &[String]) -> Result<(), Invalid> {
     for (n, label) in labels.iter().enumerate() {
         if label.is_empty() || label.len() > MAX_LABEL || label.contains(char::is_control) {
-            let field = format!("labels[{n}]");
+            let field = format!("{field}[{n}]");
             let detail =
                 format!("a label should have 1 to {MAX_LABEL} bytes and no control characters");
             return Err(not_printable(&field, detail, label, MAX_LABEL));

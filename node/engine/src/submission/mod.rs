@@ -103,7 +103,7 @@ pub use draft::{
 pub use end_user::{MAX_END_USER, check_end_user, end_user_of};
 pub use error::{Error, Invalid, InvalidKind};
 pub use interactive::{MAX_TERMINAL_SIZE, terminal_size};
-pub use job::{MAX_ISOLATION_KEY, MAX_LABEL, check_variables};
+pub use job::{MAX_ISOLATION_KEY, MAX_LABEL, check_labels, check_variables};
 pub use judging::MAX_WEIGHT;
 pub use limits::limit;
 pub use restricted::check_maxima;

@@ -522,6 +522,7 @@ mod tests {
         let content = ProblemContent {
             has_signature: false,
             shared_with: [].into(),
+            labels: [].into(),
             title: None,
             tests: 1,
             manifest: StoredContent { hash, size: 1 },

@@ -68,7 +68,7 @@ impl Rules<'_> {
         let provider = &known.language;
         check_variables(&run.env)?;
         check_variables(&settings.env)?;
-        check_labels(&draft.labels)?;
+        check_labels("labels", &draft.labels)?;
         // The input of a lost attempt cannot be repeated.
         let is_once = run.repeat == Repeat::Never || run.input() != Input::Closed;
         Ok(JobSpec {

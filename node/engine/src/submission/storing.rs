@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use quorun_ledger::job::Yardstick;
-use quorun_ledger::{Manifest, Problem, ProblemContent};
+use quorun_ledger::{Manifest, Problem, ProblemContent, RULES_ATTEMPTS};
 
 use super::draft::ProblemDraft;
 use super::error::{Error, Invalid};
+use super::job::check_labels;
 use super::service::Submissions;
 use super::trial::{Trial, TrialPlan};
 use super::yardstick;
@@ -60,6 +61,11 @@ impl Submissions {
             if !shared_with.is_empty() && caller.owner().is_none() {
                 return Err(Invalid::new("shared_with", "shared_with needs a cluster with tokens; without authentication, every client can already use all problems").into());
             }
+            check_labels("labels", &draft.labels)?;
+            if !draft.labels.is_empty() {
+                wait_for_rules(&self.inner.consensus, RULES_ATTEMPTS).await?;
+            }
+            let labels = draft.labels.iter().cloned().collect();
             // Clients send an empty title for none.
             draft.title.take_if(|title| title.is_empty());
             let title = draft.title.clone();
@@ -87,7 +93,7 @@ impl Submissions {
             let manifest = Arc::new(manifest);
             let problems = &self.inner.problems;
             let content = problems
-                .upload(caller.owner_name(), title, shared_with, &manifest)
+                .upload(caller.owner_name(), title, labels, shared_with, &manifest)
                 .await?;
             let trial = self
                 .trial_jobs(caller, &content, Arc::clone(&manifest), solution)
@@ -181,11 +187,14 @@ impl Submissions {
             }
             if checked.is_unfilled || measured.is_some() {
                 let ProblemContent {
-                    title, shared_with, ..
+                    title,
+                    labels,
+                    shared_with,
+                    ..
                 } = checked.content;
                 let problems = &self.inner.problems;
                 checked.content = problems
-                    .upload(caller.owner_name(), title, shared_with, &manifest)
+                    .upload(caller.owner_name(), title, labels, shared_with, &manifest)
                     .await?;
             }
 

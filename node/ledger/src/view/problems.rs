@@ -18,6 +18,14 @@ pub struct ListedProblem {
     pub problem: Problem,
 }
 
+impl ListedProblem {
+    /// Returns the position after which a list continues with the next problem.
+    #[must_use]
+    pub fn position(&self) -> Vec<u8> {
+        keys::problem(&self.owner, &self.name).split_off(1)
+    }
+}
+
 /// A part of a list of problems.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProblemPage {
@@ -82,6 +90,7 @@ impl<S: Store> View<S> {
                 continue;
             };
             if page.problems.len() == limit {
+                page.next = page.problems.last().map(ListedProblem::position);
                 return Ok(page);
             }
             page.problems.push(ListedProblem {
@@ -89,9 +98,7 @@ impl<S: Store> View<S> {
                 name: name.to_owned(),
                 problem,
             });
-            page.next = Some(key[1..].to_vec());
         }
-        page.next = None;
         Ok(page)
     }
 }

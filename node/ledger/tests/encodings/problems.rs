@@ -15,6 +15,7 @@ fn content() -> ProblemContent {
     ProblemContent {
         has_signature: false,
         shared_with: [].into(),
+        labels: [].into(),
         title: Some("Sum".to_owned()),
         tests: 2,
         manifest: StoredContent {

@@ -146,6 +146,7 @@ fn removal_takes_jobs_and_grades_of_one_end_user() {
     let content = ProblemContent {
         has_signature: false,
         shared_with: [].into(),
+        labels: [].into(),
         title: None,
         tests: 1,
         manifest,

@@ -224,6 +224,28 @@ fn machines_need_the_newest_rules() {
 }
 
 #[test]
+fn labels_of_problems_wait_for_their_rules() {
+    let content = quorun_ledger::ProblemContent {
+        title: None,
+        labels: ["easy".to_owned()].into(),
+        tests: 1,
+        manifest: StoredContent {
+            hash: file(1),
+            size: 1,
+        },
+        files: Vec::new(),
+        shared_with: [].into(),
+        has_signature: false,
+    };
+    let command = Command::StoreProblem {
+        owner: "o".to_owned(),
+        name: "sum".to_owned(),
+        content: Box::new(content),
+    };
+    assert_eq!(command.needed_rules(), quorun_ledger::RULES_ATTEMPTS);
+}
+
+#[test]
 fn executable_files_wait_for_their_rules() {
     let files = vec![quorun_ledger::SourceFile {
         name: "tool".to_owned(),

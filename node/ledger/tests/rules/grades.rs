@@ -17,6 +17,7 @@ fn grades_outlive_their_jobs_until_the_problem_is_removed() {
     let content = ProblemContent {
         has_signature: false,
         shared_with: ["*".to_owned()].into(),
+        labels: [].into(),
         title: None,
         tests: 1,
         manifest,

@@ -57,6 +57,7 @@ fn problem(manifest: u8, files: &[u8]) -> Command {
         content: Box::new(ProblemContent {
             has_signature: false,
             shared_with: [].into(),
+            labels: [].into(),
             title: None,
             tests: 1,
             manifest: stored(manifest),

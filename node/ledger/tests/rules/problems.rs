@@ -24,6 +24,7 @@ fn number_of_problems_is_limited() {
         content: Box::new(ProblemContent {
             has_signature: false,
             shared_with: [].into(),
+            labels: [].into(),
             title: None,
             tests: 1,
             manifest: StoredContent {

@@ -102,6 +102,7 @@ fn filled() -> Ledger {
     let content = Box::new(ProblemContent {
         has_signature: false,
         shared_with: ["other".to_owned()].into(),
+        labels: [].into(),
         title: None,
         tests: 1,
         manifest: stored(1),

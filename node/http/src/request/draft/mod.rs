@@ -115,6 +115,7 @@ pub fn problem(request: ProblemRequest) -> Result<ProblemDraft, Invalid> {
             .grader
             .map(|grader| convert_judge("grader.", *grader))
             .transpose()?,
+        labels: request.labels.0,
         shared_with: request.shared_with.0.into_iter().collect(),
         judging: DraftJudging {
             checker: request.checker.map(convert_checker).transpose()?,

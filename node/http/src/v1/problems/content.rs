@@ -2,12 +2,26 @@
 
 use std::collections::BTreeMap;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use quorun_api::bounded::{BoundedMap, BoundedVec};
 use quorun_api::problems::{DEFAULT_INCLUDED, ProblemRequest, SolutionRequest};
-use quorun_api::submission::{JobRequest, LimitsRequest};
+use quorun_api::submission::{JobRequest, LimitsRequest, TestRequest};
 use quorun_ledger::{Manifest, ProblemLimits};
 
 use crate::render::resubmission;
+
+/// Puts the contents of a case into base64 if a node would change their line ends as text.
+pub fn preserve_line_ends(case: &mut TestRequest) {
+    for (text, base64) in [
+        (&mut case.stdin, &mut case.stdin_base64),
+        (&mut case.expected, &mut case.expected_base64),
+    ] {
+        if let Some(text) = text.take_if(|text| quorun_text::unix(text.clone()) != *text) {
+            *base64 = Some(BASE64.encode(text));
+        }
+    }
+}
 
 /// Returns a request that stores the same problem.
 pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
@@ -71,6 +85,7 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         });
     ProblemRequest {
         title,
+        labels: BoundedVec::default(),
         tests: tests.unwrap_or_default(),
         grader: manifest
             .judging

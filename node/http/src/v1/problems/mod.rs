@@ -10,11 +10,11 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, StatusCode};
-use quorun_api::problems::{self as api, ProblemList, ProblemRequest};
+use quorun_api::problems::{self as api, MAX_LABELS, ProblemList, ProblemRequest};
 use quorun_engine::caller::Principal;
 use quorun_engine::files::Error;
-use quorun_engine::problems::Problems;
-use quorun_engine::submission::Submissions;
+use quorun_engine::problems::{ProblemFilter, Problems};
+use quorun_engine::submission::{Submissions, check_labels};
 use quorun_ledger::{self as ledger, ListedProblem};
 use serde_json::json;
 use utoipa::ToSchema;
@@ -36,6 +36,8 @@ const PAGE: usize = 50;
 const MAX_PAGE: usize = 500;
 /// Maximum length of a name, in bytes.
 const MAX_NAME: usize = 128;
+/// Maximum length of a search, in characters.
+const MAX_SEARCH: usize = 256;
 
 /// Store a problem
 #[utoipa::path(
@@ -98,7 +100,7 @@ pub async fn put(
     get, path = "/v1/problems/{name}", operation_id = "get_problem", tag = "problems",
     params(
         ("name" = String, Path, description = "Name of the problem"),
-        ("include" = Option<Part>, Query, description = "`content` adds what was stored, with the test cases"),
+        ("include" = Option<Part>, Query, description = "`content` adds what was stored, with the test cases. `export` adds it with the yardstick of the trial, for an exact copy, and fails unless you can read all of it"),
         ("owner" = Option<String>, Query, description = "Owner of a problem that is shared with you. Admins can name any; empty for none"),
     ),
     responses((status = 200, description = "The problem", body = api::Problem, example = json!(example()))),
@@ -112,28 +114,17 @@ pub async fn get(
     query: RawQuery,
 ) -> Result<Json<api::Problem>, ApiError> {
     let parameters = Parameters::new(query)?;
-    let parts = parameters.set("include", "content", |word| {
-        (word == "content").then_some(())
+    let parts = parameters.set("include", "content or export", |word| {
+        ["content", "export"].into_iter().find(|part| *part == word)
     })?;
     let name = path(name)?;
     let (owner, problem) = find(&problems, &caller, &name, &parameters).await?;
     let mut content = None;
     if !parts.is_empty() {
-        let manifest = problems.manifest(problem.content.manifest).await?;
-        let title = problem.content.title.clone();
-        let is_author = caller.has_scope(Scope::Problems) && caller.principal().sees_hidden(&owner);
-        content = Some(if is_author {
-            let mut request = content::request(title, &manifest);
-            request
-                .shared_with
-                .0
-                .extend(problem.content.shared_with.iter().cloned());
-            json!(request)
-        } else {
-            let mut request = content::request(title, &problems.public_part(&manifest).await?);
-            request.checker = None;
-            json!(request)
-        });
+        let is_export = parts.contains("export");
+        let request =
+            readable_content(&problems, &caller, &owner, &problem.content, is_export).await?;
+        content = Some(json!(request));
     }
 
     let ledger::ProblemContent {
@@ -155,6 +146,51 @@ pub async fn get(
         }
     }
     Ok(Json(shown))
+}
+
+/// Returns the request that stores a problem, as far as the caller may read it.
+async fn readable_content(
+    problems: &Problems,
+    caller: &Caller,
+    owner: &str,
+    stored: &ledger::ProblemContent,
+    is_export: bool,
+) -> Result<ProblemRequest, ApiError> {
+    let is_author = caller.has_scope(Scope::Problems) && caller.principal().sees_hidden(owner);
+    if is_export && !is_author {
+        let detail = "an export has the hidden tests, so it needs a permanent token of the problem's owner with the scope problems";
+        return Err(ApiError::new(ErrorType::NotAllowed, detail).with("field", "include"));
+    }
+
+    let manifest = problems.manifest(stored.manifest).await?;
+    let title = stored.title.clone();
+    let mut request = if is_author {
+        let mut request = content::request(title, &manifest);
+        request
+            .shared_with
+            .0
+            .extend(stored.shared_with.iter().cloned());
+        request
+    } else {
+        let mut request = content::request(title, &problems.public_part(&manifest).await?);
+        request.checker = None;
+        request
+    };
+    request.labels.0.extend(stored.labels.iter().cloned());
+
+    if is_export {
+        request
+            .tests
+            .0
+            .iter_mut()
+            .for_each(content::preserve_line_ends);
+        if let Some(exported) = &mut request.unit_tests
+            && let Some(tests) = manifest.judging.checker.unit_tests()
+        {
+            exported.yardstick = tests.yardstick.as_ref().map(yardstick);
+        }
+    }
+    Ok(request)
 }
 
 /// Returns the problem that a request names, with its owner. Each owner has its own names, so an admin
@@ -186,6 +222,7 @@ async fn find(
 #[expect(dead_code, reason = "it describes a parameter, and is never made")]
 pub enum Part {
     Content,
+    Export,
 }
 
 /// Remove a problem
@@ -219,6 +256,8 @@ pub async fn remove(
     get, path = "/v1/problems", operation_id = "list_problems", tag = "problems",
     description = "Your own and those that are shared with you, sorted by owner and name.",
     params(
+        ("label" = Option<Vec<String>>, Query, max_items = 32, description = "Problems that have all of these labels"),
+        ("search" = Option<String>, Query, max_length = 256, description = "Problems whose title or name contains each of these words, in any letter case"),
         ("limit" = Option<usize>, Query, minimum = 1, maximum = 500, description = "Page size; 50 by default"),
         ("cursor" = Option<String>, Query, description = "`next_cursor` of the previous page"),
         ("consistency" = Option<schemas::Consistency>, Query, description = "Consistency of the read"),
@@ -241,17 +280,10 @@ pub async fn list(
         Some(text) => Some(cursor::read_position(text, &only)?),
     };
     let principal = caller.principal();
-    let page = match principal
-        .restrictions()
-        .and_then(|own| own.problems.as_deref())
-    {
-        Some(named) => {
-            problems
-                .list_named(&principal, named, behind, limit)
-                .await?
-        }
-        None => problems.list(only.clone(), behind, limit, stale).await?,
-    };
+    let filter = filter(&parameters)?;
+    let page = problems
+        .list(&principal, &filter, behind, limit, stale)
+        .await?;
     let problems = page.problems.into_iter().map(|listed| {
         let ListedProblem {
             owner,
@@ -266,6 +298,21 @@ pub async fn list(
             .next
             .map(|position| cursor::after_position(&position, &only)),
     }))
+}
+
+fn filter(parameters: &Parameters) -> Result<ProblemFilter, ApiError> {
+    let labels = Vec::from_iter(parameters.all("label").map(ToOwned::to_owned));
+    let search = parameters.one("search")?.unwrap_or_default();
+    for (field, size, most) in [
+        ("label", labels.len(), MAX_LABELS),
+        ("search", search.chars().count(), MAX_SEARCH),
+    ] {
+        if size > most {
+            return Err(ApiError::over_limit(field, size as u64, most as u64));
+        }
+    }
+    check_labels("label", &labels)?;
+    Ok(ProblemFilter::new(labels.into_iter().collect(), search))
 }
 
 /// Validates the name of a problem.
@@ -294,6 +341,7 @@ fn render(
         changed_at: values::time(problem.changed_ms),
         content: None,
         created_at: values::time(problem.created_ms),
+        labels: problem.content.labels.into_iter().collect(),
         name,
         shared_with: problem
             .content
@@ -321,6 +369,7 @@ fn example() -> api::Problem {
         changed_at: values::time(1_767_312_000_000),
         content: None,
         created_at: values::time(1_767_225_600_000),
+        labels: vec!["easy".to_owned()],
         name: "sum".to_owned(),
         owner: Some("judge".to_owned()),
         shared_with: Vec::new(),

@@ -9,8 +9,10 @@ use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, Method, StatusCode, header};
 use quorun_api::token::{TemporaryToken, TemporaryTokenRequest};
 use quorun_engine::caller::Restrictions;
-use quorun_engine::submission::{Invalid, Rules, check_end_user};
+use quorun_engine::jobs::rules::wait_for_rules;
+use quorun_engine::submission::{Invalid, Rules, check_end_user, check_labels};
 use quorun_engine::tokens::check_end_user_limits;
+use quorun_ledger::RULES_ATTEMPTS;
 use quorun_ledger::token::{EndUserLimits, Grant, Scope};
 use serde_json::json;
 
@@ -66,6 +68,11 @@ pub async fn create(
         limits: limits(&asked, parent.grant.end_user_limits)?,
         restrictions: restrictions(asked, &app.submissions.rules())?,
     };
+
+    if !claims.restrictions.problem_labels.is_empty() {
+        // An older node would reject the token.
+        wait_for_rules(&app.consensus, RULES_ATTEMPTS).await?;
+    }
 
     let signer = signer(&headers)?;
     let token = signer.sign(&claims);
@@ -178,6 +185,16 @@ fn restrictions(asked: TemporaryTokenRequest, rules: &Rules<'_>) -> Result<Restr
         }
     }
 
+    let mut problem_labels = BTreeSet::new();
+    if let Some(labels) = asked.problem_labels {
+        if labels.is_empty() {
+            let detail = "problem_labels is empty; leave it out to allow problems with any labels";
+            return Err(ApiError::invalid("problem_labels", detail));
+        }
+        check_labels("problem_labels", &labels.0)?;
+        problem_labels.extend(labels.0);
+    }
+
     let environments = asked.environments.unwrap_or_default().0;
     for (n, reference) in environments.iter().enumerate() {
         for part in reference.splitn(2, ':') {
@@ -198,6 +215,7 @@ fn restrictions(asked: TemporaryTokenRequest, rules: &Rules<'_>) -> Result<Restr
     }
     Ok(Restrictions {
         problems,
+        problem_labels,
         languages,
         environments,
         limits: asked.limits,

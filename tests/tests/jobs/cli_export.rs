@@ -1,0 +1,138 @@
+//! `quorun problem pull`, and the import of its result by another owner.
+
+use std::path::Path;
+
+use quorun_tests::{Client, Cluster, Tokens};
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::{command, err, out, write};
+use crate::files::{put, sha256};
+use crate::tokens::create;
+
+const STORED: &[u8] = b"stored\n";
+
+/// Runs `quorun problem`, and asserts its exit code and a part of its output.
+async fn expect(folder: &Path, client: &Client, line: &str, code: i32, part: &str) {
+    let token = client
+        .authorization()
+        .expect("a token")
+        .replace("Bearer ", "");
+    let mut command = command(folder, &["problem"]);
+    command
+        .args(line.split(' '))
+        .current_dir(folder)
+        .env("QUORUN_URL", client.url())
+        .env("QUORUN_TOKEN", token);
+    let done = command.output().await.expect("run quorun");
+    let output = err(&done) + &out(&done);
+    assert_eq!(done.status.code(), Some(code), "{line}: {output}");
+    assert!(output.contains(part), "{line}: {output}");
+}
+
+async fn export(client: &Client, name: &str) -> Value {
+    let path = format!("/v1/problems/{name}?include=export");
+    client.get(&path).await.expect(200)["content"].take()
+}
+
+fn problems() -> [(&'static str, Value); 3] {
+    let large = 9_007_199_254_740_995_u64;
+    let typed = json!({
+        "labels": ["hard"],
+        "signature": { "name": "first", "parameters": [{ "name": "all", "type": "long[]" }], "returns": "long" },
+        "tests": [{ "arguments": [vec![large; 70_000]], "returns": large, "hidden": true }],
+    });
+    let plain = json!({
+        "title": "Plain", "statement": "<!-- note -->", "statement_format": "markdown", "shared_with": ["*"],
+        "included": { "default": [{ "name": "data", "sha256": sha256(STORED) }] },
+        "tests": [{ "stdin_base64": "YQ0K", "expected": "3" }],
+    });
+    let unit = json!({
+        "languages": ["bash"],
+        "unit_tests": { "files": [{ "name": "t", "content": "echo 1..1; bash own.sh" }], "command": ["bash", "t"], "report": "-" },
+        "solution": { "language": "bash", "files": [{ "name": "own.sh", "content": "echo ok - a" }] },
+    });
+    [("typed", typed), ("plain", plain), ("unit", unit)]
+}
+
+#[test]
+async fn another_owner_imports_the_same_problems() {
+    let tokens = Tokens::new();
+    let admin = tokens.draw("root", "admin", &[]);
+    let cluster = Cluster::start(tokens.plan().nodes(1).bearing(&admin)).await;
+    cluster.known_rules_apply().await;
+    let (author, _) = &create(cluster.any(), json!({ "name": "author" })).await;
+    let (other, _) = &create(cluster.any(), json!({ "name": "other" })).await;
+    let folder = tempfile::tempdir().expect("a folder");
+    let folder = folder.path();
+
+    put(author, STORED).await.expect(201);
+    for (name, problem) in problems() {
+        let request = author.request(Method::PUT, &format!("/v1/problems/{name}"));
+        author.send(request.json(&problem)).await.expect(201);
+    }
+    expect(
+        folder,
+        author,
+        "pull typed plain unit",
+        0,
+        "unit: version 1",
+    )
+    .await;
+    for (name, options) in [("typed", ""), ("plain", " --share=*"), ("unit", "")] {
+        expect(
+            folder,
+            other,
+            &format!("push {name}{options}"),
+            0,
+            "version 1",
+        )
+        .await;
+        assert_eq!(export(other, name).await, export(author, name).await);
+        // The version stays only if the manifest has the same hash.
+        expect(
+            folder,
+            author,
+            &format!("push {name}{options}"),
+            0,
+            "version 1",
+        )
+        .await;
+    }
+    assert!(export(other, "typed").await["tests"][0]["stdin_sha256"].is_string());
+    assert_eq!(
+        other.get("/v1/problems/unit").await.expect(200)["layout"],
+        json!(["own.sh"])
+    );
+    let job = other.run(&json!({ "problem": "plain", "language": "bash", "source": "grep -q stored data && wc -c" })).await;
+    assert_eq!(job["verdict"], "accepted", "{job}");
+
+    for (line, code, part) in [
+        (
+            "push plain --name copy --label easy --label new",
+            0,
+            "add --share",
+        ),
+        ("list --label new --search plain", 0, "easy, new"),
+        ("push plain --time-limit 1", 2, "an export takes only"),
+        ("pull plain", 2, "--force"),
+        ("pull plain --force", 0, "version 1"),
+        ("pull plain author/plain -o new", 2, "two problems"),
+        ("pull author/plain -o new", 1, "hidden tests"),
+    ] {
+        expect(folder, other, line, code, part).await;
+    }
+    write(&folder.join("plain/files").join(sha256(STORED)), "damaged");
+    expect(folder, other, "push plain", 1, "has changed").await;
+    write(
+        &folder.join("plain/quorun-problem.json"),
+        r#"{"tests": [{"stdin_sha256": "../x"}]}"#,
+    );
+    expect(folder, other, "push plain", 2, "is not the SHA-256").await;
+    std::fs::rename(
+        folder.join("plain/quorun-problem.json"),
+        folder.join("plain/problem.yaml"),
+    )
+    .expect("rename");
+    expect(folder, other, "pull plain --force", 2, "has other files").await;
+}
