@@ -23,6 +23,7 @@ from .options import (
     FileFilter,
     JobFilter,
     JobOptions,
+    ProblemFilter,
     ProblemOptions,
     ResultFilter,
     RotationOptions,
@@ -181,13 +182,13 @@ class AsyncClient:
         """Stores test cases, so that jobs only name them with `problem`."""
         return Problem.model_validate(await self.request("PUT", f"/v1/problems/{segment(name)}", options))
 
-    async def problem(self, name: str, *, include: Literal["content"] | None = None, owner: str | None = None) -> Problem:
+    async def problem(self, name: str, *, include: Literal["content", "export"] | None = None, owner: str | None = None) -> Problem:
         """Returns a problem. Its `content` has the statement and the cases that the token may see."""
         query = query_of({"include": include, "owner": owner})
         return Problem.model_validate(await self.request("GET", f"/v1/problems/{segment(name)}?{query}"))
 
-    async def problems(self) -> list[Problem]:
-        return await list_all(self._transport, "problems", Problem, {})
+    async def problems(self, **filters: Unpack[ProblemFilter]) -> list[Problem]:
+        return await list_all(self._transport, "problems", Problem, {**filters, "limit": 500})
 
     async def results(self, **filters: Unpack[ResultFilter]) -> Results:
         """Returns the best submission of each owner and end user to each problem."""

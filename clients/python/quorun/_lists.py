@@ -19,7 +19,7 @@ async def items_of(
     cursor = None
     count = 0
     while True:
-        size = None if limit is None else min(limit - count, PAGE_SIZE)
+        size = filters.get("limit") if limit is None else min(limit - count, PAGE_SIZE)
         page = await transport.json_of("GET", f"/v1/{name}?{query_of({**filters, 'cursor': cursor, 'limit': size})}")
         for item in page[name]:
             yield kind.model_validate(item)

@@ -73,13 +73,15 @@ def segment(name: str) -> str:
 
 def query_of(parameters: Mapping[str, object]) -> str:
     """Writes a query. Lists get commas between their items, and `from_` becomes `from`."""
-    pairs = {}
+    pairs: dict[str, str | list[str]] = {}
     for name, value in parameters.items():
         if isinstance(value, Iterable) and not isinstance(value, str):
-            pairs[name] = ",".join(map(str, value))
+            items = [str(item) for item in value]
+            # A label can contain commas, so each is a parameter of its own.
+            pairs[name] = items if name == "label" else ",".join(items)
         elif value is not None:
             pairs[name.removesuffix("_")] = str(value)
-    return urlencode(pairs)
+    return urlencode(pairs, doseq=True)
 
 
 class Transport:

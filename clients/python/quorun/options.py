@@ -171,6 +171,7 @@ class Submission(JobOptions, total=False):
 
 class ProblemOptions(_Judging, total=False):
     title: str
+    labels: Sequence[str]
     statement: str
     statement_format: str
     pictures: Sequence[File]
@@ -290,6 +291,13 @@ class SessionFilter(TypedDict, total=False):
     end_user: str
 
 
+class ProblemFilter(TypedDict, total=False):
+    label: str | Sequence[str]
+    """Labels that a problem must all have."""
+    search: str
+    """Words that its title or name must all contain."""
+
+
 class FileFilter(TypedDict, total=False):
     created_after: str
     created_before: str
@@ -342,6 +350,8 @@ class TemporaryTokenOptions(RateLimits, total=False):
     expires_in_s: int
     scopes: Sequence[Scope]
     problems: Sequence[str]
+    problem_labels: Sequence[str]
+    """Labels that a problem must all have, such as `published`."""
     languages: Sequence[str]
     environments: Sequence[str]
     limits: Limits

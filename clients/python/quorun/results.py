@@ -325,6 +325,7 @@ class Problem(_Answer):
     created_at: str
     changed_at: str
     owner: str | None = None
+    labels: list[str] = []
     shared_with: list[str] = []
     layout: list[str] = []
     """Paths at which the unit tests expect the files of a submission."""

@@ -30,6 +30,7 @@ REQUESTS: list[tuple[type, str, str]] = [
 QUERIES: dict[type, str] = {
     options.JobFilter: "list_jobs",
     options.SessionFilter: "list_sessions",
+    options.ProblemFilter: "list_problems",
     options.FileFilter: "list_files",
     options.TokenFilter: "list_tokens",
     options.ResultFilter: "get_results",

@@ -58,6 +58,15 @@ def test_end_user_has_results_and_usage(admin: Client) -> None:
     assert list(site.jobs()) == []
 
 
+def test_problems_are_selected_by_labels(admin: Client) -> None:
+    site = Client(token=admin.create_token(name="catalogue", role="submit").token)
+    for name, labels in {"both": ["a, b", "published"], "draft": ["a, b"], "plain": ["published"]}.items():
+        assert site.put_problem(name, labels=labels, tests=[{}]).labels == labels
+    assert [problem.name for problem in site.problems(label=["a, b", "published"])] == ["both"]
+    browser = Client(token=site.create_temporary_token(end_user="ada", problem_labels=["published"]).token)
+    assert [problem.name for problem in browser.problems(search="A")] == ["plain"]
+
+
 def test_lists_continue_over_pages(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("quorun._lists.PAGE_SIZE", 2)
     for n in range(4):

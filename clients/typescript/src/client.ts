@@ -9,6 +9,7 @@ import type {
   FileFilter,
   JobFilter,
   JobOptions,
+  ProblemFilter,
   ProblemOptions,
   ProblemQuery,
   ResultFilter,
@@ -213,8 +214,8 @@ export class Client {
     return this.request("GET", `/v1/problems/${segment(name)}?${queryOf(query)}`);
   }
 
-  problems(): Promise<Problem[]> {
-    return listAll(this.transport, "problems");
+  problems(filter: ProblemFilter = {}): Promise<Problem[]> {
+    return listAll(this.transport, "problems", { ...filter, limit: 500 });
   }
 
   /** Returns the best submission of each owner and end user to each problem. */

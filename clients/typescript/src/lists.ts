@@ -15,8 +15,8 @@ export async function* list<T>(
   let left = limit;
   let cursor: string | undefined;
   do {
-    const size = left === Infinity ? undefined : Math.min(left, PAGE_SIZE);
-    const query = queryOf({ ...filter, cursor, limit: size });
+    const size = left === Infinity ? {} : { limit: Math.min(left, PAGE_SIZE) };
+    const query = queryOf({ ...filter, cursor, ...size });
     const page = await transport.json<Page<T>>("GET", `/v1/${name}?${query}`);
     yield* page[name];
     left -= page[name].length;

@@ -154,6 +154,7 @@ export interface Submission extends JobOptions {
 
 export interface ProblemOptions extends Judging {
   title?: string;
+  labels?: string[];
   statement?: string;
   statement_format?: string;
   pictures?: SourceFile[];
@@ -249,9 +250,16 @@ export interface PathOptions {
   user?: string;
 }
 
+export interface ProblemFilter {
+  /** Labels that a problem must all have. */
+  label?: string | string[];
+  /** Words that its title or name must all contain. */
+  search?: string;
+}
+
 export interface ProblemQuery {
   /** With `content`, the response has the statement and the cases that the token may see. */
-  include?: "content";
+  include?: "content" | "export";
   owner?: string;
 }
 
@@ -334,6 +342,8 @@ export interface TemporaryTokenOptions extends RateLimits {
   expires_in_s?: number;
   scopes?: Scope[];
   problems?: string[];
+  /** Labels that a problem must all have, such as `published`. */
+  problem_labels?: string[];
   languages?: string[];
   environments?: string[];
   /** Highest limits that its jobs and sessions can request. */

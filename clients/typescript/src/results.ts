@@ -261,6 +261,7 @@ export interface SessionInfo {
 export interface Problem {
   name: string;
   title: string | null;
+  labels?: string[];
   version: number;
   tests: number;
   owner: string | null;

@@ -58,7 +58,16 @@ export function segment(name: string): string {
 
 /** Writes a query. Lists get commas between their items. */
 export function queryOf(parameters: object): URLSearchParams {
-  return new URLSearchParams(Object.entries(parameters).filter(([, value]) => value !== undefined));
+  const query = new URLSearchParams();
+  for (const [name, value] of Object.entries(parameters)) {
+    if (name === "label" && Array.isArray(value)) {
+      // A label can contain commas, which separate the items of other lists.
+      value.forEach((label) => query.append(name, label));
+    } else if (value !== undefined) {
+      query.append(name, value);
+    }
+  }
+  return query;
 }
 
 /** Returns an idempotency key. Pages without HTTPS have no `crypto.randomUUID`. */

@@ -64,6 +64,7 @@ export type Queries = [
   Only<OfQueries<own.TokenFilter, api.list_tokens>>,
   Only<OfQueries<own.ResultFilter, api.get_results>>,
   Only<OfQueries<own.UsageFilter, api.get_usage>>,
+  Only<OfQueries<own.ProblemFilter, api.list_problems>>,
   Only<OfQueries<own.ProblemQuery, api.get_problem>>,
 ];
 
