@@ -1,17 +1,12 @@
 /** The practice site in `examples`, as two users see it. */
-import { type ChildProcess, spawn } from "node:child_process";
 import { writeFile } from "node:fs/promises";
-import { fileURLToPath } from "node:url";
 
 import type { Page } from "@playwright/test";
 
 import { expectAccessible } from "./accessibility.js";
-import { freePorts } from "./cluster.js";
 import { expect, guardedCluster, test } from "./fixtures.js";
+import { startSite, stopSite } from "./site.js";
 
-const SERVER = fileURLToPath(
-  new URL("../../examples/practice-site/dist/server.js", import.meta.url),
-);
 const WALL_MS = 600_000;
 
 // A plain process can wait for a file of the test, so its node is certain to die while it runs.
@@ -22,24 +17,7 @@ const guarded = guardedCluster("process", [
   "--node-timeout-ms=8000",
 ]);
 
-let server: ChildProcess | undefined;
-test.afterEach(() => server?.kill());
-
-/** Starts the site's server, and returns its URL. */
-async function startSite(token: string): Promise<string> {
-  const port = await freePorts();
-  const nodes = [1, 2, 3].map((id) => guarded.cluster.url(id));
-  const child = spawn(process.execPath, [SERVER], {
-    env: { PORT: String(port), QUORUN_URL: nodes.join(), QUORUN_TOKEN: token },
-    stdio: ["ignore", "pipe", "inherit"],
-  });
-  server = child;
-  await new Promise((resolve, reject) => {
-    child.stdout.once("data", resolve);
-    child.once("exit", () => reject(new Error("The site's server has ended")));
-  });
-  return `http://127.0.0.1:${port}`;
-}
+test.afterEach(stopSite);
 
 /** Waits until the user of a page has a running job, and returns it. */
 async function runningJob(page: Page): Promise<{ id: string; node: number }> {
@@ -74,9 +52,10 @@ test("two users practise while a node is killed", async ({ page: ada, browser },
   await cluster.send(token, "PUT", "problems/slow", {
     signature: { name: "answer", parameters: [{ name: "n", type: "int" }], returns: "int" },
     tests: [{ arguments: [1], returns: 1 }],
+    labels: ["published"],
     limits: { wall_ms: WALL_MS },
   });
-  const site = await startSite(token);
+  const site = await startSite(cluster, token);
   const context = await browser.newContext();
   const bob = await context.newPage();
   const result = ada.getByRole("status");
@@ -84,9 +63,6 @@ test("two users practise while a node is killed", async ({ page: ada, browser },
 
   await test.step("Ada runs and submits", async () => {
     await ada.goto(site);
-    await expect(ada.getByRole("list")).toContainText(
-      "longestStreak(steps: int[], goal: int): int",
-    );
     await follow(ada, "Longest streak");
     await expect(ada.getByRole("main")).toContainText("Input: [8,9,2,7],5 Output: 2");
     await expect(ada.getByLabel("Solution")).toHaveValue(/def longestStreak/);

@@ -65,7 +65,14 @@ test("a function is tried, corrected and submitted", async ({ ui }) => {
     "Printed<b>",
   ]);
   await expect(examples.getByLabel("Expected")).toBeInViewport();
-  expect((await page.locator(".editor").boundingBox())?.height).toBeGreaterThan(550);
+  const [task, code, tests] = await Promise.all(
+    [ui.region("Task"), page.locator(".editor-panel"), ui.region("Tests")].map((panel) =>
+      panel.boundingBox(),
+    ),
+  );
+  expect(task?.height).toBeGreaterThan(650);
+  expect(code?.height).toBeGreaterThan(280);
+  expect(tests?.x).toBe(code?.x);
   await ui.expectAccessible();
 
   await ui.edit(pick("return nums[9]"));

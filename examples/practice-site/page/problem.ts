@@ -3,6 +3,7 @@ import type { Client, JobOptions, Problem } from "quorun";
 
 import { byId, element, reportErrors } from "./dom.js";
 import { renderResult, summarize } from "./result.js";
+import { renderStatement } from "./statement.js";
 
 const language = byId<HTMLSelectElement>("language");
 const editor = byId<HTMLTextAreaElement>("solution");
@@ -12,6 +13,9 @@ const buttons = byId<HTMLFieldSetElement>("buttons");
 export async function showProblem(client: Client, name: string): Promise<void> {
   // For a temporary token, the content has neither hidden tests nor the solution.
   const problem = await client.problem(name, { include: "content" });
+  if (!problem.starters) {
+    throw new Error("This site shows only problems that have a signature.");
+  }
   showStatement(problem);
   setUpEditor(problem);
 
@@ -28,7 +32,7 @@ export async function showProblem(client: Client, name: string): Promise<void> {
 
 function showStatement({ name, title, content }: Problem): void {
   byId("title").textContent = title ?? name;
-  byId("statement").textContent = content?.statement ?? "";
+  byId("statement").replaceChildren(renderStatement(content ?? {}));
 
   // A stored case has its list of arguments in `stdin` and its result in `expected`, both as JSON.
   const examples = (content?.tests ?? []).map((test) => ({

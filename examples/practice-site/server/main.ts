@@ -36,6 +36,8 @@ async function handle(request: IncomingMessage, response: ServerResponse): Promi
   } else if (path === "/token" && request.method === "POST") {
     const { token } = await client.createTemporaryToken({
       end_user: identify(request, response),
+      // A problem without this label is a draft, which users can neither see nor submit to.
+      problem_labels: ["published"],
       expires_in_s: 900,
       max_jobs: 2,
       requests_per_s: 10,

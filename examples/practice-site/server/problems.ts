@@ -14,8 +14,10 @@ class Solution:
 export const problems: Record<string, ProblemOptions> = {
   "longest-streak": {
     title: "Longest streak",
+    labels: ["published", "easy", "arrays"],
+    statement_format: "markdown",
     statement:
-      "A walker counts their steps each day. Return the most days in a row on which they reached the goal.",
+      "A walker counts their `steps` each day. Return the most days in a row on which they reached the `goal`.",
     signature: {
       name: "longestStreak",
       parameters: [
@@ -37,7 +39,10 @@ export const problems: Record<string, ProblemOptions> = {
 
   "drop-nodes": {
     title: "Drop nodes",
-    statement: "Remove all nodes with the unwanted value from a linked list, and return its head.",
+    labels: ["published", "easy", "linked lists"],
+    statement_format: "markdown",
+    statement:
+      "Remove all nodes with the `unwanted` value from a linked list, and return its head.",
     signature: {
       name: "dropAll",
       parameters: [

@@ -57,7 +57,8 @@ function skip(event: Event): void {
 }
 
 function Account() {
-  const { name, role } = rights.value ?? {};
+  const name = rights.value?.end_user ?? rights.value?.name;
+  const role = rights.value?.role;
   if (!name || !role) {
     return null;
   }

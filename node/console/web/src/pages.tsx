@@ -2,7 +2,7 @@
 import type { JSX } from "preact";
 
 import { ApiPage } from "./ApiPage";
-import { hasScope, hasTokens, isAdmin, maySubmit, rights } from "./api/session";
+import { hasScope, hasTokens, isAdmin, isEndUser, maySubmit, rights } from "./api/session";
 import { ClusterPage } from "./cluster/ClusterPage";
 import { EnvironmentsPage } from "./environments/EnvironmentsPage";
 import { FilesPage } from "./files/FilesPage";
@@ -31,6 +31,7 @@ interface Page {
 }
 
 const always = (): boolean => true;
+const isPermanent = (): boolean => !isEndUser.value;
 const mayRun = (): boolean => maySubmit.value && hasScope("jobs");
 /** Students and others who only run programs rarely need these pages. */
 const technical = () => (rights.value?.role === "submit" ? "account" : "tabs");
@@ -98,7 +99,12 @@ export const pages = new Map<string, Page>([
   ],
   [
     "usage",
-    { title: texts.usage.title, isAllowed: always, place: technical, show: () => <UsagePage /> },
+    {
+      title: texts.usage.title,
+      isAllowed: isPermanent,
+      place: technical,
+      show: () => <UsagePage />,
+    },
   ],
   [
     "tokens",
@@ -112,7 +118,7 @@ export const pages = new Map<string, Page>([
     "cluster",
     {
       title: texts.navigation.cluster,
-      isAllowed: always,
+      isAllowed: isPermanent,
       place: technical,
       show: () => <ClusterPage />,
     },

@@ -4,7 +4,7 @@ import { effect } from "@preact/signals";
 import { api, type Cluster } from "./api/client";
 import { currentNode, isHome, leaveNode, setOtherNodes, sleep } from "./api/connection";
 import { readLanguages } from "./api/languages";
-import { rights } from "./api/session";
+import { isEndUser, rights } from "./api/session";
 import { preloadParts } from "./preload";
 import { claimStorage } from "./storage";
 
@@ -16,7 +16,7 @@ const RETRY = 500;
 export async function readRights(): Promise<void> {
   const { data: found } = await api.GET("/v1/token");
   if (found) {
-    if (claimStorage(found.name ?? "")) {
+    if (claimStorage(found)) {
       location.reload();
       // Nothing is shown until then.
       await new Promise(() => undefined);
@@ -43,7 +43,9 @@ function rememberNodes({ node, nodes }: Cluster): void {
 }
 
 async function refresh(): Promise<void> {
-  const cluster = api.GET("/v1/cluster").then(({ data: found }) => found && rememberNodes(found));
+  const cluster =
+    !isEndUser.value &&
+    api.GET("/v1/cluster").then(({ data: found }) => found && rememberNodes(found));
   await Promise.allSettled([cluster, readLanguages()]);
 }
 

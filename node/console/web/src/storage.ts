@@ -1,15 +1,20 @@
 /** What the browser keeps for its user. The next user sees nothing of it. */
-import { rights } from "./api/session";
+import { rights, type Rights } from "./api/session";
 
 const USER_KEY = "quorun.user";
 const SPARED = ["quorun.token", "quorun.theme"];
 const storages = [sessionStorage, localStorage];
 
+/** The end users of one owner are different people. */
+const userOf = ({ name, end_user: endUser }: Rights): string =>
+  [name, endUser].filter(Boolean).join("/");
+
 /**
  * Assigns the storages to a user, and removes what another one has left. Returns true in that
  * case: the page may have read it, and must be loaded again.
  */
-export function claimStorage(user: string): boolean {
+export function claimStorage(bearer: Rights): boolean {
+  const user = userOf(bearer);
   const foreign = storages.filter((storage) => (storage.getItem(USER_KEY) ?? user) !== user);
   for (const storage of foreign) {
     Object.keys(storage)
@@ -33,7 +38,7 @@ export function stored(key: string): unknown {
 /** Stores a value, except where another user has signed in meanwhile. */
 export function store(key: string, value: unknown, targets = storages): void {
   for (const storage of targets) {
-    if (rights.value && storage.getItem(USER_KEY) === (rights.value.name ?? "")) {
+    if (rights.value && storage.getItem(USER_KEY) === userOf(rights.value)) {
       write(storage, key, JSON.stringify(value));
     }
   }

@@ -286,6 +286,7 @@ export const texts = {
     node: "Node",
     priority: "Priority",
     label: "Label",
+    search: "Search by title or name",
     problem: "Problem",
     namesHint: "One or more names, comma-separated",
     rejudged: (score: string) => `rejudged: ${score}`,
@@ -438,6 +439,8 @@ export const texts = {
   problems: {
     title: "Problems",
     empty: "No problems yet. A problem stores the test cases and limits for judging submissions.",
+    emptyFiltered: "No problem matches these filters.",
+    labelHint: "Comma-separated labels; a problem must have all of them",
     columns: {
       name: "Name",
       title: "Title",
@@ -477,6 +480,7 @@ export const texts = {
         ["html", "HTML"],
       ] as [string, string][],
       add: "Add a hidden test",
+      labels: "Labels, one per line",
       addPictures: "Add pictures",
     },
     rejudge: {

@@ -19,6 +19,11 @@ export const isOwner = (owner: string | null): boolean => owner === (rights.valu
 /** Returns whether the token can use a part of the API. */
 export const hasScope = (scope: components["schemas"]["Scope"]): boolean =>
   rights.value?.scopes?.includes(scope) ?? true;
+/** True with a temporary token. It has the name of an owner, but few of its rights. */
+export const isEndUser = computed(() => rights.value?.end_user !== undefined);
+/** True if the token can do more than run programs for one end user. */
+export const mayManage = computed(() => maySubmit.value && !isEndUser.value);
+export const mayEditProblems = computed(() => mayManage.value && hasScope("problems"));
 /** True if the cluster has tokens. */
 export const hasTokens = computed(() => rights.value?.name !== null);
 

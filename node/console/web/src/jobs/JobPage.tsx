@@ -2,6 +2,7 @@
 import { useEffect, useState } from "preact/hooks";
 
 import { api, ApiError, data, messageOf, type Job } from "../api/client";
+import { readJob } from "../api/jobs";
 import { titleOf } from "../api/languages";
 import { maySubmit } from "../api/session";
 import { fullTime, sentence, visible } from "../format";
@@ -10,6 +11,7 @@ import { callsOf } from "../problems/signature";
 import { go, href } from "../route";
 import { execution } from "../run/current";
 import { Execution, submit } from "../run/execution";
+import { requestOf } from "../run/files";
 import { open } from "../run/opening";
 import { CompilerOutput } from "../run/OutputPanel";
 import { OutputView } from "../run/OutputView";
@@ -31,10 +33,7 @@ const NEVER = 86_400_000;
 
 export function JobPage({ id }: { id: string }) {
   const [isOver, setOver] = useState(false);
-  const read = (signal: AbortSignal): Promise<Job> => {
-    const query = { include: ["source" as const, "tests" as const, "submission" as const] };
-    return data(api.GET("/v1/jobs/{id}", { params: { path: { id }, query }, signal }));
-  };
+  const read = (signal: AbortSignal) => readJob(id, signal);
   const { value: job, error, refresh } = usePoll(read, isOver ? NEVER : REFRESH, id);
   useEffect(() => setOver(job?.state === "finished"), [job?.state]);
   return (
@@ -68,11 +67,9 @@ function Details({ job, onChange }: { job: Job; onChange: () => void }) {
     }
   };
   const edit = (): void => {
-    if (submission) {
-      open(submission);
-      execution.value = undefined;
-      go("#/run");
-    }
+    open(submission ?? requestOf(job));
+    execution.value = undefined;
+    go("#/run");
   };
   return (
     <>
@@ -87,7 +84,9 @@ function Details({ job, onChange }: { job: Job; onChange: () => void }) {
         {maySubmit.value && (
           <div class="row">
             {job.state === "finished" ? (
-              <Button icon="again" label={texts.job.again} onClick={() => void again()} />
+              submission && (
+                <Button icon="again" label={texts.job.again} onClick={() => void again()} />
+              )
             ) : (
               <Button icon="stop" label={texts.job.cancel} onClick={() => setCancelling(true)} />
             )}
@@ -180,12 +179,11 @@ function Result({ job }: { job: Job }) {
   );
 }
 
-function Program({ job: { submission } }: { job: Job }) {
-  const files = submission?.files ?? [];
-  const stdin = submission?.stdin;
+function Program({ job }: { job: Job }) {
+  const { files, stdin } = requestOf(job);
   return (
     <>
-      {files.map(({ name, content }) => (
+      {files?.map(({ name, content }) => (
         <section class="panel" key={name}>
           <header>
             <h2 class="code">{name}</h2>
@@ -221,7 +219,7 @@ function Facts({ job }: { job: Job }) {
     [texts.jobs.labels, job.labels.join(", ")],
     [
       job.samples_only ? texts.job.samples : texts.job.problem,
-      job.submission?.problem ?? job.submission?.test_set,
+      job.problem ?? job.submission?.test_set,
     ],
     [texts.job.args, job.submission?.args?.map(quoted).join(" ")],
     [texts.job.submitted, fullTime(job.submitted_at)],

@@ -3,7 +3,7 @@ import { useEffect, useState } from "preact/hooks";
 
 import { api, data, type JobSummary } from "../api/client";
 import { languages, titleOf } from "../api/languages";
-import { hasTokens, isOwner, maySubmit } from "../api/session";
+import { hasTokens, isEndUser, isOwner, maySubmit } from "../api/session";
 import { ago, duration, fullTime, percent, size } from "../format";
 import { href, replace, route } from "../route";
 import { texts } from "../texts";
@@ -81,7 +81,9 @@ function NoJobs({ isFiltered, hasMore }: { isFiltered: boolean; hasMore: boolean
 }
 
 function Filters({ isFiltered }: { isFiltered: boolean }) {
-  const nodes = usePoll((signal) => data(api.GET("/v1/cluster", { signal })), 60_000).value?.nodes;
+  const readCluster = async (signal: AbortSignal) =>
+    isEndUser.value ? undefined : data(api.GET("/v1/cluster", { signal }));
+  const nodes = usePoll(readCluster, 60_000).value?.nodes;
   const known = Object.entries;
   const options: Record<Filter, [string, string][]> = {
     state: known(texts.states),
@@ -93,15 +95,17 @@ function Filters({ isFiltered }: { isFiltered: boolean }) {
   const current = parameters();
   return (
     <search class="filters" aria-label={texts.jobs.filters}>
-      {filters.map((filter) => (
-        <Choice
-          key={filter}
-          label={texts.jobs[filter]}
-          options={options[filter]}
-          value={current[filter] ?? ""}
-          onChange={(value) => setFilters({ [filter]: value })}
-        />
-      ))}
+      {filters
+        .filter((filter) => filter !== "node" || !isEndUser.value)
+        .map((filter) => (
+          <Choice
+            key={filter}
+            label={texts.jobs[filter]}
+            options={options[filter]}
+            value={current[filter] ?? ""}
+            onChange={(value) => setFilters({ [filter]: value })}
+          />
+        ))}
       <TimeFilter />
       {hasTokens.value && <TextFilter name="owner" hint={texts.jobs.namesHint} />}
       <TextFilter name="end_user" />

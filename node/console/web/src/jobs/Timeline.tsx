@@ -1,4 +1,5 @@
 import { api, data, type Job } from "../api/client";
+import { isEndUser } from "../api/session";
 import { duration, time } from "../format";
 import { texts } from "../texts";
 import { usePoll } from "../ui/poll";
@@ -32,7 +33,7 @@ export function Timeline({ job }: { job: Job }) {
       {state === "queued" && job.queue_position !== undefined && (
         <p class="note">{texts.job.position(job.queue_position)}</p>
       )}
-      {attempts > 0 && <Attempts job={job} />}
+      {attempts > 0 && !isEndUser.value && <Attempts job={job} />}
     </section>
   );
 }

@@ -1,4 +1,4 @@
-/** Changes the texts and the environment of a problem. Everything else is stored again as it is. */
+/** Changes the texts, labels and the environment of a problem. Everything else is stored again as it is. */
 import { useState } from "preact/hooks";
 
 import { api, data, messageOf, type ProblemContent } from "../api/client";
@@ -23,12 +23,20 @@ export function EditDialog({ name, content, onSaved, onClose }: EditProps) {
   const names = texts.problems;
   const [draft, setDraft] = useState(content);
   const [shared, setShared] = useState(content.shared_with?.join(", ") ?? "");
+  const [labels, setLabels] = useState(content.labels?.join("\n") ?? "");
   const [error, setError] = useState("");
   const [isBusy, setBusy] = useState(false);
   const change = (part: Partial<ProblemContent>): void => setDraft({ ...draft, ...part });
   const unit = draft.unit_tests;
   const save = async (): Promise<void> => {
     const body = { ...draft, shared_with: shared.split(/[\s,;]+/).filter(Boolean) };
+    // Older nodes reject the field, even if it is empty.
+    if (labels || content.labels) {
+      body.labels = labels
+        .split("\n")
+        .map((label) => label.trim())
+        .filter(Boolean);
+    }
     await data(api.PUT("/v1/problems/{name}", { params: { path: { name } }, body }));
     onSaved();
     onClose();
@@ -54,6 +62,7 @@ export function EditDialog({ name, content, onSaved, onClose }: EditProps) {
             />
           )}
         </Field>
+        <Text label={names.edit.labels} text={labels} onChange={setLabels} />
         <Text
           label={names.statement}
           text={draft.statement ?? ""}

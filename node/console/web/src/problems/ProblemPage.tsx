@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 
 import { api, ApiError, data, type ProblemContent, type StoredProblem } from "../api/client";
 import { titleOf } from "../api/languages";
-import { isAdmin, isOwner, maySubmit } from "../api/session";
+import { isAdmin, isEndUser, isOwner, mayEditProblems, maySubmit } from "../api/session";
 import { amount, duration, fullTime, size, visible } from "../format";
 import { go, href, route } from "../route";
 import { texts } from "../texts";
@@ -46,7 +46,7 @@ function Details({ problem, onSaved }: { problem: StoredProblem; onSaved: () => 
   const close = (): void => open(undefined);
   const names = texts.problems;
   const reference = referenceOf(problem);
-  const isManaged = isOwner(problem.owner) || isAdmin.value;
+  const isManaged = (isOwner(problem.owner) && !isEndUser.value) || isAdmin.value;
   return (
     <>
       <header class="page-head job-head">
@@ -73,13 +73,13 @@ function Details({ problem, onSaved }: { problem: StoredProblem; onSaved: () => 
               {names.results.title}
             </a>
           )}
-          {maySubmit.value && isOwner(problem.owner) && (
+          {mayEditProblems.value && isOwner(problem.owner) && (
             <>
               <Button label={names.edit.action} onClick={() => open("edit")} />
               <Button label={names.rejudge.action} onClick={() => open("rejudge")} />
             </>
           )}
-          {maySubmit.value && isManaged && (
+          {mayEditProblems.value && isManaged && (
             <Button kind="danger" label={names.remove.action} onClick={() => open("remove")} />
           )}
         </div>
@@ -150,6 +150,7 @@ function Facts({ problem, content }: { problem: StoredProblem; content: ProblemC
     requires,
   } = content;
   const facts: [string, string | false | 0 | null | undefined][] = [
+    [texts.jobs.labels, problem.labels?.join(", ")],
     [texts.problems.shared, texts.problems.sharedWith(problem.shared_with)],
     [texts.problems.tests.title, problem.tests ? amount(problem.tests) : texts.run.unit.title],
     [names.function, content.function],

@@ -3,13 +3,14 @@ import { useState } from "preact/hooks";
 
 import { api, data, type StoredProblem } from "../api/client";
 import { currentNode } from "../api/connection";
-import { hasTokens, isOwner, maySubmit } from "../api/session";
+import { hasTokens, isOwner, mayEditProblems } from "../api/session";
 import { ago, fullTime } from "../format";
-import { go, href, route } from "../route";
+import { href, route } from "../route";
 import { change } from "../run/program";
 import { texts } from "../texts";
 import { Button, CopyButton } from "../ui/controls";
 import { Dialog } from "../ui/dialog";
+import { Pagination, parameters, TextFilter } from "../ui/filters";
 import { usePoll } from "../ui/poll";
 import { Empty, Loading } from "../ui/status";
 import { Table } from "../ui/Table";
@@ -18,17 +19,26 @@ const REFRESH = 10_000;
 const PAGE = 50;
 
 export function ProblemsPage() {
-  const cursor = route.value.query.get("cursor") ?? "";
+  const { cursor, search, label } = parameters();
   const { value, error } = usePoll(
     (signal) => {
-      const query = { limit: PAGE, ...(cursor && { cursor }) };
+      const query = {
+        limit: PAGE,
+        ...(cursor && { cursor }),
+        ...(search && { search }),
+        ...(label && {
+          label: label
+            .split(",")
+            .map((one) => one.trim())
+            .filter(Boolean),
+        }),
+      };
       return data(api.GET("/v1/problems", { params: { query }, signal }));
     },
     REFRESH,
-    cursor,
+    route.value.query.toString(),
   );
   const [isAdding, setAdding] = useState(false);
-  const next = value?.next_cursor;
   return (
     <main class="page" id="content">
       <header class="page-head">
@@ -36,7 +46,7 @@ export function ProblemsPage() {
         <a class="button" href="#/results">
           {texts.problems.results.title}
         </a>
-        {maySubmit.value && (
+        {mayEditProblems.value && (
           <Button
             kind="primary"
             icon="plus"
@@ -45,6 +55,10 @@ export function ProblemsPage() {
           />
         )}
       </header>
+      <search class="filters" aria-label={texts.jobs.filters}>
+        <TextFilter name="search" />
+        <TextFilter name="label" hint={texts.problems.labelHint} />
+      </search>
       {error && (
         <p class="error" role="alert">
           {error.message}
@@ -52,21 +66,10 @@ export function ProblemsPage() {
       )}
       {!value && !error && <Loading />}
       {value && value.problems.length > 0 && <ProblemTable problems={value.problems} />}
-      {value?.problems.length === 0 && <Empty>{texts.problems.empty}</Empty>}
-      {(cursor || next) && (
-        <nav class="row pages" aria-label={texts.problems.title}>
-          {cursor && (
-            <Button icon="left" label={texts.jobs.first} onClick={() => go("#/problems")} />
-          )}
-          <span class="grow" />
-          {next && (
-            <Button
-              label={texts.jobs.next}
-              onClick={() => go(href("problems", { cursor: next }))}
-            />
-          )}
-        </nav>
+      {value?.problems.length === 0 && (
+        <Empty>{search || label ? texts.problems.emptyFiltered : texts.problems.empty}</Empty>
       )}
+      <Pagination label={texts.problems.title} next={value?.next_cursor} />
       {isAdding && <AddDialog onClose={() => setAdding(false)} />}
     </main>
   );
@@ -102,6 +105,11 @@ function ProblemTable({ problems }: { problems: StoredProblem[] }) {
           title: names.title,
           class: "clip wide",
           show: ({ title }) => <span title={title ?? ""}>{title}</span>,
+        },
+        problems.some(({ labels }) => labels) && {
+          title: texts.jobs.labels,
+          class: "clip wide",
+          show: ({ labels = [] }) => <span title={labels.join(", ")}>{labels.join(", ")}</span>,
         },
         hasOwners && {
           title: names.owner,

@@ -2,6 +2,7 @@
 import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 
 import { languages } from "../api/languages";
+import { isEndUser, mayEditProblems } from "../api/session";
 import { findProblem } from "../problems/reference";
 import { replace, route } from "../route";
 import { texts } from "../texts";
@@ -141,13 +142,13 @@ function InputPanel() {
       <header>
         <Tabs
           label={texts.run.modes}
-          tabs={modes}
+          tabs={modes.filter(([name]) => name !== "unit" || !isEndUser.value)}
           value={mode}
           panel="input"
           onChange={(chosen) => change({ mode: chosen })}
         />
         <span class="grow" />
-        {(mode === "unit" || (mode === "tests" && !problem)) && (
+        {mayEditProblems.value && (mode === "unit" || (mode === "tests" && !problem)) && (
           <Button label={texts.run.save.action} onClick={() => setSaving(true)} />
         )}
       </header>

@@ -24,12 +24,14 @@ export function SaveDialog({ onClose }: { onClose: () => void }) {
   const [isBusy, setBusy] = useState(false);
   const save = async (): Promise<void> => {
     const params = { path: { name } };
-    if (taken !== name && (await api.GET("/v1/problems/{name}", { params })).data) {
+    const { data: replaced } = await api.GET("/v1/problems/{name}", { params });
+    if (replaced && taken !== name) {
       setTaken(name);
       return;
     }
     const body = {
       ...problemContent(program.value),
+      ...(replaced?.labels && { labels: replaced.labels }),
       title: title.trim() || null,
       statement: statement || null,
       statement_format: format,

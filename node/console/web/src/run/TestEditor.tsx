@@ -1,3 +1,5 @@
+import { useState } from "preact/hooks";
+
 import { api, data, type TestCase } from "../api/client";
 import { isUnset, patched, type JsonObject } from "../json";
 import { findProblem, referenceOf, solveLink } from "../problems/reference";
@@ -5,7 +7,7 @@ import { go } from "../route";
 import { Drafts } from "../solve/drafts";
 import { texts } from "../texts";
 import { Button, Select } from "../ui/controls";
-import { usePoll } from "../ui/poll";
+import { usePoll, useRefresh } from "../ui/poll";
 import { trySamples } from "./current";
 import { withRole } from "./files";
 import { beginProblem, change, furtherOf, program, type CheckerName } from "./program";
@@ -13,15 +15,19 @@ import { beginProblem, change, furtherOf, program, type CheckerName } from "./pr
 const checkers = Object.entries(texts.run.test.checkers) as [CheckerName, string][];
 
 const REFRESH = 60_000;
-/** Number of problems that are offered. */
+/** Number of problems that are offered at once. A search finds the others. */
 const MOST = 500;
 
 /** Test cases of the program, or the problem that has them. */
 export function TestEditor() {
   const { problem } = program.value;
-  const params = { query: { limit: MOST } };
+  const [search, setSearch] = useState<string>();
+  const params = { query: { limit: MOST, ...(search && { search }) } };
   const read = (signal: AbortSignal) => data(api.GET("/v1/problems", { params, signal }));
-  const offered = usePoll(read, REFRESH).value?.problems ?? [];
+  const { value: page, refresh } = usePoll(read, REFRESH);
+  useRefresh(refresh, search);
+  const offered = page?.problems ?? [];
+  const hasSearch = search !== undefined || Boolean(page?.next_cursor);
   const options = offered.map((one) => {
     const reference = referenceOf(one);
     return [reference, one.title ? `${one.title} (${reference})` : reference] as const;
@@ -32,8 +38,17 @@ export function TestEditor() {
   const hasUnitTests = offered.some((one) => referenceOf(one) === problem && one.tests === 0);
   return (
     <div class="test-editor">
-      {options.length > 0 && (
+      {(options.length > 0 || hasSearch) && (
         <div class="row">
+          {hasSearch && (
+            <input
+              type="search"
+              aria-label={texts.jobs.search}
+              placeholder={texts.jobs.search}
+              value={search ?? ""}
+              onInput={(event) => setSearch(event.currentTarget.value)}
+            />
+          )}
           <Select
             label={texts.run.test.problem}
             value={problem}

@@ -11,6 +11,7 @@ import {
   type Submission,
 } from "../api/client";
 import { follow, type JobEvent } from "../api/events";
+import { readJob } from "../api/jobs";
 import { Output, type Stream } from "./output";
 import { explainLimit } from "./request";
 
@@ -60,6 +61,8 @@ export class Execution {
   readonly problem = signal("");
   readonly isInteractive: boolean;
 
+  /** The request, which an end user cannot read back. */
+  private sent: Pick<Job, "submission"> = {};
   private explain = explainLimit;
   private isCancelled = false;
   private readonly stopping = new AbortController();
@@ -72,6 +75,7 @@ export class Execution {
   /** Submits a job. `explain` can put a refusal into the words of the page. */
   static start(submission: Submission, explain = explainLimit): Execution {
     const execution = new Execution(submission.interactive ?? false);
+    execution.sent = { submission };
     execution.explain = explain;
     const isPatient = submission.interactive && !submission.limits?.wall_ms;
     const send = isPatient ? submitPatiently : submit;
@@ -193,14 +197,12 @@ export class Execution {
 
   private show(job: Job): void {
     batch(() => {
-      this.job.value = job;
+      this.job.value = { ...this.sent, ...job };
       this.state.value = "finished";
     });
   }
 
   private whole(id: string): Promise<Job> {
-    const { signal } = this.stopping;
-    const params = { path: { id }, query: { include: ["tests" as const, "submission" as const] } };
-    return data(api.GET("/v1/jobs/{id}", { params, signal }));
+    return readJob(id, this.stopping.signal);
   }
 }

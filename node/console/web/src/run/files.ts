@@ -1,5 +1,6 @@
 /** Files in an editor. */
-import type { Language, Submission } from "../api/client";
+import type { Job, Language, Submission } from "../api/client";
+import { languages } from "../api/languages";
 import { isObject } from "../json";
 
 export interface SourceFile {
@@ -34,6 +35,17 @@ export function filesOf(list: unknown): SourceFile[] {
 export function programFiles({ files, entrypoint }: Submission): SourceFile[] {
   const isRun = ({ name }: SourceFile): number => Number(name === entrypoint);
   return filesOf(files).sort((a, b) => isRun(b) - isRun(a));
+}
+
+/** Returns the request of a job. Without the right to read it, returns one for the same program. */
+export function requestOf(job: Job): Submission {
+  const { language, problem, source, source_base64: binary } = job;
+  const usualName = languages.value?.find(({ name }) => name === language)?.source;
+  const entrypoint = job.entrypoint ?? usualName ?? "main";
+  const files = filesOf(
+    job.source_files ?? [{ name: entrypoint, content: source, content_base64: binary }],
+  );
+  return job.submission ?? { language, files, entrypoint, ...(problem && { problem }) };
 }
 
 /** Returns the files with a role as the API takes them. */

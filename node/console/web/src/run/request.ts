@@ -1,6 +1,7 @@
 /** Turns the program in the editor into requests. */
 import type { Size } from "../api/attach";
 import type { Problem, ProblemContent, Submission } from "../api/client";
+import { isEndUser } from "../api/session";
 import { patched, type JsonObject } from "../json";
 import { texts } from "../texts";
 import { withRole } from "./files";
@@ -87,6 +88,8 @@ const problemFields: Record<keyof ProblemContent & keyof Submission, boolean> = 
   limits: true,
   requires: true,
   environment: true,
+  // Those of a job must not publish a problem.
+  labels: false,
   // They belong to one language.
   compile_args: false,
 };
@@ -107,7 +110,8 @@ export function problemContent(source: Program): ProblemContent {
 
 /** Returns whether options apply. The owner of a shared problem sets them for all. */
 export function hasOptions({ mode, problem }: Program): boolean {
-  return mode !== "tests" || !problem.includes("/");
+  const isShared = isEndUser.value ? problem !== "" : problem.includes("/");
+  return mode !== "tests" || !isShared;
 }
 
 /** Returns the request that runs a program. `size` is that of the terminal. */

@@ -2,7 +2,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 
 import { api, data, type SessionRun } from "../api/client";
-import { maySubmit } from "../api/session";
+import { mayManage, maySubmit } from "../api/session";
 import { uncoloured } from "../format";
 import { href } from "../route";
 import { Execution } from "../run/execution";
@@ -89,8 +89,8 @@ export function RunView({ session: id, run: number, isLast, isAwaited, act, onEn
             label={names.actions(number)}
             items={[
               { label: names.changes.show, action: () => setComparing(true) },
-              maySubmit.value && { label: names.rewind, action: () => act(rewind) },
-              maySubmit.value && {
+              mayManage.value && { label: names.rewind, action: () => act(rewind) },
+              mayManage.value && {
                 label: names.copyFrom,
                 action: () => act(() => copy(id, number)),
               },

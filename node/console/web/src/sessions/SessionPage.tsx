@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 
 import { api, ApiError, data, messageOf, type Session } from "../api/client";
 import { titleOf } from "../api/languages";
-import { maySubmit } from "../api/session";
+import { mayManage, maySubmit } from "../api/session";
 import { fullTime } from "../format";
 import { go } from "../route";
 import { EditorView } from "../run/EditorView";
@@ -104,7 +104,13 @@ function Details({ session, onChange }: { session: Session; onChange: () => void
               disabled={hasTerminal}
               onClick={() => setTerminal(true)}
             />
-            <Button icon="copy" label={names.copy} onClick={() => void act(() => copy(id, null))} />
+            {mayManage.value && (
+              <Button
+                icon="copy"
+                label={names.copy}
+                onClick={() => void act(() => copy(id, null))}
+              />
+            )}
             <Button kind="danger" label={names.remove.action} onClick={() => setRemoving(true)} />
           </div>
         )}

@@ -1,4 +1,4 @@
-/** Page to solve a problem: its statement, cases and results beside an editor. */
+/** Page to solve a problem: its statement beside an editor, with cases and results under that. */
 import { useEffect, useMemo, useState } from "preact/hooks";
 
 import type { Language, StoredProblem } from "../api/client";

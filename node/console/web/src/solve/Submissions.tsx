@@ -2,13 +2,14 @@
 import { useState } from "preact/hooks";
 
 import { api, data, type JobSummary, type StoredProblem } from "../api/client";
+import { readJob } from "../api/jobs";
 import { titleOf } from "../api/languages";
 import { rights } from "../api/session";
 import { ago, duration, fullTime, percent } from "../format";
 import { referenceOf } from "../problems/reference";
 import { callsOf } from "../problems/signature";
 import { href } from "../route";
-import { programFiles } from "../run/files";
+import { programFiles, requestOf } from "../run/files";
 import { texts } from "../texts";
 import { Button } from "../ui/controls";
 import { Measures } from "../ui/Measures";
@@ -97,14 +98,13 @@ function Summary({ job }: { job: JobSummary }) {
 /** The program and the results of a submission. */
 function Submitted({ problem, drafts, summary }: SubmissionsProps & { summary: JobSummary }) {
   const { id, state } = summary;
-  const params = { path: { id }, query: { include: ["tests" as const, "submission" as const] } };
-  const read = (signal: AbortSignal) => data(api.GET("/v1/jobs/{id}", { params, signal }));
+  const read = (signal: AbortSignal) => readJob(id, signal);
   const { value: job, error } = usePoll(read, NEVER, state);
-  if (!job?.submission) {
+  if (!job) {
     return <p class="note">{error?.message ?? texts.loading}</p>;
   }
 
-  const files = programFiles(job.submission);
+  const files = programFiles(requestOf(job));
   return (
     <>
       <div class="test-details">

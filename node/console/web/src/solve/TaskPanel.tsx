@@ -27,6 +27,7 @@ export function TaskPanel({ problem, drafts, isBusy }: TaskPanelProps) {
   const { cpu_ms: cpu, memory_kb: memory } = content?.limits ?? {};
   const labels = texts.problems.limits;
   const facts = [
+    problem.labels?.join(", "),
     content?.function && `${labels.function} ${content.function}`,
     cpu && `${labels.cpu} ${duration(cpu)}`,
     memory && `${labels.memory} ${size(memory)}`,

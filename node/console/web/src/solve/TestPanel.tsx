@@ -35,7 +35,7 @@ export function TestPanel({ problem, drafts, attempt, isBusy }: TestPanelProps) 
   useEffect(() => {
     if (attempt) {
       show("result");
-      // On a phone, the panel is below the editor.
+      // On a phone, the panel can be off the screen.
       panel.current?.scrollIntoView({ block: "nearest" });
     }
   }, [attempt]);

@@ -2,6 +2,7 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 
+import { isEndUser } from "../api/session";
 import { time } from "../format";
 import { href, replace, route } from "../route";
 import { texts } from "../texts";
@@ -122,7 +123,7 @@ export function TimeFilter() {
 }
 
 interface TextFilterProps {
-  name: "owner" | "end_user" | "problem" | "label";
+  name: "owner" | "end_user" | "problem" | "label" | "search";
   hint?: string;
 }
 
@@ -131,9 +132,13 @@ export function TextFilter({ name, hint }: TextFilterProps) {
   // A refresh of the list must not undo what is being typed.
   const [typed, setTyped] = useState(value);
   useEffect(() => setTyped(value), [value]);
+  if (isEndUser.value && (name === "owner" || name === "end_user")) {
+    return null;
+  }
   return (
     <input
       type="search"
+      name={name}
       class="text-filter"
       aria-label={texts.jobs[name]}
       placeholder={texts.jobs[name]}

@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 
 import { api, data } from "../api/client";
-import { hasTokens, isAdmin, maySubmit, rights } from "../api/session";
+import { hasTokens, isAdmin, mayManage, rights } from "../api/session";
 import { href, route } from "../route";
 import { texts } from "../texts";
 import { Button, Field } from "../ui/controls";
@@ -52,7 +52,7 @@ export function DeleteEndUser({ rows, onDeleted }: { rows: Row[]; onDeleted: () 
   const [isAsking, setAsking] = useState(false);
   const [owner, setOwner] = useState("");
   const [report, setReport] = useState("");
-  if (!name || !maySubmit.value) {
+  if (!name || !mayManage.value) {
     return null;
   }
 
