@@ -86,6 +86,6 @@ function Account() {
 
 function signOut(): void {
   setToken("");
-  claimStorage("");
+  claimStorage(null);
   location.reload();
 }

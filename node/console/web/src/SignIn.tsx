@@ -13,7 +13,7 @@ export function SignIn() {
   const [isBusy, setBusy] = useState(false);
   const signIn = async (): Promise<void> => {
     // Other characters cannot be sent in a header.
-    if (!/^[\w-]+$/.test(token)) {
+    if (!/^[\w.-]+$/.test(token)) {
       setError(texts.signIn.malformed);
       return;
     }

@@ -13,8 +13,8 @@ const userOf = ({ name, end_user: endUser }: Rights): string =>
  * Assigns the storages to a user, and removes what another one has left. Returns true in that
  * case: the page may have read it, and must be loaded again.
  */
-export function claimStorage(bearer: Rights): boolean {
-  const user = userOf(bearer);
+export function claimStorage(bearer: Rights | null): boolean {
+  const user = bearer ? userOf(bearer) : "";
   const foreign = storages.filter((storage) => (storage.getItem(USER_KEY) ?? user) !== user);
   for (const storage of foreign) {
     Object.keys(storage)
