@@ -71,14 +71,7 @@ async fn another_owner_imports_the_same_problems() {
         let request = author.request(Method::PUT, &format!("/v1/problems/{name}"));
         author.send(request.json(&problem)).await.expect(201);
     }
-    expect(
-        folder,
-        author,
-        "pull typed plain unit",
-        0,
-        "unit: version 1",
-    )
-    .await;
+    expect(folder, author, "pull --all", 0, "unit: version 1").await;
     for (name, options) in [("typed", ""), ("plain", " --share=*"), ("unit", "")] {
         expect(
             folder,
@@ -90,14 +83,7 @@ async fn another_owner_imports_the_same_problems() {
         .await;
         assert_eq!(export(other, name).await, export(author, name).await);
         // The version stays only if the manifest has the same hash.
-        expect(
-            folder,
-            author,
-            &format!("push {name}{options}"),
-            0,
-            "version 1",
-        )
-        .await;
+        expect(folder, author, &format!("push {name}"), 0, "version 1").await;
     }
     assert!(export(other, "typed").await["tests"][0]["stdin_sha256"].is_string());
     assert_eq!(
@@ -107,13 +93,24 @@ async fn another_owner_imports_the_same_problems() {
     let job = other.run(&json!({ "problem": "plain", "language": "bash", "source": "grep -q stored data && wc -c" })).await;
     assert_eq!(job["verdict"], "accepted", "{job}");
 
+    check_options(folder, other).await;
+    check_edited_exports(folder, other).await;
+}
+
+async fn check_options(folder: &Path, other: &Client) {
+    write(
+        &folder.join("tests.json"),
+        r#"[{"stdin": "1", "expected": "1"}]"#,
+    );
     for (line, code, part) in [
         (
             "push plain --name copy --label easy --label new",
             0,
             "add --share",
         ),
+        ("put copy --tests tests.json --title Plain", 0, "version 2"),
         ("list --label new --search plain", 0, "easy, new"),
+        ("push plain --name copy --no-labels", 0, "loses the label"),
         ("push plain --time-limit 1", 2, "an export takes only"),
         ("pull plain", 2, "--force"),
         ("pull plain --force", 0, "version 1"),
@@ -122,6 +119,28 @@ async fn another_owner_imports_the_same_problems() {
     ] {
         expect(folder, other, line, code, part).await;
     }
+}
+
+async fn check_edited_exports(folder: &Path, other: &Client) {
+    let unit = folder.join("unit/quorun-problem.json");
+    write(
+        &unit,
+        &std::fs::read_to_string(&unit)
+            .expect("read")
+            .replace("1..1", "1..2"),
+    );
+    expect(folder, other, "push unit", 2, "since their trial").await;
+
+    let outside = folder.join("outside");
+    let link = folder.join("plain/files").join(sha256(STORED));
+    let stale = link.with_file_name(sha256(b""));
+    write(&outside, "mine");
+    std::fs::rename(&link, &stale).expect("rename");
+    std::os::unix::fs::symlink(&outside, &link).expect("link");
+    expect(folder, other, "pull plain --force", 0, "version 1").await;
+    assert_eq!(std::fs::read(&outside).expect("read"), b"mine");
+    assert!(!stale.exists());
+
     write(&folder.join("plain/files").join(sha256(STORED)), "damaged");
     expect(folder, other, "push plain", 1, "has changed").await;
     write(

@@ -12,6 +12,7 @@ use quorun_client::parse;
 use quorun_client::target::Target;
 use serde_json::{Value, json};
 
+use super::labels::LabelArgs;
 use super::task;
 use crate::pages::escaped;
 use crate::run::test_files::{TestArgs, text_of};
@@ -46,9 +47,8 @@ pub struct PutArgs {
     /// Display title
     #[arg(long, value_name = "TEXT")]
     title: Option<String>,
-    /// Label of the problem, such as easy or published; repeatable
-    #[arg(long, value_name = "LABEL")]
-    label: Vec<String>,
+    #[command(flatten)]
+    labels: LabelArgs,
     /// File with the problem statement: .md, .tex or .html. Other files are read as plain text
     #[arg(long, value_name = "FILE")]
     statement: Option<PathBuf>,
@@ -74,9 +74,6 @@ pub struct PutArgs {
 pub async fn put(args: &PutArgs) -> anyhow::Result<ExitCode> {
     let (client, mut problem) = (args.target.client()?, args.tests.read()?);
     problem["title"] = json!(args.title);
-    if !args.label.is_empty() {
-        problem["labels"] = json!(args.label);
-    }
     if let Some(path) = &args.statement {
         let (path, text) = task::read_statement(path)?;
         task::add_statement(&mut problem, &path, &text, &task::local_file);
@@ -102,6 +99,8 @@ pub async fn put(args: &PutArgs) -> anyhow::Result<ExitCode> {
     }
 
     let path = super::path(&args.name)?;
+    let replaced = super::find(&client, &path).await?;
+    args.labels.apply(&mut problem, replaced.as_ref());
     let stored =
         trial::store_problem(&client, &path, &problem, &args.tests, &args.solution).await?;
     let Problem {

@@ -11,16 +11,17 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, anyhow, ensure};
 use http::{Method, StatusCode};
-use quorun_api::problems::Problem;
+use quorun_api::problems::{Problem, ProblemList};
 use quorun_client::error::usage;
 use quorun_client::target::Target;
 use quorun_client::{Client, success_body};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 
 use super::PackageArgs;
 use super::push::{PushOptions, print_stored};
-use crate::files::{download, save};
-use crate::pages::{escaped, problem_path};
+use crate::files::download;
+use crate::pages::{all_pages, escaped, problem_path};
 use crate::partial_file::{PartialFile, free};
 use crate::uploads::{self, Uploads};
 
@@ -28,17 +29,22 @@ use crate::uploads::{self, Uploads};
 const REQUEST: &str = "quorun-problem.json";
 /// Directory with the stored files, each named by its SHA-256.
 const FILES: &str = "files";
+/// File in that directory by which an import notices that a yardstick no longer fits the tests.
+const MEASURED: &str = "yardstick.sha256";
 
 /// Problems to export.
 #[derive(Debug, clap::Args)]
 pub struct PullArgs {
     /// Names of the problems. Admins can also name OWNER/NAME
-    #[arg(required = true, value_name = "NAME")]
+    #[arg(required_unless_present = "all", value_name = "NAME")]
     problems: Vec<String>,
+    /// Export all problems of the token's owner
+    #[arg(long, conflicts_with = "problems")]
+    all: bool,
     /// Write each problem to DIR/NAME
     #[arg(long, short, value_name = "DIR", default_value = ".")]
     output: PathBuf,
-    /// Replace earlier exports
+    /// Update earlier exports. Files that they have are not downloaded again
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -46,8 +52,15 @@ pub struct PullArgs {
 }
 
 pub async fn pull(args: &PullArgs) -> anyhow::Result<ExitCode> {
+    let client = args.target.client()?;
+    let references = if args.all {
+        own_names(&client).await?
+    } else {
+        args.problems.clone()
+    };
+
     let mut folders = Vec::new();
-    for reference in &args.problems {
+    for reference in &references {
         let folder = args
             .output
             .join(reference.rsplit('/').next().unwrap_or(reference));
@@ -61,9 +74,8 @@ pub async fn pull(args: &PullArgs) -> anyhow::Result<ExitCode> {
         folders.push(folder);
     }
 
-    let client = args.target.client()?;
     let mut pulled = Vec::new();
-    for (reference, folder) in args.problems.iter().zip(&folders) {
+    for (reference, folder) in references.iter().zip(&folders) {
         let problem = export(&client, reference, folder).await?;
         if !args.target.json {
             println!(
@@ -81,10 +93,24 @@ pub async fn pull(args: &PullArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+async fn own_names(client: &Client) -> anyhow::Result<Vec<String>> {
+    let rights: Value = client.ask(Method::GET, "/v1/token", None).await?;
+    let parts = |page: ProblemList| (page.problems, page.next_cursor);
+    let mut problems = all_pages(client, "/v1/problems", parts).await?;
+    problems.retain(|problem| problem.owner.as_deref() == rights["name"].as_str());
+    Ok(problems.into_iter().map(|problem| problem.name).collect())
+}
+
 /// Rejects a directory with other content, such as the problem's package: `push` would ignore that
 /// beside an export.
 fn check_destination(folder: &Path, force: bool) -> anyhow::Result<()> {
     free(&folder.join(REQUEST), force)?;
+    let files = folder.join(FILES);
+    ensure!(
+        !files.is_symlink(),
+        "{} is a symbolic link",
+        files.display()
+    );
     if folder.exists() && !is_export(folder) {
         let label = folder.display();
         for entry in fs::read_dir(folder).with_context(|| label.to_string())? {
@@ -110,20 +136,52 @@ async fn export(client: &Client, reference: &str, folder: &Path) -> anyhow::Resu
 
     let files = folder.join(FILES);
     fs::create_dir_all(&files).with_context(|| format!("create {}", files.display()))?;
-    for sha256 in stored_files(&request)? {
-        save(Some(&files.join(sha256)), true, async |write| {
-            download(client, sha256, write).await
-        })
-        .await?;
+    let hashes = stored_files(&request)?;
+    for sha256 in &hashes {
+        let path = files.join(sha256);
+        if !path.is_symlink() && uploads::hash(&path).is_ok_and(|(own, _)| own == *sha256) {
+            continue;
+        }
+        let mut partial = PartialFile::create_beside(&path)?;
+        let mut write = |piece: &[u8]| partial.file.write_all(piece).context("write the file");
+        download(client, sha256, &mut write).await?;
+        partial
+            .finish(&path)
+            .with_context(|| format!("write {}", path.display()))?;
     }
+    if let Some(digest) = digest_of_measured(&request) {
+        replace_file(&files.join(MEASURED), &digest)?;
+    }
+    replace_file(&folder.join(REQUEST), &format!("{request:#}\n"))?;
 
-    let path = folder.join(REQUEST);
-    let mut partial = PartialFile::create_beside(&path)?;
-    let written = partial.file.write_all(format!("{request:#}\n").as_bytes());
-    written
-        .and_then(|()| partial.finish(&path))
-        .with_context(|| format!("write {}", path.display()))?;
+    // An earlier export can have files that the problem no longer names.
+    for entry in fs::read_dir(&files)? {
+        let name = entry?.file_name().to_string_lossy().into_owned();
+        if uploads::path(&name).is_ok() && !hashes.contains(name.as_str()) {
+            fs::remove_file(files.join(name))?;
+        }
+    }
     Ok(problem)
+}
+
+/// Writes a file. It replaces a symbolic link, and never the link's target.
+fn replace_file(path: &Path, text: &str) -> anyhow::Result<()> {
+    let mut partial = PartialFile::create_beside(path)?;
+    let written = partial.file.write_all(text.as_bytes());
+    written
+        .and_then(|()| partial.finish(path))
+        .with_context(|| format!("write {}", path.display()))
+}
+
+/// Returns a digest of what the yardstick of a trial depends on, if the request has one.
+fn digest_of_measured(request: &Value) -> Option<String> {
+    request["unit_tests"]["yardstick"].get("solution_files")?;
+    let measured = json!([
+        request["unit_tests"],
+        request["included"],
+        request["compile_args"]
+    ]);
+    Some(format!("{:x}", Sha256::digest(measured.to_string())))
 }
 
 /// Returns whether `pull` has written this directory.
@@ -153,6 +211,15 @@ pub async fn import(
     }
 
     let path = format!("/v1/problems/{}", escaped(&name));
+    let replaced = super::find(&client, &path).await?;
+    // In another cluster, the names of the original can belong to strangers.
+    let original = request["shared_with"].take();
+    request["shared_with"] = json!(replaced.as_ref().map_or(&[][..], |own| &own.shared_with));
+    options.set_audience(&mut request, replaced.as_ref());
+    if !original.is_null() && request["shared_with"] != original {
+        eprintln!("warning: the original is shared with {original}; for the same, add --share");
+    }
+
     let mut response = client.send(Method::PUT, &path, Some(&request)).await?;
     if response.status() == StatusCode::PAYLOAD_TOO_LARGE {
         // The other cluster may have allowed more inline content.
@@ -179,25 +246,21 @@ fn read_request(args: &PackageArgs, options: &PushOptions) -> anyhow::Result<(St
         *plain || links_within.is_some() || scoring.is_some() || !language.is_empty();
     ensure!(
         !reads_package && !options.converts_package(),
-        "an export takes only --name, --label, --share, --environment and --require; \
+        "an export takes only --name, --label, --no-labels, --share, --environment and --require; \
          change other settings in {label}"
     );
 
     let bytes = fs::read(&path).with_context(|| label.to_string())?;
-    let mut fields: Map<String, Value> =
-        serde_json::from_slice(&bytes).with_context(|| label.to_string())?;
-    // In another cluster, these names can belong to strangers.
-    let shared_with = fields.remove("shared_with");
-    let mut request = Value::Object(fields);
-    options.set_placement(&mut request);
-    options.set_audience(&mut request);
-    if let Some(owners) = shared_with
-        && request.get("shared_with").is_none()
-    {
-        eprintln!(
-            "warning: the original is shared with {owners}; to share this problem, add --share"
+    let mut request =
+        Value::Object(serde_json::from_slice(&bytes).with_context(|| label.to_string())?);
+    if let Some(digest) = digest_of_measured(&request) {
+        ensure!(
+            fs::read_to_string(folder.join(FILES).join(MEASURED))
+                .is_ok_and(|own| own.trim() == digest),
+            "the tests in {label} have changed since their trial; remove unit_tests.yardstick, and add a solution"
         );
     }
+    options.set_placement(&mut request);
 
     if let Some(name) = name {
         return Ok((name.clone(), request));

@@ -6,6 +6,7 @@ mod default_validator;
 mod export;
 mod inputs;
 mod judge;
+mod labels;
 mod limits;
 mod push;
 mod request;
@@ -22,7 +23,7 @@ use std::sync::Arc;
 use anyhow::{anyhow, ensure};
 use clap::Subcommand;
 use futures::future::LocalBoxFuture;
-use http::Method;
+use http::{Method, StatusCode};
 use quorun_api::problems::{Problem, ProblemList};
 use quorun_client::error::usage;
 use quorun_client::target::Target;
@@ -250,6 +251,21 @@ async fn content(client: &Client, name: &str) -> anyhow::Result<Value> {
     let path = path(name)? + "?include=content";
     let stored: Problem = client.ask(Method::GET, &path, None).await?;
     Ok(stored.content.unwrap_or_default())
+}
+
+/// Returns the problem at this API path, which is about to be replaced.
+async fn find(client: &Client, path: &str) -> anyhow::Result<Option<Problem>> {
+    let (status, body) = client.json(Method::GET, path, None).await?;
+    if status.is_success() {
+        return quorun_client::parse(&body).map(Some);
+    }
+    // A problem whose manifest is lost must remain replaceable.
+    if body["type"] == "urn:quorun:error:file-unavailable" {
+        eprintln!("warning: the stored problem cannot be read, so its labels are not kept");
+    } else if status != StatusCode::NOT_FOUND {
+        return Err(quorun_client::error::ErrorResponse::new(status, body).into());
+    }
+    Ok(None)
 }
 
 async fn delete(client: &Client, name: &str, owner: Option<&str>) -> anyhow::Result<()> {

@@ -16,10 +16,11 @@ use serde_json::{Value, json};
 
 use super::contents::Contents;
 use super::judge::Judge;
+use super::labels::LabelArgs;
 use super::limits::{ALL_RUNS_MS, LimitOptions, milliseconds, runs, set_time, within_maxima};
 use super::request::request;
 use super::upload::upload;
-use super::{delete, path, task, temporary_name, timing, validators};
+use super::{delete, find, path, task, temporary_name, timing, validators};
 use crate::run::job;
 
 /// CPU time with which the reference solutions run while the problem has no limit.
@@ -54,9 +55,8 @@ pub struct PushOptions {
     /// Share the problem with these owners (comma-separated), or '*' for everyone
     #[arg(long, value_name = "OWNERS", value_delimiter = ',')]
     share: Vec<String>,
-    /// Label of the problem, such as easy or published; repeatable
-    #[arg(long, value_name = "LABEL")]
-    label: Vec<String>,
+    #[command(flatten)]
+    labels: LabelArgs,
 }
 
 impl PushOptions {
@@ -65,7 +65,7 @@ impl PushOptions {
         #[rustfmt::skip] // list of fields
         let Self {
             limits, statement, starter, full_points, time_factor, parallel,
-            require: _, environment: _, share: _, label: _,
+            require: _, environment: _, share: _, labels: _,
         } = self;
         *limits != LimitOptions::default()
             || statement.is_some()
@@ -86,13 +86,11 @@ impl PushOptions {
     }
 
     /// Sets who sees a problem.
-    pub(super) fn set_audience(&self, problem: &mut Value) {
+    pub(super) fn set_audience(&self, problem: &mut Value, replaced: Option<&Problem>) {
         if !self.share.is_empty() {
             problem["shared_with"] = json!(self.share);
         }
-        if !self.label.is_empty() {
-            problem["labels"] = json!(self.label);
-        }
+        self.labels.apply(problem, replaced);
     }
 }
 
@@ -207,7 +205,8 @@ pub async fn push(
         // The solutions above ran one case after the other, for exact times.
         problem["parallel"] = parallel.into();
     }
-    options.set_audience(&mut problem);
+    let replaced = find(&client, &path(name)?).await?;
+    options.set_audience(&mut problem, replaced.as_ref());
     let mut whole = problem;
     if let Some((path, text)) = &statement {
         task::add_statement(
