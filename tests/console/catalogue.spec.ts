@@ -149,6 +149,7 @@ test("the example site pages, searches and renders Markdown", async ({ page }) =
 
   await page.goto(site);
   await expect(rows).toHaveCount(50);
+  await expect(rows.last()).toContainText("Not tried");
   expect([...requested].filter((path) => path.startsWith("/v1/")).sort()).toEqual([
     "/v1/problems",
     "/v1/results",

@@ -19,15 +19,9 @@ export async function showList(client: Client, query: URLSearchParams): Promise<
   byId<HTMLInputElement>("label").value = filter.get("label") ?? "";
 
   // `client.problems` would read all pages.
-  const [page, results] = await Promise.all([
-    client.request<ProblemPage>("GET", `/v1/problems?${filter}`),
-    client.results(),
-  ]);
-  // A temporary token gets only the row of its own end user.
-  const scores = new Map(Object.entries(results.owners[0]?.problems ?? {}));
-  for (const problem of page.problems) {
-    byId("problems").append(renderRow(problem, scores.get(problem.name)?.best.score));
-  }
+  const page = await client.request<ProblemPage>("GET", `/v1/problems?${filter}`);
+  const rows = new Map(page.problems.map((problem) => [problem.name, renderRow(problem)]));
+  byId("problems").append(...rows.values());
 
   if (page.next_cursor) {
     filter.set("cursor", page.next_cursor);
@@ -36,15 +30,24 @@ export async function showList(client: Client, query: URLSearchParams): Promise<
     byId("list-end").append("No problem matches.");
   }
   byId("list").hidden = false;
+
+  if (rows.size > 0) {
+    // A temporary token gets only the row of its own end user.
+    const { owners } = await client.results({ problem: [...rows.keys()] });
+    const scores = new Map(Object.entries(owners[0]?.problems ?? {}));
+    for (const [name, row] of rows) {
+      const score = scores.get(name)?.best.score;
+      row.append(typeof score === "number" ? `${Math.floor(score * 100)}%` : "Not tried");
+    }
+  }
 }
 
-function renderRow({ name, title, labels = [] }: Problem, score?: number | null): HTMLElement {
+function renderRow({ name, title, labels = [] }: Problem): HTMLElement {
   const tags = labels.filter((label) => label !== "published");
   return element(
     "li",
     link(title ?? name, { problem: name }),
     element("small", ...tags.map((label) => link(label, { label }))),
-    typeof score === "number" ? `${Math.floor(score * 100)}%` : "Not tried",
   );
 }
 
