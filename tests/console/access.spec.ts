@@ -208,7 +208,8 @@ test("end users are listed, counted and deleted", async ({ ui }) => {
   await page.getByLabel("Class roster").setInputFiles({ name: "list.csv", mimeType: "", buffer });
   await expect(rows).toContainText([`${name}Al100 %`, "boAl0 %"]);
   expect((await download()).match(/^adminer,Al,/gm)).toHaveLength(2);
-  await page.getByRole("link", { name: "1 job" }).last().click();
+  await page.getByRole("link", { name: "1 submission" }).last().click();
+  await page.getByRole("link", { name: "Recent jobs" }).click();
   await expect(rows).toHaveText([/Wrong answer.*bo/]);
   await page.getByRole("link", { name: "Open job" }).click();
   await expect(page.locator(".facts")).toContainText("End userbo");

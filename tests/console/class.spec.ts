@@ -76,7 +76,8 @@ test("test cases are shared, solved and graded", async ({ ui }) => {
   const saved = page.waitForEvent("download");
   await ui.click("Download CSV");
   expect(await readFile(await (await saved).path(), "utf8")).toContain("submiter,0.5");
-  await page.getByRole("link", { name: "1 job" }).click();
+  await page.getByRole("link", { name: "1 submission" }).click();
+  await page.getByRole("link", { name: "Recent jobs" }).click();
   await expect(page.locator("tbody tr")).toHaveText([
     /50 %submiteradminer\/sum/,
     /Run for adminer\/sum/,
@@ -160,7 +161,7 @@ test("a task is read, begun, corrected and rejudged", async ({ ui, request }) =>
   await expect(main).toContainText("version 4");
   await expect(statement.locator("img")).toHaveJSProperty("naturalWidth", 50);
   await page.getByRole("link", { name: "Results" }).click();
-  await expect(page.locator("tbody tr")).toHaveText([/submiter50 %Older version.*1 job0.5/]);
+  await expect(page.locator("tbody tr")).toHaveText([/submiter50 %Older version.*1 submission0.5/]);
   await page.goBack();
   await ui.click("Rejudge");
   await ui.click("Start");

@@ -75,11 +75,16 @@ test("two users practise while a node is killed", async ({ page: ada, browser },
     await click(ada, "Run");
     await expect(result).toContainText("Returned: 1 Expected: 2");
 
+    await ada.getByLabel("Custom test case").fill("[3, 4], 0");
+    await click(ada, "Run");
+    await expect(result.getByRole("heading")).toHaveText("Invalid input");
+    await expect(result).toContainText("goal must be at least 1");
+
     await click(ada, "Submit");
-    await expect(ada.getByRole("listitem")).toHaveText([/Wrong answer: 2 of 3 passed/]);
-    await expect(result).toContainText("Hidden test 2: Wrong answer");
-    // The page would show the values of a hidden test if it got them.
-    await expect(ada.getByRole("main")).not.toContainText("7500");
+    await expect(ada.getByRole("listitem")).toHaveText([/Wrong answer: 1 of 3 passed/]);
+    await expect(result).toContainText("Hidden test 2: Wrong answer steps = [7500,7500,7500]");
+    await ada.locator("summary").click();
+    await expect(ada.getByRole("listitem")).toContainText(/count > goal.*goal = 7500/s);
     await expectAccessible(ada);
   });
 
@@ -107,13 +112,13 @@ test("two users practise while a node is killed", async ({ page: ada, browser },
     await cluster.kill(node);
     await writeFile(gate, "");
 
-    await expect(result).toContainText("Accepted");
+    await expect(result).toContainText(/Accepted.*Runtime: \d+ ms/);
     await expect(ada.getByRole("listitem")).toHaveText([/Accepted/]);
     const read = (path: string) => cluster.send(token, "GET", path, undefined, (node % 3) + 1);
     expect(await read(`jobs/${id}`)).toMatchObject({ attempts: 2 });
     const user = await ada.locator("#user").innerText();
     expect(await read(`usage?group_by=end_user&end_user=${user}`)).toMatchObject({
-      usage: [{ jobs: 4 }],
+      usage: [{ jobs: 5 }],
     });
   });
 
@@ -123,7 +128,7 @@ test("two users practise while a node is killed", async ({ page: ada, browser },
     await expect(bob.getByRole("status")).toHaveText("Finished");
 
     await follow(ada, "Problems");
-    await expect(ada.getByRole("listitem")).toHaveText([/Not tried/, /66%/, /100%/]);
+    await expect(ada.getByRole("listitem")).toHaveText([/Not tried/, /33%/, /100%/]);
     await follow(bob, "Problems");
     await expect(bob.getByRole("listitem")).toHaveText([/Not tried/, /Not tried/, /Not tried/]);
   });

@@ -96,6 +96,7 @@ test("a function is tried, corrected and submitted", async ({ ui }) => {
   }
   await ui.click("Submit");
   await expect(ui.region("Submission")).toContainText("2 of 2 tests passed");
+  await expect(ui.region("Submission").locator("dt").first()).toHaveText("Runtime");
 
   await page.getByLabel("Language").selectOption("java");
   await expect(editor).toContainText("long pick(long[] nums, int index)");
@@ -127,6 +128,41 @@ test("a function is tried, corrected and submitted", async ({ ui }) => {
     await expect(page.locator("tbody tr").first().getByText(cell)).toBeInViewport({ ratio: 1 });
   }
   await expect(page.getByRole("link", { name: /Open job.*Accepted/ }).first()).toBeVisible();
+});
+
+test("Submit shows the failing case, and Run names invalid input", async ({ ui }) => {
+  await begin(ui, "taught", {
+    signature,
+    feedback: "first_failure",
+    compile_args: { cpp: ["-g1"] },
+    tests: [
+      { arguments: [[5, 6], 1], returns: 6 },
+      { arguments: [[7001], 0], returns: 7001, hidden: true },
+      { arguments: [[8002], 0], returns: 8002, hidden: true },
+    ],
+    solution: {
+      language: "python",
+      source: pick('assert nums, "invalid input: nums is empty"; return nums[index]'),
+    },
+    keep_solution: true,
+  });
+  await ui.edit(pick("return nums[1] if nums else 0"));
+  await ui.click("Add a case");
+  await ui.page.getByRole("textbox", { name: "nums" }).fill("[]");
+  await ui.run();
+  await expect(ui.region("Your cases")).toContainText(/Invalid input.*nums is empty/);
+  await expect(ui.region("Your cases")).not.toContainText("Internal error");
+
+  await ui.click("Submit");
+  const result = ui.region("Submission");
+  await expect(result).toContainText(/IndexError.*nums\[7001\]/s);
+  await ui.expectAccessible();
+  await result.getByText("Test 3").click();
+  await expect(result).toContainText("Only the owner");
+  await expect(result).not.toContainText("8002");
+
+  await ui.page.getByRole("link", { name: "About" }).click();
+  await expect(ui.page.locator(".facts")).toContainText("Stop at the first failed test");
 });
 
 test("a query shows its tables", async ({ ui }) => {
@@ -235,6 +271,12 @@ test("a job that is opened in the editor loses no field", async ({ ui }) => {
   }
 
   await ui.page.getByText(/Also sent: .*stdin_base64/).click();
+  const large = '{"function": "f", "tests": [{"arguments": [9007199254740993], "returns": 1}]}';
+  await ui.page.getByLabel("Additional fields").fill(large);
+  const sent = ui.page.waitForResponse((response) => response.request().method() === "POST");
+  await ui.run();
+  expect((await sent).request().postData()).toContain("[9007199254740993]");
+
   await ui.page.getByLabel("Additional fields").fill('{"callback": {}}');
   await ui.run();
   await expect(ui.page.getByRole("alert")).toContainText("does not support webhooks");

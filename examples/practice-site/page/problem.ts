@@ -2,7 +2,8 @@
 import type { Client, JobOptions, Problem } from "quorun";
 
 import { byId, element, reportErrors } from "./dom.js";
-import { renderResult, summarize } from "./result.js";
+import { showSubmissions } from "./history.js";
+import { renderResult } from "./result.js";
 import { renderStatement } from "./statement.js";
 
 const language = byId<HTMLSelectElement>("language");
@@ -63,11 +64,14 @@ function runOptions(): JobOptions {
   if (!custom.value.trim()) {
     return { samples_only: true };
   }
+  const written = `[${custom.value}]`;
   try {
-    return { custom_tests: [{ arguments: JSON.parse(`[${custom.value}]`) }] };
+    JSON.parse(written);
   } catch {
     throw new Error(`Write the arguments as JSON values, such as ${custom.placeholder}`);
   }
+  // As text, an integer keeps all its digits.
+  return { custom_tests: [{ stdin: written }] };
 }
 
 async function judge(client: Client, options: JobOptions): Promise<void> {
@@ -84,16 +88,4 @@ async function judge(client: Client, options: JobOptions): Promise<void> {
   } finally {
     buttons.disabled = false;
   }
-}
-
-async function showSubmissions(client: Client, problem: string): Promise<void> {
-  const items = [];
-  // A temporary token lists only the jobs of its own end user.
-  for await (const job of client.jobs({ problem, limit: 100 })) {
-    if (!job.samples_only) {
-      const time = new Date(job.submitted_at).toLocaleTimeString();
-      items.push(element("li", summarize(job), element("span", `${job.language}, ${time}`)));
-    }
-  }
-  byId("submissions").replaceChildren(...items);
 }

@@ -4,12 +4,22 @@ import type { ProblemOptions } from "quorun";
 const STREAK_SOLUTION = `
 class Solution:
     def longestStreak(self, steps, goal):
+        assert goal >= 1, "invalid input: goal must be at least 1"
         best = days = 0
         for count in steps:
             days = days + 1 if count >= goal else 0
             best = max(best, days)
         return best
 `;
+
+const judging: ProblemOptions = {
+  // Submit stops at the first failed case and shows it, even if it is hidden.
+  feedback: "first_failure",
+  // The interpreter starts once, and each case gets a fresh copy of the program.
+  reuse_runtime: true,
+  // A read past the end of an array becomes an error.
+  compile_args: { cpp: ["-fsanitize=address", "-g1"] },
+};
 
 export const problems: Record<string, ProblemOptions> = {
   "longest-streak": {
@@ -26,7 +36,7 @@ export const problems: Record<string, ProblemOptions> = {
       ],
       returns: "int",
     },
-    share_process: true,
+    ...judging,
     tests: [
       { arguments: [[8, 9, 2, 7], 5], returns: 2 },
       { arguments: [[7500, 7500, 7500], 7500], returns: 3, hidden: true },
@@ -51,7 +61,7 @@ export const problems: Record<string, ProblemOptions> = {
       ],
       returns: "ListNode",
     },
-    share_process: true,
+    ...judging,
     tests: [
       { arguments: [[4, 5, 6], 5], returns: [4, 6] },
       { arguments: [[5, 5, 8], 5], returns: [8], hidden: true },

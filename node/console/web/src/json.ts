@@ -2,17 +2,38 @@
 
 export type JsonObject = Record<string, unknown>;
 
+declare global {
+  /** Older browsers lack both. */
+  interface JSON {
+    rawJSON?: (text: string) => unknown;
+    isRawJSON?: (value: unknown) => boolean;
+  }
+}
+
 export function isObject(value: unknown): value is JsonObject {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
+  return (
+    typeof value === "object" && value !== null && !Array.isArray(value) && !JSON.isRawJSON?.(value)
+  );
 }
 
 /** Returns the value of a text, or undefined if it is not JSON. */
-export function parseJson(text: string): unknown {
+export function parseJson(text: string, revive?: typeof keepDigits): unknown {
   try {
-    return JSON.parse(text);
+    return JSON.parse(text, revive);
   } catch {
     return undefined;
   }
+}
+
+/** Reviver after which `JSON.stringify` writes a large number as it was read. It never rounds. */
+export function keepDigits(_name: string, value: unknown, context?: { source: string }): unknown {
+  if (typeof value !== "number" || Math.abs(value) <= Number.MAX_SAFE_INTEGER) {
+    return value;
+  }
+  if (!context || !JSON.rawJSON) {
+    throw new RangeError(`${value} may have been rounded`);
+  }
+  return JSON.rawJSON(context.source);
 }
 
 /** Returns the items of a list as they are written, or undefined if the text is no whole list. */

@@ -12,6 +12,7 @@ import { LanguagesPage } from "./languages/LanguagesPage";
 import { ProblemPage } from "./problems/ProblemPage";
 import { ProblemsPage } from "./problems/ProblemsPage";
 import { ResultsPage } from "./problems/ResultsPage";
+import { SubmissionsPage } from "./problems/SubmissionsPage";
 import { RunPage } from "./run/RunPage";
 import { SessionPage } from "./sessions/SessionPage";
 import { SessionsPage } from "./sessions/SessionsPage";
@@ -87,6 +88,15 @@ export const pages = new Map<string, Page>([
       isAllowed: always,
       place: () => "none",
       show: () => <ResultsPage />,
+    },
+  ],
+  [
+    "submissions",
+    {
+      title: texts.problems.submissions,
+      isAllowed: () => hasScope("jobs"),
+      place: () => "none",
+      show: () => <SubmissionsPage />,
     },
   ],
   [

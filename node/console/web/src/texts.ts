@@ -179,7 +179,8 @@ export const texts = {
       summary: (names: string) => `Also sent: ${names}`,
       hint: "API request fields as JSON. They override the settings on this page; null removes a field.",
       remove: "Remove these fields",
-      invalid: "The additional fields must be a JSON object.",
+      invalid:
+        "The additional fields must be a JSON object. Integers from 2⁵³ on need a current browser.",
       callback:
         "The console does not support webhooks. Remove callback from the additional fields.",
     },
@@ -237,10 +238,17 @@ export const texts = {
     noExamples: "This problem has no examples. Add a case to try your program.",
     noResult:
       "Run checks the examples and your test cases. Submit runs all tests and records your score.",
-    noSubmissions: "No submissions. They are listed here until their jobs expire.",
     noLanguage: "The cluster offers none of the languages of this problem.",
   },
+  submissions: {
+    empty: "No submissions.",
+    rejudged: "Rejudged",
+    notKept: "The program was not kept.",
+    overQuota: "The program was removed, because the quota for programs was reached.",
+    jobs: "Recent jobs",
+  },
   results: {
+    invalidInput: "Invalid input",
     passed: (passed: number, total: number) => `${passed} of ${count(total, "test")} passed`,
     score: (score: string) => `Score ${score}`,
     succeeded: "Succeeded",
@@ -273,7 +281,7 @@ export const texts = {
     truncated: "truncated",
     image: (name: string) => `Image ${name}`,
   },
-  measures: { cpu: "CPU", wall: "Time", memory: "Memory", node: "Node" },
+  measures: { runtime: "Runtime", cpu: "CPU", wall: "Time", memory: "Memory", node: "Node" },
   jobs: {
     title: "Jobs",
     owner: "Owner",
@@ -487,10 +495,12 @@ export const texts = {
       action: "Rejudge",
       title: (name: string) => `Rejudge ${name}`,
       about:
-        "Submissions that have not expired are judged again with the current version. Scores change only when you apply the results.",
+        "Submissions whose programs are kept are judged again with the current version. Scores change only when you apply the results.",
       start: "Start",
       progress: (finished: number, jobs: number, changed: number) =>
         `${finished} of ${count(jobs, "submission")} judged, ${changed} with a different result.`,
+      withoutProgram: (all: number) =>
+        `Not judged, because the program is gone: ${count(all, "submission")}.`,
       apply: "Apply",
       applied: "The new results have been applied.",
       done: "Done",
@@ -511,13 +521,15 @@ export const texts = {
       empty: "No submissions.",
       noOwner: "Without a token",
       notJudged: "Not judged",
-      jobs: (jobs: number) => count(jobs, "job"),
+      submissions: (all: number) => count(all, "submission"),
+      further: (hidden: number) =>
+        `The totals include ${count(hidden, "more problem")}. Filter by problem, or download the CSV.`,
     },
     remove: {
       action: "Delete",
       title: (name: string) => `Delete ${name}?`,
       about:
-        "New submissions will be rejected, and the scores of expired jobs will be deleted. Jobs that are already queued will still be judged.",
+        "New submissions will be rejected, and all scores and kept programs will be deleted. Jobs that are already queued will still be judged.",
     },
     limits: {
       title: "Details",
@@ -535,6 +547,9 @@ export const texts = {
       parallel: "Parallel tests",
       requires: "Required node labels",
       included: "Included files",
+      feedback: "Feedback",
+      firstFailure: "Stop at the first failed test, and show it even if it is hidden",
+      compileArgs: "Compiler options",
     },
     judges: {
       lines: "Lines",

@@ -27,6 +27,7 @@ export type SessionRun = Schemas["SessionRun"];
 export type StoredFile = Schemas["StoredFile"];
 export type StoredProblem = Schemas["StoredProblem"];
 export type Submission = Schemas["Submission"];
+export type SubmissionRecord = Schemas["SubmissionRecord"];
 export type TestCase = Schemas["TestCase"];
 export type TestResult = Schemas["TestResult"];
 export type Token = Schemas["Token"];

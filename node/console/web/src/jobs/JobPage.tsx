@@ -11,7 +11,7 @@ import { callsOf } from "../problems/signature";
 import { go, href } from "../route";
 import { execution } from "../run/current";
 import { Execution, submit } from "../run/execution";
-import { requestOf } from "../run/files";
+import { programOf } from "../run/files";
 import { open } from "../run/opening";
 import { CompilerOutput } from "../run/OutputPanel";
 import { OutputView } from "../run/OutputView";
@@ -67,7 +67,7 @@ function Details({ job, onChange }: { job: Job; onChange: () => void }) {
     }
   };
   const edit = (): void => {
-    open(submission ?? requestOf(job));
+    open(submission ?? programOf(job));
     execution.value = undefined;
     go("#/run");
   };
@@ -78,7 +78,7 @@ function Details({ job, onChange }: { job: Job; onChange: () => void }) {
           <h1>{titleOf(job.language)}</h1>
           <div class="result">
             <JobBadge {...job} />
-            <Measures job={job} />
+            <Measures job={job} showsSlowest />
           </div>
         </div>
         {maySubmit.value && (
@@ -180,7 +180,7 @@ function Result({ job }: { job: Job }) {
 }
 
 function Program({ job }: { job: Job }) {
-  const { files, stdin } = requestOf(job);
+  const { files, stdin } = job.submission ?? programOf(job);
   return (
     <>
       {files?.map(({ name, content }) => (

@@ -133,6 +133,15 @@ function judgeOf({ checker, interactor }: ProblemContent): string | undefined {
   return interactor ? names.interactor : names[kind as keyof typeof names];
 }
 
+function compileArgsOf({ compile_args: args = [] }: ProblemContent): string {
+  if (Array.isArray(args)) {
+    return args.join(" ");
+  }
+  return Object.entries(args)
+    .map(([language, own]) => `${titleOf(language)}: ${own.join(" ")}`)
+    .join(", ");
+}
+
 /** Returns the size of the output that is checked. The result of a case keeps only `outputKb`. */
 function checkedKb(outputKb: number, { tests }: StoredProblem): number {
   return tests > 0 ? Math.max(outputKb, Math.min(10 * outputKb, 16 * 1024)) : outputKb;
@@ -174,6 +183,8 @@ function Facts({ problem, content }: { problem: StoredProblem; content: ProblemC
     [names.languages, languages?.map(titleOf).join(", ")],
     [texts.run.options.environment, content.environment],
     [names.judge, judgeOf(content)],
+    [names.feedback, content.feedback && names.firstFailure],
+    [names.compileArgs, compileArgsOf(content)],
     [names.passes, passes && amount(passes)],
     [names.requires, requires?.join(", ")],
     [names.parallel, parallel && amount(parallel)],

@@ -53,6 +53,7 @@ export function RejudgeDialog({ name, onClose }: { name: string; onClose: () => 
           {rejudging.state === "applied" && ` ${names.applied}`}
         </p>
       )}
+      {!!rejudging?.without_program && <p>{names.withoutProgram(rejudging.without_program)}</p>}
       {(error || polled.error) && (
         <p class="error" role="alert">
           {error || polled.error?.message}

@@ -5,10 +5,10 @@ import { api, data, messageOf, type Results } from "../api/client";
 import { load } from "../api/connection";
 import { saveBlob } from "../api/transfers";
 import { percent, zonedTime } from "../format";
-import { href, route } from "../route";
+import { href } from "../route";
 import { texts } from "../texts";
 import { Button } from "../ui/controls";
-import { TextFilter, TimeFilter } from "../ui/filters";
+import { Pagination, parameters, TextFilter, TimeFilter } from "../ui/filters";
 import { usePoll } from "../ui/poll";
 import { Badge, Empty, Loading } from "../ui/status";
 import { Table } from "../ui/Table";
@@ -17,6 +17,9 @@ import type { ClassList } from "./list";
 import { problemLink } from "./reference";
 
 const REFRESH = 15_000;
+const PAGE = 50;
+/** Number of problems that get a column. */
+const COLUMNS = 50;
 
 type Row = Results["owners"][number] & { cells?: string[] };
 type Best = Row["problems"][string];
@@ -46,14 +49,15 @@ function rowsOf({ owners }: Results, { people }: ClassList): Row[] {
 
 export function ResultsPage() {
   const names = texts.problems.results;
-  const filters = route.value.query.toString();
-  const params = { query: Object.fromEntries(route.value.query) };
+  const { cursor, ...filter } = parameters();
+  const [list, setList] = useState<ClassList>();
+  // Only all rows show who in a list has submitted nothing.
+  const params = { query: list ? filter : { ...filter, limit: PAGE, ...(cursor && { cursor }) } };
   const { value, error, refresh } = usePoll(
     (signal) => data(api.GET("/v1/results", { params, signal })) as Promise<Results>,
     REFRESH,
-    filters,
+    JSON.stringify(params),
   );
-  const [list, setList] = useState<ClassList>();
   const [failure, setFailure] = useState("");
   const picker = useRef<HTMLInputElement>(null);
   const choose = async (file: File | undefined): Promise<void> => {
@@ -63,7 +67,7 @@ export function ResultsPage() {
     setFailure(file && !found ? names.badList : "");
   };
   const download = async (): Promise<void> => {
-    const query = { ...params.query, format: "csv" };
+    const query = { ...filter, format: "csv" };
     const csv = await data(api.GET("/v1/results", { params: { query }, parseAs: "blob" }));
     const whole = list && (await load(() => import("./list"))).withList(await csv.text(), list);
     saveBlob(whole ? new Blob([whole]) : csv, "results.csv");
@@ -111,7 +115,9 @@ export function ResultsPage() {
         </p>
       )}
       {!value && !error && <Loading />}
-      {value && rows.length === 0 && <Empty>{names.empty}</Empty>}
+      {value && rows.length === 0 && (
+        <Empty>{value.next_cursor ? texts.jobs.emptyPage : names.empty}</Empty>
+      )}
       {value && rows.length > 0 && (
         <Table
           label={names.title}
@@ -130,7 +136,7 @@ export function ResultsPage() {
               class: at < 1 ? "clip" : "clip wide",
               show: ({ cells }: Row) => cells?.[at],
             })),
-            ...value.problems.map((problem) => ({
+            ...value.problems.slice(0, COLUMNS).map((problem) => ({
               title: <a href={problemLink(problem)}>{problem}</a>,
               show: (row: Row) => <Score row={row} problem={problem} />,
             })),
@@ -138,6 +144,10 @@ export function ResultsPage() {
           ]}
         />
       )}
+      {value && value.problems.length > COLUMNS && (
+        <p class="soft">{names.further(value.problems.length - COLUMNS)}</p>
+      )}
+      {!list && <Pagination label={names.title} next={value?.next_cursor} />}
     </main>
   );
 }
@@ -150,9 +160,16 @@ function Score({ row, problem }: { row: Row; problem: string }) {
     return <span class="soft">–</span>;
   }
   const score = scoreOf(cell);
+  const link = href("submissions", {
+    ...parameters(),
+    cursor: "",
+    owner,
+    end_user: endUser,
+    problem,
+  });
   return (
     <div class="row">
-      <a href={href(`jobs/${cell.best.id}`)}>
+      <a href={link}>
         {typeof score === "number" ? (
           <Badge tone={score === 1 ? "good" : score > 0 ? "warn" : "bad"}>{percent(score)}</Badge>
         ) : (
@@ -161,16 +178,8 @@ function Score({ row, problem }: { row: Row; problem: string }) {
       </a>
       {cell.outdated && <Badge tone="plain">{names.outdated}</Badge>}
       <span class="soft wide">{cell.submitted_at && zonedTime(cell.submitted_at)}</span>
-      <a
-        class="wide"
-        href={href("jobs", {
-          ...Object.fromEntries(route.value.query),
-          owner,
-          end_user: endUser,
-          problem,
-        })}
-      >
-        {names.jobs(cell.submissions)}
+      <a class="wide" href={link}>
+        {names.submissions(cell.submissions)}
       </a>
     </div>
   );

@@ -158,7 +158,7 @@ function InputHint({ job: { verdict, stderr } }: { job: Job }) {
 }
 
 /** Messages of the compiler, if there are any. */
-export function CompilerOutput({ job: { compile } }: { job: Job }) {
+export function CompilerOutput({ job: { compile } }: { job: Partial<Pick<Job, "compile">> }) {
   const text = `${compile?.stdout ?? ""}${compile?.stderr ?? ""}`;
   return text ? (
     <section class="compiler">

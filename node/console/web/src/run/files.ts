@@ -1,5 +1,5 @@
 /** Files in an editor. */
-import type { Job, Language, Submission } from "../api/client";
+import type { Job, Language, Submission, SubmissionRecord } from "../api/client";
 import { languages } from "../api/languages";
 import { isObject } from "../json";
 
@@ -37,15 +37,16 @@ export function programFiles({ files, entrypoint }: Submission): SourceFile[] {
   return filesOf(files).sort((a, b) => isRun(b) - isRun(a));
 }
 
-/** Returns the request of a job. Without the right to read it, returns one for the same program. */
-export function requestOf(job: Job): Submission {
-  const { language, problem, source, source_base64: binary } = job;
+/** Returns a request for the program of a job with `include=source`, or of a submission. */
+export function programOf(submitted: Job | SubmissionRecord): Submission {
+  const { problem, source: content, source_base64: binary } = submitted;
+  const language = submitted.language ?? "";
   const usualName = languages.value?.find(({ name }) => name === language)?.source;
-  const entrypoint = job.entrypoint ?? usualName ?? "main";
+  const entrypoint = submitted.entrypoint ?? usualName ?? "main";
   const files = filesOf(
-    job.source_files ?? [{ name: entrypoint, content: source, content_base64: binary }],
+    submitted.source_files ?? [{ name: entrypoint, content, content_base64: binary }],
   );
-  return job.submission ?? { language, files, entrypoint, ...(problem && { problem }) };
+  return { language, files, entrypoint, ...(problem && { problem }) };
 }
 
 /** Returns the files with a role as the API takes them. */

@@ -2,7 +2,7 @@
 import { batch, effect, signal } from "@preact/signals";
 
 import type { Language, StoredProblem, TestCase } from "../api/client";
-import { isObject, parseJson, type JsonObject } from "../json";
+import { isObject, keepDigits, parseJson, type JsonObject } from "../json";
 import { firstLanguage, hasStarter, starterOf } from "../problems/starters";
 import { store, stored } from "../storage";
 import { exampleOf, filesOf, type SourceFile } from "./files";
@@ -136,7 +136,7 @@ addEventListener("pagehide", () => store(KEY, program.value));
 
 /** Returns the further fields of a program, or undefined while they are no JSON object. */
 export function furtherOf({ further }: Program): JsonObject | undefined {
-  const fields = parseJson(further || "{}");
+  const fields = parseJson(further || "{}", keepDigits);
   return isObject(fields) ? fields : undefined;
 }
 

@@ -83,6 +83,7 @@ const problemFields: Record<keyof ProblemContent & keyof Submission, boolean> = 
   any_order_depths: true,
   setup: true,
   share_process: true,
+  reuse_runtime: true,
   plain_assertions: true,
   unit_tests: true,
   limits: true,

@@ -55,7 +55,7 @@ interface JudgementProps {
 }
 
 /** What the compiler and the tests say about a program. */
-export function Judgement({ job, kind, calls }: JudgementProps) {
+function Judgement({ job, kind, calls }: JudgementProps) {
   const hasRun = job.verdict !== "compile_error";
   return (
     <>

@@ -1,52 +1,57 @@
-/** The user's earlier submissions to a problem. */
+/** The records of submissions, each with the result that counts. They outlive their jobs. */
 import { useState } from "preact/hooks";
 
-import { api, data, type JobSummary, type StoredProblem } from "../api/client";
-import { readJob } from "../api/jobs";
+import { api, data, type SubmissionRecord } from "../api/client";
 import { titleOf } from "../api/languages";
-import { rights } from "../api/session";
-import { ago, duration, fullTime, percent } from "../format";
-import { referenceOf } from "../problems/reference";
-import { callsOf } from "../problems/signature";
+import { ago, fullTime, percent, sentence } from "../format";
+import type { Calls } from "../problems/signature";
 import { href } from "../route";
-import { programFiles, requestOf } from "../run/files";
+import { programFiles, programOf } from "../run/files";
+import { CompilerOutput } from "../run/OutputPanel";
 import { texts } from "../texts";
 import { Button } from "../ui/controls";
 import { Measures } from "../ui/Measures";
 import { NEVER, usePoll, useRefresh } from "../ui/poll";
-import { JobBadge, Loading } from "../ui/status";
+import { Badge, JobBadge, Loading } from "../ui/status";
+import { TestCase } from "../ui/TestResults";
 import { Text } from "../ui/values";
 import type { Drafts } from "./drafts";
-import { Judgement } from "./Results";
 
 const REFRESH = 5_000;
 const PAGE = 20;
+const MAX_PAGE = 500;
 
-/** Reads at least so many submissions, if there are as many. The API lists runs among them. */
-async function readSubmissions(problem: string, wanted: number, signal: AbortSignal) {
-  const owner = rights.value?.name;
-  const filter = { problem: [problem], limit: 100, ...(owner && { owner: [owner] }) };
-  const jobs: JobSummary[] = [];
+/** Reads so many submissions, if there are as many. A page of the API can be short. */
+async function readSubmissions(filter: object, wanted: number, signal: AbortSignal) {
+  const records: SubmissionRecord[] = [];
   let cursor = "";
   do {
-    const query = { ...filter, ...(cursor && { cursor }) };
-    const page = await data(api.GET("/v1/jobs", { params: { query }, signal }));
-    jobs.push(...(page.jobs as JobSummary[]).filter((job) => !job.samples_only && !job.rejudge_of));
+    const limit = Math.min(wanted - records.length, MAX_PAGE);
+    const query = { ...filter, limit, ...(cursor && { cursor }) };
+    const page = await data(api.GET("/v1/submissions", { params: { query }, signal }));
+    records.push(...page.submissions);
     cursor = page.next_cursor ?? "";
-  } while (cursor && jobs.length < wanted);
-  return { jobs, hasMore: cursor !== "" };
+  } while (cursor && records.length < wanted);
+  return { records, hasMore: cursor !== "" };
 }
 
-interface SubmissionsProps {
-  problem: StoredProblem;
-  drafts: Drafts;
+/** What the page for solving knows in addition to the records. */
+interface WorkspaceProps {
+  calls?: Calls | undefined;
+  drafts?: Drafts;
 }
 
-export function Submissions({ isBusy, ...props }: SubmissionsProps & { isBusy: boolean }) {
+interface SubmissionsProps extends WorkspaceProps {
+  /** Parameters of the API's list. */
+  filter: Record<string, string>;
+  isBusy?: boolean;
+}
+
+export function Submissions({ filter, isBusy, ...workspace }: SubmissionsProps) {
   const [wanted, setWanted] = useState(PAGE);
   const [opened, setOpened] = useState("");
-  const read = (signal: AbortSignal) => readSubmissions(referenceOf(props.problem), wanted, signal);
-  const { value, error, refresh } = usePoll(read, REFRESH);
+  const read = (signal: AbortSignal) => readSubmissions(filter, wanted, signal);
+  const { value, error, refresh } = usePoll(read, REFRESH, JSON.stringify(filter));
   useRefresh(refresh, `${wanted} ${isBusy}`);
   if (!value) {
     return error ? <p class="note error">{error.message}</p> : <Loading />;
@@ -55,75 +60,111 @@ export function Submissions({ isBusy, ...props }: SubmissionsProps & { isBusy: b
   return (
     <div class="submissions">
       <h2 class="unseen">{texts.problems.submissions}</h2>
-      {value.jobs.length === 0 && <p class="note">{texts.solve.noSubmissions}</p>}
-      {value.jobs.map((job) => (
+      {value.records.length === 0 && <p class="note">{texts.submissions.empty}</p>}
+      {value.records.map((record) => (
         <details
-          key={job.id}
-          open={job.id === opened}
+          key={record.id}
+          open={record.id === opened}
           onToggle={({ currentTarget }) => {
-            if (currentTarget.open || job.id === opened) {
-              setOpened(currentTarget.open ? job.id : "");
+            if (currentTarget.open || record.id === opened) {
+              setOpened(currentTarget.open ? record.id : "");
             }
           }}
         >
-          <Summary job={job} />
-          {job.id === opened && <Submitted {...props} summary={job} />}
+          <Summary record={record} />
+          {record.id === opened && <Submitted {...workspace} summary={record} />}
         </details>
       ))}
       {value.hasMore && (
         <p class="note">
-          <Button label={texts.storage.more} onClick={() => setWanted(value.jobs.length + PAGE)} />
+          <Button label={texts.storage.more} onClick={() => setWanted(wanted + PAGE)} />
         </p>
       )}
     </div>
   );
 }
 
-function Summary({ job }: { job: JobSummary }) {
-  const rejudged = job.replaced_by?.score;
+function Summary({ record }: { record: SubmissionRecord }) {
+  const { verdict, score, language, submitted_at: time } = record;
   return (
     <summary>
-      <JobBadge {...job} />
-      {job.score !== null && <span>{percent(job.score)}</span>}
-      {typeof rejudged === "number" && <span>{texts.jobs.rejudged(percent(rejudged))}</span>}
-      <span class="grow">{titleOf(job.language)}</span>
-      {job.cpu_ms !== null && <span class="soft wide">{duration(job.cpu_ms)}</span>}
-      <span class="soft" title={fullTime(job.submitted_at)}>
-        {ago(job.submitted_at, Date.now())}
+      <JobBadge state={verdict ? "finished" : "running"} verdict={verdict} />
+      {score !== null && <span>{percent(score)}</span>}
+      <span class="grow">{language && titleOf(language)}</span>
+      {record.job !== record.id && <Badge tone="plain">{texts.submissions.rejudged}</Badge>}
+      {record.outdated && <Badge tone="plain">{texts.problems.results.outdated}</Badge>}
+      <span class="soft" title={fullTime(time)}>
+        {ago(time, Date.now())}
       </span>
     </summary>
   );
 }
 
-/** The program and the results of a submission. */
-function Submitted({ problem, drafts, summary }: SubmissionsProps & { summary: JobSummary }) {
-  const { id, state } = summary;
-  const read = (signal: AbortSignal) => readJob(id, signal);
-  const { value: job, error } = usePoll(read, NEVER, state);
-  if (!job) {
+/** The program of a submission, and why it has failed. */
+function Submitted({ calls, drafts, summary }: WorkspaceProps & { summary: SubmissionRecord }) {
+  const params = { path: { id: summary.id } };
+  const read = (signal: AbortSignal) => data(api.GET("/v1/submissions/{id}", { params, signal }));
+  const { value: record, error } = usePoll(read, NEVER, `${summary.job} ${summary.verdict}`);
+  if (!record) {
     return <p class="note">{error?.message ?? texts.loading}</p>;
   }
 
-  const files = programFiles(requestOf(job));
+  const { failed_test: failed, failed_test_index: place = 0, message } = record;
+  const program = programOf(record);
+  const isKept = (record.source ?? record.source_base64 ?? record.source_files) !== undefined;
+  const files = isKept ? programFiles(program) : [];
   return (
     <>
       <div class="test-details">
         <div class="row">
-          <Button
-            icon="edit"
-            label={texts.job.edit}
-            onClick={() => drafts.replace(job.language, files)}
-          />
-          <a class="button quiet" href={href(`jobs/${id}`)}>
-            {texts.run.openJob}
-          </a>
-          <Measures job={job} />
+          {drafts && isKept && (
+            <Button
+              icon="edit"
+              label={texts.job.edit}
+              onClick={() => drafts.replace(program.language, files)}
+            />
+          )}
+          <JobLink id={record.job} />
         </div>
         {files.map(({ name, content }) => (
           <Text key={name} title={name} text={content ?? texts.run.notEditable} />
         ))}
+        {!isKept && (
+          <p class="note">
+            {record.program === "over_quota"
+              ? texts.submissions.overQuota
+              : texts.submissions.notKept}
+          </p>
+        )}
       </div>
-      <Judgement job={job} kind="submission" calls={callsOf(problem.content)} />
+      {failed && (
+        <div class="tests">
+          <TestCase
+            test={failed}
+            calls={calls}
+            name={failed.name ?? texts.run.test.name(place + 1)}
+            isOwn={false}
+            isFirstFailure
+          />
+        </div>
+      )}
+      <CompilerOutput job={record} />
+      {message && !failed && <p class="note">{sentence(message)}</p>}
     </>
   );
+}
+
+/** Leads to all cases of a submission, as long as its job is kept. */
+function JobLink({ id }: { id: string }) {
+  const read = (signal: AbortSignal) =>
+    data(api.GET("/v1/jobs/{id}", { params: { path: { id } }, signal }));
+  const { value: job } = usePoll(read, NEVER, id);
+  return job ? (
+    <>
+      <a class="button quiet" href={href(`jobs/${id}`)}>
+        {texts.run.openJob}
+      </a>
+      <Measures job={job} />
+    </>
+  ) : null;
 }

@@ -1,8 +1,10 @@
 import { useState } from "preact/hooks";
 
 import type { StoredProblem } from "../api/client";
+import { rights } from "../api/session";
 import { duration, size } from "../format";
 import { problemLink, referenceOf } from "../problems/reference";
+import { callsOf } from "../problems/signature";
 import { Statement } from "../problems/Statement";
 import { texts } from "../texts";
 import { Tabs } from "../ui/controls";
@@ -25,6 +27,7 @@ export function TaskPanel({ problem, drafts, isBusy }: TaskPanelProps) {
   const [tab, setTab] = useState<(typeof tabs)[number][0]>("statement");
   const { name, title, content } = problem;
   const { cpu_ms: cpu, memory_kb: memory } = content?.limits ?? {};
+  const owner = rights.value?.name;
   const labels = texts.problems.limits;
   const facts = [
     problem.labels?.join(", "),
@@ -49,7 +52,12 @@ export function TaskPanel({ problem, drafts, isBusy }: TaskPanelProps) {
             {content && <Statement content={content} />}
           </div>
         ) : (
-          <Submissions problem={problem} drafts={drafts} isBusy={isBusy} />
+          <Submissions
+            filter={{ problem: referenceOf(problem), ...(owner && { owner }) }}
+            calls={callsOf(content)}
+            drafts={drafts}
+            isBusy={isBusy}
+          />
         )}
       </div>
     </section>

@@ -2,18 +2,27 @@ import type { Job, JobSummary } from "../api/client";
 import { duration, size } from "../format";
 import { texts } from "../texts";
 
+interface MeasuresProps {
+  job: Job | JobSummary;
+  /** True to add the times of the slowest case to the runtime of all. */
+  showsSlowest?: boolean;
+}
+
 /** What a job has used, and how its program ended. */
-export function Measures({ job }: { job: Job | JobSummary }) {
+export function Measures({ job, showsSlowest = false }: MeasuresProps) {
   if (job.verdict === "compile_error") {
     return null;
   }
   const { exit_code: code, signal, cpu_ms: cpu, wall_ms: wall, memory_kb: memory } = job;
+  const runtime = "runtime_ms" in job ? job.runtime_ms : undefined;
+  const hasTimes = runtime === undefined || showsSlowest;
   return (
     <dl class="measures">
       {code !== null && code !== 0 && <Measure name={texts.results.exit(code)} />}
       {signal !== null && <Measure name={texts.results.signal(signal)} />}
-      {cpu !== null && <Measure name={texts.measures.cpu} value={duration(cpu)} />}
-      {wall !== null && <Measure name={texts.measures.wall} value={duration(wall)} />}
+      {runtime !== undefined && <Measure name={texts.measures.runtime} value={duration(runtime)} />}
+      {hasTimes && cpu !== null && <Measure name={texts.measures.cpu} value={duration(cpu)} />}
+      {hasTimes && wall !== null && <Measure name={texts.measures.wall} value={duration(wall)} />}
       {memory !== null && memory > 0 && (
         <Measure name={texts.measures.memory} value={size(memory)} />
       )}

@@ -39,7 +39,8 @@ export function TestResults({ job, calls, nameOf = texts.run.test.name }: TestRe
   const { tests, tests_passed: passed, tests_total: total, score } = job;
   const areOwn = Boolean(job.submission?.custom_tests);
   const firstFailure = tests.findIndex(({ verdict }) => verdict && verdict !== "accepted");
-  const showsMessage = firstFailure < 0 || job.verdict === "internal_error";
+  const showsMessage =
+    firstFailure < 0 || (job.verdict === "internal_error" && job.cause?.reason !== "invalid_input");
   const hasSum = total !== null && !areOwn && job.verdict !== "internal_error";
   const [showsAll, setShowsAll] = useState(false);
   const skipped = showsAll || !hasSum || firstFailure <= LEADING ? 0 : firstFailure;
@@ -93,7 +94,7 @@ interface TestCaseProps {
   isFirstFailure: boolean;
 }
 
-function TestCase({ test, calls, name, isOwn, isFirstFailure }: TestCaseProps) {
+export function TestCase({ test, calls, name, isOwn, isFirstFailure }: TestCaseProps) {
   // There can be a thousand test cases with long texts.
   const [isOpen, setOpen] = useState(isFirstFailure || isOwn);
   return (
@@ -107,6 +108,7 @@ function TestCase({ test, calls, name, isOwn, isFirstFailure }: TestCaseProps) {
           <JobBadge
             state="finished"
             verdict={test.verdict}
+            cause={test.cause}
             {...(isOwn && lacksAnswer(test) && { tests_total: null })}
           />
         ) : (
@@ -123,6 +125,7 @@ function TestDetails({ test, calls }: Pick<TestCaseProps, "test" | "calls">) {
   if (stdout === undefined && stdin === undefined && test.hidden) {
     return (
       <div class="test-details">
+        {test.exception && <p class="failure">{test.exception}</p>}
         <p class="note">{texts.results.secret}</p>
         {advice && <Text title={texts.results.message} text={advice} />}
       </div>

@@ -1,7 +1,7 @@
 /** Signs for the state of jobs, and for missing data. */
 import type { ComponentChildren } from "preact";
 
-import type { JobState, Verdict } from "../api/client";
+import type { Job, JobState, Verdict } from "../api/client";
 import { texts } from "../texts";
 
 type Tone = "good" | "bad" | "busy" | "warn" | "plain";
@@ -28,11 +28,15 @@ function toneOf(verdict: Verdict): Tone {
 interface JobBadgeProps {
   state: JobState;
   verdict: Verdict | null;
+  cause?: Job["cause"];
   /** Null if nothing has checked the output. */
   tests_total?: number | null;
 }
 
-export function JobBadge({ state, verdict, tests_total: tests }: JobBadgeProps) {
+export function JobBadge({ state, verdict, cause, tests_total: tests }: JobBadgeProps) {
+  if (cause?.reason === "invalid_input") {
+    return <Badge tone="warn">{texts.results.invalidInput}</Badge>;
+  }
   if (verdict === "accepted" && tests === null) {
     return <Badge tone="good">{texts.results.succeeded}</Badge>;
   }
