@@ -65,6 +65,7 @@ export type Queries = [
   Only<OfQueries<own.ResultFilter, api.get_results>>,
   Only<OfQueries<own.SubmissionFilter, api.list_submissions>>,
   Only<OfQueries<own.UsageFilter, api.get_usage>>,
+  Only<OfQueries<own.ProblemFilter, api.list_problems>>,
   Only<OfQueries<own.ProblemQuery, api.get_problem>>,
 ];
 

@@ -2,7 +2,9 @@
 import type { Client, JobOptions, Problem } from "quorun";
 
 import { byId, element, reportErrors } from "./dom.js";
-import { renderResult, summarize } from "./result.js";
+import { showSubmissions } from "./history.js";
+import { renderResult } from "./result.js";
+import { renderStatement } from "./statement.js";
 
 const language = byId<HTMLSelectElement>("language");
 const editor = byId<HTMLTextAreaElement>("solution");
@@ -12,6 +14,9 @@ const buttons = byId<HTMLFieldSetElement>("buttons");
 export async function showProblem(client: Client, name: string): Promise<void> {
   // For a temporary token, the content has neither hidden tests nor the solution.
   const problem = await client.problem(name, { include: "content" });
+  if (!problem.starters) {
+    throw new Error("This site shows only problems that have a signature.");
+  }
   showStatement(problem);
   setUpEditor(problem);
 
@@ -28,7 +33,7 @@ export async function showProblem(client: Client, name: string): Promise<void> {
 
 function showStatement({ name, title, content }: Problem): void {
   byId("title").textContent = title ?? name;
-  byId("statement").textContent = content?.statement ?? "";
+  byId("statement").replaceChildren(renderStatement(content ?? {}));
 
   // A stored case has its list of arguments in `stdin` and its result in `expected`, both as JSON.
   const examples = (content?.tests ?? []).map((test) => ({
@@ -59,11 +64,14 @@ function runOptions(): JobOptions {
   if (!custom.value.trim()) {
     return { samples_only: true };
   }
+  const written = `[${custom.value}]`;
   try {
-    return { custom_tests: [{ arguments: JSON.parse(`[${custom.value}]`) }] };
+    JSON.parse(written);
   } catch {
     throw new Error(`Write the arguments as JSON values, such as ${custom.placeholder}`);
   }
+  // As text, an integer keeps all its digits.
+  return { custom_tests: [{ stdin: written }] };
 }
 
 async function judge(client: Client, options: JobOptions): Promise<void> {
@@ -80,16 +88,4 @@ async function judge(client: Client, options: JobOptions): Promise<void> {
   } finally {
     buttons.disabled = false;
   }
-}
-
-async function showSubmissions(client: Client, problem: string): Promise<void> {
-  const items = [];
-  // A temporary token lists only the jobs of its own end user.
-  for await (const job of client.jobs({ problem, limit: 100 })) {
-    if (!job.samples_only) {
-      const time = new Date(job.submitted_at).toLocaleTimeString();
-      items.push(element("li", summarize(job), element("span", `${job.language}, ${time}`)));
-    }
-  }
-  byId("submissions").replaceChildren(...items);
 }

@@ -425,6 +425,7 @@ impl Gated for ProblemContent {
     fn rules(&self) -> u32 {
         let Self {
             title: _,
+            labels,
             tests: _,
             manifest: _,
             files: _,
@@ -438,6 +439,7 @@ impl Gated for ProblemContent {
                 judging.is_some() || *discards_programs,
                 RULES_ATTEMPTS,
             ))
+            .max(if_used(!labels.is_empty(), RULES_ATTEMPTS))
             .max(if_used(*has_signature, RULES_HEALTH))
             .max(RULES_FILES)
     }

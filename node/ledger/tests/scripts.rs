@@ -548,6 +548,7 @@ fn command(kind: &str, args: &mut ArgumentConsumer<'_>) -> Outcome<Command> {
                 judging: None,
                 discards_programs: false,
                 shared_with: [].into(),
+                labels: [].into(),
                 title: None,
                 tests: 1,
                 manifest: StoredContent {

@@ -12,6 +12,7 @@ use quorun_client::parse;
 use quorun_client::target::Target;
 use serde_json::{Value, json};
 
+use super::labels::LabelArgs;
 use super::task;
 use crate::pages::escaped;
 use crate::run::test_files::{TestArgs, text_of};
@@ -55,6 +56,8 @@ pub struct PutArgs {
     /// Display title
     #[arg(long, value_name = "TEXT")]
     title: Option<String>,
+    #[command(flatten)]
+    labels: LabelArgs,
     /// File with the problem statement: .md, .tex or .html. Other files are read as plain text
     #[arg(long, value_name = "FILE")]
     statement: Option<PathBuf>,
@@ -126,6 +129,8 @@ pub async fn put(args: &PutArgs) -> anyhow::Result<ExitCode> {
     }
 
     let path = super::path(&args.name)?;
+    let replaced = super::find(&client, &path).await?;
+    args.labels.apply(&mut problem, replaced.as_ref());
     let stored =
         trial::store_problem(&client, &path, &problem, &args.tests, &args.solution).await?;
     let Problem {

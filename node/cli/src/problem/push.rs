@@ -16,10 +16,11 @@ use serde_json::{Value, json};
 
 use super::contents::Contents;
 use super::judge::Judge;
+use super::labels::LabelArgs;
 use super::limits::{ALL_RUNS_MS, LimitOptions, milliseconds, runs, set_time, within_maxima};
 use super::request::request;
 use super::upload::upload;
-use super::{delete, path, task, temporary_name, timing, validators};
+use super::{delete, find, path, task, temporary_name, timing, validators};
 use crate::run::job;
 
 /// CPU time with which the reference solutions run while the problem has no limit.
@@ -54,6 +55,43 @@ pub struct PushOptions {
     /// Share the problem with these owners (comma-separated), or '*' for everyone
     #[arg(long, value_name = "OWNERS", value_delimiter = ',')]
     share: Vec<String>,
+    #[command(flatten)]
+    labels: LabelArgs,
+}
+
+impl PushOptions {
+    /// Returns whether an option is set that changes how a package is converted.
+    pub(super) fn converts_package(&self) -> bool {
+        #[rustfmt::skip] // list of fields
+        let Self {
+            limits, statement, starter, full_points, time_factor, parallel,
+            require: _, environment: _, share: _, labels: _,
+        } = self;
+        *limits != LimitOptions::default()
+            || statement.is_some()
+            || !starter.is_empty()
+            || full_points.is_some()
+            || !time_factor.is_empty()
+            || parallel.is_some()
+    }
+
+    /// Sets where the submissions to a problem run.
+    pub(super) fn set_placement(&self, problem: &mut Value) {
+        if let Some(name) = &self.environment {
+            problem["environment"] = json!(name);
+        }
+        if !self.require.is_empty() {
+            problem["requires"] = json!(self.require);
+        }
+    }
+
+    /// Sets who sees a problem.
+    pub(super) fn set_audience(&self, problem: &mut Value, replaced: Option<&Problem>) {
+        if !self.share.is_empty() {
+            problem["shared_with"] = json!(self.share);
+        }
+        self.labels.apply(problem, replaced);
+    }
 }
 
 /// Imports a package as the problem `name`.
@@ -136,12 +174,7 @@ pub async fn push(
     );
     options.limits.apply(package, &mut problem)?;
     problem["time_factors"] = json!(time_factors(&options.time_factor)?);
-    if let Some(name) = &options.environment {
-        problem["environment"] = json!(name);
-    }
-    if !options.require.is_empty() {
-        problem["requires"] = json!(options.require);
-    }
+    options.set_placement(&mut problem);
     upload(&client, package, &contents.stored).await?;
     let store = async |name: &str, problem: &mut Value| {
         let path = path(name)?;
@@ -172,9 +205,8 @@ pub async fn push(
         // The solutions above ran one case after the other, for exact times.
         problem["parallel"] = parallel.into();
     }
-    if !options.share.is_empty() {
-        problem["shared_with"] = json!(options.share);
-    }
+    let replaced = find(&client, &path(name)?).await?;
+    options.set_audience(&mut problem, replaced.as_ref());
     let mut whole = problem;
     if let Some((path, text)) = &statement {
         task::add_statement(
@@ -191,11 +223,16 @@ pub async fn push(
         whole["starter"] = starter.into();
     }
     let stored = store(name, &mut whole).await?;
+    print_stored(name, &stored, target)
+}
+
+/// Prints the response to the request that has stored a problem.
+pub fn print_stored(name: &str, stored: &Value, target: &Target) -> anyhow::Result<ExitCode> {
     if target.json {
         println!("{stored:#}");
         return Ok(ExitCode::SUCCESS);
     }
-    let stored: Problem = quorun_client::parse(&stored)?;
+    let stored: Problem = quorun_client::parse(stored)?;
     super::warn(&stored.warnings);
     println!("{name}: version {}, {} tests", stored.version, stored.tests);
     Ok(ExitCode::SUCCESS)

@@ -2,7 +2,7 @@
 import type { JSX } from "preact";
 
 import { ApiPage } from "./ApiPage";
-import { hasScope, hasTokens, isAdmin, maySubmit, rights } from "./api/session";
+import { hasScope, hasTokens, isAdmin, isEndUser, maySubmit, rights } from "./api/session";
 import { ClusterPage } from "./cluster/ClusterPage";
 import { EnvironmentsPage } from "./environments/EnvironmentsPage";
 import { FilesPage } from "./files/FilesPage";
@@ -12,6 +12,7 @@ import { LanguagesPage } from "./languages/LanguagesPage";
 import { ProblemPage } from "./problems/ProblemPage";
 import { ProblemsPage } from "./problems/ProblemsPage";
 import { ResultsPage } from "./problems/ResultsPage";
+import { SubmissionsPage } from "./problems/SubmissionsPage";
 import { RunPage } from "./run/RunPage";
 import { SessionPage } from "./sessions/SessionPage";
 import { SessionsPage } from "./sessions/SessionsPage";
@@ -31,6 +32,7 @@ interface Page {
 }
 
 const always = (): boolean => true;
+const isPermanent = (): boolean => !isEndUser.value;
 const mayRun = (): boolean => maySubmit.value && hasScope("jobs");
 /** Students and others who only run programs rarely need these pages. */
 const technical = () => (rights.value?.role === "submit" ? "account" : "tabs");
@@ -89,6 +91,15 @@ export const pages = new Map<string, Page>([
     },
   ],
   [
+    "submissions",
+    {
+      title: texts.problems.submissions,
+      isAllowed: () => hasScope("jobs"),
+      place: () => "none",
+      show: () => <SubmissionsPage />,
+    },
+  ],
+  [
     "files",
     {
       title: texts.navigation.files,
@@ -98,7 +109,12 @@ export const pages = new Map<string, Page>([
   ],
   [
     "usage",
-    { title: texts.usage.title, isAllowed: always, place: technical, show: () => <UsagePage /> },
+    {
+      title: texts.usage.title,
+      isAllowed: isPermanent,
+      place: technical,
+      show: () => <UsagePage />,
+    },
   ],
   [
     "tokens",
@@ -112,7 +128,7 @@ export const pages = new Map<string, Page>([
     "cluster",
     {
       title: texts.navigation.cluster,
-      isAllowed: always,
+      isAllowed: isPermanent,
       place: technical,
       show: () => <ClusterPage />,
     },

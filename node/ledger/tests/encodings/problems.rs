@@ -18,6 +18,7 @@ fn content() -> ProblemContent {
         judging: None,
         discards_programs: false,
         shared_with: [].into(),
+        labels: [].into(),
         title: Some("Sum".to_owned()),
         tests: 2,
         manifest: StoredContent {

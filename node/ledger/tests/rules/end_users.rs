@@ -148,6 +148,7 @@ fn removal_takes_jobs_and_released_grades_of_one_end_user() {
         judging: None,
         discards_programs: false,
         shared_with: [].into(),
+        labels: [].into(),
         title: None,
         tests: 1,
         manifest,

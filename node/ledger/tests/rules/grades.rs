@@ -47,6 +47,7 @@ fn store_problem(ledger: &mut Ledger, discards_programs: bool) {
         judging: None,
         discards_programs,
         shared_with: ["*".to_owned()].into(),
+        labels: [].into(),
         title: None,
         tests: 1,
         manifest: manifest(),

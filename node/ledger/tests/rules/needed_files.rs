@@ -59,6 +59,7 @@ fn problem(manifest: u8, files: &[u8]) -> Command {
             judging: None,
             discards_programs: false,
             shared_with: [].into(),
+            labels: [].into(),
             title: None,
             tests: 1,
             manifest: stored(manifest),

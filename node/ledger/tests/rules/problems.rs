@@ -26,6 +26,7 @@ fn number_of_problems_is_limited() {
             judging: None,
             discards_programs: false,
             shared_with: [].into(),
+            labels: [].into(),
             title: None,
             tests: 1,
             manifest: StoredContent {

@@ -104,6 +104,7 @@ fn filled() -> Ledger {
         judging: None,
         discards_programs: false,
         shared_with: ["other".to_owned()].into(),
+        labels: [].into(),
         title: None,
         tests: 1,
         manifest: stored(1),

@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 
 import { api, ApiError, data, type ProblemContent, type StoredProblem } from "../api/client";
 import { titleOf } from "../api/languages";
-import { isAdmin, isOwner, maySubmit } from "../api/session";
+import { isAdmin, isEndUser, isOwner, mayEditProblems, maySubmit } from "../api/session";
 import { amount, duration, fullTime, size, visible } from "../format";
 import { go, href, route } from "../route";
 import { texts } from "../texts";
@@ -46,7 +46,7 @@ function Details({ problem, onSaved }: { problem: StoredProblem; onSaved: () => 
   const close = (): void => open(undefined);
   const names = texts.problems;
   const reference = referenceOf(problem);
-  const isManaged = isOwner(problem.owner) || isAdmin.value;
+  const isManaged = (isOwner(problem.owner) && !isEndUser.value) || isAdmin.value;
   return (
     <>
       <header class="page-head job-head">
@@ -73,13 +73,13 @@ function Details({ problem, onSaved }: { problem: StoredProblem; onSaved: () => 
               {names.results.title}
             </a>
           )}
-          {maySubmit.value && isOwner(problem.owner) && (
+          {mayEditProblems.value && isOwner(problem.owner) && (
             <>
               <Button label={names.edit.action} onClick={() => open("edit")} />
               <Button label={names.rejudge.action} onClick={() => open("rejudge")} />
             </>
           )}
-          {maySubmit.value && isManaged && (
+          {mayEditProblems.value && isManaged && (
             <Button kind="danger" label={names.remove.action} onClick={() => open("remove")} />
           )}
         </div>
@@ -133,6 +133,15 @@ function judgeOf({ checker, interactor }: ProblemContent): string | undefined {
   return interactor ? names.interactor : names[kind as keyof typeof names];
 }
 
+function compileArgsOf({ compile_args: args = [] }: ProblemContent): string {
+  if (Array.isArray(args)) {
+    return args.join(" ");
+  }
+  return Object.entries(args)
+    .map(([language, own]) => `${titleOf(language)}: ${own.join(" ")}`)
+    .join(", ");
+}
+
 /** Returns the size of the output that is checked. The result of a case keeps only `outputKb`. */
 function checkedKb(outputKb: number, { tests }: StoredProblem): number {
   return tests > 0 ? Math.max(outputKb, Math.min(10 * outputKb, 16 * 1024)) : outputKb;
@@ -150,6 +159,7 @@ function Facts({ problem, content }: { problem: StoredProblem; content: ProblemC
     requires,
   } = content;
   const facts: [string, string | false | 0 | null | undefined][] = [
+    [texts.jobs.labels, problem.labels?.join(", ")],
     [texts.problems.shared, texts.problems.sharedWith(problem.shared_with)],
     [texts.problems.tests.title, problem.tests ? amount(problem.tests) : texts.run.unit.title],
     [names.function, content.function],
@@ -173,6 +183,8 @@ function Facts({ problem, content }: { problem: StoredProblem; content: ProblemC
     [names.languages, languages?.map(titleOf).join(", ")],
     [texts.run.options.environment, content.environment],
     [names.judge, judgeOf(content)],
+    [names.feedback, content.feedback && names.firstFailure],
+    [names.compileArgs, compileArgsOf(content)],
     [names.passes, passes && amount(passes)],
     [names.requires, requires?.join(", ")],
     [names.parallel, parallel && amount(parallel)],

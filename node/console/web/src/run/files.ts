@@ -1,5 +1,6 @@
 /** Files in an editor. */
-import type { Language, Submission } from "../api/client";
+import type { Job, Language, Submission, SubmissionRecord } from "../api/client";
+import { languages } from "../api/languages";
 import { isObject } from "../json";
 
 export interface SourceFile {
@@ -34,6 +35,18 @@ export function filesOf(list: unknown): SourceFile[] {
 export function programFiles({ files, entrypoint }: Submission): SourceFile[] {
   const isRun = ({ name }: SourceFile): number => Number(name === entrypoint);
   return filesOf(files).sort((a, b) => isRun(b) - isRun(a));
+}
+
+/** Returns a request for the program of a job with `include=source`, or of a submission. */
+export function programOf(submitted: Job | SubmissionRecord): Submission {
+  const { problem, source: content, source_base64: binary } = submitted;
+  const language = submitted.language ?? "";
+  const usualName = languages.value?.find(({ name }) => name === language)?.source;
+  const entrypoint = submitted.entrypoint ?? usualName ?? "main";
+  const files = filesOf(
+    submitted.source_files ?? [{ name: entrypoint, content, content_base64: binary }],
+  );
+  return { language, files, entrypoint, ...(problem && { problem }) };
 }
 
 /** Returns the files with a role as the API takes them. */
