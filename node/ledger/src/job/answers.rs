@@ -54,6 +54,7 @@ impl JobSpec {
             Some(calls) => Checker::Calls(Box::new(Calls {
                 checker: None,
                 share_process: false,
+                reuse_runtime: false,
                 ..calls.clone()
             })),
             None => Checker::default(),
