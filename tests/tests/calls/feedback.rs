@@ -47,6 +47,12 @@ async fn only_first_failure_is_revealed() {
             assert_no_secret(shown);
         }
     }
+
+    let wrong = program("return x.replace('bad', 'sad')");
+    let done = learner
+        .run(&with(wrong, &json!({ "problem": "author/called" })))
+        .await;
+    assert_eq!(done["tests"][1]["returned"], long.replace("bad", "sad"));
 }
 
 #[test]

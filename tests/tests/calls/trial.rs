@@ -41,6 +41,7 @@ async fn checker_must_reject_a_wrong_result() {
     for (name, decision, is_proven) in [
         ("only-zero", "sys.exit(got != [0])", true),
         ("any-small", "sys.exit(got[0] > 1000)", true),
+        ("any-other", "sys.exit(1 in got)", true),
         ("asserting", "assert got == [0]", false),
     ] {
         let stored = put(client, name, &with(problem(decision), &typed))
@@ -80,6 +81,13 @@ async fn time_factor_applies_to_every_limit() {
     assert_has(&stored["warnings"], "gets only 3600 ms");
     let done = whole(client, &client.run(&job).await).await;
     assert_eq!(done["submission"]["limits"]["cpu_ms"], 3600);
+
+    problem["tests"] = json!(vec![json!({ "limits": { "wall_ms": 20_000 } }); 100]);
+    problem["grader"] = json!({ "language": "bash", "source": "true" });
+    let stored = put(client, "factored", &problem).await.expect(200);
+    assert_has(&stored["warnings"], "would take too long");
+    let refused = client.post_json("/v1/jobs", &job).await;
+    assert_eq!(refused.expect(422)["field"], "stop_on_failure");
 }
 
 #[test]

@@ -22,19 +22,24 @@ const PRINTERS: [(&str, &str); 2] = [
 /// A number that few problems permit, and that fits an `int`.
 const LARGE: i64 = 1_987_654_321;
 
-/// Ways to falsify a result. The first two keep its shape, so that a careless checker can read it.
+/// Ways to falsify a result. All but the last keep its shape, so that a careless checker can read it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Falsification {
     Zero,
     Opposite,
+    /// Values from the arguments, for problems that ask for anything but those.
+    Echo,
     Excess,
 }
 
 impl Falsification {
-    const ALL: [Self; 3] = [Self::Zero, Self::Opposite, Self::Excess];
+    const ALL: [Self; 4] = [Self::Zero, Self::Opposite, Self::Echo, Self::Excess];
 
-    fn apply(self, value: &Value) -> Value {
+    fn apply(self, value: &Value, arguments: &Value) -> Value {
         match (self, value) {
+            (Self::Echo, Value::Number(_) | Value::String(_)) => {
+                first_alike(arguments, value).unwrap_or(value).clone()
+            }
             (Self::Excess, Value::Null | Value::Number(_)) => json!(LARGE),
             (_, Value::Null) => Value::Null,
             (Self::Zero, Value::Number(_)) => json!(0),
@@ -45,7 +50,8 @@ impl Falsification {
             (Self::Opposite, Value::String(text)) => json!("?".repeat(text.chars().count())),
             (Self::Excess, Value::String(text)) => json!(format!("{text}?{text}!")),
             (_, Value::Array(items)) => {
-                let mut items = Vec::from_iter(items.iter().map(|item| self.apply(item)));
+                let mut items =
+                    Vec::from_iter(items.iter().map(|item| self.apply(item, arguments)));
                 if self == Self::Excess {
                     items.push(items.last().cloned().unwrap_or(LARGE.into()));
                 }
@@ -54,7 +60,7 @@ impl Falsification {
             (_, Value::Object(members)) => {
                 let mut members = members.clone();
                 for member in members.values_mut() {
-                    *member = self.apply(member);
+                    *member = self.apply(member, arguments);
                 }
                 if self == Self::Excess {
                     members.insert(LARGE.to_string(), LARGE.into());
@@ -62,6 +68,15 @@ impl Falsification {
                 Value::Object(members)
             }
         }
+    }
+}
+
+/// Returns the first item in nested lists that has the type of `model`.
+fn first_alike<'a>(value: &'a Value, model: &Value) -> Option<&'a Value> {
+    match (value, model) {
+        (Value::Array(items), _) => items.iter().find_map(|item| first_alike(item, model)),
+        (Value::Number(_), Value::Number(_)) | (Value::String(_), Value::String(_)) => Some(value),
+        _ => None,
     }
 }
 
@@ -98,7 +113,9 @@ pub(super) fn falsified_cases(problem: &JobSpec, results: &[TestResult]) -> Vec<
     let mut cases = Vec::new();
     for falsification in Falsification::ALL {
         for (case, result) in problem.tests.iter().zip(results).step_by(stride(results)) {
-            let falsified = falsification.apply(&returned_value(result));
+            let arguments: Value =
+                serde_json::from_slice(case.stdin.inline().unwrap_or_default()).unwrap_or_default();
+            let falsified = falsification.apply(&returned_value(result), &arguments);
             cases.push(TestCase {
                 stdin: case.stdin.clone(),
                 expected: case.expected.clone(),
@@ -134,7 +151,7 @@ pub(super) enum Finding {
     Rejects,
     /// It has accepted wrong results, and has rejected none.
     AcceptsAll,
-    /// It has failed before it could show either.
+    /// It has shown neither.
     Unproven,
 }
 
@@ -150,6 +167,8 @@ pub(super) fn finding(
     for ((case, result), original) in cases.iter().zip(results).zip(originals) {
         match result.outcome.verdict {
             Verdict::WrongAnswer => return Finding::Rejects,
+            // Points within a group cannot be compared, because this job has no groups.
+            Verdict::Accepted if original.group.is_some() && original.points.is_some() => {}
             // A checker that gives partial credit accepts a poor result, and says so by its score.
             Verdict::Accepted
                 if (result.score(), result.points) != (original.score(), original.points) =>

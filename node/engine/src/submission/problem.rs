@@ -134,14 +134,6 @@ impl Rules<'_> {
                     .map_err(|refusal| Invalid::new("languages", refusal.to_string()))?;
             }
         }
-        let has_case_limits = tests
-            .iter()
-            .any(|case| case.cpu_ms.or(case.wall_ms).is_some());
-        let case_ceilings_ms = if has_case_limits && !time_factors.is_empty() {
-            Some((ceilings.cpu_ms, ceilings.wall_ms))
-        } else {
-            None
-        };
         let asked = draft.limits;
         let mut manifest = Manifest {
             judging: JobSpec {
@@ -172,7 +164,7 @@ impl Rules<'_> {
                 file_kb: asked.file_kb,
                 source_kb: draft.source_kb,
                 time_factors,
-                case_ceilings_ms,
+                case_ceilings_ms: None,
             },
             drivers: !added.is_empty(),
             included: added,
@@ -189,13 +181,16 @@ impl Rules<'_> {
             pictures: pictures(draft.pictures)?,
         };
 
-        for language in manifest.limits.time_factors.keys() {
-            self.check_wall(
-                &manifest.tests_in(language),
-                &manifest.judging.checker,
-                &least,
-                passes,
-            )?;
+        if has_further_time_limits(&manifest) {
+            manifest.limits.case_ceilings_ms = Some((ceilings.cpu_ms, ceilings.wall_ms));
+            let fits = manifest.limits.time_factors.keys().all(|language| {
+                let tests = manifest.tests_in(language);
+                self.check_wall(&tests, &manifest.judging.checker, &least, passes)
+                    .is_ok()
+            });
+            if !fits {
+                manifest.limits.case_ceilings_ms = None;
+            }
         }
 
         let solution = draft.solution.as_deref();
@@ -314,6 +309,10 @@ impl Rules<'_> {
                 "custom_tests: the problem's checker judges custom inputs only if its owner has set keep_solution",
             ));
         }
+        if draft.judging.stop_on_failure && manifest.judging.grader.is_some() {
+            let detail = "stop_on_failure cannot be set in a submission to a problem with a grader, which would miss the later failures";
+            return Err(Invalid::new("stop_on_failure", detail));
+        }
         let own_limits = draft.limits != LimitsRequest::default();
         for (other, there) in [
             ("test_set", field == "test_set"),
@@ -418,7 +417,10 @@ impl Rules<'_> {
         let mut cpu_ms = own.cpu_ms;
         let mut most = self.ceilings.limits;
         if own.time_factors.contains_key(&language.name) {
-            let unscaled = *cpu_ms.insert(self.unscaled_cpu_ms(manifest, language));
+            let unscaled = self.unscaled_cpu_ms(manifest, language);
+            if own.case_ceilings_ms.is_some() {
+                cpu_ms = Some(unscaled);
+            }
             // A factor must not make the job too long to be accepted.
             let share = self.longest_case_ms(manifest, language);
             most.cpu_ms = most.cpu_ms.min(share.max(unscaled));
@@ -466,6 +468,14 @@ impl Rules<'_> {
         }
         Ok(())
     }
+}
+
+/// Returns whether a problem's time factors concern the default limit, or those of single cases.
+pub(super) fn has_further_time_limits(manifest: &Manifest) -> bool {
+    let mut cases = manifest.judging.tests.iter();
+    !manifest.limits.time_factors.is_empty()
+        && (manifest.limits.cpu_ms.is_none()
+            || cases.any(|case| case.cpu_ms.or(case.wall_ms).is_some()))
 }
 
 /// Returns whether a custom test would be the only way to read a problem's included files, or the

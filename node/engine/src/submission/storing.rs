@@ -75,6 +75,9 @@ impl Submissions {
             draft.requires.extend_from_slice(caller.requires());
             let warnings = self.rules().warn_of_languages(&draft);
             let mut manifest = self.rules().problem(draft)?;
+            if manifest.limits.case_ceilings_ms.is_some() && !self.has_no_older_nodes().await? {
+                manifest.limits.case_ceilings_ms = None;
+            }
             // An older node could not read the manifest, or would ignore a part of it.
             let rules = manifest.needed_rules();
             wait_for_rules(&self.inner.consensus, rules).await?;

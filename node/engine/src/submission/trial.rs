@@ -115,7 +115,7 @@ impl Submissions {
         let mut solution_files = None;
         if let Some(solution) = specs.get_mut(1)
             && let Checker::UnitTests(tests) = &mut solution.checker
-            && self.can_store_yardstick().await?
+            && self.has_no_older_nodes().await?
         {
             tests.list_tests = true;
             specs.extend_from_within(1..);
@@ -131,8 +131,8 @@ impl Submissions {
         })
     }
 
-    /// Returns false while the cluster has nodes that would ignore a yardstick.
-    async fn can_store_yardstick(&self) -> Result<bool, Error> {
+    /// Returns false while the cluster has nodes that would ignore a yardstick, or scale fewer limits.
+    pub(super) async fn has_no_older_nodes(&self) -> Result<bool, Error> {
         match wait_for_rules(&self.inner.consensus, RULES_ATTEMPTS).await {
             Ok(()) => Ok(true),
             Err(jobs::Error::OlderNodes) => Ok(false),

@@ -8,6 +8,7 @@ use quorun_api::problems::DEFAULT_INCLUDED;
 use quorun_ledger::{Checker, Manifest};
 
 use super::draft::ProblemDraft;
+use super::problem::has_further_time_limits;
 use super::rules::Rules;
 use crate::wording::quoted;
 
@@ -102,6 +103,23 @@ impl Rules<'_> {
             }
         }
 
+        if judging.reveals_failure && (!judging.groups.is_empty() || judging.grader.is_some()) {
+            warnings.push("feedback: the cases behind the first failure earn no points".to_owned());
+        }
+        if judging.reveals_failure
+            && judging
+                .tests
+                .iter()
+                .any(|case| !case.args.is_empty() || !case.files.is_empty())
+        {
+            warnings.push("feedback does not show the args and files of a case".to_owned());
+        }
+
+        if has_further_time_limits(manifest) && manifest.limits.case_ceilings_ms.is_none() {
+            let warning = "time_factors apply only to the problem's own limits, because its cases would take too long, or the cluster has older nodes";
+            warnings.push(warning.to_owned());
+            return warnings;
+        }
         for name in manifest.limits.time_factors.keys() {
             if let Ok(language) = self.language(name)
                 && let Some(limits) = self.limits_by_problem(name, manifest)

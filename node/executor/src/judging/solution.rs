@@ -5,7 +5,7 @@
 //! raises could quote its source.
 
 use quorun_languages::exceptions::input_rejection;
-use quorun_ledger::job::{Answers, JobResult, Party, Reason};
+use quorun_ledger::job::{Answers, JobResult, Party, Reason, Verdict};
 
 use super::calls::quote_up_to;
 use super::cases::{MAX_CASE_OUTPUT, is_unjudged};
@@ -96,5 +96,9 @@ fn explain_failure(run: &JobResult, index: usize) -> (Reason, String) {
             case.outcome.verdict.as_str()
         )
     });
-    (Reason::InvalidInput, message)
+    // A solution can also exceed a limit on valid input.
+    match case.outcome.verdict {
+        Verdict::RuntimeError => (Reason::InvalidInput, message),
+        _ => (Reason::InvalidResult, message),
+    }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorun_languages::{CaseFormat, Interface};
 use quorun_ledger::Content;
-use quorun_ledger::job::{Argument, Calls, Cause, JobResult, Party, Reason, TestCase};
+use quorun_ledger::job::{Argument, Calls, Cause, JobResult, Party, Reason, TestCase, Verdict};
 use quorun_text::values::Value;
 use tokio_util::sync::CancellationToken;
 
@@ -158,7 +158,7 @@ impl<'a> Function<'a> {
             Err(reason) => return Ok(wrong("the result is invalid", &reason.into())),
         };
 
-        let returned = Some(quote(&result));
+        let returned = result.clone();
         let spec = &self.task.spec;
         let checked = match (judge.filter(|_| can_judge(spec, case)), &case.expected) {
             (Some(_), _) if result.len() > MAX_CHECKED => {
@@ -179,8 +179,14 @@ impl<'a> Function<'a> {
                 ..CheckResult::judged(true)
             },
         };
+        let is_revealed = spec.reveals_failure && checked.verdict == Verdict::WrongAnswer;
+        let longest = if is_revealed {
+            MAX_CASE_OUTPUT
+        } else {
+            MAX_QUOTE
+        };
         Ok(CheckResult {
-            returned,
+            returned: Some(quote_up_to(&returned, longest)),
             ..checked
         })
     }
