@@ -307,7 +307,7 @@ pub struct ProblemLimits {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub time_factors: BTreeMap<String, u32>,
     /// CPU time and wall-clock time up to which the factors raise the limits of single test cases, in
-    /// milliseconds. Without them, the factors do not apply to such limits.
+    /// milliseconds. Without them, the factors apply neither to such limits nor to the default one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub case_ceilings_ms: Option<(u64, u64)>,
 }

@@ -31,7 +31,7 @@ const FORMS: &[(&str, &str, &str)] = &[
     ("fatal error: ", "fatal error", r"^fatal error: (?<text>.*)"),
     (": runtime error: ", "undefined behavior", r"^.*:\d+: runtime error: (?<text>.*)"),
     // PHP
-    ("Uncaught ", "", r"^.*?Uncaught (?<kind>[\w\\]+)(?:: (?<text>.*?))?(?: in \S+:\d+)?(?:\n|$)"),
+    ("Uncaught ", "", r"^.*?Uncaught (?<kind>[^\s:]+)(?:: (?<text>.*?))?(?: in \S+:\d+)?(?:\n|$)"),
     // Elixir, Erlang, Julia, Nim, OCaml and D
     ("** (", "", r"^\*\* \((?<kind>[\w.]+)\)(?<text>.*)"),
     ("exception error: ", "error", r"^.*?exception error: (?<text>.*)"),
