@@ -213,16 +213,12 @@ impl AdmissionControl {
             return Err(full(Scope::Client, value, for_one));
         }
 
-        // A request that is larger than the share must still be possible beside a small one.
+        // The last request may exceed the share, so that one of any size is possible.
         let share = (for_one / END_USER_PART).max(FEW_REQUESTS);
-        let share = if amount > share {
-            share + amount
-        } else {
-            share
-        };
+        let most = share + amount - 1;
         if let Some(end_user) = client.end_user
             && amount > 0
-            && let Err(value) = inner.add(Account::EndUser(end_user), resource, amount, share)
+            && let Err(value) = inner.add(Account::EndUser(end_user), resource, amount, most)
         {
             inner.subtract(address, resource, amount);
             all.fetch_sub(amount, Ordering::Relaxed);

@@ -37,7 +37,10 @@ async fn greedy_end_user_leaves_slots_and_streams() {
 
     assert_eq!(modest.run(&bash("echo 1")).await["stdout"], "1\n");
     let preempted = greedy.job(&last).await;
-    assert_ne!(preempted["state"], "finished", "{preempted}");
+    assert!(
+        preempted["state"] == "queued" || preempted["attempts"] == 2,
+        "{preempted}"
+    );
     greedy.delete("/v1/jobs?end_user=greedy").await.expect(200);
 }
 

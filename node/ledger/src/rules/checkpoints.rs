@@ -335,6 +335,12 @@ pub(super) fn save<S: Store>(
         let owner = session.owner.as_deref().unwrap_or_default();
         history::make_room(tx, owner, &segments.collect(), max_bytes, Some(id))?;
     }
+    let replaced = file_shares::replaced_bytes(
+        tx,
+        session.owner.as_deref().unwrap_or_default(),
+        id,
+        &saved.checkpoint,
+    )?;
     for stored in saved
         .checkpoint
         .stored_files()
@@ -347,6 +353,7 @@ pub(super) fn save<S: Store>(
             *stored,
             SEGMENT_RETENTION_MS,
             max_bytes,
+            replaced,
         )?;
     }
     identity::discard_unrecorded(tx, new)?;

@@ -43,7 +43,7 @@ pub(super) fn refuses<'a, S: Store>(
 }
 
 /// Returns a rejection if the end user of a job holds more than a request would leave free: of the queue,
-/// or of what its owner may have. The request has `jobs` new jobs with `bytes` bytes.
+/// or of what its owner may have. The request has `jobs` new jobs of it, with `bytes` bytes.
 ///
 /// Only earlier jobs count as held, so every request passes once they have finished.
 pub(super) fn check_share<S: Store>(

@@ -5,6 +5,7 @@
 //! always room for somebody who holds less. The [history](super::history) of sessions gives way to any
 //! file, so it is charged to nobody and counts as free.
 
+use crate::checkpoint::Checkpoint;
 use crate::command::{Rejection, Reply};
 use crate::content::StoredContent;
 use crate::file::{FileHash, FileTotals};
@@ -17,7 +18,8 @@ use crate::versions::RULES_ATTEMPTS;
 
 use super::files;
 
-/// Like [`files::store`], within the share of an end user if there is one.
+/// Like [`files::store`], within the share of an end user if there is one. `replaced` bytes of its
+/// files are about to become history.
 pub(super) fn store<S: Store>(
     tx: &mut Transaction<S>,
     owner: &str,
@@ -25,6 +27,7 @@ pub(super) fn store<S: Store>(
     StoredContent { hash, size }: StoredContent,
     retention_ms: u64,
     max_bytes: u64,
+    replaced: u64,
 ) -> Result<Reply, StoreError> {
     note_use(tx, owner, end_user, hash)?;
     let view = tx.view();
@@ -40,7 +43,7 @@ pub(super) fn store<S: Store>(
         .bytes_of(owner)?
         .saturating_sub(view.history_bytes(owner)? + bytes);
     let limit = max_bytes.saturating_sub(of_others) / 2;
-    if bytes.saturating_add(size) > limit {
+    if bytes.saturating_sub(replaced).saturating_add(size) > limit {
         return Ok(Reply::Rejected(Rejection::FileShare { bytes, limit }));
     }
 
@@ -51,6 +54,26 @@ pub(super) fn store<S: Store>(
     };
     charge(tx, owner, hash, &record)?;
     Ok(reply)
+}
+
+/// Returns the size of the charged segments that a session has, and its new checkpoint does not.
+pub(super) fn replaced_bytes<S: Store>(
+    tx: &Transaction<S>,
+    owner: &str,
+    session: uuid::Uuid,
+    new: &Checkpoint,
+) -> Result<u64, StoreError> {
+    let old = tx.view().checkpoint(session)?.unwrap_or_default();
+    let mut bytes = 0;
+    for segment in old.stored_files() {
+        let key = keys::shares::file_charge(segment.hash, owner);
+        if new.stored_files().all(|kept| kept.hash != segment.hash)
+            && tx.view().read::<FileCharge>(&key)?.is_some()
+        {
+            bytes += segment.size;
+        }
+    }
+    Ok(bytes)
 }
 
 /// Notes that an end user, or else the owner, stores a file that may be charged to somebody else.

@@ -130,6 +130,12 @@ pub(super) fn store_outputs<S: Store>(
         None => job.retention_ms.saturating_add(POSTPONED_MS),
     };
     history::make_room_for_result(tx, job, output, max_bytes)?;
+    let replaced = match (&job.end_user, job.run_id(), &output.saved) {
+        (Some(_), Some(run), Some(saved)) => {
+            file_shares::replaced_bytes(tx, owner, run.session, &saved.checkpoint)?
+        }
+        _ => 0,
+    };
     for file in &mut output.files {
         let Some(hash) = file.stored else {
             continue;
@@ -139,7 +145,15 @@ pub(super) fn store_outputs<S: Store>(
             size: file.size,
         };
         let end_user = job.end_user.as_deref();
-        let stored = file_shares::store(tx, owner, end_user, content, retention_ms, max_bytes)?;
+        let stored = file_shares::store(
+            tx,
+            owner,
+            end_user,
+            content,
+            retention_ms,
+            max_bytes,
+            replaced,
+        )?;
         if let Reply::Rejected(rejection) = stored {
             let reason = match rejection {
                 Rejection::FileShare { .. } => NO_SHARE,

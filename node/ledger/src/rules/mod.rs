@@ -42,7 +42,7 @@ mod turns;
 mod usage;
 
 use self::attempts::Ending;
-use crate::command::{Batch, Command, QueueBound, Reply};
+use crate::command::{Batch, Command, QueueBound, Rejection, Reply};
 use crate::event::Event;
 use crate::keys;
 use crate::node::Admission;
@@ -65,6 +65,14 @@ impl<S: Store> Transaction<S> {
         self.counters.advance(batch.time_ms, batch.stopwatch);
         let mut replies = Vec::with_capacity(batch.commands.len());
         for command in batch.commands {
+            // Like placement, a preemption starts a job only on an eligible node.
+            if let Command::Preempt { job, .. } = command
+                && let Some(node) = self.view().job(job)?.and_then(|job| job.node)
+                && !batch.eligible.contains(&node)
+            {
+                replies.push(Reply::Rejected(Rejection::NoRoom));
+                continue;
+            }
             replies.push(apply(self, command, batch.queue)?);
         }
         self.counters.begin_timeline(batch.stopwatch);
@@ -246,6 +254,7 @@ fn apply<S: Store>(
                 content,
                 retention_ms,
                 max_bytes,
+                0,
             )
         }
         Command::KeepFile {

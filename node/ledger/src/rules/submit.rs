@@ -128,6 +128,7 @@ fn check_submissions<S: Store>(
     let mut owners = BTreeMap::new();
     let mut keys = BTreeMap::new();
     let mut specs = Vec::new();
+    let mut by_end_user = BTreeMap::new();
     for Submission { id, spec, key } in submissions {
         // The ledger does not have these keys yet, so they are compared with each other too.
         if let Some(key) = key {
@@ -144,6 +145,10 @@ fn check_submissions<S: Store>(
                 let size = submission_size(tx, spec, key.as_ref());
                 new_jobs.add(size);
                 specs.push(spec);
+                let (_, of_end_user) = by_end_user
+                    .entry((spec.owner_name(), &spec.end_user))
+                    .or_insert((spec, NewJobs::default()));
+                of_end_user.add(size);
                 if let Some(owner) = &spec.owner {
                     let (_, of_owner) = owners
                         .entry(owner.name.as_str())
@@ -167,7 +172,7 @@ fn check_submissions<S: Store>(
     if let Some(rejection) = end_users::refuses(tx, specs.iter().copied())? {
         return Ok(Some(rejection));
     }
-    if let Some(rejection) = requirements::refuses(tx, specs.iter().copied())? {
+    if let Some(rejection) = requirements::refuses(tx, specs)? {
         return Ok(Some(rejection));
     }
     for (owner, NewJobs { jobs, size }) in owners.into_values() {
@@ -175,10 +180,8 @@ fn check_submissions<S: Store>(
             return Ok(Some(rejection));
         }
     }
-    for spec in specs {
-        if let Some(rejection) =
-            end_users::check_share(tx, spec, new_jobs.jobs, new_jobs.size, queue)?
-        {
+    for (spec, NewJobs { jobs, size }) in by_end_user.into_values() {
+        if let Some(rejection) = end_users::check_share(tx, spec, jobs, size, queue)? {
             return Ok(Some(rejection));
         }
     }

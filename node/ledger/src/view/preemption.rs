@@ -1,9 +1,10 @@
 //! The share of an end user in the time of the slots.
 //!
 //! Turns count jobs, so long jobs can gather all slots. An end user may use them while nobody is shut
-//! out. It gives one up if it has held several for [`GRACE_MS`], and a job has waited as long whose owner
-//! has no slot, or whose end user of the same owner has none. The newest of these attempts gives way,
-//! and never the oldest, so the end user's own work always advances.
+//! out. It gives one up if it has held several for [`GRACE_MS`], and a job has waited as long whose end
+//! user has none. Towards another owner without a slot, all end users of an owner count as one. The
+//! newest attempt gives way, and one always stays, so the holder's own work advances. A job that has given
+//! way before gets no grace.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -40,25 +41,26 @@ impl<S: Store> View<S> {
         let nodes = self.nodes()?;
         let owners = self.held_slots(&nodes)?;
 
-        for (owner, end_users) in &owners {
-            let surplus = surplus_slots(end_users, since_ms);
+        let cases = owners.iter().flat_map(|held| [(held, true), (held, false)]);
+        for ((owner, end_users), is_within_owner) in cases {
+            let surplus = surplus_slots(end_users, is_within_owner, since_ms);
             if surplus.is_empty() {
                 continue;
             }
             let mut shut_out = self.next_jobs(owner)?;
             shut_out.retain(|job| {
-                let has_slot = if job.owner_name() == owner {
-                    end_users.contains_key(&job.end_user)
+                if is_within_owner {
+                    job.owner_name() == owner && !end_users.contains_key(&job.end_user)
                 } else {
-                    owners.contains_key(job.owner_name())
-                };
-                !has_slot && job.submitted_ms <= since_ms
+                    !owners.contains_key(job.owner_name())
+                }
             });
 
             for (job, node) in surplus {
                 // A higher value is a lower priority.
                 let fits = |other: &&Job| {
                     other.priority <= job.priority
+                        && (other.submitted_ms <= since_ms || job.deferrals > 0)
                         && !other.avoids(node.id)
                         && node.lacks_only_slot(&other.needs())
                 };
@@ -131,14 +133,24 @@ impl<S: Store> View<S> {
     }
 }
 
-/// Returns the slots that end users have held since this date, except the first of each. Those of the
-/// end user with the most come first, and of them the newest.
-fn surplus_slots<'a>(end_users: &'a HeldSlots<'a>, since_ms: u64) -> Vec<&'a (Job, &'a Node)> {
+/// Returns the slots that end users have held since this date, except one of each, or one in all. Those
+/// of the end user with the most come first, and of them the newest. Interactive jobs come last.
+fn surplus_slots<'a>(
+    end_users: &'a HeldSlots<'a>,
+    keeps_one_each: bool,
+    since_ms: u64,
+) -> Vec<&'a (Job, &'a Node)> {
+    let mut holders = Vec::from_iter(end_users.values().map(Vec::from_iter));
+    if !keeps_one_each {
+        holders = vec![holders.concat()];
+    }
+
     let mut surplus = Vec::new();
-    for slots in end_users.values() {
-        let mut slots = Vec::from_iter(slots);
-        slots.retain(|(job, _)| job.end_user.is_some() && job.started_ms <= Some(since_ms));
-        slots.sort_by_key(|(job, _)| (job.started_ms, job.id));
+    for mut slots in holders {
+        slots.retain(|(job, _)| {
+            job.end_user.is_some() && (job.started_ms <= Some(since_ms) || job.deferrals > 0)
+        });
+        slots.sort_by_key(|(job, _)| (job.max_attempts > 1, job.started_ms, job.id));
         surplus.extend(slots.into_iter().enumerate().skip(1));
     }
     surplus.sort_by_key(|(older, _)| Reverse(*older));

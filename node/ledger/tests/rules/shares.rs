@@ -442,3 +442,65 @@ fn interactive_job_that_gives_way_is_cancelled() {
     assert_eq!(outcome.verdict, Verdict::Cancelled);
     assert!(outcome.message.unwrap().contains("several slots"));
 }
+
+#[test]
+fn repeatable_job_gives_way_first_and_then_without_grace() {
+    let terminal = JobSpec {
+        interactive: true,
+        max_attempts: 1,
+        ..of("greedy")
+    };
+    let mut ledger = Ledger::newest();
+    ledger.batch(vec![
+        node_up(1, 1, 2),
+        submit(0, &of("greedy")),
+        submit(1, &terminal),
+    ]);
+    for (n, waited_ms) in [(2, 10_000), (3, 0), (4, 0)] {
+        apply(&mut ledger, submit(n, &of("modest")));
+        let command = preemption_after(&mut ledger, waited_ms).unwrap();
+        apply(&mut ledger, command);
+        assert_eq!(job(&ledger, 0).state, JobState::Queued);
+        apply(
+            &mut ledger,
+            Command::Complete {
+                job: numbered(n),
+                attempt: 1,
+                node: 1,
+                result: result(""),
+            },
+        );
+    }
+}
+
+#[test]
+fn end_users_together_leave_another_owner_a_slot_of_an_eligible_node() {
+    let mut ledger = Ledger::newest();
+    ledger.batch(vec![
+        node_up(1, 1, 2),
+        submit(0, &of("a")),
+        submit(1, &of("b")),
+    ]);
+    apply(&mut ledger, submit(2, &spec_of("other", "", "c")));
+    let command = preemption_after(&mut ledger, 10_000).unwrap();
+    for (eligible, state) in [(2, JobState::Queued), (1, JobState::Running)] {
+        ledger.eligible = [eligible].into();
+        apply(&mut ledger, command.clone());
+        assert_eq!(job(&ledger, 2).state, state);
+    }
+}
+
+#[test]
+fn jobs_of_others_in_a_batch_do_not_count_for_an_end_user() {
+    let mut ledger = Ledger::newest();
+    ledger.queue = Some(QueueBound {
+        jobs: 100,
+        bytes: u64::MAX,
+    });
+    queue(&mut ledger, 0..8, &of("8"));
+    let jobs = (8..99)
+        .map(|n| submission(submit(n, &of(&n.to_string()))))
+        .collect();
+    apply(&mut ledger, Command::SubmitAll { jobs });
+    assert_eq!(kept(&ledger, 0..99).len(), 99);
+}

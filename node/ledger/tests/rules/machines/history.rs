@@ -75,7 +75,7 @@ fn checkpoints_count_for_their_end_user_until_they_are_history() {
         cluster.create(settings, saved((0, 0), &[]).checkpoint)
     });
     assert_eq!(cluster.run(greedy, saved((1, 1), &[1])).failure, None);
-    assert_eq!(cluster.run(greedy, saved((1, 2), &[])).failure, None);
+    assert_eq!(cluster.run(greedy, saved((1, 2), &[6])).failure, None);
     assert_eq!(cluster.run(greedy, saved((1, 3), &[2])).failure, None);
 
     let refused = cluster.run(greedy, saved((1, 4), &[2, 3, 4]));
