@@ -52,6 +52,9 @@ async fn rejudged(client: &Client) -> Vec<(&'static str, Value)> {
         ("RejudgingList", "/v1/rejudgings".to_owned()),
         ("StoredProblem", "/v1/problems/sum".to_owned()),
         ("ProblemList", "/v1/problems".to_owned()),
+        ("SubmissionList", "/v1/submissions".to_owned()),
+        ("SubmissionRecord", old.replace("jobs", "submissions")),
+        ("Results", "/v1/results?limit=1".to_owned()),
     ] {
         answers.push((schema, client.get(&path).await.expect(200)));
     }
@@ -353,7 +356,7 @@ async fn job_answers_match_openapi_schema() {
         client.delete("/v1/end-users/ada").await.expect(200),
     ));
     let seen: std::collections::BTreeSet<_> = answers.iter().map(|answer| answer.0).collect();
-    assert_eq!(seen.len(), 19, "{seen:?}");
+    assert_eq!(seen.len(), 22, "{seen:?}");
     let folder = TempDir::new().expect("a folder");
     let file = folder.path().join("answers.json");
     std::fs::write(&file, json!(answers).to_string()).expect("write the answers");

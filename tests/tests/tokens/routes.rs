@@ -100,7 +100,9 @@ async fn temporary_token_reaches_only_listed_routes() {
                 continue;
             }
             let body = answer.text();
-            if route.contains("{id}") {
+            if route == "/v1/submissions/{id}" {
+                answer.problem(404, "unknown-submission");
+            } else if route.contains("{id}") {
                 assert!(
                     body.contains("unknown-job\"") || body.contains("unknown-session\""),
                     "{name}: {body}"

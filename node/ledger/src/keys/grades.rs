@@ -30,7 +30,7 @@ use crate::grades::{Grade, Keeping, Series};
 use crate::job::{JobId, Verdict};
 
 /// First byte of all these keys.
-pub(crate) const TABLE: u8 = b'@';
+const TABLE: u8 = b'@';
 pub(crate) const MIGRATION: &[u8] = b"@m";
 
 /// What a quota limits.

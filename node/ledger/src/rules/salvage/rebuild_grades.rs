@@ -7,7 +7,7 @@ use crate::grades::{Grade, Keeping, Migration};
 use crate::job::{Job, JobId};
 use crate::keys::{self, grades::MIGRATION};
 use crate::rules::grades::{self, migration, records, released};
-use crate::store::StoreError;
+use crate::store::{Store as _, StoreError};
 use crate::versions::RULES_ATTEMPTS;
 use crate::view::malformed;
 
@@ -36,12 +36,15 @@ pub(super) fn copy_grades(
         copy_grade(tx, old, grade, losses)
     })?;
 
-    // A job that still exists has all that its lost grade had.
-    let (from, to) = keys::table(keys::grades::TABLE);
-    let may_lack_grades = old.has_gap(&from, &to) || old.may_lack(keys::COUNTERS);
-    old.each(keys::jobs(), |_, job: Job| match tx.view().job(job.id)? {
-        Some(job) if may_lack_grades || job.rejudge.is_some() => grades::adopt(tx, &job),
-        _ => Ok(()),
+    // A job that still exists has all that its lost grade had. One that has given way to the quota
+    // must not return. Without the counters, the ledger may have had older rules.
+    old.each(keys::jobs(), |_, job: Job| {
+        let indexed = old.get(&keys::grades::entry(&keys::grades::by_id(), job.id));
+        let needs_grade = !matches!(indexed, Ok(None)) || old.may_lack(keys::COUNTERS);
+        match tx.view().job(job.id)? {
+            Some(job) if needs_grade || job.rejudge.is_some() => grades::adopt(tx, &job),
+            _ => Ok(()),
+        }
     })?;
 
     for pair in old.view().pairs(keys::grades::by_id()) {
