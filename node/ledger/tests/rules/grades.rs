@@ -469,3 +469,40 @@ fn hash_covers_only_what_judges() {
     manifest.limits.cpu_ms = Some(1);
     assert_ne!(manifest.judging_hash(), plain);
 }
+
+/// Returns a submission that another version of the problem judges.
+fn by_other_tests() -> JobSpec {
+    let mut spec = solution(SITE, "ada");
+    spec.problem.as_mut().unwrap().manifest.hash = file(2);
+    spec
+}
+
+#[test]
+fn quota_keeps_the_equal_result_of_newer_tests() {
+    let mut ledger = with_problem(Ledger::newest());
+    judge(&mut ledger, 1, by_other_tests(), true);
+    judge(&mut ledger, 2, solution(SITE, "ada"), true);
+    tidy(
+        &mut ledger,
+        9,
+        Quota {
+            grades: 1,
+            ..UNLIMITED
+        },
+    );
+    assert_eq!(numbers(&ledger), [2]);
+}
+
+#[test]
+fn migration_skips_the_grades_of_a_removed_problem() {
+    let mut ledger = with_problem(Ledger::default());
+    judge(&mut ledger, 1, by_other_tests(), true);
+    remove_problem(&mut ledger);
+    ledger.time_ms += 1;
+    store_problem(&mut ledger, false);
+    judge(&mut ledger, 2, by_other_tests(), true);
+    expire_jobs(&mut ledger);
+    ledger.begin_rules();
+    tidy(&mut ledger, u32::MAX, UNLIMITED);
+    assert_eq!(numbers(&ledger), [2]);
+}

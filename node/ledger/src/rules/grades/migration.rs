@@ -83,8 +83,14 @@ fn copy<S: Store>(
     record: &ReleasedGrades,
 ) -> Result<(), StoreError> {
     let mut dropped = record.dropped;
+    let problem = tx.view().problem(author, &record.problem)?;
     for old in &record.grades {
-        if tx.view().stored_grade(old.job)?.is_some() {
+        // The released rules give a problem the expiring jobs of a removed one with its name.
+        let is_inherited = problem.as_ref().is_some_and(|problem| {
+            old.submitted_ms < problem.created_ms
+                && old.manifest != Some(problem.content.manifest.hash)
+        });
+        if is_inherited || tx.view().stored_grade(old.job)?.is_some() {
             continue;
         }
         let grade = Grade {

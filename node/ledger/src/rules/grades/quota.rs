@@ -45,6 +45,17 @@ pub(super) fn drop_program<S: Store>(
     Ok(cost_of(bytes))
 }
 
+/// Returns whether the later of two grades is the one to keep. Of equal results, the earlier one meets
+/// more deadlines, but is worth less if other tests have judged it or it cannot be rejudged.
+fn supersedes(later: &Grade, earlier: &Grade) -> bool {
+    if rank(later.result) != rank(earlier.result) {
+        return rank(later.result) > rank(earlier.result);
+    }
+    later.assessment.hash != earlier.assessment.hash
+        || later.assessment.environment != earlier.assessment.environment
+        || later.program == Keeping::Kept && earlier.program != Keeping::Kept
+}
+
 /// Removes the worse of two grades for the same problem, so that the best score stays. Without such
 /// a pair, removes the oldest grade. Returns the cost of that.
 pub(super) fn drop_grade<S: Store>(
@@ -68,9 +79,7 @@ pub(super) fn drop_grade<S: Store>(
         }
         match previous.take() {
             Some(earlier) if earlier.series == later.series => {
-                // Of equal results, the earlier one meets more deadlines.
-                let has_improved = rank(later.result) > rank(earlier.result);
-                pair = Some(if has_improved {
+                pair = Some(if supersedes(&later, &earlier) {
                     (earlier, later)
                 } else {
                     (later, earlier)
