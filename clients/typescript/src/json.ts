@@ -1,7 +1,7 @@
 import { ClusterError } from "./errors.js";
 
-/** From here on JavaScript writes a number with an exponent, so nobody takes it for an integer. */
-const EXPONENT_FROM = 1e21;
+/** Significant digits that a `number` always keeps. */
+const EXACT_DIGITS = 15;
 /** An integer that may be too long for a `number`. */
 const LONG_INTEGER = /(?<![\w.+-])-?[1-9]\d{15,}(?![\w.])/;
 const TOKENS = new RegExp(String.raw`\\.|"|${LONG_INTEGER.source}`, "g");
@@ -13,9 +13,11 @@ function randomMark(): string {
 
 /**
  * Like `JSON.stringify`, but writes a `bigint` with all its digits. Throws a `RangeError` for NaN,
- * infinity, and an integer that JavaScript may have rounded.
+ * infinity, and a `long` of a signature that JavaScript may have rounded.
  */
 export function stringify(body: unknown): string | undefined {
+  checkLongs((body ?? {}) as TypedRequest);
+
   let mark: string | undefined;
   const text = JSON.stringify(body, function (this: Record<string, unknown>, name, value: unknown) {
     // Many applications define `BigInt.prototype.toJSON`, which has already changed `value`.
@@ -24,27 +26,72 @@ export function stringify(body: unknown): string | undefined {
       mark ??= randomMark();
       return `${mark}${original}`;
     }
-    if (typeof value === "number") {
-      requireExact(name, value);
+    if (typeof value === "number" && !Number.isFinite(value)) {
+      throw new RangeError(`${name}: JSON cannot represent ${value}`);
     }
     return value;
   });
   return mark ? text.replace(new RegExp(`"${mark}(-?\\d+)"`, "g"), "$1") : text;
 }
 
-function requireExact(name: string, value: number): void {
-  if (!Number.isFinite(value)) {
-    throw new RangeError(`${name}: JSON cannot represent ${value}`);
+interface TypedRequest {
+  signature?: { parameters?: { type: string }[]; returns?: string; methods?: unknown };
+  result_argument?: number;
+  tests?: { arguments?: unknown[]; returns?: unknown }[];
+  custom_tests?: TypedRequest["tests"];
+}
+
+/** Only a signature tells a rounded integer from a large floating-point number. */
+function checkLongs({ signature, result_argument, tests, custom_tests }: TypedRequest): void {
+  if (!signature) {
+    return;
   }
-  if (Math.abs(value) > Number.MAX_SAFE_INTEGER && Math.abs(value) < EXPONENT_FROM) {
-    throw new RangeError(
-      `${name}: ${value} may have been rounded; pass a bigint, and read JSON with parseJson`,
-    );
+  const types = Array.from(signature.parameters ?? [], (parameter) => parameter?.type);
+  const result = types[result_argument ?? -1] ?? signature.returns;
+  for (const test of [tests, custom_tests].flat()) {
+    if (signature.methods) {
+      requireExact(
+        JSON.stringify(signature, ["constructor", "methods", "parameters", "type", "returns"]),
+        [test?.arguments, test?.returns],
+      );
+    } else {
+      types.forEach((type, place) => requireExact(type, test?.arguments?.[place]));
+      requireExact(result, test?.returns);
+    }
+  }
+}
+
+function requireExact(type: string | undefined, value: unknown): void {
+  if (type && /\blong\b/i.test(type) && !/double|float/i.test(type)) {
+    rejectRounded(value);
+  }
+}
+
+function rejectRounded(value: unknown): void {
+  if (typeof value === "object" && value !== null) {
+    Object.values(value).forEach(rejectRounded);
+  } else if (typeof value === "number" && Number.isInteger(value) && !Number.isSafeInteger(value)) {
+    const digits = String(BigInt(Math.abs(value))).replace(/0+$/, "");
+    if (digits.length > EXACT_DIGITS) {
+      throw new RangeError(
+        `the long ${value} may have been rounded; pass a bigint, and read JSON with parseJson`,
+      );
+    }
   }
 }
 
 /** Like `JSON.parse`, but returns a `bigint` for an integer from 2⁵³ on. */
 export function parseJson<T = unknown>(text: string): T {
+  return parseIntegers(text, (digits) => Number.isSafeInteger(Number(digits)));
+}
+
+/** Returns whether a `number` has exactly this value, or is written with these digits. */
+function fitsNumber(digits: string): boolean {
+  const value = Number(digits);
+  return String(value) === digits || (Number.isFinite(value) && BigInt(value) === BigInt(digits));
+}
+
+function parseIntegers<T>(text: string, staysNumber: (digits: string) => boolean): T {
   // This also reports a mistake at its place in the original text.
   const rounded = JSON.parse(text);
   if (!LONG_INTEGER.test(text)) {
@@ -58,17 +105,17 @@ export function parseJson<T = unknown>(text: string): T {
       isInString = !isInString;
       return token;
     }
-    return isInString || Number.isSafeInteger(Number(token)) ? token : `"${mark}${token}"`;
+    return isInString || staysNumber(token) ? token : `"${mark}${token}"`;
   });
   return JSON.parse(marked, (_name, value: unknown) =>
     typeof value === "string" && value.startsWith(mark) ? BigInt(value.slice(mark.length)) : value,
   );
 }
 
-/** Reads a response. */
+/** Reads a response. Only an integer that a `number` would round becomes a `bigint`. */
 export function parse<T>(text: string): T {
   try {
-    return parseJson<T>(text || "null");
+    return parseIntegers<T>(text || "null", fitsNumber);
   } catch {
     throw new ClusterError(`the response is not JSON: ${text.slice(0, 200)}`);
   }

@@ -44,7 +44,7 @@ export interface Case extends Input {
   expected?: string;
   expected_base64?: string;
   expected_sha256?: string;
-  /** Integers from 2⁵³ on must be `bigint`s, also in `returns`. */
+  /** Pass integers from 2⁵³ on as `bigint`s, also in `returns`. */
   arguments?: unknown[];
   returns?: unknown;
   assertion?: string;

@@ -70,11 +70,27 @@ test("long integers keep their digits", async () => {
   const values = parseJson<unknown[]>(text);
   assert.deepEqual(values.slice(0, 2), [-9007199254740995n, 9007199254740991]);
   assert.equal(stringifyJson(values), text);
-  assert.throws(() => stringifyJson(JSON.parse(text)), /may have been rounded/);
 
   const tests = [{ arguments: [2n ** 53n + 1n], returns: 2n ** 53n + 3n }];
   const job = await client.run("python", "f = lambda n: n + 2", { function: "f", tests, limits });
   assert.deepEqual([job.verdict, job.tests[0].returned], ["accepted", "9007199254740995"]);
+});
+
+test("only a long that may be rounded is refused", () => {
+  const parameters = [
+    { name: "a", type: "long[]" },
+    { name: "b", type: "double" },
+  ];
+  const signature = { name: "f", parameters, returns: "long" };
+  for (const body of [
+    { signature, tests: [{ arguments: [[1e18], 2 ** 60], returns: -1e18 }] },
+    { function: "f", tests: [{ arguments: [1e18], returns: 2 ** 60 }] },
+  ]) {
+    assert.equal(stringifyJson(body), JSON.stringify(body));
+  }
+  for (const rounded of [{ arguments: [[2 ** 53 + 3], 0] }, { returns: 2 ** 60 }]) {
+    assert.throws(() => stringifyJson({ signature, tests: [rounded] }), /may have been rounded/);
+  }
 });
 
 test("invalid custom input is a result", async () => {
