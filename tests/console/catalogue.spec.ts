@@ -174,3 +174,30 @@ test("the example site pages, searches and renders Markdown", async ({ page }) =
   await expect(statement.locator("a, img")).toHaveCount(1);
   await expect(statement.getByAltText("own")).toHaveJSProperty("naturalWidth", 9);
 });
+
+test("a problem without a signature is published unchanged, and opens", async ({ ui }) => {
+  const { page } = ui;
+  await send("PUT", "problems/verbatim", {
+    tests: [{ stdin_base64: btoa("9007199254740993\r\n"), expected: "1" }],
+    feedback: "first_failure",
+    compile_args: { c: ["-g"] },
+    time_factors: { python: 2 },
+    keep_programs: false,
+  });
+  const read = async () =>
+    (await send<{ content: object }>("GET", "problems/verbatim?include=content")).content;
+  const before = await read();
+
+  await ui.open(guarded.cluster.url(1), "#/problems/verbatim");
+  await ui.signIn(guarded.tokens.submit);
+  await ui.click("Edit");
+  await page.getByLabel("Labels").fill("published");
+  await ui.confirm("Save");
+  await expect(page.locator(".facts")).toContainText("published");
+  expect(await read()).toEqual({ ...before, labels: ["published"] });
+
+  await page.goto(`${await startSite(guarded.cluster, guarded.tokens.submit)}/?problem=verbatim`);
+  await expect(page.locator("#solution")).toBeVisible();
+  await expect(page.locator("#examples")).toContainText("9007199254740993");
+  await expect(page.locator("#language")).toHaveValue("python");
+});

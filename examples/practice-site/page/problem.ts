@@ -14,13 +14,11 @@ const buttons = byId<HTMLFieldSetElement>("buttons");
 export async function showProblem(client: Client, name: string): Promise<void> {
   // For a temporary token, the content has neither hidden tests nor the solution.
   const problem = await client.problem(name, { include: "content" });
-  if (!problem.starters) {
-    throw new Error("This site shows only problems that have a signature.");
-  }
   showStatement(problem);
-  setUpEditor(problem);
+  setUpEditor(name, problem.starters ?? (await emptyStarters(client, problem)));
 
-  byId("run").onclick = () => reportErrors(() => judge(client, { problem: name, ...runOptions() }));
+  byId("run").onclick = () =>
+    reportErrors(() => judge(client, { problem: name, ...runOptions(problem) }));
   byId("submit").onclick = () =>
     reportErrors(async () => {
       await judge(client, { problem: name });
@@ -31,13 +29,29 @@ export async function showProblem(client: Client, name: string): Promise<void> {
   byId("problem").hidden = false;
 }
 
-function showStatement({ name, title, content }: Problem): void {
+/** Only a signature gives starter code in every language. */
+async function emptyStarters(
+  client: Client,
+  { content }: Problem,
+): Promise<Record<string, string>> {
+  const names = content?.languages?.length
+    ? content.languages
+    : (await client.languages()).map(({ name }) => name);
+  return Object.fromEntries(names.map((name) => [name, ""]));
+}
+
+function hasArguments({ signature, content }: Problem): boolean {
+  return Boolean(signature ?? content?.function);
+}
+
+function showStatement(problem: Problem): void {
+  const { name, title, content } = problem;
   byId("title").textContent = title ?? name;
   byId("statement").replaceChildren(renderStatement(content ?? {}));
 
-  // A stored case has its list of arguments in `stdin` and its result in `expected`, both as JSON.
+  // A stored call has its list of arguments in `stdin` and its result in `expected`, both as JSON.
   const examples = (content?.tests ?? []).map((test) => ({
-    input: test.stdin?.trim().slice(1, -1),
+    input: hasArguments(problem) ? test.stdin?.trim().slice(1, -1) : (test.stdin ?? ""),
     output: test.expected,
   }));
   byId("examples").textContent = examples
@@ -47,7 +61,7 @@ function showStatement({ name, title, content }: Problem): void {
 }
 
 /** Fills the editor with the user's draft in the selected language, or with the starter code. */
-function setUpEditor({ name, starters = {} }: Problem): void {
+function setUpEditor(name: string, starters: Record<string, string>): void {
   for (const option of Object.keys(starters)) {
     language.add(new Option(option, option, false, option === "python"));
   }
@@ -60,9 +74,12 @@ function setUpEditor({ name, starters = {} }: Problem): void {
 }
 
 /** Selects the user's own test case, or else the examples. Neither records a score. */
-function runOptions(): JobOptions {
+function runOptions(problem: Problem): JobOptions {
   if (!custom.value.trim()) {
     return { samples_only: true };
+  }
+  if (!hasArguments(problem)) {
+    return { custom_tests: [{ stdin: `${custom.value}\n` }] };
   }
   const written = `[${custom.value}]`;
   try {

@@ -30,6 +30,9 @@ export function EditDialog({ name, content, onSaved, onClose }: EditProps) {
   const unit = draft.unit_tests;
   const save = async (): Promise<void> => {
     const body = { ...draft, shared_with: shared.split(/[\s,;]+/).filter(Boolean) };
+    if (draft.tests) {
+      body.tests = draft.tests.map(preserveLineEnds);
+    }
     // Older nodes reject the field, even if it is empty.
     if (labels || content.labels) {
       body.labels = labels
@@ -124,6 +127,22 @@ export function EditDialog({ name, content, onSaved, onClose }: EditProps) {
       </form>
     </Dialog>
   );
+}
+
+/** A node changes CR and a byte order mark in text, but not in base64. An edited text has no CR. */
+function preserveLineEnds(test: Tests[number]): Tests[number] {
+  const kept = { ...test };
+  for (const field of ["stdin", "expected"] as const) {
+    const text = test[field];
+    if (text && /^\uFEFF|\r/.test(text)) {
+      const bytes = new TextEncoder().encode(text);
+      kept[`${field}_base64`] = btoa(
+        Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""),
+      );
+      kept[field] = null;
+    }
+  }
+  return kept;
 }
 
 function Text(props: { label: string; text: string; onChange: (text: string) => void }) {

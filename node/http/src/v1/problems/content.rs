@@ -182,7 +182,7 @@ mod tests {
             "stop_on_failure": true,
             "limits": { "cpu_ms": 700, "memory_kb": 65536 },
             "time_factors": { "python": 2.5 },
-            "source_kb": 9,
+            "source_kb": 9, "keep_programs": false,
             "feedback": "first_failure", "compile_args": { "c": ["-g"] },
             "languages": ["python", "c"],
             "included": { "python": [{ "name": "h.py", "content": "" }], "default": [{ "name": "h", "content": "x" }] },
@@ -200,6 +200,7 @@ mod tests {
             json!({ "tests": [{ "assertion": "assert f()" }], "plain_assertions": true });
         let typed = json!({
             "signature": { "name": "f", "parameters": [{ "name": "rows", "type": "int[][]" }] },
+            "reuse_runtime": true,
             "result_argument": 0, "any_order_depths": [1], "solution": program, "keep_solution": true,
             "tests": [{ "arguments": [[[1]]], "returns": [[1]] }],
         });
