@@ -398,3 +398,31 @@ async fn streamed_results_equal_the_pages() {
     let late = all_pages(client, "/v1/results?problem=late&limit=1", "owners").await;
     assert_eq!(late, rows[1000..]);
 }
+
+#[test]
+async fn purge_of_an_expired_job_removes_the_program() {
+    let tokens = Tokens::new();
+    let [site, student, stranger] = ["site", "student", "stranger"].map(|name| tokens.draw(name, "submit", &[]));
+    let plan = tokens.plan().nodes(1).arg("--retention-s=1");
+    let cluster = Cluster::start(plan.bearing(&site)).await;
+    cluster.last_rules().await;
+    let site = cluster.any();
+    let student = site.bearing(&student);
+    put_problem(site, "p", &json!({ "shared_with": ["*"], "tests": [{}] })).await;
+    let job = json!({ "problem": "site/p", "language": "bash", "source": "true" });
+    let job = student.run(&job).await;
+    let id = id_of(&job);
+    eventually("the job expires", async || {
+        let response = site.get(&format!("/v1/jobs/{id}")).await;
+        if response.status == 404 { Ok(()) } else { Err(response.expect(200)) }
+    })
+    .await;
+
+    let purge = format!("/v1/jobs/{id}?purge=true");
+    let record = format!("/v1/submissions/{id}");
+    site.bearing(&stranger).delete(&purge).await.problem(404, "unknown-job");
+    student.delete(&purge).await.problem(403, "not-allowed");
+    assert_eq!(site.get(&record).await.expect(200)["runtime_ms"], job["runtime_ms"]);
+    assert_eq!(site.delete(&purge).await.status, 204);
+    site.get(&record).await.problem(404, "unknown-submission");
+}

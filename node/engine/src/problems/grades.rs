@@ -122,3 +122,13 @@ async fn catch_up(jobs: &Jobs) -> Result<(), Error> {
         .await
         .unwrap_or(Err(Error::Migrating))
 }
+
+/// Returns the owner of a submission's problem, if the caller sees its grade. It does not wait for
+/// the migration, and must follow a linearizable read.
+///
+/// # Errors
+/// Returns an error if the ledger cannot be read.
+pub async fn author(jobs: &Jobs, caller: &Principal, id: JobId) -> Result<Option<String>, Error> {
+    let grade = ledger::read_few(jobs.consensus(), move |view| view.grade(id)).await?;
+    Ok(grade.filter(|grade| caller.sees_grade(grade)).map(|grade| grade.author))
+}

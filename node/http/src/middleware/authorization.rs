@@ -21,7 +21,8 @@ use axum::response::{IntoResponse, Response};
 use http::uri::Authority;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use quorun_engine::admission::Client;
-use quorun_engine::jobs::Jobs;
+use quorun_engine::jobs::{self, Jobs};
+use quorun_engine::problems::grades;
 use quorun_ledger::Job;
 
 use super::scopes::{NeededScopes, admits_temporary};
@@ -261,6 +262,9 @@ async fn check_owner(jobs: &Jobs, caller: &Caller, request: &mut Request) -> Res
     // The handler reports a query that is malformed.
     let stale = parameters.and_then(|parameters| allows_stale(&parameters));
     let stale = stale.unwrap_or(false);
+    let may_purge = request.method() == Method::DELETE
+        && caller.has_scope(Scope::Jobs)
+        && Parameters::new(Query::try_from_uri(request.uri())).is_ok_and(|query| matches!(query.one("purge"), Ok(Some("true"))));
     let is_attach = request.uri().path().ends_with("/attach");
     let has_scope = |job: &Job| match job.run {
         // Input to a run is a command in its session.
@@ -268,7 +272,14 @@ async fn check_owner(jobs: &Jobs, caller: &Caller, request: &mut Request) -> Res
         None => caller.has_scope(Scope::Jobs),
     };
     let seen = jobs.check_visible(id, stale, |job| caller.sees(job) && has_scope(job));
-    Ok(seen.await?)
+    let seen = seen.await;
+    // The record of a submission outlives its job, and a purge must still reach it.
+    if matches!(seen, Err(jobs::Error::NotFound(_))) && may_purge
+        && grades::author(jobs, &caller.principal(), id).await?.is_some()
+    {
+        return Ok(());
+    }
+    Ok(seen?)
 }
 
 /// Returns an error unless the kind, the role and the scopes of a token allow a call.
