@@ -114,6 +114,8 @@ pub struct SubmissionQuota {
     pub dropped_programs: u64,
     /// Number of submissions that have lost their records, and are only counted in the results.
     pub dropped_submissions: u64,
+    /// Number of best scores that the quota has removed from the results.
+    pub lost_scores: u64,
     pub max_program_bytes: u64,
     pub max_submissions: u64,
     /// Stored size of the programs, with the explanations of their results.

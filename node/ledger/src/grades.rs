@@ -255,6 +255,9 @@ pub struct GradeTotals {
     pub over_quota: u64,
     /// Sum of their [`Grade::dropped`].
     pub dropped: u64,
+    /// Number of best scores that have given way to the quota. Only an owner's totals have it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub lost: u64,
 }
 
 impl GradeTotals {
@@ -263,7 +266,7 @@ impl GradeTotals {
             grades: 1,
             bytes: grade.bytes,
             over_quota: (grade.program == Keeping::OverQuota).into(),
-            dropped: grade.dropped.into(),
+            dropped: grade.dropped.into(), lost: 0,
         }
     }
 
@@ -273,7 +276,7 @@ impl GradeTotals {
             grades: self.grades + new.grades - old.grades,
             bytes: self.bytes + new.bytes - old.bytes,
             over_quota: self.over_quota + new.over_quota - old.over_quota,
-            dropped: self.dropped + new.dropped - old.dropped,
+            dropped: self.dropped + new.dropped - old.dropped, lost: self.lost,
         }
     }
 }

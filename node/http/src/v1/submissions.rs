@@ -87,7 +87,7 @@ pub async fn list(
         page.quota = Some(SubmissionQuota {
             dropped_programs: history.totals.over_quota,
             dropped_submissions: history.totals.dropped,
-            max_program_bytes: quota.bytes,
+            lost_scores: history.totals.lost, max_program_bytes: quota.bytes,
             max_submissions: quota.grades,
             program_bytes: history.totals.bytes,
             submissions: history.totals.grades,

@@ -17,6 +17,7 @@
 //! | `k` | submitter, whether accepted, ID | key in `g`; programs in the order in which they give way |
 //! | `r` | viewer, submitter, problem, series | start of the cell in `g`; results |
 //! | `c` | viewer, problem, submitter, series | the same; results of one problem |
+//! | `w` | submitter, problem, series | the same; cells with several finished grades |
 //! | `j` | ID, job | that job's ID; jobs that judge a submission again |
 //! | `o` | owner | [`GradeTotals`](crate::grades::GradeTotals) |
 //! | `t` | submitter | the same of an end user |
@@ -187,6 +188,15 @@ pub(crate) fn result_entries(grade: &Grade) -> Vec<Vec<u8>> {
         entries.push(key(b'c', &[viewer, problem, owner, end_user], &[*series]));
     }
     entries
+}
+
+/// Range of the cells with several finished grades. `names` has an owner, and perhaps an end user.
+pub(crate) fn repeated(names: &[&str]) -> Range {
+    range(b'w', names, &[])
+}
+
+pub(crate) fn repeated_entry(grade: &Grade) -> Vec<u8> {
+    key(b'w', &[&grade.owner, &grade.end_user, &grade.problem], &[grade.series])
 }
 
 pub(crate) fn copies(id: JobId) -> Range {

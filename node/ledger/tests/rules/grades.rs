@@ -507,3 +507,20 @@ fn migration_skips_the_grades_of_a_removed_problem() {
     tidy(&mut ledger, u32::MAX, UNLIMITED);
     assert_eq!(numbers(&ledger), [2]);
 }
+
+#[test]
+fn quota_counts_lost_scores_and_leaves_no_copies() {
+    let mut ledger = with_problem(Ledger::newest());
+    judge(&mut ledger, 1, solution(SITE, "ada"), true);
+    for n in [2, 3] {
+        ledger.run(Command::Submit { id: id(n), spec: solution(SITE, "ada"), key: None });
+        judge(&mut ledger, n + 2, solution(SITE, "bob"), true);
+    }
+    rejudge(&mut ledger, &[1]);
+    for (grades, kept, lost) in [(4, vec![1, 2, 3, 4], 0), (1, vec![2, 3, 4], 1)] {
+        tidy(&mut ledger, 99, Quota { grades, ..UNLIMITED });
+        assert_eq!(numbers(&ledger), kept);
+        assert_eq!(ledger.view().grade_totals(SITE).unwrap().lost, lost);
+        assert_eq!(ledger.view().job(id(101)).unwrap().is_some(), lost == 0);
+    }
+}

@@ -52,8 +52,7 @@ pub(super) fn tidy<S: Store>(
             migration::step(tx, migration)?
         } else if let Some((key, value)) = tx.first(&ended.0, &ended.1)? {
             shorten_series(tx, &key, &decode::<String>(&key, &value)?)?
-        } else if totals.grades > quota.grades {
-            quota::drop_grade(tx, owner)?
+        } else if totals.grades > quota.grades && let Some(spent) = quota::drop_grade(tx, owner)? { spent
         } else if totals.bytes > quota.bytes {
             quota::drop_program(tx, owner)?
         } else {

@@ -1,6 +1,9 @@
 //! Enforcement of an owner's quota, at the cost of the end user who holds the most. Submissions
 //! without an end user count as those of one more.
 
+use bytes::Bytes;
+
+use crate::rules::purge;
 use super::migration::cost_of;
 use super::records;
 use crate::grades::{Grade, Keeping, rank};
@@ -8,9 +11,6 @@ use crate::keys::grades::{self as keys, Measure};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::view::decode;
-
-/// Number of an end user's grades among which two for the same problem are looked for.
-const SEARCHED: usize = 1000;
 
 fn largest_holder<S: Store>(
     tx: &Transaction<S>,
@@ -56,53 +56,46 @@ fn supersedes(later: &Grade, earlier: &Grade) -> bool {
         || later.program == Keeping::Kept && earlier.program != Keeping::Kept
 }
 
-/// Removes the worse of two grades for the same problem, so that the best score stays. Without such
-/// a pair, removes the oldest grade. Returns the cost of that.
-pub(super) fn drop_grade<S: Store>(
-    tx: &mut Transaction<S>,
-    owner: &str,
-) -> Result<u64, StoreError> {
+/// Removes the worse of two grades for the same problem, so that the best score stays. If no end user
+/// has such a pair, removes the oldest finished grade. Returns the cost, or `None` if there is none.
+pub(super) fn drop_grade<S: Store>(tx: &mut Transaction<S>, owner: &str) -> Result<Option<u64>, StoreError> {
     let end_user = largest_holder(tx, owner, Measure::Grades)?;
-    let mut read = 0;
-    let mut previous: Option<Grade> = None;
-    let mut pair = None;
-    for record in tx
-        .view()
-        .pairs(keys::of_submitter(owner, &end_user))
-        .take(SEARCHED)
-    {
-        let (key, value) = record?;
-        read += value.len() as u64;
-        let later: Grade = decode(&key, &value)?;
-        if later.result.is_none() {
-            continue;
-        }
-        match previous.take() {
-            Some(earlier) if earlier.series == later.series => {
-                pair = Some(if supersedes(&later, &earlier) {
-                    (earlier, later)
-                } else {
-                    (later, earlier)
-                });
-                break;
-            }
-            _ => previous = Some(later),
-        }
-    }
-
-    let dropped = if let Some((worse, mut better)) = pair {
-        better.dropped = better
-            .dropped
-            .saturating_add(worse.dropped)
-            .saturating_add(1);
+    let dropped = if let Some((earlier, later)) = find_pair(tx, owner, &end_user)? {
+        let (worse, mut better) = if supersedes(&later, &earlier) { (earlier, later) } else { (later, earlier) };
+        better.dropped = better.dropped.saturating_add(worse.dropped).saturating_add(1);
         records::write(tx, &better)?;
         worse
+    } else if let Some(oldest) = oldest_finished(tx, owner, &end_user)? {
+        records::count_lost(tx, &keys::owner_totals(owner), 1)?;
+        oldest
     } else {
-        let oldest = tx
-            .view()
-            .first_grade(&keys::by_submitter(owner, &end_user))?;
-        oldest.ok_or_else(|| miscounted(owner))?
+        return Ok(None);
     };
-    records::remove(tx, &dropped)?;
-    Ok(cost_of(read + dropped.bytes))
+    // Without the grade, an erasure of the end user would not find the copies of the program.
+    let copies = purge::remove_submission(tx, dropped.id)?;
+    Ok(Some(cost_of(dropped.bytes) + copies))
+}
+
+/// Returns two finished grades of one cell of the owner, if possible of this end user.
+fn find_pair<S: Store>(tx: &Transaction<S>, owner: &str, end_user: &str) -> Result<Option<(Grade, Grade)>, StoreError> {
+    for (from, to) in [keys::repeated(&[owner, end_user]), keys::repeated(&[owner])] {
+        if let Some((key, value)) = tx.first(&from, &to)? {
+            let start: Bytes = decode(&key, &value)?;
+            return records::first_pair(tx, &keys::starting_with(start.to_vec()));
+        }
+    }
+    Ok(None)
+}
+
+fn oldest_finished<S: Store>(tx: &Transaction<S>, owner: &str, end_user: &str) -> Result<Option<Grade>, StoreError> {
+    let all = keys::by_submitter(owner, end_user);
+    let mut rest = all.clone();
+    while let Some(grade) = tx.view().first_grade(&rest)? {
+        if grade.result.is_some() {
+            return Ok(Some(grade));
+        }
+        rest.0 = keys::entry(&all, grade.id);
+        rest.0.push(0);
+    }
+    Ok(None)
 }

@@ -5,6 +5,8 @@ use bytes::Bytes;
 use crate::grades::{Grade, GradeTotals, Keeping, Report, Series};
 use crate::job::{JobId, JobSpec};
 use crate::keys::grades::{self as keys, Measure};
+use crate::keys::Range;
+use crate::view::decode;
 use crate::store::{Store, StoreError};
 use crate::stored_size;
 use crate::transaction::Transaction;
@@ -51,7 +53,48 @@ pub(in crate::rules) fn write<S: Store>(
 
     let counted = old.as_ref().map(GradeTotals::of).unwrap_or_default();
     count(tx, grade, counted, GradeTotals::of(grade))?;
-    tx.put(key, grade)
+    tx.put(key, grade)?;
+    if old.is_some_and(|old| old.result.is_some()) != grade.result.is_some() {
+        index_repetition(tx, grade)?;
+    }
+    Ok(())
+}
+
+/// Returns the two oldest finished grades of a cell.
+pub(super) fn first_pair<S: Store>(tx: &Transaction<S>, cell: &Range) -> Result<Option<(Grade, Grade)>, StoreError> {
+    let mut from = cell.0.clone();
+    let mut previous = None;
+    while let Some((key, value)) = tx.first(&from, &cell.1)? {
+        let grade: Grade = decode(&key, &value)?;
+        if grade.result.is_some() {
+            if let Some(earlier) = previous {
+                return Ok(Some((earlier, grade)));
+            }
+            previous = Some(grade);
+        }
+        from = [&key[..], &[0]].concat();
+    }
+    Ok(None)
+}
+
+/// Records whether the cell of a grade has several finished ones.
+fn index_repetition<S: Store>(tx: &mut Transaction<S>, grade: &Grade) -> Result<(), StoreError> {
+    let cell = keys::cell_of(grade);
+    let entry = keys::repeated_entry(grade);
+    if first_pair(tx, &cell)?.is_some() {
+        tx.put(entry, &Bytes::from(cell.0))
+    } else {
+        tx.remove(entry)
+    }
+}
+
+/// Adds to the lost scores in an owner's totals, which have this key and end with its last grade.
+pub(in crate::rules) fn count_lost<S: Store>(tx: &mut Transaction<S>, key: &[u8], lost: u64) -> Result<(), StoreError> {
+    let Some(mut totals) = tx.view().read::<GradeTotals>(key)? else {
+        return Ok(());
+    };
+    totals.lost += lost;
+    tx.put(key.to_vec(), &totals)
 }
 
 /// Removes a grade, which must be as it is stored, with its parts.
@@ -67,6 +110,7 @@ pub(super) fn remove<S: Store>(tx: &mut Transaction<S>, grade: &Grade) -> Result
             tx.remove(entry)?;
         }
     }
+    if grade.result.is_some() { index_repetition(tx, grade)?; }
     count(tx, grade, GradeTotals::of(grade), GradeTotals::default())
 }
 

@@ -3,7 +3,7 @@
 use super::rebuild::NewLedger;
 use super::{Losses, Remains};
 use crate::grades::released::ReleasedGrades;
-use crate::grades::{Grade, Keeping, Migration};
+use crate::grades::{Grade, GradeTotals, Keeping, Migration};
 use crate::job::{Job, JobId};
 use crate::keys::{self, grades::MIGRATION};
 use crate::rules::grades::{self, migration, records, released};
@@ -35,6 +35,8 @@ pub(super) fn copy_grades(
     old.each(keys::grades::all(), |_, grade| {
         copy_grade(tx, old, grade, losses)
     })?;
+
+    old.each(keys::grades::owners(), |key, totals: GradeTotals| records::count_lost(tx, key, totals.lost))?;
 
     // A job that still exists has all that its lost grade had. One that has given way to the quota
     // must not return. Without the counters, the ledger may have had older rules.
