@@ -134,7 +134,7 @@ pub(super) fn postpone<S: Store>(
 }
 
 /// Removes a job at the end of its retention. Unlike a purge, that leaves its grade.
-fn retire<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(), StoreError> {
+pub(super) fn retire<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(), StoreError> {
     grades::migration::job_expires(tx, job)?;
     remove(tx, job)
 }

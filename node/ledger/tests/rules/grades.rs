@@ -524,3 +524,17 @@ fn quota_counts_lost_scores_and_leaves_no_copies() {
         assert_eq!(ledger.view().job(id(101)).unwrap().is_some(), lost == 0);
     }
 }
+
+#[test]
+fn migration_counts_each_submission_once() {
+    let mut ledger = with_problem(Ledger::default());
+    judge(&mut ledger, 1, solution(SITE, "ada"), true);
+    expire_jobs(&mut ledger);
+    ledger.begin_rules();
+    for n in 2..=102 {
+        judge(&mut ledger, n, solution(SITE, "ada"), false);
+    }
+    expire_jobs(&mut ledger);
+    tidy(&mut ledger, u32::MAX, UNLIMITED);
+    assert_eq!(results(&ledger), [(1, 102)]);
+}

@@ -43,12 +43,19 @@ pub(in crate::rules) fn keep<S: Store>(
         end_user: end_user.map(str::to_owned),
         ..ReleasedGrades::default()
     });
+    let mut evicted = Vec::from_iter(grades.grades.iter().map(|grade| grade.job));
+    evicted.push(job.id);
     grades.add(ReleasedGrade {
         job: job.id,
         submitted_ms: job.submitted_ms,
         result: Judgement::that_counts(job),
         manifest: tx.view().manifest_that_counts(job)?,
     });
+    // The migration must not count a submission both as a grade and as dropped.
+    evicted.retain(|id| grades.grades.iter().all(|grade| grade.job != *id));
+    if let Some(id) = evicted.pop() && tx.view().stored_grade(id)?.is_some() {
+        grades.dropped -= 1;
+    }
     tx.put(key, &grades)
 }
 

@@ -23,7 +23,7 @@ use crate::environment::Environment;
 use crate::job::{JobId, JobResult, JobState};
 use crate::keys;
 use crate::node::NodeId;
-use crate::rules::{
+use crate::rules::{expire,
     self, cancel, end_users, environments, files, grades, jobs, languages, problems, purge,
     sessions, submit, tokens,
 };
@@ -181,7 +181,7 @@ impl Replay<'_> {
                 if let Some(key) = &job.key
                     && let Some(earlier) = tx.view().key(job.spec.owner_name(), &key.key)?
                 {
-                    self.discard(tx, earlier.job)?;
+                    self.retire(tx, earlier.job)?;
                 }
             } else if self.may_share_key(&job) {
                 continue;
@@ -203,6 +203,17 @@ impl Replay<'_> {
         idempotency_key(job).is_some_and(|key| {
             self.key_users[&key].len() > 1 || !matches!(self.old.get(&key), Ok(None))
         })
+    }
+
+    /// Lets a job in any state expire, and names it as lost. Its grade stays.
+    fn retire(&mut self, tx: &mut NewLedger<'_>, id: JobId) -> Result<(), StoreError> {
+        cancel::cancel(tx, id)?;
+        if let Some(job) = tx.view().job(id)? {
+            self.losses.add_record(&keys::job(id));
+            expire::retire(tx, &job)?;
+            purge::mark(tx, id)?;
+        }
+        Ok(())
     }
 
     /// Removes a job in any state, and names it as lost.
