@@ -413,6 +413,8 @@ export interface SubmissionRecord extends Judgement {
   memory_kb: number | null;
   /** True if what judges the problem has changed since this result. */
   outdated: boolean;
+  /** CPU time of all test cases. */
+  runtime_ms?: number;
   program: "kept" | "not_kept" | "over_quota";
   /** This field and the following ones are not in lists. */
   source?: string;
@@ -426,6 +428,7 @@ export interface SubmissionRecord extends Judgement {
   /** The first case that has failed, and its position from 0. */
   failed_test?: CaseResult;
   failed_test_index?: number;
+  notices?: Notice[];
 }
 
 export interface Results {

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;
 
-use super::job::{Cause, Compilation, SubmittedFile, TestResult};
+use super::job::{Notice, Cause, Compilation, SubmittedFile, TestResult};
 use super::judging::GroupResult;
 use super::words::{ProgramState, Verdict};
 
@@ -56,6 +56,9 @@ pub struct SubmissionRecord {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub message: Option<String>,
+    /// Facts about the result that its verdict does not show.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notices: Vec<Notice>,
     /// True if what judges the problem has changed since this result.
     pub outdated: bool,
     /// The owner who has submitted, if authentication is enabled.
@@ -68,6 +71,10 @@ pub struct SubmissionRecord {
     /// `NAME`, or `OWNER/NAME` for another owner's problem.
     pub problem: String,
     pub program: ProgramState,
+    /// CPU time of all test cases, if any have run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub runtime_ms: Option<u64>,
     /// Weighted score, from 0 to 1.
     #[schema(required = true)]
     pub score: Option<f64>,

@@ -119,6 +119,9 @@ pub struct Assessment {
     pub cpu_us: Option<u64>,
     /// Peak memory, in KiB.
     pub memory_kb: Option<u64>,
+    /// CPU time of all test cases, in microseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub runtime_us: Option<u64>,
 }
 
 impl Assessment {
@@ -142,7 +145,8 @@ impl Assessment {
         }
     }
 
-    pub(crate) const fn add_measurements(&mut self, outcome: &Outcome) {
+    pub(crate) fn add_measurements(&mut self, outcome: &Outcome, output: &Output) {
+self.runtime_us = output.runtime_us(outcome);
         self.cpu_us = Some(outcome.cpu_us);
         self.memory_kb = Some(outcome.memory_kb);
     }
@@ -190,7 +194,7 @@ impl Report {
     pub(crate) fn of(outcome: &Outcome, output: &Output) -> Option<Self> {
         if outcome.verdict == Verdict::Accepted
             && outcome.message.is_none()
-            && output.groups.is_empty()
+            && outcome.notices().is_empty() && output.groups.is_empty()
         {
             return None;
         }

@@ -113,7 +113,7 @@ pub fn details_as(details: &Details, options: &ViewOptions) -> Job {
         groups,
         notices: details.notices().iter().map(notice).collect(),
         queue_position: waits.as_ref().map(|waits| waits.position),
-        runtime_ms: runtime_ms(job, output),
+        runtime_ms: job.outcome.as_ref().and_then(|outcome| output.runtime_us(outcome)).map(us_to_ms),
         stderr,
         stderr_base64,
         stdout,
@@ -153,29 +153,6 @@ pub fn restored(restored: quorun_sessions::Restored) -> Restored {
     }
 }
 
-/// Returns the CPU time of all test cases, if any have run.
-fn runtime_ms(job: &ledger::Job, output: &Output) -> Option<u64> {
-    let outcome = job.outcome.as_ref()?;
-    if output.tests.is_empty() {
-        return None;
-    }
-    // Unit tests have only the time of their whole run.
-    let cases = times_of_cases(output).map(|(cpu_us, _)| cpu_us);
-    Some(us_to_ms(cases.sum::<u64>().max(outcome.cpu_us)))
-}
-
-/// Returns the CPU and wall-clock times of the test cases, in microseconds.
-fn times_of_cases(output: &Output) -> impl Iterator<Item = (u64, u64)> {
-    let outcomes = output.tests.iter().map(|test| &test.outcome);
-    let mut times = Vec::from_iter(outcomes.map(|outcome| (outcome.cpu_us, outcome.wall_us)));
-
-    // A node of 0.3.0 gives each case the times of its whole shared process.
-    let wall_us: u64 = times.iter().map(|(_, wall_us)| wall_us).sum();
-    if output.attempt_us.is_some_and(|attempt| wall_us > attempt) {
-        times.dedup();
-    }
-    times.into_iter()
-}
 
 /// Returns the time spent in each phase of a job; null if unknown.
 fn timings(job: &ledger::Job, output: &Output) -> Timings {
@@ -184,7 +161,7 @@ fn timings(job: &ledger::Job, output: &Output) -> Timings {
 
     let compile_us = output.compile.as_ref().map(|compile| compile.wall_us);
     let run_us = job.outcome.as_ref().map(|outcome| {
-        let cases = times_of_cases(output).map(|(_, wall_us)| wall_us);
+        let cases = output.times_of_cases().map(|(_, wall_us)| wall_us);
         cases.sum::<u64>().max(outcome.wall_us)
     });
     let attempt = output.attempt_us.map(us_to_ms);

@@ -21,6 +21,7 @@ use crate::access::Caller;
 use crate::error::{ApiError, ErrorType, quoted};
 use crate::render::job::{self, compile_step, judgement};
 use crate::render::json::Json;
+use crate::render::notices::notice;
 use crate::render::results::{self, ViewOptions};
 use crate::render::values::{cause, time, us_to_ms};
 use crate::request::path_parameters::path;
@@ -185,7 +186,7 @@ fn summary(caller: &Principal, grade: Grade, outdated: bool) -> SubmissionRecord
             Keeping::NotKept => ProgramState::NotKept,
             Keeping::OverQuota => ProgramState::OverQuota,
         },
-        score: result.score,
+        runtime_ms: grade.assessment.runtime_us.map(us_to_ms), score: result.score,
         submitted_at: time(grade.submitted_ms),
         tests_passed: result.tests_passed,
         tests_total: result.tests_total,
@@ -213,6 +214,7 @@ fn add_report(record: &mut SubmissionRecord, report: Report) {
     let options = ViewOptions::default();
     record.cause = cause(&report.outcome);
     record.message = report.outcome.public_message().map(str::to_owned);
+    record.notices = report.outcome.notices().iter().map(notice).collect();
     record.compile = report
         .compile
         .map(|step| compile_step(&step, options.encoding));

@@ -467,6 +467,10 @@ fn hash_covers_only_what_judges() {
         ..Manifest::default()
     };
     assert_eq!(manifest.judging_hash(), plain);
+    let mut changed = [manifest.clone(), manifest.clone()];
+    changed[0].judging.reveals_failure = true;
+    changed[1].compile_args.insert("c".to_owned(), vec!["-O0".to_owned()]);
+    assert!(changed.iter().all(|other| other.judging_hash() != plain));
     manifest.limits.cpu_ms = Some(1);
     assert_ne!(manifest.judging_hash(), plain);
 }

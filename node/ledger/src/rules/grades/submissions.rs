@@ -90,11 +90,11 @@ pub(in crate::rules) fn finished<S: Store>(
     let (Some(mut grade), Some(outcome)) = (tx.view().stored_grade(id)?, &job.outcome) else {
         return Ok(());
     };
+    let output = tx.view().output(job.id)?.unwrap_or_default();
     if grade.job == job.id {
         grade.result = Judgement::of(job);
-        grade.assessment.add_measurements(outcome);
+        grade.assessment.add_measurements(outcome, &output);
     }
-    let output = tx.view().output(job.id)?.unwrap_or_default();
     if let Some(report) = Report::of(outcome, &output) {
         records::add_report(tx, &mut grade, job.id, &report)?;
     }
