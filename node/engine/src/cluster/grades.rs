@@ -17,7 +17,7 @@ const EVERY: Duration = Duration::from_secs(2);
 /// Minimum interval between two warnings about the same owner.
 const WARN_EVERY: Duration = Duration::from_secs(600);
 /// Maximum number of grades in one command, so that no batch takes long to apply.
-const AT_ONCE: u32 = 200;
+const AT_ONCE: u32 = 25;
 
 /// Runs until it is dropped.
 pub(super) async fn keep_tidy(consensus: &Handle, settings: &ClusterSettings) {
