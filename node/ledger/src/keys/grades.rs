@@ -8,6 +8,7 @@
 //! | `s` | ID | program, as a [`JobSpec`](crate::JobSpec) |
 //! | `s` | ID, job | [`Report`](crate::grades::Report) of that job |
 //! | `n` | problem, its owner | current series of a problem |
+//! | `e` | owner of a problem, problem | hashes of its last replaced manifests, and of what judges in them |
 //! | `d` | series | owner of the problem; ended series that still have grades |
 //! | `m` | – | [`Migration`](crate::grades::Migration), while it is under way |
 //! | `i` | ID | key in `g` |
@@ -76,10 +77,6 @@ pub(crate) fn all() -> Range {
     range(b'g', &[], &[])
 }
 
-pub(crate) fn of_submitter(owner: &str, end_user: &str) -> Range {
-    range(b'g', &[owner, end_user], &[])
-}
-
 pub(crate) fn cell(owner: &str, end_user: &str, problem: &str, series: Series) -> Range {
     range(b'g', &[owner, end_user, problem], &[series])
 }
@@ -121,6 +118,10 @@ pub(crate) fn series_named(problem: &str) -> Range {
 
 pub(crate) fn series(author: &str, problem: &str) -> Vec<u8> {
     [&series_named(problem).0, author.as_bytes()].concat()
+}
+
+pub(crate) fn earlier_versions(author: &str, problem: &str) -> Vec<u8> {
+    key(b'e', &[author, problem], &[])
 }
 
 pub(crate) fn ended_series() -> Range {

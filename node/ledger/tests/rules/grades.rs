@@ -6,7 +6,7 @@ use quorun_ledger::job::{JobEnvironment, PinnedBuild};
 use quorun_ledger::rejudging::NewJob;
 use quorun_ledger::view::CurrentProblems;
 use quorun_ledger::{
-    Command, JobFilter, JobProblem, JobSpec, Manifest, ProblemContent, Reply, StoredContent,
+    Batch, IdempotencyKey, Command, JobFilter, JobProblem, JobSpec, Manifest, ProblemContent, Reply, StoredContent,
     Verdict,
 };
 use uuid::Uuid;
@@ -541,4 +541,31 @@ fn migration_counts_each_submission_once() {
     expire_jobs(&mut ledger);
     tidy(&mut ledger, u32::MAX, UNLIMITED);
     assert_eq!(results(&ledger), [(1, 102)]);
+}
+
+#[test]
+fn edit_that_overtakes_a_submission_does_not_outdate_it() {
+    let mut ledger = with_problem(Ledger::newest());
+    ledger.run(Command::StoreFile { owner: SITE.to_owned(), hash: file(2), size: 1, retention_ms: 1_000, max_bytes: u64::MAX, name: None });
+    for n in [1, 2] {
+        let mut content = ledger.view().problem(SITE, "p").unwrap().unwrap().content;
+        content.manifest.hash = file(n);
+        content.judging = Some(file(9));
+        let (reply, _) = ledger.run(Command::StoreProblem { owner: SITE.to_owned(), name: "p".to_owned(), content: Box::new(content) });
+        assert!(matches!(reply, Reply::ProblemStored { .. }));
+    }
+    judge(&mut ledger, 1, solution(SITE, "ada"), true);
+    assert_eq!(grades(&ledger.store)[0].assessment.hash, Some(file(9)));
+}
+
+#[test]
+fn salvage_keeps_the_grade_of_a_job_whose_key_is_reused() {
+    let submit = |n| Command::Submit { id: id(n), spec: solution(SITE, "ada"), key: Some(IdempotencyKey { key: "k".to_owned(), fingerprint: [0; 16] }) };
+    let mut ledger = with_problem(Ledger::newest());
+    ledger.run(submit(1));
+    finish(&mut ledger, 1, true);
+    let complete = Command::Complete { job: id(2), attempt: 1, node: 1, result: result("") };
+    let log = [Batch { time_ms: ledger.time_ms, commands: vec![submit(2), complete], ..Batch::default() }];
+    let rebuilt = salvage::without(&ledger.store, &(b"@t".to_vec(), b"@u".to_vec()), &log);
+    assert_eq!(grades(&rebuilt.records).len(), 2);
 }

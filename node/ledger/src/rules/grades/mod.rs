@@ -7,13 +7,14 @@ pub(super) mod released;
 mod submissions;
 
 pub(super) use self::submissions::{
-    accepted, adopt, assess, discard_report, finished, job_removed, remove, replace,
+    accepted, adopt, assess, discard_report, finished, job_removed, remove, replace, version_replaced,
 };
 use crate::command::Reply;
 use crate::grades::Quota;
 use crate::keys::{grades as keys, job_of_owned};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
+use crate::versions::RULES_ATTEMPTS;
 use crate::view::{decode, malformed};
 
 /// Ends the series of a problem that is removed.
@@ -25,6 +26,7 @@ pub(super) fn end_series<S: Store>(
     if !tx.view().has_grades_under(tx.counters.rules)? {
         released::remove(tx, author, problem)?;
     }
+    if tx.counters.rules >= RULES_ATTEMPTS { tx.remove(keys::earlier_versions(author, problem))?; }
     let key = keys::series(author, problem);
     if let Some(series) = tx.view().read(&key)? {
         tx.put(

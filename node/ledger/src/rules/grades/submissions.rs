@@ -4,10 +4,42 @@ use super::records;
 use crate::grades::{Assessment, Grade, Keeping, Report};
 use crate::job::{Job, JobId, JobSpec, Judgement};
 use crate::keys::grades as keys;
+use crate::file::FileHash;
+use crate::problem::ProblemContent;
 use crate::rejudging::RejudgedJob;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::versions::RULES_ATTEMPTS;
+
+/// Number of replaced versions of a problem that are remembered.
+const EARLIER_VERSIONS: usize = 16;
+
+/// Hashes of manifests and of what judges in them, newest first.
+type Versions = Vec<(FileHash, FileHash)>;
+
+/// Remembers what judges in a replaced version of a problem, for jobs that were prepared with it and
+/// are not yet accepted.
+pub(in crate::rules) fn version_replaced<S: Store>(tx: &mut Transaction<S>, author: &str, problem: &str, old: &ProblemContent) -> Result<(), StoreError> {
+    let Some(judging) = old.judging else { return Ok(()); };
+    let key = keys::earlier_versions(author, problem);
+    let mut versions: Versions = tx.view().read(&key)?.unwrap_or_default();
+    versions.insert(0, (old.manifest.hash, judging));
+    versions.truncate(EARLIER_VERSIONS);
+    tx.put(key, &versions)
+}
+
+/// Returns what judges a job, even if its problem has just been replaced.
+fn assessment_of<S: Store>(tx: &Transaction<S>, author: &str, problem: &str, spec: &JobSpec, current: &ProblemContent) -> Result<Assessment, StoreError> {
+    let mut assessment = Assessment::of(spec, current);
+    if assessment.hash != Some(current.judging_hash()) {
+        let key = keys::earlier_versions(author, problem);
+        let versions: Versions = tx.view().read(&key)?.unwrap_or_default();
+        if let Some((_, judging)) = versions.into_iter().find(|(manifest, _)| assessment.hash == Some(*manifest)) {
+            assessment.hash = Some(judging);
+        }
+    }
+    Ok(assessment)
+}
 
 /// Returns whether a job is a submission to a problem or judges one again, under rules with grades.
 const fn is_graded<S>(tx: &Transaction<S>, job: &Job) -> bool {
@@ -47,7 +79,7 @@ pub(in crate::rules) fn accepted<S: Store>(
         labels: job.labels.clone(),
         job: job.id,
         result: None,
-        assessment: Assessment::of(spec, &problem.content),
+        assessment: assessment_of(tx, author, name, spec, &problem.content)?,
         program: Keeping::NotKept,
         bytes: 0,
         dropped: 0,
@@ -122,7 +154,7 @@ pub(in crate::rules) fn assess<S: Store>(
         return Ok(None);
     };
     let problem = tx.view().problem(&grade.author, &grade.problem)?;
-    Ok(problem.map(|problem| Assessment::of(spec, &problem.content)))
+    problem.map(|problem| assessment_of(tx, &grade.author, &grade.problem, spec, &problem.content)).transpose()
 }
 
 /// Makes the result of a later job count for a submission.
