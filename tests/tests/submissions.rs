@@ -1,6 +1,7 @@
 //! The lasting records of submissions: history, results and rejudging after the jobs have expired.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use quorun_tests::{Client, Cluster, Executor, Plan, Tokens, eventually, program};
 use reqwest::Method;
@@ -37,12 +38,10 @@ impl Submitted {
 /// A site, and the model of what its cluster must show.
 struct Site {
     client: Client,
+    /// Programs wait while this file exists.
+    hold: PathBuf,
     problems: BTreeMap<&'static str, [u32; 2]>,
     submissions: Vec<Submitted>,
-}
-
-fn source(program: usize) -> String {
-    format!("read n; echo $(({}))", PROGRAMS[program].0)
 }
 
 fn id_of(value: &Value) -> String {
@@ -95,6 +94,14 @@ async fn quorun(client: &Client, args: &[&str]) -> String {
 }
 
 impl Site {
+    fn source(&self, program: usize) -> String {
+        format!(
+            "while [ -e '{}' ]; do sleep 0.5; done; read n; echo $(({}))",
+            self.hold.display(),
+            PROGRAMS[program].0
+        )
+    }
+
     /// Stores a problem. Its statement differs whenever there are further submissions.
     async fn store(&mut self, name: &'static str, expected: [u32; 2]) {
         let tests = [0, 1].map(|case| {
@@ -112,7 +119,7 @@ impl Site {
     }
 
     async fn submit(&mut self, user: &'static str, problem: &'static str, program: usize) {
-        let job = json!({ "problem": problem, "language": "bash", "source": source(program) });
+        let job = json!({ "problem": problem, "language": "bash", "source": self.source(program) });
         let job = as_end_user(&self.client, user).await.run(&job).await;
         self.submissions.push(Submitted {
             id: id_of(&job),
@@ -183,7 +190,7 @@ impl Site {
                 continue;
             }
             let failed = own.passed().iter().position(|passed| !passed);
-            assert_eq!(record["source"], source(own.program));
+            assert_eq!(record["source"], self.source(own.program));
             assert_eq!(record["failed_test_index"], json!(failed), "{record}");
             assert_eq!(
                 record["failed_test"]["stdout"].is_string(),
@@ -202,8 +209,10 @@ async fn scores_of_a_year_equal_the_model() {
     let plan = tokens.plan().nodes(3).arg("--retention-s=1");
     let mut cluster = Cluster::start(plan.bearing(&token)).await;
     cluster.last_rules().await;
+    let folder = tempfile::tempdir().expect("a folder");
     let mut site = Site {
         client: cluster.any().clone(),
+        hold: folder.path().join("hold"),
         problems: BTreeMap::new(),
         submissions: Vec::new(),
     };
@@ -240,7 +249,8 @@ async fn scores_of_a_year_equal_the_model() {
     site.submit("bob", "twice", 2).await;
     site.check().await;
 
-    // The leader dies as soon as the rejudging has begun.
+    // The leader dies while programs of the rejudging run.
+    std::fs::write(&site.hold, "").expect("a file");
     let leader = cluster.leader().await;
     let selection = json!({ "problems": ["twice", "private"] });
     let id = id_of(
@@ -250,7 +260,17 @@ async fn scores_of_a_year_equal_the_model() {
             .await
             .expect(201),
     );
+    eventually("a program runs", async || {
+        let page = site.client.get("/v1/jobs?state=running").await.expect(200);
+        if page["jobs"] == json!([]) {
+            Err(page)
+        } else {
+            Ok(())
+        }
+    })
+    .await;
     cluster.node(leader).kill();
+    std::fs::remove_file(&site.hold).expect("the file");
     site.client = cluster.client(cluster.leader().await).clone();
     let ready = reaches(&[&site.client], &id, "ready").await;
     assert!(
@@ -272,7 +292,6 @@ async fn scores_of_a_year_equal_the_model() {
     let deleted = site.submissions.remove(0).id;
     quorun(&site.client, &["submissions", "delete", &deleted]).await;
     site.check().await;
-    let folder = tempfile::tempdir().expect("a folder");
     let backup = folder.path().join("backup");
     quorun(
         &site.client,
@@ -402,7 +421,8 @@ async fn streamed_results_equal_the_pages() {
 #[test]
 async fn purge_of_an_expired_job_removes_the_program() {
     let tokens = Tokens::new();
-    let [site, student, stranger] = ["site", "student", "stranger"].map(|name| tokens.draw(name, "submit", &[]));
+    let [site, student, stranger] =
+        ["site", "student", "stranger"].map(|name| tokens.draw(name, "submit", &[]));
     let plan = tokens.plan().nodes(1).arg("--retention-s=1");
     let cluster = Cluster::start(plan.bearing(&site)).await;
     cluster.last_rules().await;
@@ -414,15 +434,25 @@ async fn purge_of_an_expired_job_removes_the_program() {
     let id = id_of(&job);
     eventually("the job expires", async || {
         let response = site.get(&format!("/v1/jobs/{id}")).await;
-        if response.status == 404 { Ok(()) } else { Err(response.expect(200)) }
+        if response.status == 404 {
+            Ok(())
+        } else {
+            Err(response.expect(200))
+        }
     })
     .await;
 
     let purge = format!("/v1/jobs/{id}?purge=true");
     let record = format!("/v1/submissions/{id}");
-    site.bearing(&stranger).delete(&purge).await.problem(404, "unknown-job");
+    site.bearing(&stranger)
+        .delete(&purge)
+        .await
+        .problem(404, "unknown-job");
     student.delete(&purge).await.problem(403, "not-allowed");
-    assert_eq!(site.get(&record).await.expect(200)["runtime_ms"], job["runtime_ms"]);
+    assert_eq!(
+        site.get(&record).await.expect(200)["runtime_ms"],
+        job["runtime_ms"]
+    );
     assert_eq!(site.delete(&purge).await.status, 204);
     site.get(&record).await.problem(404, "unknown-submission");
 }

@@ -481,6 +481,8 @@ class SubmissionRecord(_Answer):
     groups: list[GroupResult] = []
     failed_test: CaseResult | None = None
     failed_test_index: int | None = None
+    notices: list[Notice] = []
+    runtime_ms: int | None = None
 
 
 class Token(_Answer):

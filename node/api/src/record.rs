@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;
 
-use super::job::{Notice, Cause, Compilation, SubmittedFile, TestResult};
+use super::job::{Cause, Compilation, Notice, SubmittedFile, TestResult};
 use super::judging::GroupResult;
 use super::words::{ProgramState, Verdict};
 

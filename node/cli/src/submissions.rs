@@ -110,7 +110,12 @@ async fn list(args: &ListArgs) -> anyhow::Result<()> {
         eprintln!("there may be more; raise --limit");
     }
     let quota = all.quota.unwrap_or_default();
-    if quota.lost_scores > 0 { eprintln!("best scores lost to the owner's quota: {}; raise --submissions-per-owner", quota.lost_scores); }
+    if quota.lost_scores > 0 {
+        eprintln!(
+            "best scores lost to the owner's quota: {}; raise --submissions-per-owner",
+            quota.lost_scores
+        );
+    }
     if quota.dropped_programs > 0 || quota.dropped_submissions > 0 {
         eprintln!(
             "lost to the owner's quota: programs {} (--programs-per-owner-mb), records {} (--submissions-per-owner)",

@@ -146,7 +146,7 @@ impl Assessment {
     }
 
     pub(crate) fn add_measurements(&mut self, outcome: &Outcome, output: &Output) {
-self.runtime_us = output.runtime_us(outcome);
+        self.runtime_us = output.runtime_us(outcome);
         self.cpu_us = Some(outcome.cpu_us);
         self.memory_kb = Some(outcome.memory_kb);
     }
@@ -194,7 +194,8 @@ impl Report {
     pub(crate) fn of(outcome: &Outcome, output: &Output) -> Option<Self> {
         if outcome.verdict == Verdict::Accepted
             && outcome.message.is_none()
-            && outcome.notices().is_empty() && output.groups.is_empty()
+            && outcome.notices().is_empty()
+            && output.groups.is_empty()
         {
             return None;
         }
@@ -270,7 +271,8 @@ impl GradeTotals {
             grades: 1,
             bytes: grade.bytes,
             over_quota: (grade.program == Keeping::OverQuota).into(),
-            dropped: grade.dropped.into(), lost: 0,
+            dropped: grade.dropped.into(),
+            lost: 0,
         }
     }
 
@@ -280,7 +282,8 @@ impl GradeTotals {
             grades: self.grades + new.grades - old.grades,
             bytes: self.bytes + new.bytes - old.bytes,
             over_quota: self.over_quota + new.over_quota - old.over_quota,
-            dropped: self.dropped + new.dropped - old.dropped, lost: self.lost,
+            dropped: self.dropped + new.dropped - old.dropped,
+            lost: self.lost,
         }
     }
 }

@@ -130,5 +130,7 @@ async fn catch_up(jobs: &Jobs) -> Result<(), Error> {
 /// Returns an error if the ledger cannot be read.
 pub async fn author(jobs: &Jobs, caller: &Principal, id: JobId) -> Result<Option<String>, Error> {
     let grade = ledger::read_few(jobs.consensus(), move |view| view.grade(id)).await?;
-    Ok(grade.filter(|grade| caller.sees_grade(grade)).map(|grade| grade.author))
+    Ok(grade
+        .filter(|grade| caller.sees_grade(grade))
+        .map(|grade| grade.author))
 }

@@ -264,7 +264,8 @@ async fn check_owner(jobs: &Jobs, caller: &Caller, request: &mut Request) -> Res
     let stale = stale.unwrap_or(false);
     let may_purge = request.method() == Method::DELETE
         && caller.has_scope(Scope::Jobs)
-        && Parameters::new(Query::try_from_uri(request.uri())).is_ok_and(|query| matches!(query.one("purge"), Ok(Some("true"))));
+        && Parameters::new(Query::try_from_uri(request.uri()))
+            .is_ok_and(|query| matches!(query.one("purge"), Ok(Some("true"))));
     let is_attach = request.uri().path().ends_with("/attach");
     let has_scope = |job: &Job| match job.run {
         // Input to a run is a command in its session.
@@ -274,8 +275,11 @@ async fn check_owner(jobs: &Jobs, caller: &Caller, request: &mut Request) -> Res
     let seen = jobs.check_visible(id, stale, |job| caller.sees(job) && has_scope(job));
     let seen = seen.await;
     // The record of a submission outlives its job, and a purge must still reach it.
-    if matches!(seen, Err(jobs::Error::NotFound(_))) && may_purge
-        && grades::author(jobs, &caller.principal(), id).await?.is_some()
+    if matches!(seen, Err(jobs::Error::NotFound(_)))
+        && may_purge
+        && grades::author(jobs, &caller.principal(), id)
+            .await?
+            .is_some()
     {
         return Ok(());
     }

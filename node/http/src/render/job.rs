@@ -113,7 +113,11 @@ pub fn details_as(details: &Details, options: &ViewOptions) -> Job {
         groups,
         notices: details.notices().iter().map(notice).collect(),
         queue_position: waits.as_ref().map(|waits| waits.position),
-        runtime_ms: job.outcome.as_ref().and_then(|outcome| output.runtime_us(outcome)).map(us_to_ms),
+        runtime_ms: job
+            .outcome
+            .as_ref()
+            .and_then(|outcome| output.runtime_us(outcome))
+            .map(us_to_ms),
         stderr,
         stderr_base64,
         stdout,
@@ -152,7 +156,6 @@ pub fn restored(restored: quorun_sessions::Restored) -> Restored {
         processes: restored.processes,
     }
 }
-
 
 /// Returns the time spent in each phase of a job; null if unknown.
 fn timings(job: &ledger::Job, output: &Output) -> Timings {

@@ -290,26 +290,29 @@ pub struct Output {
 }
 
 impl Output {
-/// Returns the CPU time of all test cases in microseconds, if any have run.
-#[must_use]
-pub fn runtime_us(&self, outcome: &Outcome) -> Option<u64> {
-let cases = self.times_of_cases().map(|(cpu_us, _)| cpu_us);
-// Unit tests have only the time of their whole run.
-Some(cases.reduce(u64::saturating_add)?.max(outcome.cpu_us))
-}
-
-/// Returns the CPU and wall-clock times of the test cases, in microseconds.
-pub fn times_of_cases(&self) -> impl Iterator<Item = (u64, u64)> {
-    let outcomes = self.tests.iter().map(|test| &test.outcome);
-    let mut times = Vec::from_iter(outcomes.map(|outcome| (outcome.cpu_us, outcome.wall_us)));
-
-    // A node of 0.3.0 gives each case the times of its whole shared process.
-    let wall_us: u64 = times.iter().map(|(_, wall_us)| *wall_us).fold(0, u64::saturating_add);
-    if self.attempt_us.is_some_and(|attempt| wall_us > attempt) {
-        times.dedup();
+    /// Returns the CPU time of all test cases in microseconds, if any have run.
+    #[must_use]
+    pub fn runtime_us(&self, outcome: &Outcome) -> Option<u64> {
+        let cases = self.times_of_cases().map(|(cpu_us, _)| cpu_us);
+        // Unit tests have only the time of their whole run.
+        Some(cases.reduce(u64::saturating_add)?.max(outcome.cpu_us))
     }
-    times.into_iter()
-}
+
+    /// Returns the CPU and wall-clock times of the test cases, in microseconds.
+    pub fn times_of_cases(&self) -> impl Iterator<Item = (u64, u64)> {
+        let outcomes = self.tests.iter().map(|test| &test.outcome);
+        let mut times = Vec::from_iter(outcomes.map(|outcome| (outcome.cpu_us, outcome.wall_us)));
+
+        // A node of 0.3.0 gives each case the times of its whole shared process.
+        let wall_us: u64 = times
+            .iter()
+            .map(|(_, wall_us)| *wall_us)
+            .fold(0, u64::saturating_add);
+        if self.attempt_us.is_some_and(|attempt| wall_us > attempt) {
+            times.dedup();
+        }
+        times.into_iter()
+    }
 
     /// Returns the content of an output file, if all of it has been kept.
     #[must_use]

@@ -197,7 +197,11 @@ pub(crate) fn repeated(names: &[&str]) -> Range {
 }
 
 pub(crate) fn repeated_entry(grade: &Grade) -> Vec<u8> {
-    key(b'w', &[&grade.owner, &grade.end_user, &grade.problem], &[grade.series])
+    key(
+        b'w',
+        &[&grade.owner, &grade.end_user, &grade.problem],
+        &[grade.series],
+    )
 }
 
 pub(crate) fn copies(id: JobId) -> Range {

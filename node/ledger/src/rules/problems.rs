@@ -47,7 +47,7 @@ pub(super) fn store<S: Store>(
     }
     if let Some(old) = &old {
         files::release_for_problem(tx, owner, name, &old.content, &new)?;
-grades::version_replaced(tx, owner, name, &old.content)?;
+        grades::version_replaced(tx, owner, name, &old.content)?;
         unshare(tx, owner, name, &old.content)?;
     }
     for other in &content.shared_with {

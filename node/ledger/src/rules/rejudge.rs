@@ -201,8 +201,8 @@ pub(super) fn finished<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(
     };
     rejudged.after = Some(result);
     if let (Some(assessment), Some(outcome)) = (&mut rejudged.assessment, &job.outcome) {
-            let output = tx.view().output(job.id)?.unwrap_or_default();
-assessment.add_measurements(outcome, &output);
+        let output = tx.view().output(job.id)?.unwrap_or_default();
+        assessment.add_measurements(outcome, &output);
         grades::finished(tx, job)?;
     }
     record.finished += 1;

@@ -6,8 +6,8 @@ use quorun_ledger::job::{JobEnvironment, PinnedBuild};
 use quorun_ledger::rejudging::NewJob;
 use quorun_ledger::view::CurrentProblems;
 use quorun_ledger::{
-    Batch, IdempotencyKey, Command, JobFilter, JobProblem, JobSpec, Manifest, ProblemContent, Reply, StoredContent,
-    Verdict,
+    Batch, Command, IdempotencyKey, JobFilter, JobProblem, JobSpec, Manifest, ProblemContent,
+    Reply, StoredContent, Verdict,
 };
 use uuid::Uuid;
 
@@ -469,7 +469,9 @@ fn hash_covers_only_what_judges() {
     assert_eq!(manifest.judging_hash(), plain);
     let mut changed = [manifest.clone(), manifest.clone()];
     changed[0].judging.reveals_failure = true;
-    changed[1].compile_args.insert("c".to_owned(), vec!["-O0".to_owned()]);
+    changed[1]
+        .compile_args
+        .insert("c".to_owned(), vec!["-O0".to_owned()]);
     assert!(changed.iter().all(|other| other.judging_hash() != plain));
     manifest.limits.cpu_ms = Some(1);
     assert_ne!(manifest.judging_hash(), plain);
@@ -517,12 +519,23 @@ fn quota_counts_lost_scores_and_leaves_no_copies() {
     let mut ledger = with_problem(Ledger::newest());
     judge(&mut ledger, 1, solution(SITE, "ada"), true);
     for n in [2, 3] {
-        ledger.run(Command::Submit { id: id(n), spec: solution(SITE, "ada"), key: None });
+        ledger.run(Command::Submit {
+            id: id(n),
+            spec: solution(SITE, "ada"),
+            key: None,
+        });
         judge(&mut ledger, n + 2, solution(SITE, "bob"), true);
     }
     rejudge(&mut ledger, &[1]);
     for (grades, kept, lost) in [(4, vec![1, 2, 3, 4], 0), (1, vec![2, 3, 4], 1)] {
-        tidy(&mut ledger, 99, Quota { grades, ..UNLIMITED });
+        tidy(
+            &mut ledger,
+            99,
+            Quota {
+                grades,
+                ..UNLIMITED
+            },
+        );
         assert_eq!(numbers(&ledger), kept);
         assert_eq!(ledger.view().grade_totals(SITE).unwrap().lost, lost);
         assert_eq!(ledger.view().job(id(101)).unwrap().is_some(), lost == 0);
@@ -546,12 +559,23 @@ fn migration_counts_each_submission_once() {
 #[test]
 fn edit_that_overtakes_a_submission_does_not_outdate_it() {
     let mut ledger = with_problem(Ledger::newest());
-    ledger.run(Command::StoreFile { owner: SITE.to_owned(), hash: file(2), size: 1, retention_ms: 1_000, max_bytes: u64::MAX, name: None });
+    ledger.run(Command::StoreFile {
+        owner: SITE.to_owned(),
+        hash: file(2),
+        size: 1,
+        retention_ms: 1_000,
+        max_bytes: u64::MAX,
+        name: None,
+    });
     for n in [1, 2] {
         let mut content = ledger.view().problem(SITE, "p").unwrap().unwrap().content;
         content.manifest.hash = file(n);
         content.judging = Some(file(9));
-        let (reply, _) = ledger.run(Command::StoreProblem { owner: SITE.to_owned(), name: "p".to_owned(), content: Box::new(content) });
+        let (reply, _) = ledger.run(Command::StoreProblem {
+            owner: SITE.to_owned(),
+            name: "p".to_owned(),
+            content: Box::new(content),
+        });
         assert!(matches!(reply, Reply::ProblemStored { .. }));
     }
     judge(&mut ledger, 1, solution(SITE, "ada"), true);
@@ -560,12 +584,28 @@ fn edit_that_overtakes_a_submission_does_not_outdate_it() {
 
 #[test]
 fn salvage_keeps_the_grade_of_a_job_whose_key_is_reused() {
-    let submit = |n| Command::Submit { id: id(n), spec: solution(SITE, "ada"), key: Some(IdempotencyKey { key: "k".to_owned(), fingerprint: [0; 16] }) };
+    let submit = |n| Command::Submit {
+        id: id(n),
+        spec: solution(SITE, "ada"),
+        key: Some(IdempotencyKey {
+            key: "k".to_owned(),
+            fingerprint: [0; 16],
+        }),
+    };
     let mut ledger = with_problem(Ledger::newest());
     ledger.run(submit(1));
     finish(&mut ledger, 1, true);
-    let complete = Command::Complete { job: id(2), attempt: 1, node: 1, result: result("") };
-    let log = [Batch { time_ms: ledger.time_ms, commands: vec![submit(2), complete], ..Batch::default() }];
+    let complete = Command::Complete {
+        job: id(2),
+        attempt: 1,
+        node: 1,
+        result: result(""),
+    };
+    let log = [Batch {
+        time_ms: ledger.time_ms,
+        commands: vec![submit(2), complete],
+        ..Batch::default()
+    }];
     let rebuilt = salvage::without(&ledger.store, &(b"@t".to_vec(), b"@u".to_vec()), &log);
     assert_eq!(grades(&rebuilt.records).len(), 2);
 }

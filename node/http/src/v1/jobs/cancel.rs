@@ -115,20 +115,28 @@ pub async fn one(
             return Err(Invalid::not_allowed("purge").into());
         }
         let principal = caller.principal();
-        let found = jobs.get(id, false).await.map(|details| principal.may_remove(&details.job));
+        let found = jobs
+            .get(id, false)
+            .await
+            .map(|details| principal.may_remove(&details.job));
         let has_expired = matches!(found, Err(jobs::Error::NotFound(_)));
-        let may_remove = if has_expired && let Some(author) = grades::author(&jobs, &principal, id).await? {
-            principal.sees_hidden(&author)
-        } else {
-            found?
-        };
+        let may_remove =
+            if has_expired && let Some(author) = grades::author(&jobs, &principal, id).await? {
+                principal.sees_hidden(&author)
+            } else {
+                found?
+            };
         if !may_remove {
             let detail =
                 "only the owner of a shared problem, or an admin, can remove a submission to it";
             let error = ApiError::new(ErrorType::NotAllowed, detail.to_owned());
             return Err(error.with("needed", "admin").with("role", "submit"));
         }
-        if has_expired { jobs.purge(id).await?; } else { client.sessions.purge(&client.user, id).await?; }
+        if has_expired {
+            jobs.purge(id).await?;
+        } else {
+            client.sessions.purge(&client.user, id).await?;
+        }
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
     let mut details = jobs.cancel(id).await?;

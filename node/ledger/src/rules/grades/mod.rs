@@ -7,7 +7,8 @@ pub(super) mod released;
 mod submissions;
 
 pub(super) use self::submissions::{
-    accepted, adopt, assess, discard_report, finished, job_removed, remove, replace, version_replaced,
+    accepted, adopt, assess, discard_report, finished, job_removed, remove, replace,
+    version_replaced,
 };
 use crate::command::Reply;
 use crate::grades::Quota;
@@ -26,7 +27,9 @@ pub(super) fn end_series<S: Store>(
     if !tx.view().has_grades_under(tx.counters.rules)? {
         released::remove(tx, author, problem)?;
     }
-    if tx.counters.rules >= RULES_ATTEMPTS { tx.remove(keys::earlier_versions(author, problem))?; }
+    if tx.counters.rules >= RULES_ATTEMPTS {
+        tx.remove(keys::earlier_versions(author, problem))?;
+    }
     let key = keys::series(author, problem);
     if let Some(series) = tx.view().read(&key)? {
         tx.put(
@@ -54,7 +57,10 @@ pub(super) fn tidy<S: Store>(
             migration::step(tx, migration)?
         } else if let Some((key, value)) = tx.first(&ended.0, &ended.1)? {
             shorten_series(tx, &key, &decode::<String>(&key, &value)?)?
-        } else if totals.grades > quota.grades && let Some(spent) = quota::drop_grade(tx, owner)? { spent
+        } else if totals.grades > quota.grades
+            && let Some(spent) = quota::drop_grade(tx, owner)?
+        {
+            spent
         } else if totals.bytes > quota.bytes {
             quota::drop_program(tx, owner)?
         } else {

@@ -3,11 +3,11 @@
 
 use bytes::Bytes;
 
-use crate::rules::purge;
 use super::migration::cost_of;
 use super::records;
 use crate::grades::{Grade, Keeping, rank};
 use crate::keys::grades::{self as keys, Measure};
+use crate::rules::purge;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::view::decode;
@@ -58,11 +58,21 @@ fn supersedes(later: &Grade, earlier: &Grade) -> bool {
 
 /// Removes the worse of two grades for the same problem, so that the best score stays. If no end user
 /// has such a pair, removes the oldest finished grade. Returns the cost, or `None` if there is none.
-pub(super) fn drop_grade<S: Store>(tx: &mut Transaction<S>, owner: &str) -> Result<Option<u64>, StoreError> {
+pub(super) fn drop_grade<S: Store>(
+    tx: &mut Transaction<S>,
+    owner: &str,
+) -> Result<Option<u64>, StoreError> {
     let end_user = largest_holder(tx, owner, Measure::Grades)?;
     let dropped = if let Some((earlier, later)) = find_pair(tx, owner, &end_user)? {
-        let (worse, mut better) = if supersedes(&later, &earlier) { (earlier, later) } else { (later, earlier) };
-        better.dropped = better.dropped.saturating_add(worse.dropped).saturating_add(1);
+        let (worse, mut better) = if supersedes(&later, &earlier) {
+            (earlier, later)
+        } else {
+            (later, earlier)
+        };
+        better.dropped = better
+            .dropped
+            .saturating_add(worse.dropped)
+            .saturating_add(1);
         records::write(tx, &better)?;
         worse
     } else if let Some(oldest) = oldest_finished(tx, owner, &end_user)? {
@@ -77,7 +87,11 @@ pub(super) fn drop_grade<S: Store>(tx: &mut Transaction<S>, owner: &str) -> Resu
 }
 
 /// Returns two finished grades of one cell of the owner, if possible of this end user.
-fn find_pair<S: Store>(tx: &Transaction<S>, owner: &str, end_user: &str) -> Result<Option<(Grade, Grade)>, StoreError> {
+fn find_pair<S: Store>(
+    tx: &Transaction<S>,
+    owner: &str,
+    end_user: &str,
+) -> Result<Option<(Grade, Grade)>, StoreError> {
     for (from, to) in [keys::repeated(&[owner, end_user]), keys::repeated(&[owner])] {
         if let Some((key, value)) = tx.first(&from, &to)? {
             let start: Bytes = decode(&key, &value)?;
@@ -87,7 +101,11 @@ fn find_pair<S: Store>(tx: &Transaction<S>, owner: &str, end_user: &str) -> Resu
     Ok(None)
 }
 
-fn oldest_finished<S: Store>(tx: &Transaction<S>, owner: &str, end_user: &str) -> Result<Option<Grade>, StoreError> {
+fn oldest_finished<S: Store>(
+    tx: &Transaction<S>,
+    owner: &str,
+    end_user: &str,
+) -> Result<Option<Grade>, StoreError> {
     let all = keys::by_submitter(owner, end_user);
     let mut rest = all.clone();
     while let Some(grade) = tx.view().first_grade(&rest)? {

@@ -4,12 +4,12 @@ use bytes::Bytes;
 
 use crate::grades::{Grade, GradeTotals, Keeping, Report, Series};
 use crate::job::{JobId, JobSpec};
-use crate::keys::grades::{self as keys, Measure};
 use crate::keys::Range;
-use crate::view::decode;
+use crate::keys::grades::{self as keys, Measure};
 use crate::store::{Store, StoreError};
 use crate::stored_size;
 use crate::transaction::Transaction;
+use crate::view::decode;
 
 /// Returns the series of a problem. If it has none, the submission `first` begins it.
 pub(super) fn series<S: Store>(
@@ -61,7 +61,10 @@ pub(in crate::rules) fn write<S: Store>(
 }
 
 /// Returns the two oldest finished grades of a cell.
-pub(super) fn first_pair<S: Store>(tx: &Transaction<S>, cell: &Range) -> Result<Option<(Grade, Grade)>, StoreError> {
+pub(super) fn first_pair<S: Store>(
+    tx: &Transaction<S>,
+    cell: &Range,
+) -> Result<Option<(Grade, Grade)>, StoreError> {
     let mut from = cell.0.clone();
     let mut previous = None;
     while let Some((key, value)) = tx.first(&from, &cell.1)? {
@@ -89,7 +92,11 @@ fn index_repetition<S: Store>(tx: &mut Transaction<S>, grade: &Grade) -> Result<
 }
 
 /// Adds to the lost scores in an owner's totals, which have this key and end with its last grade.
-pub(in crate::rules) fn count_lost<S: Store>(tx: &mut Transaction<S>, key: &[u8], lost: u64) -> Result<(), StoreError> {
+pub(in crate::rules) fn count_lost<S: Store>(
+    tx: &mut Transaction<S>,
+    key: &[u8],
+    lost: u64,
+) -> Result<(), StoreError> {
     let Some(mut totals) = tx.view().read::<GradeTotals>(key)? else {
         return Ok(());
     };
@@ -110,7 +117,9 @@ pub(super) fn remove<S: Store>(tx: &mut Transaction<S>, grade: &Grade) -> Result
             tx.remove(entry)?;
         }
     }
-    if grade.result.is_some() { index_repetition(tx, grade)?; }
+    if grade.result.is_some() {
+        index_repetition(tx, grade)?;
+    }
     count(tx, grade, GradeTotals::of(grade), GradeTotals::default())
 }
 

@@ -53,7 +53,9 @@ pub(in crate::rules) fn keep<S: Store>(
     });
     // The migration must not count a submission both as a grade and as dropped.
     evicted.retain(|id| grades.grades.iter().all(|grade| grade.job != *id));
-    if let Some(id) = evicted.pop() && tx.view().stored_grade(id)?.is_some() {
+    if let Some(id) = evicted.pop()
+        && tx.view().stored_grade(id)?.is_some()
+    {
         grades.dropped -= 1;
     }
     tx.put(key, &grades)

@@ -1,10 +1,10 @@
 //! The grade of a submission through the lives of its jobs.
 
 use super::records;
+use crate::file::FileHash;
 use crate::grades::{Assessment, Grade, Keeping, Report};
 use crate::job::{Job, JobId, JobSpec, Judgement};
 use crate::keys::grades as keys;
-use crate::file::FileHash;
 use crate::problem::ProblemContent;
 use crate::rejudging::RejudgedJob;
 use crate::store::{Store, StoreError};
@@ -19,8 +19,15 @@ type Versions = Vec<(FileHash, FileHash)>;
 
 /// Remembers what judges in a replaced version of a problem, for jobs that were prepared with it and
 /// are not yet accepted.
-pub(in crate::rules) fn version_replaced<S: Store>(tx: &mut Transaction<S>, author: &str, problem: &str, old: &ProblemContent) -> Result<(), StoreError> {
-    let Some(judging) = old.judging else { return Ok(()); };
+pub(in crate::rules) fn version_replaced<S: Store>(
+    tx: &mut Transaction<S>,
+    author: &str,
+    problem: &str,
+    old: &ProblemContent,
+) -> Result<(), StoreError> {
+    let Some(judging) = old.judging else {
+        return Ok(());
+    };
     let key = keys::earlier_versions(author, problem);
     let mut versions: Versions = tx.view().read(&key)?.unwrap_or_default();
     versions.insert(0, (old.manifest.hash, judging));
@@ -29,12 +36,21 @@ pub(in crate::rules) fn version_replaced<S: Store>(tx: &mut Transaction<S>, auth
 }
 
 /// Returns what judges a job, even if its problem has just been replaced.
-fn assessment_of<S: Store>(tx: &Transaction<S>, author: &str, problem: &str, spec: &JobSpec, current: &ProblemContent) -> Result<Assessment, StoreError> {
+fn assessment_of<S: Store>(
+    tx: &Transaction<S>,
+    author: &str,
+    problem: &str,
+    spec: &JobSpec,
+    current: &ProblemContent,
+) -> Result<Assessment, StoreError> {
     let mut assessment = Assessment::of(spec, current);
     if assessment.hash != Some(current.judging_hash()) {
         let key = keys::earlier_versions(author, problem);
         let versions: Versions = tx.view().read(&key)?.unwrap_or_default();
-        if let Some((_, judging)) = versions.into_iter().find(|(manifest, _)| assessment.hash == Some(*manifest)) {
+        if let Some((_, judging)) = versions
+            .into_iter()
+            .find(|(manifest, _)| assessment.hash == Some(*manifest))
+        {
             assessment.hash = Some(judging);
         }
     }
@@ -154,7 +170,9 @@ pub(in crate::rules) fn assess<S: Store>(
         return Ok(None);
     };
     let problem = tx.view().problem(&grade.author, &grade.problem)?;
-    problem.map(|problem| assessment_of(tx, &grade.author, &grade.problem, spec, &problem.content)).transpose()
+    problem
+        .map(|problem| assessment_of(tx, &grade.author, &grade.problem, spec, &problem.content))
+        .transpose()
 }
 
 /// Makes the result of a later job count for a submission.

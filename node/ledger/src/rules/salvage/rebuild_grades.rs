@@ -36,7 +36,9 @@ pub(super) fn copy_grades(
         copy_grade(tx, old, grade, losses)
     })?;
 
-    old.each(keys::grades::owners(), |key, totals: GradeTotals| records::count_lost(tx, key, totals.lost))?;
+    old.each(keys::grades::owners(), |key, totals: GradeTotals| {
+        records::count_lost(tx, key, totals.lost)
+    })?;
 
     // A job that still exists has all that its lost grade had. One that has given way to the quota
     // must not return. Without the counters, the ledger may have had older rules.

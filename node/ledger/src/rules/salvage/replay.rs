@@ -23,8 +23,8 @@ use crate::environment::Environment;
 use crate::job::{JobId, JobResult, JobState};
 use crate::keys;
 use crate::node::NodeId;
-use crate::rules::{expire,
-    self, cancel, end_users, environments, files, grades, jobs, languages, problems, purge,
+use crate::rules::{
+    self, cancel, end_users, environments, expire, files, grades, jobs, languages, problems, purge,
     sessions, submit, tokens,
 };
 use crate::store::{MemoryStore, Store as _, StoreError};
