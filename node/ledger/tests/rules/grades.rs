@@ -604,7 +604,9 @@ fn salvage_keeps_the_grade_of_a_job_whose_key_is_reused() {
     let log = [Batch {
         time_ms: ledger.time_ms,
         commands: vec![submit(2), complete],
-        ..Batch::default()
+        stopwatch: None,
+        eligible: [].into(),
+        queue: None,
     }];
     let rebuilt = salvage::without(&ledger.store, &(b"@t".to_vec(), b"@u".to_vec()), &log);
     assert_eq!(grades(&rebuilt.records).len(), 2);
