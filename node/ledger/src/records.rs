@@ -46,6 +46,7 @@ records! {
     String,
     Bytes,
     Uuid,
+    Vec<(FileHash, FileHash)>,
     JobId,
     Admission,
     Batch,
