@@ -25,6 +25,7 @@ function renderItem(client: Client, record: SubmissionRecord): HTMLElement {
   const facts = [
     record.language,
     new Date(record.submitted_at).toLocaleString(),
+    record.verdict === "accepted" && record.runtime_ms !== undefined && `${record.runtime_ms} ms`,
     record.job !== record.id && "rejudged",
     record.outdated && "the tests have changed since",
   ];

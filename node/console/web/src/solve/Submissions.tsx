@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 
 import { api, data, type SubmissionRecord } from "../api/client";
 import { titleOf } from "../api/languages";
-import { ago, fullTime, percent, sentence } from "../format";
+import { ago, duration, fullTime, percent, sentence } from "../format";
 import type { Calls } from "../problems/signature";
 import { href } from "../route";
 import { programFiles, programOf } from "../run/files";
@@ -91,6 +91,9 @@ function Summary({ record }: { record: SubmissionRecord }) {
       <JobBadge state={verdict ? "finished" : "running"} verdict={verdict} />
       {score !== null && <span>{percent(score)}</span>}
       <span class="grow">{language && titleOf(language)}</span>
+      {verdict === "accepted" && record.runtime_ms !== undefined && (
+        <span title={texts.measures.runtime}>{duration(record.runtime_ms)}</span>
+      )}
       {record.job !== record.id && <Badge tone="plain">{texts.submissions.rejudged}</Badge>}
       {record.outdated && <Badge tone="plain">{texts.problems.results.outdated}</Badge>}
       <span class="soft" title={fullTime(time)}>
