@@ -119,6 +119,9 @@ pub struct Assessment {
     pub cpu_us: Option<u64>,
     /// Peak memory, in KiB.
     pub memory_kb: Option<u64>,
+    /// CPU time of all test cases, in microseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub runtime_us: Option<u64>,
 }
 
 impl Assessment {
@@ -142,7 +145,8 @@ impl Assessment {
         }
     }
 
-    pub(crate) const fn add_measurements(&mut self, outcome: &Outcome) {
+    pub(crate) fn add_measurements(&mut self, outcome: &Outcome, output: &Output) {
+        self.runtime_us = output.runtime_us(outcome);
         self.cpu_us = Some(outcome.cpu_us);
         self.memory_kb = Some(outcome.memory_kb);
     }
@@ -190,6 +194,7 @@ impl Report {
     pub(crate) fn of(outcome: &Outcome, output: &Output) -> Option<Self> {
         if outcome.verdict == Verdict::Accepted
             && outcome.message.is_none()
+            && outcome.notices().is_empty()
             && output.groups.is_empty()
         {
             return None;
@@ -255,6 +260,9 @@ pub struct GradeTotals {
     pub over_quota: u64,
     /// Sum of their [`Grade::dropped`].
     pub dropped: u64,
+    /// Number of best scores that have given way to the quota. Only an owner's totals have it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub lost: u64,
 }
 
 impl GradeTotals {
@@ -264,6 +272,7 @@ impl GradeTotals {
             bytes: grade.bytes,
             over_quota: (grade.program == Keeping::OverQuota).into(),
             dropped: grade.dropped.into(),
+            lost: 0,
         }
     }
 
@@ -274,6 +283,7 @@ impl GradeTotals {
             bytes: self.bytes + new.bytes - old.bytes,
             over_quota: self.over_quota + new.over_quota - old.over_quota,
             dropped: self.dropped + new.dropped - old.dropped,
+            lost: self.lost,
         }
     }
 }

@@ -21,6 +21,7 @@ use crate::access::Caller;
 use crate::error::{ApiError, ErrorType, quoted};
 use crate::render::job::{self, compile_step, judgement};
 use crate::render::json::Json;
+use crate::render::notices::notice;
 use crate::render::results::{self, ViewOptions};
 use crate::render::values::{cause, time, us_to_ms};
 use crate::request::path_parameters::path;
@@ -87,6 +88,7 @@ pub async fn list(
         page.quota = Some(SubmissionQuota {
             dropped_programs: history.totals.over_quota,
             dropped_submissions: history.totals.dropped,
+            lost_scores: history.totals.lost,
             max_program_bytes: quota.bytes,
             max_submissions: quota.grades,
             program_bytes: history.totals.bytes,
@@ -185,6 +187,7 @@ fn summary(caller: &Principal, grade: Grade, outdated: bool) -> SubmissionRecord
             Keeping::NotKept => ProgramState::NotKept,
             Keeping::OverQuota => ProgramState::OverQuota,
         },
+        runtime_ms: grade.assessment.runtime_us.map(us_to_ms),
         score: result.score,
         submitted_at: time(grade.submitted_ms),
         tests_passed: result.tests_passed,
@@ -213,6 +216,7 @@ fn add_report(record: &mut SubmissionRecord, report: Report) {
     let options = ViewOptions::default();
     record.cause = cause(&report.outcome);
     record.message = report.outcome.public_message().map(str::to_owned);
+    record.notices = report.outcome.notices().iter().map(notice).collect();
     record.compile = report
         .compile
         .map(|step| compile_step(&step, options.encoding));

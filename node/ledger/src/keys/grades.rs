@@ -8,6 +8,7 @@
 //! | `s` | ID | program, as a [`JobSpec`](crate::JobSpec) |
 //! | `s` | ID, job | [`Report`](crate::grades::Report) of that job |
 //! | `n` | problem, its owner | current series of a problem |
+//! | `e` | owner of a problem, problem | hashes of its last replaced manifests, and of what judges in them |
 //! | `d` | series | owner of the problem; ended series that still have grades |
 //! | `m` | – | [`Migration`](crate::grades::Migration), while it is under way |
 //! | `i` | ID | key in `g` |
@@ -17,6 +18,7 @@
 //! | `k` | submitter, whether accepted, ID | key in `g`; programs in the order in which they give way |
 //! | `r` | viewer, submitter, problem, series | start of the cell in `g`; results |
 //! | `c` | viewer, problem, submitter, series | the same; results of one problem |
+//! | `w` | submitter, problem, series | the same; cells with several finished grades |
 //! | `j` | ID, job | that job's ID; jobs that judge a submission again |
 //! | `o` | owner | [`GradeTotals`](crate::grades::GradeTotals) |
 //! | `t` | submitter | the same of an end user |
@@ -75,10 +77,6 @@ pub(crate) fn all() -> Range {
     range(b'g', &[], &[])
 }
 
-pub(crate) fn of_submitter(owner: &str, end_user: &str) -> Range {
-    range(b'g', &[owner, end_user], &[])
-}
-
 pub(crate) fn cell(owner: &str, end_user: &str, problem: &str, series: Series) -> Range {
     range(b'g', &[owner, end_user, problem], &[series])
 }
@@ -120,6 +118,10 @@ pub(crate) fn series_named(problem: &str) -> Range {
 
 pub(crate) fn series(author: &str, problem: &str) -> Vec<u8> {
     [&series_named(problem).0, author.as_bytes()].concat()
+}
+
+pub(crate) fn earlier_versions(author: &str, problem: &str) -> Vec<u8> {
+    key(b'e', &[author, problem], &[])
 }
 
 pub(crate) fn ended_series() -> Range {
@@ -187,6 +189,19 @@ pub(crate) fn result_entries(grade: &Grade) -> Vec<Vec<u8>> {
         entries.push(key(b'c', &[viewer, problem, owner, end_user], &[*series]));
     }
     entries
+}
+
+/// Range of the cells with several finished grades. `names` has an owner, and perhaps an end user.
+pub(crate) fn repeated(names: &[&str]) -> Range {
+    range(b'w', names, &[])
+}
+
+pub(crate) fn repeated_entry(grade: &Grade) -> Vec<u8> {
+    key(
+        b'w',
+        &[&grade.owner, &grade.end_user, &grade.problem],
+        &[grade.series],
+    )
 }
 
 pub(crate) fn copies(id: JobId) -> Range {

@@ -8,12 +8,14 @@ mod submissions;
 
 pub(super) use self::submissions::{
     accepted, adopt, assess, discard_report, finished, job_removed, remove, replace,
+    version_replaced,
 };
 use crate::command::Reply;
 use crate::grades::Quota;
 use crate::keys::{grades as keys, job_of_owned};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
+use crate::versions::RULES_ATTEMPTS;
 use crate::view::{decode, malformed};
 
 /// Ends the series of a problem that is removed.
@@ -24,6 +26,9 @@ pub(super) fn end_series<S: Store>(
 ) -> Result<(), StoreError> {
     if !tx.view().has_grades_under(tx.counters.rules)? {
         released::remove(tx, author, problem)?;
+    }
+    if tx.counters.rules >= RULES_ATTEMPTS {
+        tx.remove(keys::earlier_versions(author, problem))?;
     }
     let key = keys::series(author, problem);
     if let Some(series) = tx.view().read(&key)? {
@@ -52,8 +57,10 @@ pub(super) fn tidy<S: Store>(
             migration::step(tx, migration)?
         } else if let Some((key, value)) = tx.first(&ended.0, &ended.1)? {
             shorten_series(tx, &key, &decode::<String>(&key, &value)?)?
-        } else if totals.grades > quota.grades {
-            quota::drop_grade(tx, owner)?
+        } else if totals.grades > quota.grades
+            && let Some(spent) = quota::drop_grade(tx, owner)?
+        {
+            spent
         } else if totals.bytes > quota.bytes {
             quota::drop_program(tx, owner)?
         } else {
