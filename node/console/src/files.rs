@@ -11,7 +11,7 @@ pub(crate) const FILES: &[(&str, &[u8])] = &[
     ("chunk-U55K35FY.js", include_bytes!("../assets/chunk-U55K35FY.js.gz")),
     ("chunk-WHHL7ACF.js", include_bytes!("../assets/chunk-WHHL7ACF.js.gz")),
     ("clike-4T3B6FZ6.js", include_bytes!("../assets/clike-4T3B6FZ6.js.gz")),
-    ("console-4MJ2JOF5.js", include_bytes!("../assets/console-4MJ2JOF5.js.gz")),
+    ("console-CYLIZ4R2.js", include_bytes!("../assets/console-CYLIZ4R2.js.gz")),
     ("console-LERCBO3C.css", include_bytes!("../assets/console-LERCBO3C.css.gz")),
     ("dist-2BPCW4LG.js", include_bytes!("../assets/dist-2BPCW4LG.js.gz")),
     ("dist-C42H5P7P.js", include_bytes!("../assets/dist-C42H5P7P.js.gz")),

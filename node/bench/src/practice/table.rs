@@ -33,9 +33,10 @@ pub(super) fn markdown(columns: &[&str], rows: &[Row]) -> String {
 }
 
 fn line(name: &str, rows: &[Row], columns: usize) -> String {
-    let rounds = || rows.iter().flat_map(|row| &row.rounds);
-    let ms = |column: usize| 1000.0 * geometric_mean(rounds().map(|costs| costs[column].wall_s));
-    let cpu = |column: usize| geometric_mean(rounds().map(|costs| costs[column].cpu_s));
+    let rounds = Vec::from_iter(rows.iter().flat_map(|row| &row.rounds));
+    let ms =
+        |column: usize| 1000.0 * geometric_mean(rounds.iter().map(|costs| costs[column].wall_s));
+    let cpu = |column: usize| geometric_mean(rounds.iter().map(|costs| costs[column].cpu_s));
 
     let mut line = format!("| {name} | {:.0} |", ms(0));
     for column in 1..columns {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::command::{QueueBound, Rejection, Reply};
-use crate::job::{Job, JobId, JobSpec};
+use crate::job::{Job, JobSpec};
 use crate::keys;
 use crate::owner::{EndUserLoad, Removed};
 use crate::store::{Store, StoreError};
@@ -12,7 +12,7 @@ use crate::transaction::Transaction;
 use crate::versions::RULES_ATTEMPTS;
 use crate::view;
 
-use super::{cancel, expire, file_shares, grades, purge};
+use super::{file_shares, grades, purge};
 
 /// Number of unfinished jobs that are within an end user's share however small the queue is. It is
 /// part of the rules.

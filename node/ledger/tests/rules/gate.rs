@@ -262,6 +262,8 @@ fn machines_need_the_newest_rules() {
 #[test]
 fn labels_of_problems_wait_for_their_rules() {
     let content = quorun_ledger::ProblemContent {
+        judging: None,
+        discards_programs: false,
         title: None,
         labels: ["easy".to_owned()].into(),
         tests: 1,

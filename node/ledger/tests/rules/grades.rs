@@ -601,13 +601,19 @@ fn salvage_keeps_the_grade_of_a_job_whose_key_is_reused() {
         node: 1,
         result: result(""),
     };
+    // This needs the lost totals, so the entry is replayed on the rebuilt ledger.
+    let unkeyed = Command::Submit {
+        id: id(3),
+        spec: solution(SITE, "ada"),
+        key: None,
+    };
     let log = [Batch {
         time_ms: ledger.time_ms,
-        commands: vec![submit(2), complete],
+        commands: vec![unkeyed, submit(2), complete],
         stopwatch: None,
         eligible: [].into(),
         queue: None,
     }];
     let rebuilt = salvage::without(&ledger.store, &(b"@t".to_vec(), b"@u".to_vec()), &log);
-    assert_eq!(grades(&rebuilt.records).len(), 2);
+    assert_eq!(grades(&rebuilt.records).len(), 3);
 }

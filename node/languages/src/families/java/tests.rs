@@ -35,7 +35,7 @@ fn running_compiler_gets_the_harness_separately() {
             ["-g", "-proc:none", "Solution.java"]
         );
         assert_eq!(take_list(&mut request).len(), 2);
-        assert_eq!(take_list(&mut request).len(), 4);
+        assert_eq!(take_list(&mut request).len(), 6);
     }
 }
 
