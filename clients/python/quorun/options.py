@@ -286,11 +286,18 @@ class SubmissionFilter(ResultFilter, total=False):
     """Number of items after which the list ends."""
 
 
-class JobFilter(SubmissionFilter, total=False):
+class JobFilter(ResultFilter, total=False):
     state: str | Sequence[str]
+    verdict: str | Sequence[str]
+    language: str | Sequence[str]
+    owner: str | Sequence[str]
+    label: str | Sequence[str]
     node: int | Sequence[int]
     priority: Priority | Sequence[Priority]
+    order: Literal["newest", "oldest"]
     include: Sequence[Literal["source", "tests", "output", "submission"]]
+    limit: int
+    """Number of jobs after which the list ends."""
 
 
 class SessionFilter(TypedDict, total=False):
