@@ -152,3 +152,13 @@ async fn go_has_both_versions_of_gods() {
         assert_eq!(done["verdict"], "accepted", "{done}");
     }
 }
+
+#[test]
+async fn word_of_another_type_names_its_field() {
+    let cluster = SharedCluster::with_containers().await;
+    for value in [json!(true), json!(1), json!([]), json!({})] {
+        let problem = json!({ "feedback": value, "tests": [{ "expected": "1" }] });
+        let refused = put(cluster.any(), "mistyped", &problem).await;
+        assert_eq!(refused.expect(422)["detail"], "feedback should be a string");
+    }
+}

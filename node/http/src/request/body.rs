@@ -257,7 +257,7 @@ pub fn json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
     }
     let mut deserializer = serde_json::Deserializer::from_slice(bytes);
     let value = serde_path_to_error::deserialize(&mut deserializer).map_err(|error| {
-        if error.inner().is_data() {
+        if error.inner().is_data() || is_no_word(bytes, error.inner()) {
             of_another_shape(bytes, &error)
         } else {
             not_json(error.inner())
@@ -265,6 +265,15 @@ pub fn json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
     })?;
     deserializer.end().map_err(|error| not_json(&error))?;
     Ok(value)
+}
+
+/// Start of the message of `serde_json` for an enum whose value is no string.
+const NO_WORD: &str = "expected value";
+
+/// Returns whether valid JSON has another type in the place of an enum, which `serde_json` reports as
+/// a syntax error.
+fn is_no_word(bytes: &[u8], error: &serde_json::Error) -> bool {
+    error.to_string().starts_with(NO_WORD) && serde_json::from_slice::<IgnoredAny>(bytes).is_ok()
 }
 
 /// Top-level fields that may hold secrets. Errors do not echo values from them, nor from a wrong
@@ -319,6 +328,9 @@ fn translate(field: &str, message: &str, secret: bool) -> String {
     let message = message.rsplit_once(" at line ").map_or(message, |(m, _)| m);
     if message.starts_with("missing field ") {
         return format!("{field} is missing");
+    }
+    if message == NO_WORD {
+        return format!("{field} should be a string");
     }
     if message.starts_with("duplicate field ") {
         return format!("{field} is given twice; send it once");
