@@ -19,7 +19,7 @@ declare -grA SUITE_TESTS=(
     [cluster]='kind(lib)
         | test(/^(access|backup|bad_input|bench|chaos|collector|dev|dialogues|disk_full|divergence|end_users)::/)
         | test(/^(executor_nodes|federation|files|jobs|keeping|labels|load|membership|metrics|native_nodes|objects|observability)::/)
-        | test(/^(operator|outputs|overload|owners|rejudging|settings|shim|short_of_disk|sick|stalls|storage|tokens)::/)'
+        | test(/^(operator|outputs|overload|owners|rejudging|settings|shim|short_of_disk|sick|stalls|storage|submissions|tokens)::/)'
 )
 
 # Succeeds if one of these suites is to run.

@@ -142,7 +142,7 @@ async fn unit_tests_in_go_get_compile_args() {
     let cluster = SharedCluster::with_containers().await;
     let test = "//go:build extra\n\npackage a\nimport \"testing\"\nfunc TestN(t *testing.T) { if N != 1 { t.Fail() } }";
     let job = json!({
-        "language": "go", "source": "package a\nconst N = 1", "compile_args": ["-tags", "extra"],
+        "language": "go", "source": "package a\nconst N = 1", "compile_args": ["-tags", "extra"], "limits": limits(),
         "unit_tests": { "files": [{ "name": "a_test.go", "content": test }] },
     });
     let done = cluster.any().run(&job).await;

@@ -96,6 +96,8 @@ async fn rolling_upgrade_gives_existing_submissions_their_grades() {
     node.stop().await;
     node.restart().await;
     let before = class.grades_without_job().await;
+    // This waits until the grades are converted.
+    class.teacher.get("/v1/submissions").await.expect(200);
 
     // The old version knew only the hash of the whole problem.
     let teacher = &class.teacher;

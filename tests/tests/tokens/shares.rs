@@ -1,7 +1,7 @@
 //! A greedy end user beside a modest one. The ledger's own tests have the rules.
 
 use quorun_tests::events::Events;
-use quorun_tests::{Client, Tokens};
+use quorun_tests::{Client, Tokens, eventually};
 use reqwest::Method;
 use serde_json::json;
 
@@ -28,6 +28,11 @@ async fn greedy_end_user_leaves_slots_and_streams() {
     let mut last = String::new();
     for _ in 0..4 {
         last = greedy.submit(&endless).await;
+        let is_running = async || match greedy.job(&last).await {
+            job if job["state"] == "running" => Ok(()),
+            job => Err(job.to_string()),
+        };
+        eventually("the job holds a slot", is_running).await;
         streams.push(Events::open(&greedy, &last, None).await);
     }
     greedy
