@@ -191,7 +191,7 @@ async fn busy_benchmark_reports_and_cleans_up() {
 
 #[test]
 async fn practice_benchmark_compares_four_ways() {
-    let cluster = SharedCluster::with_containers().await;
+    let cluster = Cluster::start(super::with_containers().await.nodes(1)).await;
     let mut command = tokio::process::Command::from(quorun_tests::program::command());
     command.args(["bench", "practice", "--rounds=1", "--only=go"]);
     command.args(["--url", cluster.any().url()]);
