@@ -102,7 +102,7 @@ missing_parts() {
 can_complete_sandbox() {
     local missing
     missing=$(missing_parts)
-    [[ $missing == *gods:* ]] && answers "${DEBIAN_MIRROR:-http://deb.debian.org/debian}/dists/forky/InRelease" && return
+    [[ $missing == *gods:* ]] && answers "${DEBIAN_MIRROR:-$DEBIAN_ARCHIVE}/dists/forky/InRelease" && return
     { [[ $missing == *testlib.h:* ]] && answers "$(source_of TESTLIB)"; } || { [[ $missing == *ac-library:* ]] && answers "$(source_of AC_LIBRARY)"; }
 } 2> /dev/null
 

@@ -198,7 +198,7 @@ pub struct ProblemRequest {
     pub fill_expected: bool,
 }
 
-/// What a submitter learns about hidden test cases, beyond their verdicts.
+/// Information that a submitter gets about hidden test cases, beyond their verdicts.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Feedback {

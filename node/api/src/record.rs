@@ -82,7 +82,7 @@ pub struct SubmissionRecord {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub source: Option<String>,
-    /// That file in base64, if it is not UTF-8.
+    /// The source in base64, if it is not UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub source_base64: Option<String>,

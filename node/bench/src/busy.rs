@@ -122,7 +122,8 @@ impl Comparison<'_> {
     }
 
     async fn measure_row(&mut self, row: &Row, rounds: u16) -> anyhow::Result<MeasuredRow> {
-        let (problem, cases) = (row.problem.name(), row.problem.case_lines().len());
+        let problem = row.problem.name();
+        let cases = row.problem.case_lines().len();
         for reference in &mut self.references {
             reference.warm_up(problem, &row.solution).await?;
         }

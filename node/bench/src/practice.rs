@@ -56,7 +56,7 @@ pub struct PracticeArgs {
     isolate: Option<PathBuf>,
 }
 
-/// What the cases of a job share.
+/// Part that the cases of a job share.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Sharing {
     Runtime,

@@ -418,7 +418,7 @@ pub enum Command {
         limit: u32,
         /// The owner whose quota is enforced once no other work is left.
         owner: String,
-        /// That quota.
+        /// The owner's quota of grades.
         quota: Quota,
     },
     /// Begins to judge jobs again.

@@ -54,9 +54,9 @@ pub struct Grade {
     pub labels: Vec<String>,
     /// The job whose result counts.
     pub job: JobId,
-    /// That result, once the job has finished.
+    /// The result that counts, once the job has finished.
     pub result: Option<Judgement>,
-    /// What has given the result.
+    /// The judging that has given the result.
     pub assessment: Assessment,
     /// Whether the program and the reports are kept.
     pub program: Keeping,

@@ -4,7 +4,7 @@
 use crate::solution::Solution;
 
 pub(super) struct Program {
-    /// What a learner submits.
+    /// The function alone, as a learner submits it.
     pub(super) function: Solution,
     /// The function with a `main` that reads stdin, for the reference.
     pub(super) whole: Solution,

@@ -40,7 +40,8 @@ fn line(name: &str, rows: &[Row], columns: usize) -> String {
 
     let mut line = format!("| {name} | {:.0} |", ms(0));
     for column in 1..columns {
-        let (wall_ratio, cpu_ratio) = (ms(0) / ms(column), cpu(0) / cpu(column));
+        let wall_ratio = ms(0) / ms(column);
+        let cpu_ratio = cpu(0) / cpu(column);
         line += &format!(" {:.0} | {wall_ratio:.2} | {cpu_ratio:.2} |", ms(column));
     }
     line + "\n"

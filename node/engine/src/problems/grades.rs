@@ -48,7 +48,7 @@ pub struct WholeGrade {
     pub grade: Grade,
     /// True if what judges its problem has changed.
     pub is_outdated: bool,
-    /// What was submitted.
+    /// The submitted program.
     pub program: Option<JobSpec>,
     /// Explanation of the result that counts.
     pub report: Option<Report>,

@@ -56,13 +56,13 @@ pub(super) struct Selected {
     pub id: JobId,
     /// The job whose result counts now.
     pub counted: JobId,
-    /// What was submitted. If that is gone, the ledger only counts the submission.
+    /// The submitted program. If that is gone, the ledger only counts the submission.
     pub spec: Option<JobSpec>,
     /// The current version of its problem.
     pub problem: Option<Problem>,
 }
 
-/// What the list of a rejudging names, or its filter finds.
+/// An item that the list of a rejudging names, or its filter finds.
 enum Candidate {
     Job(Box<Job>),
     Grade(Box<Grade>),

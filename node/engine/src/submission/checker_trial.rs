@@ -145,7 +145,7 @@ fn returned_value(result: &TestResult) -> Value {
     })
 }
 
-/// What the job has shown.
+/// Result of a checker's trial.
 pub(super) enum Finding {
     /// The checker has rejected a result.
     Rejects,

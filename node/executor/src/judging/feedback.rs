@@ -1,4 +1,4 @@
-//! What the result of a test case tells the submitter: the case's data, and the program's exception.
+//! Feedback on a test case for the submitter: the case's data, and the program's exception.
 
 use quorun_languages::exceptions::{Exception, crash_name};
 use quorun_ledger::Content;
