@@ -349,7 +349,7 @@ macro_rules! suite {
                 let source = "use POSIX; $| = 1;\
                     mkdir 'd'; mkdir 'd/e'; chmod 0, 'd/e'; chmod 0500, 'd'; symlink '/', 'root';\
                     if (!fork) { POSIX::setsid(); if (!fork) { POSIX::setsid(); $SIG{$_} = 'IGNORE' for keys %SIG;\
-                      open P, '>', \"$ENV{TMPDIR}/left\"; print P 'left'; close P; print \"$$ \", (POSIX::uname())[1], \":$ENV{HOME}\\n\";\
+                      print \"$$ \", (POSIX::uname())[1], \":$ENV{HOME}\\n\"; open P, '>', \"$ENV{TMPDIR}/left\"; print P 'left'; close P;\
                       while (1) { open F, '>', \"again$$\"; close F; } } exit 0 }\
                     wait; sleep 1 until -e \"$ENV{TMPDIR}/left\"; exit 0";
                 let result = common::run(&executor, common::task(common::perl(), source)).await;
