@@ -368,7 +368,9 @@ main() {
     [[ $command == @(up|images) ]] || ((! FORCE)) || misuse "--rebuild goes with up and images only"
     [[ $command == images || -z $EXTRA ]] || misuse "--extra goes with images only"
     [[ $command == images ]] || ((! WITH_NATIVE)) || misuse "--native goes with images only; QUORUN_EXECUTOR=native chooses native nodes"
-    [[ $command != @(upgrade|down|kill|start|replace) ]] || ((! INSTALL)) || misuse "--install-engine does not go with $command"
+    CAN_INSTALL=
+    [[ $command != @(up|rebuild|images|test) ]] || CAN_INSTALL=1
+    [[ $CAN_INSTALL ]] || ((! INSTALL)) || misuse "--install-engine does not go with $command"
     [[ $command != @(kill|start|replace) || $node ]] || misuse "$command which node: 1, 2 or 3?"
 
     if [[ $command == test ]]; then

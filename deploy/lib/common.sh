@@ -37,6 +37,15 @@ misuse() {
     exit 2
 }
 
+# Says how to get what --install-engine installs: with the running command if it has that option, else with this one.
+install_remedy() { # COMMAND
+    if [[ ${CAN_INSTALL-} ]]; then
+        echo "run again with --install-engine"
+    else
+        echo "run $DEPLOY $1 --install-engine"
+    fi
+}
+
 have() { command -v "$1" > /dev/null 2>&1; }
 
 is_linux() { [[ "$(uname -s)" == Linux ]]; }

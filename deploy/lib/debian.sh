@@ -17,12 +17,12 @@ make_base() {
     local how="needed to make $BASE where no registry is reached"
     have debootstrap || have apt-get || die "$BASE cannot be pulled; give the engine a registry or a mirror of one"
     if ! have debootstrap; then
-        ((INSTALL)) || die "debootstrap is missing, $how; run again with --install-engine, or install debootstrap"
+        ((INSTALL)) || die "debootstrap is missing, $how; $(install_remedy images), or install debootstrap"
         apt_install debootstrap
     fi
     local keyring=/usr/share/keyrings/debian-archive-keyring.gpg
     if [[ ! -e $keyring ]]; then
-        ((INSTALL)) || die "debian-archive-keyring is missing, $how; run again with --install-engine, or install it"
+        ((INSTALL)) || die "debian-archive-keyring is missing, $how; $(install_remedy images), or install it"
         apt_install debian-archive-keyring
     fi
     can_be_root || die "root is $how; run as root, or as a user who may use sudo"

@@ -90,9 +90,9 @@ provide_engine() {
         install_engine
         [[ -w $SOCKET ]] || join_docker_group
     elif have docker && have dockerd; then
-        die "the Docker engine is installed but does not answer; start it, or run again with --install-engine to have it started"
+        die "the Docker engine is installed but does not answer; start it, or $(install_remedy images) to have it started"
     else
-        die "no Docker engine on this machine; run again with --install-engine (Debian or Ubuntu), or install Docker"
+        die "no Docker engine on this machine; $(install_remedy images) (Debian or Ubuntu), or install Docker"
     fi
 }
 
@@ -102,7 +102,7 @@ join_docker_group() {
     user=$(id -un)
     if [[ " $(id -Gn "$user") " != *' docker '* ]]; then
         { ((INSTALL)) && can_be_root; } \
-            || die "$user may not use the Docker engine; run again with --install-engine, or: sudo usermod -aG docker $user"
+            || die "$user may not use the Docker engine; $(install_remedy images), or: sudo usermod -aG docker $user"
         say "adding $user to the group docker, whose members can become root; the command docker works after the next login"
         as_root usermod -aG docker "$user"
     fi
@@ -125,7 +125,7 @@ check_engine() {
         <<< "$(docker info --format '{{.OSType}}|{{.DockerRootDir}}|{{.MemoryLimit}}|{{.PidsLimit}}|{{.SecurityOptions}}')"
     [[ $system != windows ]] || die "the engine runs Windows containers; switch it to Linux containers"
     [[ $folder != /var/snap/* ]] \
-        || die "Docker from the snap cannot start sandboxes; remove it (sudo snap remove docker), and run again with --install-engine"
+        || die "Docker from the snap cannot start sandboxes; remove it (sudo snap remove docker), and $(install_remedy images)"
     [[ $memory == false || $processes == false ]] || return 0
     [[ $options != *rootless* ]] \
         || die "the rootless engine cannot limit memory and processes; it needs cgroup version 2 and the cgroup driver systemd"
@@ -143,7 +143,7 @@ require_compose() {
     fi
     if ! find_compose; then
         ((INSTALL)) \
-            || die "compose is missing; run again with --install-engine (Debian or Ubuntu), or install Docker's compose plugin"
+            || die "compose is missing; $(install_remedy up) (Debian or Ubuntu), or install Docker's compose plugin"
         apt_update
         apt_install "$(compose_package)"
         find_compose || die "compose was installed but does not run"

@@ -44,7 +44,9 @@ expect() { # WORDS [NAME=VALUE]...
 }
 
 expect 'getting the image debian'
-expect 'sudo snap remove docker' INFO='linux|/var/snap/docker/common/var-lib-docker|true|true|[]'
+snap='INFO=linux|/var/snap/docker/common/var-lib-docker|true|true|[]'
+expect 'sudo snap remove docker), and run again with --install-engine' "$snap"
+expect 'run ./deploy.sh images --install-engine' "$snap" COMMAND=upgrade
 expect 'cgroup_enable=memory' INFO='linux|/var/lib/docker|false|true|[]'
 expect 'cgroup driver systemd' INFO='linux|/home/a/docker|false|false|[name=rootless]'
 expect 'switch it to Linux containers' INFO='windows|C:|true|true|[]'

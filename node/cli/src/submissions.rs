@@ -112,7 +112,7 @@ async fn list(args: &ListArgs) -> anyhow::Result<()> {
     let quota = all.quota.unwrap_or_default();
     if quota.lost_scores > 0 {
         eprintln!(
-            "best scores lost to the owner's quota: {}; raise --submissions-per-owner",
+            "best scores lost to the owner's quota: {}; the operator can raise the nodes' --submissions-per-owner",
             quota.lost_scores
         );
     }

@@ -64,7 +64,8 @@ pub async fn doctor(args: DoctorArgs) -> anyhow::Result<ExitCode> {
     if settings.executor == ExecutorKind::Docker && !has_engine {
         println!("For a node without Docker, run: quorun doctor -- --executor native");
     }
-    let remedy = "Correct the option or its variable; quorun serve --help lists them.";
+    let remedy =
+        "Correct the node's option (after --) or its variable; quorun serve --help lists them.";
     match Config::new(settings) {
         Ok(config) => {
             if has_engine {

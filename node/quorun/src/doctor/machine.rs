@@ -47,14 +47,18 @@ pub(super) fn data_folder(report: &mut Report, settings: &Settings) -> bool {
         report.problem(
             "data",
             &format!("this user cannot write to the folder {name}"),
-            "Run as the node's user, or choose another --data.",
+            "Run as the node's user, or choose another folder with QUORUN_DATA.",
         );
         return false;
     }
     if let Some(free) = free_mib(folder) {
         let found = format!("{free} MiB are free for {name}");
         if free < settings.min_free_mb {
-            report.problem("data", &found, "Free some space, or lower --min-free-mb.");
+            report.problem(
+                "data",
+                &found,
+                "Free some space, or lower QUORUN_MIN_FREE_MB.",
+            );
         } else {
             report.ok("data", &found);
         }
@@ -63,7 +67,7 @@ pub(super) fn data_folder(report: &mut Report, settings: &Settings) -> bool {
 }
 
 pub(super) fn ports(report: &mut Report, settings: &Settings, peer: Option<SocketAddr>) {
-    let remedy = "ss -ltnp shows which process uses the port. Choose another with --http or --peers, or for quorun up with QUORUN_HTTP_PORT_1.";
+    let remedy = "ss -ltnp shows which process uses the port. Choose another with QUORUN_HTTP or QUORUN_PEERS, or for quorun up with QUORUN_HTTP_PORT_1.";
     for address in [settings.http].into_iter().chain(peer) {
         let Err(error) = TcpListener::bind(address) else {
             report.ok("port", &format!("{address} is free"));

@@ -14,7 +14,7 @@ const WEAKNESSES: [(&str, &str); 3] = [
     ),
     (
         "memory and disk are measured, not capped: a program can exceed them briefly, and a hostile one can hide some",
-        "Give the node a limit of its own (systemd, Slurm, a pod), and TMPDIR another file system than --data.",
+        "Give the node a limit of its own (systemd, Slurm, a pod), and TMPDIR another file system than the data folder.",
     ),
     (
         "programs can use all processors, and learn the size and times of any file whose path they guess",
@@ -85,7 +85,7 @@ pub(super) async fn check(report: &mut Report, config: &Config) -> anyhow::Resul
         report.warning(
             "language",
             &found,
-            "Put it on PATH, and if needed name its directory with --native-read.",
+            "Put it on PATH, and if needed name its directory in QUORUN_NATIVE_READ.",
         );
     }
     executor.shutdown().await;

@@ -54,7 +54,7 @@ pub(super) async fn engine(report: &mut Report) -> bool {
             report.warning(
                 "memory",
                 &found,
-                "Compilers and sessions may not fit. Use 2 GiB or more, or --slots 1.",
+                "Compilers and sessions may not fit. Use 2 GiB or more, or QUORUN_SLOTS=1.",
             );
         } else {
             report.ok("memory", &found);
@@ -136,7 +136,11 @@ async fn locate(report: &mut Report, executor: &Executor, language: &Language) -
                 report.ok("image", image);
             } else {
                 let found = format!("{image} is missing, so {name} is used");
-                report.warning("image", &found, "Name the new image in --languages.");
+                report.warning(
+                    "image",
+                    &found,
+                    "Name the new image in the file of QUORUN_LANGUAGES.",
+                );
             }
             return Some(name);
         }
