@@ -50,6 +50,12 @@ fn wrong_and_unknown_variables_are_named() {
             "1000",
             "did you mean QUORUN_MAX_WALL_MS?",
         ),
+        ("QUORUN_ADVERTISE_HTTP", "a:99999", "--advertise-http"),
+        ("QUORUN_ADVERTISE_HTTP", "[::1]:0", "--advertise-http"),
+        ("QUORUN_ADVERTISE_HTTP", "http://a:x/", "--advertise-http"),
+        ("QUORUN_ADVERTISE_HTTP", "[::1]:65535", "are valid"),
+        ("QUORUN_ADVERTISE_HTTP", "[::1]", "are valid"),
+        ("QUORUN_ADVERTISE_HTTP", "https://a/b", "are valid"),
         ("QUORUN_URL", "http://a", "the settings are valid"),
         ("QUORUN_OPEN", "Yes", "the settings are valid"),
     ] {
@@ -68,6 +74,7 @@ fn check_rejects_what_would_stop_the_node() {
     std::fs::create_dir(path("store")).expect("a folder");
     let data = path("data");
     let audit_log = path("data/audit");
+    let secret = path("secrets/cluster");
     let store = format!("file://{}", path("store"));
     let valid = [
         LISTED[0],
@@ -76,6 +83,8 @@ fn check_rejects_what_would_stop_the_node() {
         ("QUORUN_DATA", &data),
         ("QUORUN_AUDIT_LOG", &audit_log),
         ("QUORUN_FILE_STORE", &store),
+        ("QUORUN_CLUSTER_SECRET_FILE", &secret),
+        ("QUORUN_CLUSTER_SECRET_CREATE", "true"),
         ("DOCKER_CONFIG", &data),
     ];
     let (is_valid, output) = check(&valid);
@@ -93,6 +102,7 @@ fn check_rejects_what_would_stop_the_node() {
         ("QUORUN_DATA", &path("link"), "--data"),
         ("QUORUN_AUDIT_LOG", &path("none/audit"), "--audit-log"),
         ("QUORUN_AUDIT_LOG", &data, "--audit-log"),
+        ("QUORUN_CLUSTER_SECRET_FILE", &path("link/a"), "-create"),
         ("QUORUN_HTTP", "127.0.0.1:7000", "different ports"),
         ("QUORUN_PEER", "[fe80::1]:7000", "cannot listen"),
         ("QUORUN_PEERS", "1=a:7000,2=::1:7000", "peer address"),

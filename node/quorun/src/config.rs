@@ -31,7 +31,7 @@ use rustls::RootCertStore;
 
 use self::labels::labels;
 use self::limits::{bounds, ceilings, file_limits, objects};
-use self::peers::{PeerSettings, advertised, parse_dial};
+use self::peers::{PeerSettings, advertised_http, parse_dial};
 use crate::join::NodeIdentity;
 use crate::settings::{PullPolicy, Settings};
 
@@ -160,10 +160,7 @@ impl Config {
             join: peer_settings.join,
             peer: peer_settings.peer,
             advertise_peer: peer_settings.advertise_peer,
-            advertise_http: settings
-                .advertise_http
-                .clone()
-                .unwrap_or_else(|| advertised(settings.http, &own_host)),
+            advertise_http: advertised_http(&settings, &own_host)?,
             slots,
             labels: labels(
                 &settings.label,

@@ -13,7 +13,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::config::Config;
+use crate::config::{Config, access};
 use crate::settings::{LayeredSettings, Settings};
 use crate::usage::{of_clap, parse};
 use crate::{node, telemetry};
@@ -57,6 +57,13 @@ pub async fn serve(args: ServeArgs) -> anyhow::Result<ExitCode> {
     let _hangup = signal(SignalKind::hangup()).context("listen for SIGHUP")?;
     let LayeredSettings(settings) = args.settings;
     telemetry::init(&settings.log, settings.log_json).map_err(|error| usage(&error))?;
+    if !args.check
+        && let Some(path) = access::secret_to_create(&settings)
+    {
+        access::create_secret(path)
+            .with_context(|| format!("--cluster-secret-create: {}", path.display()))
+            .map_err(|error| usage(&error))?;
+    }
     let config = Config::new(settings).map_err(|error| usage(&error))?;
     for mistake in unknown_variables(std::env::vars_os()) {
         if args.check {

@@ -167,11 +167,11 @@ fn secrets(settings: &Settings) -> anyhow::Result<Secrets> {
         );
         return Ok(Secrets::default());
     };
-    if create {
-        draw_secret(path)
-            .with_context(|| format!("--cluster-secret-create: {}", path.display()))?;
-    }
-    let text = text_of(path).context("--cluster-secret-file")?;
+    // Only a node that starts creates the file. A check goes on with a secret that nobody knows.
+    let text = match secret_to_create(settings) {
+        Some(_) => secret::generate(Source::File)?,
+        None => text_of(path).context("--cluster-secret-file")?,
+    };
     let secrets = Secrets::parse(&text)
         .with_context(|| format!("--cluster-secret-file: {}", path.display()))?;
     Ok(if optional {
@@ -181,12 +181,18 @@ fn secrets(settings: &Settings) -> anyhow::Result<Secrets> {
     })
 }
 
-/// Creates a file with a random cluster secret, unless the file exists. Nodes that share a folder
-/// may do this at the same time: the first one creates the file, and all use its secret.
-fn draw_secret(path: &Path) -> anyhow::Result<()> {
-    if path.exists() {
-        return Ok(());
-    }
+/// Returns the file that `--cluster-secret-create` has yet to create.
+pub fn secret_to_create(settings: &Settings) -> Option<&Path> {
+    let path = settings.cluster_secret_file.as_deref();
+    path.filter(|path| settings.cluster_secret_create && path.symlink_metadata().is_err())
+}
+
+/// Creates a file with a random cluster secret. Nodes that share a folder may do this at the same
+/// time: the first one creates the file, and all use its secret.
+///
+/// # Errors
+/// Returns an error if the file or its folder cannot be written.
+pub fn create_secret(path: &Path) -> anyhow::Result<()> {
     let folder = match path.parent() {
         Some(folder) if !folder.as_os_str().is_empty() => folder,
         _ => Path::new("."),

@@ -104,7 +104,7 @@ impl PeerSettings {
             ),
             None => peer.to_string(),
         };
-        split_host_port(&advertise_peer)?;
+        split_host_port(&advertise_peer).context("--advertise-peer")?;
         Ok(Self {
             id: 0,
             cluster: ClusterId([0; 16]),
@@ -220,10 +220,20 @@ fn default_listen(host: &str, port: u16) -> SocketAddr {
 }
 
 /// Returns the address at which other machines reach the HTTP port.
-pub fn advertised(http: SocketAddr, own_host: &str) -> String {
-    if http.ip().is_unspecified() {
-        format!("{own_host}:{}", http.port())
-    } else {
-        http.to_string()
+pub fn advertised_http(settings: &Settings, own_host: &str) -> anyhow::Result<String> {
+    let http = settings.http;
+    let Some(address) = &settings.advertise_http else {
+        if http.ip().is_unspecified() {
+            return Ok(format!("{own_host}:{}", http.port()));
+        }
+        return Ok(http.to_string());
+    };
+
+    // The address of a proxy may lack the port, or be a URL.
+    let rest = address.split_once("://").map_or(&**address, |url| url.1);
+    let authority = rest.split('/').next().unwrap_or_default();
+    if authority.contains(':') && !authority.ends_with(']') {
+        split_host_port(authority).context("--advertise-http")?;
     }
+    Ok(address.clone())
 }

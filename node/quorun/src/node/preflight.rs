@@ -15,6 +15,7 @@ use tokio::net::TcpSocket;
 
 use super::base::consensus_options;
 use crate::config::Config;
+use crate::config::access::secret_to_create;
 use crate::identity;
 
 /// Folders that a node writes within its data folder.
@@ -26,6 +27,10 @@ const MAX_NAME: usize = 255;
 pub fn check(config: &Config) -> anyhow::Result<()> {
     let settings = &config.settings;
     data_folder(&settings.data)?;
+    if let Some(file) = secret_to_create(settings) {
+        may_write_folder(file)
+            .with_context(|| format!("--cluster-secret-create: {}", file.display()))?;
+    }
     if let Some(file) = &settings.audit_log {
         may_write_file(file, &settings.data)
             .with_context(|| format!("--audit-log {}", file.display()))?;
