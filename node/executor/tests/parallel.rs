@@ -48,9 +48,10 @@ fn seen(result: &JobResult) -> String {
 }
 
 /// Takes the time that the input names, and prints the sum of the others. Some numbers make it fail.
+/// It avoids SIGKILL, which looks like the stop that follows a rejection by an interactor.
 const SOURCE: &str = "read time a b; sleep $time
 if [ $a = 7 ]; then echo no >&2; exit 3; fi
-if [ $a = 8 ]; then kill -9 $$; fi
+if [ $a = 8 ]; then kill -TERM $$; fi
 echo $((a + b))";
 
 /// Returns a task with these test cases: the time, the summands, and the expected sum.
@@ -148,7 +149,8 @@ fn parallel_cases_have_the_same_results() {
             task
         };
         let scores = "echo score 0.$(cat input | cut -d' ' -f2); exit 7";
-        let talks = "read sum; [ \"$sum\" = \"$(cat $2)\" ] && exit 42; echo $sum >&2; exit 43";
+        // It waits for the program's end. One that is rejected earlier may have no exit code.
+        let talks = "sum=$(cat); [ \"$sum\" = \"$(cat $2)\" ] && exit 42; echo $sum >&2; exit 43";
         let talking = |task: Task| {
             // The interactor gives the program its input.
             checked(task, &format!("cat $1; {talks}"), true)
