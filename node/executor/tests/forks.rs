@@ -4,7 +4,6 @@
 //! source file. Comments like `#: stdin 1 2` set a program's input, arguments, limits and output
 //! files, and a line that it prints. Languages that cannot fork are compared in zygotes.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -390,26 +389,22 @@ fn idle_template_is_renewed_after_many_programs() {
         |options| options.slots = 1,
         |executor, labels| async move {
             let task = common::task(common::python(), "print(hash('x'))");
-            // Number of programs with each hash seed. The next sandbox is used while one is cleaned.
-            let mut seeds = BTreeMap::new();
-            let mut worn = Vec::new();
-            while seeds.len() < 2 || seeds.values().any(|programs| *programs < 100) {
-                let seed = run(&executor, &task, true).await.output.stdout;
-                *seeds.entry(seed).or_insert(0) += 1;
-                assert!(seeds.len() <= 2, "{seeds:?}");
-                // Later, one could be renewed while the engine lists them.
-                if seeds.len() == 2 && worn.is_empty() {
-                    worn = templates(&labels);
-                }
+            let seed = run(&executor, &task, true).await.output.stdout;
+            // Later, it could be renewed while the engine lists it.
+            let worn = templates(&labels);
+            assert_eq!(worn.len(), 1);
+            for _ in 1..100 {
+                // Another sandbox would be ordered while this one is cleaned.
+                common::sandboxes(&executor, |counts| counts["busy"] == 0).await;
+                assert_eq!(run(&executor, &task, true).await.output.stdout, seed);
             }
-            assert_eq!(worn.len(), 2);
             let deadline = Instant::now() + common::TIMEOUT;
             while templates(&labels).iter().any(|pid| worn.contains(pid)) {
                 assert!(Instant::now() < deadline, "{worn:?} are still there");
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
             let next = run(&executor, &task, true).await;
-            assert!(!seeds.contains_key(&next.output.stdout));
+            assert_ne!(next.output.stdout, seed);
         },
     );
 }

@@ -359,18 +359,11 @@ macro_rules! suite {
                 let probe = format!(
                     "echo $(uname -n):$HOME; ls -A; ls -A $TMPDIR; [ -d /proc/{pid} ] && echo alive; exit 0"
                 );
-                // The next job may run in another warm sandbox, where a process with the same id
-                // means nothing.
-                for _ in 0..50 {
-                    let next = common::run(&executor, common::task(common::bash(), probe.clone())).await;
-                    let seen = String::from_utf8(next.output.stdout.to_vec()).unwrap();
-                    if seen.starts_with(&format!("{sandbox}\n")) {
-                        assert_eq!(seen, format!("{sandbox}\nmain\n"), "{next:?}");
-                        assert_eq!(executor.sandboxes()["discarded"], 0);
-                        return;
-                    }
-                }
-                panic!("no other job came to {sandbox}");
+                // An earlier job could get another sandbox, with the same name and process ids.
+                common::sandboxes(&executor, |counts| counts["busy"] == 0).await;
+                let next = common::run(&executor, common::task(common::bash(), probe)).await;
+                common::assert_prints(&next, format!("{sandbox}\nmain\n").as_bytes());
+                assert_eq!(executor.sandboxes()["discarded"], 0);
             });
         }
 
