@@ -183,7 +183,7 @@ print(open('/proc/net/unix').read().count('\\n'))
     (program("ended by SIGSEGV", "import ctypes\nctypes.string_at(0)"), "SIGSEGV"),
     (program("aborted", "import os\nos.abort()"), "SIGABRT"),
     (program("handlers of signals", "import signal, os\nsignal.signal(signal.SIGUSR1, lambda n, f: print('got', n))\nos.kill(os.getpid(), signal.SIGUSR1)\nprint('on')"), "got 10"),
-    (program("at the end", "import atexit, threading, time\natexit.register(print, 'a')\natexit.register(print, 'b')\nthreading.Thread(target=lambda: (time.sleep(0.05), print('thread'))).start()\nthreading.Thread(target=time.sleep, args=(60,), daemon=True).start()\nclass D:\n    def __del__(self): print('del')\nd = D()\nprint('main')"), "thread\nb\na\ndel"),
+    (program("at the end", "import atexit, threading, time\natexit.register(print, 'a')\natexit.register(print, 'b')\nprint('main')\nthreading.Thread(target=lambda: (time.sleep(0.05), print('thread'))).start()\nthreading.Thread(target=time.sleep, args=(60,), daemon=True).start()\nclass D:\n    def __del__(self): print('del')\nd = D()"), "thread\nb\na\ndel"),
     (program("an exception in a thread", "import threading\nt = threading.Thread(target=lambda: 1 / 0, name='t'); t.start(); t.join(); print('on')"), "ZeroDivisionError"),
     (program("processes by fork", "import multiprocessing as m\ndef f(x): return x * x\nif __name__ == '__main__':\n    m.set_start_method('fork')\n    with m.Pool(2) as p: print(p.map(f, range(5)))"), "[0, 1, 4, 9, 16]"),
     (program("processes by spawn", "import multiprocessing as m\nprint('imported', __name__, flush=True)\ndef f(x): return x * x\nif __name__ == '__main__':\n    m.set_start_method('spawn')\n    with m.Pool(1) as p: print(p.map(f, range(5)))"), "imported __mp_main__"),

@@ -725,11 +725,11 @@ macro_rules! suite {
                 let (mut streams, mut chunks) = common::followed();
                 let (to_stdin, stdin) = mpsc::channel(4);
                 let (to_signals, signals) = mpsc::channel(4);
-                // `print` is not used, because the signal may interrupt another `print`.
-                let source = "import os, signal, sys\n\
-                    def heard(number, frame):\n    os.write(1, b'signal %d\\n' % number)\n\
-                    signal.signal(signal.SIGUSR1, heard)\n\
+                // For a signal just before a read, Python would run a handler only after that read.
+                let source = "import signal, sys\n\
+                    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])\n\
                     for line in sys.stdin:\n    print('got', line.strip(), flush=True)\n\
+                    \x20   if line == 'second\\n': print('signal %d' % signal.sigwait([signal.SIGUSR1]), flush=True)\n\
                     print('end')\n";
                 let mut task = common::task(common::python(), source);
                 task.spec.stdin = "first\n".into();
@@ -857,12 +857,13 @@ macro_rules! suite {
         #[test]
         fn terminal_is_limited_to_its_job() {
             $with(|executor| async move {
+                // It reads first, because the terminal's echo could split a line of its output.
                 let source = "import os, sys\n\
+                    for line in sys.stdin:\n    print('got', line.strip())\n\
                     print([os.isatty(n) for n in range(3)])\n\
                     try:\n    size = os.get_terminal_size()\n    print(size.lines, size.columns)\n\
                     \x20   open('/dev/tty', 'w').write('named\\n')\n\
-                    except OSError:\n    print('none')\n\
-                    for line in sys.stdin:\n    print('got', line.strip())\n";
+                    except OSError:\n    print('none')\n";
                 let size = |rows, columns| quorun_ledger::job::Terminal { rows, columns };
                 let (mut streams, mut chunks) = common::followed();
                 let (to_stdin, stdin) = mpsc::channel(4);
@@ -889,8 +890,6 @@ macro_rules! suite {
                 .unwrap();
                 let result = result.unwrap();
                 let printed = String::from_utf8_lossy(&result.output.stdout);
-                // The terminal echoes input when it arrives, which may be before or after the
-                // program's output.
                 let named = quorun_harness::by_kernel("named\r\n", "none\r\n");
                 for line in ["[True, True, True]\r\n", "12 34\r\n", named, "typed\r\n", "got typed\r\n"] {
                     assert!(printed.contains(line), "{line:?} in {printed:?} {:?}", result.outcome);

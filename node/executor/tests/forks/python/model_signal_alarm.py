@@ -2,8 +2,8 @@ import signal
 def on_alarm(number, frame):
     raise TimeoutError(f"signal {number}")
 signal.signal(signal.SIGALRM, on_alarm)
-signal.setitimer(signal.ITIMER_REAL, 0.05)
 try:
+    signal.setitimer(signal.ITIMER_REAL, 0.05)
     while True:
         pass
 except TimeoutError as error:

@@ -9,6 +9,6 @@ for thread in threads:
 for thread in threads:
     thread.join()
 print(sorted(results.get() for _ in threads), threading.active_count(), threading.main_thread() is threading.current_thread())
-threading.Timer(0.05, print, ["after the end"]).start()
 threading.Thread(target=time.sleep, args=(100,), daemon=True).start()
 print("end")
+threading.Timer(0.05, print, ["after the end"]).start()
