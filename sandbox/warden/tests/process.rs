@@ -66,11 +66,14 @@ impl Warden {
         }
     }
 
+    /// Returns the next event. Skips reports of delays, which any step has on a busy machine.
     fn event(&mut self) -> Event {
         let mut buffer = [0; 4096];
         loop {
-            if let Some(event) = self.decoder.frame().unwrap() {
-                return event;
+            while let Some(event) = self.decoder.frame::<Event>().unwrap() {
+                if !matches!(event, Event::Delayed { .. }) {
+                    return event;
+                }
             }
             let stdout = self.child.stdout.as_mut().unwrap();
             let length = stdout.read(&mut buffer).unwrap();
@@ -148,8 +151,7 @@ fn warden_runs_job() {
                 step: StepKind::Run,
                 zygote: false,
                 forked: false,
-            }
-            | Event::Delayed { .. } => {}
+            } => {}
             Event::Output {
                 stream: Stream::Stdout,
                 data,
@@ -298,7 +300,6 @@ impl Warden {
                 Event::Started { zygote, .. } => waited = Some(zygote),
                 Event::Output { data, .. } => printed.extend(data),
                 Event::Done(End::Ran(report)) => break report,
-                Event::Delayed { .. } => {}
                 other => panic!("{other:?}"),
             }
         };
