@@ -31,7 +31,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use quorun_tests::{Client, Cluster, Executor, Plan, SharedCluster};
+use quorun_tests::{Client, Cluster, ExecutionRecorder, Executor, Plan, SharedCluster};
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
 
@@ -178,7 +178,8 @@ async fn processes_of_a_cell_are_named() {
     let cluster = SharedCluster::join().await;
     let client = cluster.any();
     let session = create(client, &json!({ "idle_s": 0 })).await;
-    let code = "import subprocess\nsubprocess.Popen(['sleep', '100']);";
+    // `Popen` can return before the process has a command line.
+    let code = "import subprocess\npid = subprocess.Popen(['sleep', '100']).pid\nwhile not open(f'/proc/{pid}/cmdline').read(): pass";
     run(client, &session, code).await;
     // A session with processes is not idle.
     assert!(run(client, &session, "1").await["restored"].is_null());
@@ -494,8 +495,12 @@ async fn sessions_survive_death_of_their_nodes() {
             .find(|id| *id != victim)
             .expect("a node");
         let client = cluster.client(survivor).clone();
-        let code = "import time\nn = globals().get('n', 0) + 1\nopen('f', 'a').write('x')\nprint('begun', flush=True)\ntime.sleep(1)";
-        let runs = sessions.iter().map(|session| run(&client, session, code));
+        let gate = ExecutionRecorder::new();
+        let code = format!(
+            "import os, time\nn = globals().get('n', 0) + 1\nopen('f', 'a').write('x')\nprint('begun', flush=True)\nwhile not os.path.exists('{}'): time.sleep(0.05)",
+            gate.gate().display()
+        );
+        let runs = sessions.iter().map(|session| run(&client, session, &code));
         let runs = futures::future::join_all(runs);
         let kill = async {
             quorun_tests::eventually("a run is under way", async || {
@@ -508,6 +513,7 @@ async fn sessions_survive_death_of_their_nodes() {
         let (answers, ()) = tokio::join!(runs, async {
             kill.await;
             cluster.node(victim).kill();
+            gate.open_gate();
         });
         for answer in answers {
             assert_eq!(answer["verdict"], "accepted", "{answer}");

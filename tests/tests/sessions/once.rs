@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::create;
 use super::disk::{command, printed};
+use super::parking::SERVER;
 
 async fn one_node() -> Cluster {
     Cluster::start(Plan::new(Executor::Process).nodes(1)).await
@@ -177,7 +178,7 @@ async fn notice_waits_for_an_answer_that_shows_it() {
     let session = create(&client, &json!({})).await;
     let code = "lock = __import__('threading').Lock()";
     super::run(&client, &session, code).await;
-    printed(&client, &session, "sleep 1000 > /dev/null 2>&1 &").await;
+    printed(&client, &session, SERVER).await;
     cluster.node(1).kill();
     cluster.node(1).restart().await;
 

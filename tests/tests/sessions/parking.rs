@@ -13,7 +13,9 @@ use super::disk::{command, printed};
 use super::images::{docker, has_holds, id_of, remove_image};
 use super::restores::fork;
 
-const SERVER: &str = "sleep 1000 > /dev/null 2>&1 &";
+/// Command that leaves a process. It ends only when that process has its own command line.
+pub(super) const SERVER: &str =
+    "sleep 1000 > /dev/null 2>&1 & until grep -qzx 1000 /proc/$!/cmdline; do sleep 0.01; done";
 
 async fn start(plan: Plan) -> Cluster {
     let cluster = Cluster::start(plan).await;

@@ -34,12 +34,13 @@ def transfer() -> None:
     database.commit()
     # A checkpoint has unflushed writes too, and without flushes there are more of them.
     database.execute("pragma synchronous = off")
-    ready()
-    while True:
+    for number in itertools.count(1):
         for amount in random.sample(range(1, 1000), 20):
             for change in amount, -amount:
                 database.execute("update account set balance = balance + ? where id = ?", (change, random.randrange(ROWS)))
         database.commit()
+        if number == 1:
+            ready()
 
 
 def is_balanced() -> bool:
