@@ -1,6 +1,7 @@
 # Tests the deployments on one machine from start to end.
 
 . deploy/test/guards.sh
+. deploy/test/readme.sh
 . deploy/test/unprivileged.sh
 
 TEST_PROJECT=quorun-test-$$
@@ -13,10 +14,12 @@ first_jobs() {
     done
 }
 
-restart_killed_node() {
-    kill_node node3
-    ! is_ready node3 || die "node 3 was killed and is still ready"
-    start_node node3
+lose_node_as_in_readme() {
+    local output
+    copy_checkout "$WORK/readme"
+    output=$(cd "$WORK/readme" && COMPOSE_PROJECT_NAME=$TEST_PROJECT run_readme 'Lose a node' 2>&1) \
+        || die "the README's commands for a lost node have failed: $output"
+    [[ $output == *$LOST_NODE_OUTPUT* ]] || die "the README's commands for a lost node have printed: $output"
     wait_for_nodes
 }
 
@@ -70,7 +73,7 @@ try_compose() {
     start_cluster
     first_jobs
     check_guards
-    restart_killed_node
+    lose_node_as_in_readme
     replace_removed_node
     upgrade_all_nodes
     ids=$(cluster_ids)

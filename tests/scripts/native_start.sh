@@ -5,13 +5,14 @@ set -euo pipefail
 program=$(realpath "$1")
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . deploy/lib/common.sh
+. deploy/test/readme.sh
 unset "${!QUORUN_@}" "${!DOCKER_@}" "${!COMPOSE_@}" CONTAINER_HOST
 
 umask 022
 WORK=$(mktemp -d /tmp/qn.XXXX)
 clone="$WORK/a clone"
-mkdir "$clone" "$WORK"/{bin,home}
-cp -R --parents Cargo.toml README.md deploy.sh deploy/lib docker-compose.yaml sandbox/image/languages.toml "$clone"
+mkdir "$WORK"/{bin,home}
+copy_checkout "$clone"
 install "$program" "$WORK/bin/quorun"
 install /dev/stdin "$WORK/bin/docker" << 'END'
 #!/bin/sh
@@ -67,15 +68,6 @@ expect_stopped() { # NODE...
     done
 }
 
-# Runs the commands of a section, with the ports of this cluster.
-run_readme() { # HEADING
-    local commands
-    commands=$(sed -n "/^## $1/,/^## /p" README.md | awk '/^```/ { inside = /sh$/; next } inside' \
-        | sed -E "s#'(http://[^']*)'#\"\\1\"#; s/:808([012])/:\${ports[\\1]}/; s/8080 \\+ ([^)]*)/ports[\\1]/")
-    [[ $commands != *808* ]] || die "a port of the README is not replaced: $commands"
-    timeout 300 "${user[@]}" bash -ec "ports=(${ports[*]}); $commands"
-}
-
 say "an engine that is named, or has the data, is not replaced"
 DOCKER_HOST=unix://$WORK/none expect 1 'no Docker engine answers at DOCKER_HOST*QUORUN_EXECUTOR=native' deploy
 QUORUN_EXECUTOR=docker expect 1 'Docker engine' deploy
@@ -90,9 +82,12 @@ expect 1 'there is no cluster yet' deploy kill 1
 
 say "the README works"
 expect 0 'posted to node1: 45*The nodes are native*--install-engine' deploy
-expect 0 '45*hello world*"stdout":"hello' run_readme 'A first job'
-expect 0 'is killed*"attempts":2,"stdout":"still here*runs at' run_readme 'Lose a node'
-expect 0 'accepted*{"text/plain":"42"}' run_readme 'A first session'
+expect 0 '45*hello world*"stdout":"hello' run_readme 'A first job' "${user[@]}"
+expect 0 'accepted*{"text/plain":"42"}' run_readme 'A first session' "${user[@]}"
+expect 0 "$LOST_NODE_OUTPUT" run_readme 'Lose a node' "${user[@]}"
+for node in 1 2 3; do
+    expect 0 '"ready":true' get "$node" /readyz --fail --retry 120 --retry-delay 1
+done
 job=$(get 1 '/v1/jobs?wait=50' -d '{"language": "bash", "source": "echo kept"}' | jq -r .id)
 
 say "neither an engine, a wrong setting nor another cluster's command changes the nodes"
