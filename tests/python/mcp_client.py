@@ -46,6 +46,15 @@ async def report(progress: float, total: float | None, message: str | None) -> N
     reports.append(progress)
 
 
+async def cancel_after_two_reports() -> None:
+    """Ends the job of the call that is under way."""
+    async with asyncio.timeout(60), httpx2.AsyncClient(timeout=None, trust_env=False) as http:
+        while len(reports) < 2:
+            await asyncio.sleep(0.05)
+        response = await http.delete(f"{options.urls[0]}/v1/jobs?state=queued,running", headers={"Authorization": os.environ["TOKEN"]})
+        response.raise_for_status()
+
+
 async def main() -> None:
     """Calls all tools, in both generations of the protocol."""
     for mode in ["auto", "legacy"]:
@@ -55,7 +64,7 @@ async def main() -> None:
         wrong = await call(mode, "run_code", language="python", code="print(1 / 0)")
         assert wrong.is_error and "ZeroDivisionError" in wrong.content[0].text, wrong
         reports.clear()
-        await call(mode, "run_code", language="bash", code="sleep 2.5")
+        await asyncio.gather(call(mode, "run_code", language="bash", code="sleep 600", timeout_ms=60_000), cancel_after_two_reports())
         assert reports[:2] == [1, 2], reports
         created = await call(mode, "create_session")
         session = created.structured_content["session_id"]

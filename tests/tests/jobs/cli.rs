@@ -11,6 +11,7 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Output, Stdio};
 
+use quorun_tests::events::Events;
 use quorun_tests::{Cluster, ExecutionRecorder, Executor, LONG, Plan, eventually, node, program};
 use rustix::process::{Pid, Signal, kill_process};
 use rustix::pty::OpenptFlags;
@@ -80,7 +81,10 @@ async fn jobs_are_listed_shown_and_cancelled() {
     let mut job = recorder.gated("waits");
     job["source"] = format!("echo begin; {}", job["source"].as_str().expect("source")).into();
     let runs = client.submit(&job).await;
-    recorder.began("waits", 1).await;
+    Events::open(client, &runs, None)
+        .await
+        .until("output")
+        .await;
 
     let listed = quorun(home, &["jobs", "--url", url]).await;
     assert!(listed.status.success(), "{listed:?}");
