@@ -188,6 +188,8 @@ async fn wrong_answers_fail_the_run() {
         (count(&body["executed"]), count(&body["not_cancelled"])),
         (0, 0)
     );
+    // A follower confirms the end of a drain before it has applied it.
+    cluster.agree().await;
     let shown = cluster.any().cluster().await;
     assert_eq!(count(&shown["queue"]["jobs"]), 0, "{shown}");
     let nodes = shown["nodes"].as_array().expect("nodes");

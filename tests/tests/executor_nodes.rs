@@ -210,7 +210,12 @@ async fn executor_leaves_after_its_jobs() {
     assert!(left.status.success(), "{left:?}");
     assert!(!cluster.node(node).ends().await.success());
     let client = cluster.client(1);
-    assert_eq!(ids(&client.cluster().await, "executor"), [].into());
+    eventually("node 1 has applied the removal", async || {
+        let status = client.cluster().await;
+        let is_gone = ids(&status, "executor").is_empty();
+        is_gone.then_some(()).ok_or(status)
+    })
+    .await;
     let done = client.finished(&id).await;
     assert_eq!(
         (&done["verdict"], &done["attempts"]),

@@ -63,6 +63,8 @@ async fn metrics_are_valid_and_change_with_jobs() {
     )
     .await;
 
+    // The node that has neither taken nor run the job may not have applied its end yet.
+    cluster.agree().await;
     let now = all().await;
     let (seen, was) = (of(&now, follower), of(&before, follower));
     let more = |name: &str, labels: &[(&str, &str)]| seen.sum(name, labels) - was.sum(name, labels);

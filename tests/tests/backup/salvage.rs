@@ -59,6 +59,15 @@ async fn salvage(cluster: &mut Cluster, source: &Path, jobs: Vec<Value>) -> (usi
 async fn flipped_bit_costs_a_folder_only_the_jobs_of_its_block() {
     let mut cluster = Cluster::start(plan().nodes(1)).await;
     let jobs = run_jobs(cluster.any(), 40).await;
+    // Each job takes two entries, and a snapshot is due after 20.
+    eventually("a snapshot has most jobs", async || {
+        let log = cluster.node(1).log();
+        let applied = log
+            .rsplit_once("snapshot built applied=")
+            .and_then(|(_, rest)| rest.split_once(' ')?.0.parse::<u64>().ok());
+        (applied >= Some(60)).then_some(()).ok_or(log)
+    })
+    .await;
     cluster.kill_all();
     let source = cluster.node(1).data().with_extension("old");
     fs::rename(cluster.node(1).data(), &source).unwrap();

@@ -29,12 +29,20 @@ async fn run_job(client: &Client, bytes: usize) -> Value {
 
 /// Starts a cluster whose ledgers are on the disks, and whose logs no longer reach back.
 async fn with_jobs(plan: Plan) -> (Cluster, Vec<Value>) {
-    let cluster = Cluster::start(plan).await;
+    let mut cluster = Cluster::start(plan).await;
     let mut jobs = Vec::new();
     for _ in 0..15 {
         jobs.push(run_job(cluster.any(), 6_000).await);
     }
     cluster.agree().await;
+    for node in cluster.nodes() {
+        eventually("the node has a snapshot", async || {
+            let log = node.log();
+            let has_one = log.contains("snapshot built") || log.contains("snapshot installed");
+            has_one.then_some(()).ok_or(log)
+        })
+        .await;
+    }
     (cluster, jobs)
 }
 
