@@ -9,6 +9,8 @@ import { join } from "node:path";
 const NODES = [1, 2, 3];
 /** Distance from the HTTP port of a node to its port for peers. */
 const PEERS = 10_000;
+/** With the default, a busy machine has elections in tests that are not about them. */
+const ELECTION_MS = 600;
 const POLL_MS = 50;
 const REQUEST_TIMEOUT_MS = 120_000;
 
@@ -86,11 +88,16 @@ export class Cluster {
     return JSON.parse(text || "null") as T;
   }
 
-  /** Id of the leader. */
+  /** Waits until there is a leader, and returns its id. */
   async leader(): Promise<number> {
-    const response = await fetch(`${this.url(1)}/v1/cluster`);
-    const { leader } = (await response.json()) as { leader: number };
-    return leader;
+    for (;;) {
+      const response = await fetch(`${this.url(1)}/v1/cluster`);
+      const { leader } = (await response.json()) as { leader: number | null };
+      if (leader) {
+        return leader;
+      }
+      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    }
   }
 
   startNode(id: number, options: string[] = []): void {
@@ -124,7 +131,12 @@ export class Cluster {
   private serve(id: number, options: string[]): void {
     const log = openSync(this.logFile(id), "a");
     // The nodes end with this process.
-    const common = ["--machine-nodes=3", "--log=debug", "--until-stdin-closes"];
+    const common = [
+      "--machine-nodes=3",
+      `--election-ms=${ELECTION_MS}`,
+      "--log=debug",
+      "--until-stdin-closes",
+    ];
     const child = spawn(program, ["serve", ...options, ...common, ...this.options], {
       env: environment,
       stdio: ["pipe", log, log],

@@ -153,8 +153,6 @@ export function guardedCluster(executor = EXECUTOR, nodeOptions: string[] = []):
     guarded.cluster = await Cluster.start([
       `--executor=${executor}`,
       `--tokens=${file}`,
-      // Fewer needless elections on a busy machine.
-      "--election-ms=600",
       ...nodeOptions,
     ]);
   });
