@@ -13,6 +13,8 @@ const QUIET: Duration = Duration::from_millis(100);
 /// Notifications about changes of a set of files.
 pub struct FileWatcher {
     changed: mpsc::UnboundedReceiver<()>,
+    /// True if a change has been received, but not reported yet.
+    is_pending: bool,
     _watcher: RecommendedWatcher,
 }
 
@@ -48,16 +50,19 @@ impl FileWatcher {
         }
         Ok(Self {
             changed,
+            is_pending: false,
             _watcher: watcher,
         })
     }
 
     /// Waits for a change, and then until no further change follows. This method is cancel safe.
     pub async fn next(&mut self) {
-        if self.changed.recv().await.is_none() {
+        if !self.is_pending && self.changed.recv().await.is_none() {
             std::future::pending::<()>().await;
         }
+        self.is_pending = true;
         while let Ok(Some(())) = tokio::time::timeout(QUIET, self.changed.recv()).await {}
+        self.is_pending = false;
     }
 }
 
@@ -72,7 +77,21 @@ fn resolve_folder(file: &Path) -> std::io::Result<PathBuf> {
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt as _;
+
     use super::*;
+
+    #[tokio::test]
+    async fn change_survives_cancelled_wait() {
+        let mut watcher = FileWatcher::of(std::iter::empty()).unwrap();
+        let (sender, receiver) = mpsc::unbounded_channel();
+        watcher.changed = receiver;
+        sender.send(()).unwrap();
+        assert!(watcher.next().now_or_never().is_none());
+
+        let timeout = Duration::from_secs(30);
+        tokio::time::timeout(timeout, watcher.next()).await.unwrap();
+    }
 
     #[tokio::test]
     async fn watcher_reports_only_watched_files() {
