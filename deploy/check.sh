@@ -13,7 +13,7 @@ Checks (default: all):
   monitoring   test the rules and the dashboards with Prometheus
   proxies      run nginx and Caddy in front of three nodes, and kill one
 
-It needs a Docker engine with the base image, and python3 with venv. Missing tools are unpacked below target/:
+It needs a Docker engine with the base image, python3 with venv, and for the package cargo and npm. Missing tools are unpacked below target/:
 Prometheus, nginx and Caddy from apt, helm from conda-forge with micromamba.
 END
 }
@@ -81,6 +81,7 @@ check_package() {
     old=$(PACKAGE_VERSION=0.0.1 deploy/debian/build.sh "$PROGRAM" "$WORK/packages")
     new=$(deploy/debian/build.sh "$PROGRAM" "$WORK/packages")
     lay_out_archive "$PROGRAM" "$WORK/packages/archive"
+    tests/scripts/notices.sh "$new" "$WORK/packages/archive"
     cp deploy/debian/test.sh "$WORK/packages"
     docker create --name "$CONTAINER" --network none "$BASE" /packages/{test.sh,"${old##*/}","${new##*/}",archive} > /dev/null
     docker cp "$WORK/packages" "$CONTAINER:/" > /dev/null

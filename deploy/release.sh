@@ -105,6 +105,19 @@ release_images() { # [PROGRAM]
     [[ -z $(missing_parts) ]] || die "the image is incomplete: $(missing_parts)"
     QUORUN_NODE_IMAGE=$NODE_IMAGE prepare_node "$WORK/quorun"
     prepare_native_image "$NATIVE_IMAGE" "$NODE_IMAGE"
+    add_licences "$NODE_IMAGE" "$NATIVE_IMAGE"
+    tests/scripts/notices.sh "$NODE_IMAGE" "$NATIVE_IMAGE"
+}
+
+# A layer of its own, so that a first start, which builds the same images, needs neither npm nor cargo.
+add_licences() { # IMAGE...
+    local image
+    write_licences "$WORK/licences/doc"
+    chmod -R a+rX "$WORK/licences"
+    printf '%s\n' 'ARG BASE' "FROM \${BASE}" 'COPY doc /usr/share/doc/quorun' > "$WORK/licences/Dockerfile"
+    for image; do
+        run_builder "$image" "$WORK/licences" "$image"
+    done
 }
 
 release_jobs() {
@@ -169,8 +182,9 @@ release_client() {
     [[ "$(uname -s)" != Darwin ]] || system=macos program=quorun
     name=quorun-$VERSION-$system-$(architecture)
     cargo build --profile dist --locked -p quorun
-    mkdir -p "$WORK/$name" "$DIST"
-    cp "target/dist/$program" LICENSE CHANGELOG.md "$WORK/$name"
+    mkdir -p "$DIST"
+    write_licences "$WORK/$name"
+    cp "target/dist/$program" CHANGELOG.md "$WORK/$name"
     "$WORK/$name/$program" --version
     (cd "$WORK" && tar -czf - "$name") > "$DIST/$name.tar.gz"
 }
@@ -202,6 +216,7 @@ release_chart() {
     local registry
     registry=$(registry)
     cp -R deploy/helm/quorun "$WORK/chart"
+    cp LICENSE "$WORK/chart"
     sed -i "s|^  registry: \"\"|  registry: \"$registry\"|" "$WORK/chart/values.yaml"
     helm package --destination "$DIST" "$WORK/chart"
 }

@@ -8,7 +8,7 @@ usage() {
 Usage: deploy/debian/build.sh [PROGRAM [FOLDER]]
 
 PROGRAM is target/release/quorun, and FOLDER target/assets, if they are not given. PACKAGE_VERSION sets another version than that of
-the program.
+the program. The notices of third parties need cargo, npm and python3.
 END
 }
 
@@ -42,6 +42,8 @@ install -d "$root/etc/default" "$root/etc/quorun" "$root/usr/share/quorun" "$roo
 install -m 644 "$parts/quorun.default" "$root/usr/share/quorun"
 cp -R sandbox/image "$root/usr/share/quorun/sandbox"
 install -D -m 644 LICENSE "$root/usr/share/doc/quorun/copyright"
+# in this file, because slim systems drop all others of its folder
+{ echo && deploy/notices.py; } >> "$root/usr/share/doc/quorun/copyright"
 gzip -9n < CHANGELOG.md > "$root/usr/share/doc/quorun/changelog.gz"
 install -d "$root"/usr/share/{bash-completion/completions,zsh/vendor-completions,fish/vendor_completions.d}
 "$program" completions bash > "$root/usr/share/bash-completion/completions/quorun"

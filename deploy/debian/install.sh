@@ -13,6 +13,7 @@ fi
 [ -e /etc/default/quorun ] || install -D -m 644 quorun.default /etc/default/quorun
 install -D quorun /usr/bin/quorun
 install -D -m 644 quorun.service /usr/lib/systemd/system/quorun.service
+install -D -m 644 -t /usr/share/doc/quorun LICENSE THIRD-PARTY-NOTICES.txt
 rm -rf /usr/share/quorun/sandbox
 install -d /usr/share/quorun
 cp -R sandbox /usr/share/quorun/sandbox

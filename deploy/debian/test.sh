@@ -121,6 +121,7 @@ userdel quorun
 sed -i 's/^QUORUN_EXECUTOR=docker$/QUORUN_EXECUTOR=process/' "$SETTINGS"
 "$ARCHIVE/install.sh"
 grep -qx QUORUN_EXECUTOR=process "$SETTINGS" || die "the archive has changed the settings"
+cmp {"$ARCHIVE",/usr/share/doc/quorun}/THIRD-PARTY-NOTICES.txt
 start
 run 4
 stop

@@ -91,6 +91,9 @@ note_missing_programs() { # PROGRAM...
 
 needs_nextest() { ((${#TEST_FILTERS[@]} > 0)) || wants_nodes; }
 
+# The long run builds the package, whose notices need npm.
+needs_node() { wants lint sandbox clients || { [[ $TEST_PROFILE == long ]] && wants deploy; }; }
+
 note_missing_for_all_tests() {
     if ! find_cargo || ! at_most "$RUST_VERSION" "$(rustc_version)"; then
         lacks "Rust $RUST_VERSION or later, with cargo (https://rustup.rs)"
@@ -127,7 +130,7 @@ note_missing_for_suites() {
         clippy-driver --version > /dev/null 2>&1 || lacks "clippy (rustup component add clippy)"
     fi
     ! wants lint clients deploy || note_missing_python
-    if wants lint sandbox clients && ! has_node && ! have micromamba; then
+    if needs_node && ! has_node && ! have micromamba; then
         lacks "Node.js $NODE_VERSION or later with npm (https://nodejs.org), or micromamba, which provides it"
     fi
     ! wants clients || note_missing_browser
@@ -185,7 +188,7 @@ require_tools() {
     if wants containerd && [[ "$(docker info --format '{{.SecurityOptions}}')" == *rootless* ]]; then
         die "the suite containerd runs a second engine in an unconfined container, so it needs a Docker engine that is not rootless"
     fi
-    ! wants lint sandbox clients || provide_node
+    ! needs_node || provide_node
     ! wants clients || find_browser > /dev/null || install_browser
     ! needs_nextest || has_nextest || install_nextest "$nextest"
 }
