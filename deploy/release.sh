@@ -27,9 +27,10 @@ Once, with the files of all machines in target/assets:
   installer             write install.sh
   manifests [ARCH]...   push VERSION as a list of these images (default: amd64 arm64), and write their digests to release.txt
   checksums             write SHA256SUMS
+  notes                 print this version's section of the changelog
 
 QUORUN_REGISTRY is the HOST/PATH of the images, for push, manifests and chart. QUORUN_RELEASES is the address of the
-releases, which program, client and installer remember.
+releases, which program, client and installer remember, and from which notes derives its links.
 END
 }
 
@@ -54,6 +55,11 @@ registry() {
     [[ ${QUORUN_REGISTRY-} ]] || die "set QUORUN_REGISTRY to the HOST/PATH of the images"
     # the name of a repository may have capitals, and that of an image may not
     tr '[:upper:]' '[:lower:]' <<< "${QUORUN_REGISTRY%/}"
+}
+
+releases() {
+    [[ ${QUORUN_RELEASES-} == http?(s)://+([a-zA-Z0-9._:/-]) ]] || die "set QUORUN_RELEASES to the address of the releases"
+    echo "${QUORUN_RELEASES%/}"
 }
 
 # A release builds all of its images.
@@ -190,9 +196,10 @@ release_client() {
 }
 
 release_installer() {
-    [[ ${QUORUN_RELEASES-} == http?(s)://+([a-zA-Z0-9._:/-]) ]] || die "set QUORUN_RELEASES to the address of the releases"
+    local releases
+    releases=$(releases)
     mkdir -p "$DIST"
-    sed "s|@RELEASES@|${QUORUN_RELEASES%/}|; s|@VERSION@|$VERSION|" deploy/install.sh > "$DIST/install.sh"
+    sed "s|@RELEASES@|$releases|; s|@VERSION@|$VERSION|" deploy/install.sh > "$DIST/install.sh"
 }
 
 release_manifests() { # [ARCHITECTURE]...
@@ -239,6 +246,15 @@ release_checksums() {
     rm -f SHA256SUMS
     sha256sum -- * | tee "$WORK/sums"
     cp "$WORK/sums" SHA256SUMS
+}
+
+# The page of a release is outside the tree, so relative links get the address of the tag's files.
+release_notes() {
+    local releases section
+    releases=$(releases)
+    section=$(awk -v version="$VERSION" '/^## / { is_inside = $2 == version; next } is_inside' CHANGELOG.md)
+    [[ $section ]] || die "CHANGELOG.md has no section \"## $VERSION\""
+    sed -E "s|\]\(#|](CHANGELOG.md#|g; s|\]\(([^():]+)\)|](${releases%/releases}/blob/v$VERSION/\1)|g" <<< "$section"
 }
 
 if [[ ${1:--} == -* ]]; then

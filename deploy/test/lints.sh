@@ -40,6 +40,7 @@ check_scripts() {
     deploy/manual.py --check
     tests/scripts/import_cycles.py
     deploy/release.sh version
+    tests/scripts/release_notes.sh
 }
 
 # Prints the dependencies of some packages with their features, without the program itself.
