@@ -237,7 +237,8 @@ async fn libraries_of_courses_and_contests_are_there() {
         ),
         (
             "cpp",
-            "#pragma GCC optimize(\"O3,unroll-loops\")\n#pragma GCC target(\"avx2,bmi,bmi2,lzcnt,popcnt\")\n\
+            "#pragma GCC optimize(\"O3,unroll-loops\")\n\
+             #ifdef __x86_64__\n#pragma GCC target(\"avx2,bmi,bmi2,lzcnt,popcnt\")\n#endif\n\
              #include <bits/stdc++.h>\nint main() { std::vector<std::string> v(5); std::cout << v.size(); }",
             "5",
         ),

@@ -118,6 +118,11 @@ pub(super) struct Tracker {
     failure: Option<(io::ErrorKind, String)>,
 }
 
+/// Returns the number of names of a file. The field has 64 bits on x86-64, and 32 on arm64.
+fn link_count(found: &Stat) -> u32 {
+    found.st_nlink as _
+}
+
 fn changed_ns(found: &Stat) -> i64 {
     found
         .st_ctime
@@ -575,9 +580,9 @@ impl Tracker {
                     / if is_folder {
                         1
                     } else {
-                        u64::from(found.st_nlink as u32).max(1)
+                        u64::from(link_count(&found)).max(1)
                     },
-                names: if is_folder { 1 } else { found.st_nlink as u32 },
+                names: if is_folder { 1 } else { link_count(&found) },
                 is_fresh: changed_ns(&found) >= fresh_ns,
                 is_of_layer: false,
             })),
