@@ -138,6 +138,7 @@ FROM system AS node
 COPY npm host.* /tmp/npm/
 RUN set -eu; cd /tmp/npm; \
     sh /usr/local/lib/quorun/online sh /usr/local/lib/quorun/conda-install /opt/node 'nodejs ==24.16.0'; \
+    test -s /opt/node/share/licenses/nodejs/LICENSE; \
     PATH=/opt/node/bin:$PATH sh /usr/local/lib/quorun/online npm ci --ignore-scripts --no-audit --no-fund; \
     strip --strip-debug /opt/node/lib/libstdc++.so.6.*[0-9]; \
     rm -rf /opt/node/share/man /opt/node/share/doc /opt/node/lib/*.a
