@@ -31,7 +31,7 @@ Options:
   --extra[=NAMES]    with images: build the extra images too, all or those named: --extra=light,jvm
   --native           with images: also the image of a node with the standard languages, for an unprivileged container
   --suite NAMES      with test: run these suites instead, separated by commas:
-                     lint, cluster, sandbox, clients, deploy, containerd, upgrade
+                     lint, cluster, sandbox, clients, deploy, containerd, upgrade; quick adds the quick tests
   --long             with test: all tests, or the named ones, at their full size; adds the extra images, packaging, publishing
                      and a machine with cgroup v2
   --strict           with test: fail on warnings even if Rust is newer than the version in Cargo.toml

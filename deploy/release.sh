@@ -11,7 +11,7 @@ Before the tag:
 
 On Linux of each architecture:
   version [TAG]         check that the tag, the program, the images, the chart and the clients have one version
-  program               build target/portable/quorun for glibc 2.31, in a container
+  program               build target/portable/quorun for glibc 2.31, in a container; its warden goes beside it, for the tests
   images [PROGRAM]      build the images node, base, sandbox and native
   jobs                  start three nodes from these images, and run a job in every standard language, and a session;
                         then the same jobs in a container of the image native
@@ -92,6 +92,7 @@ release_program() {
     glibc=$(needed_glibc "$WORK/quorun")
     at_most "$glibc" "$PORTABLE_GLIBC" || die "the program needs glibc $glibc"
     install -D "$WORK/quorun" "$PORTABLE"
+    copy_out "$BUILD_IMAGE" /quorun-warden "$PORTABLE-warden"
 }
 
 release_packages() { # [PROGRAM]

@@ -38,6 +38,7 @@ RUN set -eu; \
     find node/consensus/base2histogram -exec touch -d 2000-01-01 {} +; \
     cargo build --profile "$PROFILE" --features "$FEATURES" --locked -p quorun; \
     cp "target/$PROFILE/quorun" /quorun; \
+    cp target/warden/*/warden/quorun-warden /quorun-warden; \
     rm -rf target
 
 FROM ${BASE}

@@ -6,6 +6,9 @@ on:
   pull_request:
 permissions:
   contents: read
+concurrency:
+  group: release-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 env:
   QUORUN_RELEASES: ${{ github.server_url }}/${{ github.repository }}/releases
   QUORUN_REGISTRY: ghcr.io/${{ github.repository }}
@@ -18,22 +21,29 @@ jobs:
   test:
     uses: ./.github/workflows/test.yaml
 
+  audit:
+    uses: ./.github/workflows/audit.yaml
+
   linux:
-    needs: test
+    needs: [test, audit]
     strategy:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 120
+    timeout-minutes: 180
     permissions:
       contents: read
       packages: write
     steps:
       - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
       - run: deploy/release.sh version ${TAG:+"$TAG"}
         env:
           TAG: ${{ github.ref_type == 'tag' && github.ref_name || '' }}
       - run: .github/free-disk.sh
+      # The notices are those of this toolchain, which has the version of the one in the container.
+      - uses: ./.github/actions/rust
       - run: deploy/release.sh program
       - run: deploy/release.sh images
       - run: deploy/release.sh jobs
@@ -59,6 +69,9 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/rust
       - run: deploy/release.sh client
       - uses: actions/upload-artifact@v7
         with:
@@ -74,10 +87,14 @@ jobs:
       packages: write
     steps:
       - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
       - uses: actions/download-artifact@v8
         with:
           path: target/assets
           merge-multiple: true
+      - run: tests/scripts/notices.sh target/assets/*.{tar.gz,deb}
+      - run: deploy/release.sh notes | tee target/notes.md
       - run: deploy/release.sh chart
       - run: deploy/release.sh clients
       - run: deploy/release.sh installer
@@ -89,6 +106,6 @@ jobs:
           TOKEN: ${{ github.token }}
       - run: deploy/release.sh checksums
       - if: env.IS_TAG == 'true'
-        run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file CHANGELOG.md target/assets/*
+        run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file target/notes.md target/assets/*
         env:
           GH_TOKEN: ${{ github.token }}

@@ -13,29 +13,29 @@ defaults:
 
 jobs:
   test:
-    name: ${{ matrix.runner }}
+    name: ${{ matrix.rust }} Rust
     strategy:
       fail-fast: false
       matrix:
         include:
           # what a user runs on a current machine
-          - runner: ubuntu-24.04
-            rust: stable
+          - rust: stable
             containerd: true
             command: ./deploy.sh test && ./deploy.sh test --install-engine --suite lint,cluster,sandbox,clients,deploy
           # the strict run
-          - runner: ubuntu-24.04-arm
-            rust: oldest
+          - rust: oldest
             containerd: false
             command: .ci/run
-    runs-on: ${{ matrix.runner }}
-    timeout-minutes: 120
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false
-      - run: .github/free-disk.sh
+      - uses: ./.github/actions/prepare-tests
+        with:
+          rust: ${{ matrix.rust }}
       - name: Select the image store
         run: |
           settings=$(sudo cat /etc/docker/daemon.json 2> /dev/null || echo '{}')
@@ -44,12 +44,20 @@ jobs:
           docker info --format '{{json .DriverStatus}}' | jq -e --argjson on "$CONTAINERD" 'tostring | contains("io.containerd") == $on'
         env:
           CONTAINERD: ${{ matrix.containerd }}
-      - name: Select Rust
-        run: |
-          [[ $RUST != oldest ]] || RUST=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
-          rustup toolchain install "$RUST" --profile minimal --component clippy,rustfmt --no-self-update
-          rustup default "$RUST"
-        env:
-          RUST: ${{ matrix.rust }}
       - run: ${{ matrix.command }}
       - run: tests/smoke/smoke.py target/release/quorun
+
+  # The types of the C library differ between the architectures, and with them the warnings.
+  lint-arm64:
+    runs-on: ubuntu-24.04-arm
+    timeout-minutes: 60
+    env:
+      RUSTFLAGS: --deny=warnings
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/prepare-tests
+      - run: cargo clippy --locked --workspace --all-targets
+      # --all-targets leaves this one out
+      - run: cargo clippy --locked --workspace --test integration

@@ -3,6 +3,7 @@
 # the newest C library that a program for Debian's image may have been linked with
 readonly BASE_GLIBC=2.41
 readonly RUST_IMAGE=rust:1.95-slim-trixie
+readonly BUILD_IMAGE=quorun.invalid/build:$VERSION
 RUST_VERSION=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
 # One compiler takes up to 2 GiB, and the engine builds an image meanwhile. A machine with 3 GiB reports a little less.
 readonly COMPILER_MIB=2800
@@ -128,7 +129,7 @@ build_program() {
 }
 
 build_in_container() { # IMAGE_WITH_RUST PROFILE PATH [OPTION]...
-    local image=quorun.invalid/build:$VERSION proxy options=()
+    local proxy options=()
     for proxy in "${PROXIES[@]}"; do
         options+=(--build-arg "$proxy")
     done
@@ -136,8 +137,8 @@ build_in_container() { # IMAGE_WITH_RUST PROFILE PATH [OPTION]...
     write_host_files target/host
     rm target/host/host.env
     docker build --force-rm --network host "${options[@]}" --build-arg "RUST=$1" --build-arg "PROFILE=$2" "${@:4}" \
-        -f node/Dockerfile --target program -t "$image" . || die "the program could not be built in a container"
-    copy_out "$image" /quorun "$3"
+        -f node/Dockerfile --target program -t "$BUILD_IMAGE" . || die "the program could not be built in a container"
+    copy_out "$BUILD_IMAGE" /quorun "$3"
 }
 
 copy_out() { # IMAGE PROGRAM PATH

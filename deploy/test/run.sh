@@ -71,8 +71,8 @@ create_test_folder() {
 choose_suites() { # [NAME]...
     local suite
     for suite; do
-        printf '%s\n' "${SUITES[@]}" | grep -xF -- "$suite" > /dev/null \
-            || misuse "there is no suite \"$suite\"; choose from $(IFS=, && echo "${SUITES[*]}")"
+        printf '%s\n' quick "${SUITES[@]}" | grep -xF -- "$suite" > /dev/null \
+            || misuse "there is no suite \"$suite\"; choose from quick,$(IFS=, && echo "${SUITES[*]}")"
     done
     TEST_SUITES=("$@")
     if ((${#TEST_FILTERS[@]} > 0)); then

@@ -32,7 +32,7 @@ wants() { # SUITE...
 }
 
 wants_engine() { wants sandbox clients deploy containerd; }
-wants_nodes() { wants_engine || wants cluster upgrade; }
+wants_nodes() { wants_engine || wants quick cluster upgrade; }
 
 # Prints the filter for the tests of a suite, for the quick tests, or for the tests that belong to none.
 filter_of() { # SUITE|quick|none

@@ -152,7 +152,8 @@ END
 
 macos() {
     # The C parts of ring and BLAKE3 need Apple's headers, and a check does not need these parts.
-    CARGO_FEATURE_PURE=1 cargo_for aarch64-apple-darwin clippy \
+    # The flags of .cargo/config.toml would turn each error of a lint back into a warning.
+    RUSTFLAGS='' CARGO_FEATURE_PURE=1 cargo_for aarch64-apple-darwin clippy \
         --config 'target.aarch64-apple-darwin.ring_core_0_17_14_.rustc-link-lib=[]' -- -D warnings
 }
 

@@ -1,0 +1,35 @@
+name: prepare-tests
+description: Provides disk space, Rust, micromamba and the caches. Jobs whose files are published use neither of the last two.
+inputs:
+  rust:
+    description: The version for the action `rust`
+    default: oldest
+runs:
+  using: composite
+  steps:
+    - shell: bash
+      run: .github/free-disk.sh
+    - uses: ./.github/actions/rust
+      with:
+        version: ${{ inputs.rust }}
+    # With it, the scripts download their tools instead of compiling them.
+    - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+      with:
+        init-shell: none
+    - id: cache
+      shell: bash
+      run: echo "name=$GITHUB_JOB-$RUNNER_ARCH-$(rustc --version | cut -d ' ' -f 2)" >> "$GITHUB_OUTPUT"
+    # Only dependencies: cargo compiles the workspace again in each fresh checkout.
+    - uses: actions/cache@v6
+      with:
+        key: ${{ steps.cache.outputs.name }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/config.toml', 'deploy/test/rust.sh') }}
+        path: |
+          ~/.cache/pip
+          ~/.cargo/registry
+          ~/.npm
+          target/CACHEDIR.TAG
+          target/release-*/quorun
+          target/*/.fingerprint/*
+          target/*/build/*
+          target/*/deps/lib*
+          !target/*/*/*quorun*
