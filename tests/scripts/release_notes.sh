@@ -21,8 +21,8 @@ earlier
 END
 
 echo 'version = "1.2.3"' > Cargo.toml
-deploy/release.sh notes > notes
-diff - notes << 'END'
+deploy/release.sh notes > printed
+diff - printed << 'END'
 [page](https://forge.invalid/quorun/blob/v1.2.3/docs/a.md#b), [earlier](https://forge.invalid/quorun/blob/v1.2.3/CHANGELOG.md#122), [outside](https://example.org/)
 ### Upgrade
 END
