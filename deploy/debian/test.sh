@@ -68,7 +68,7 @@ expect_remedy() { # WORDS COMMAND...
 }
 
 install "$OLD"
-expect_remedy 'quorun: no Docker engine on this machine; run again with --install-engine' quorun up
+expect_remedy 'quorun: no Docker engine on this machine; run again with --install-engine' env QUORUN_EXECUTOR=docker quorun up
 expect_remedy 'quorun up --install-engine' quorun doctor
 expect_remedy 'lower --min-free-mb' quorun doctor -- --executor process --min-free-mb 999999999
 expect_remedy 'another --data' quorun doctor -- --executor process --data /etc/passwd
