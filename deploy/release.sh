@@ -11,7 +11,7 @@ Before the tag:
 
 On Linux of each architecture:
   version [TAG]         check that the tag, the program, the images, the chart and the clients have one version
-  program               build target/portable/quorun for glibc 2.31, in a container
+  program               build target/portable/quorun for glibc 2.31, in a container; its warden goes beside it, for the tests
   images [PROGRAM]      build the images node, base, sandbox and native
   jobs                  start three nodes from these images, and run a job in every standard language, and a session;
                         then the same jobs in a container of the image native
@@ -27,9 +27,10 @@ Once, with the files of all machines in target/assets:
   installer             write install.sh
   manifests [ARCH]...   push VERSION as a list of these images (default: amd64 arm64), and write their digests to release.txt
   checksums             write SHA256SUMS
+  notes                 print this version's section of the changelog
 
 QUORUN_REGISTRY is the HOST/PATH of the images, for push, manifests and chart. QUORUN_RELEASES is the address of the
-releases, which program, client and installer remember.
+releases, which program, client and installer remember, and from which notes derives its links.
 END
 }
 
@@ -54,6 +55,11 @@ registry() {
     [[ ${QUORUN_REGISTRY-} ]] || die "set QUORUN_REGISTRY to the HOST/PATH of the images"
     # the name of a repository may have capitals, and that of an image may not
     tr '[:upper:]' '[:lower:]' <<< "${QUORUN_REGISTRY%/}"
+}
+
+releases() {
+    [[ ${QUORUN_RELEASES-} == http?(s)://+([a-zA-Z0-9._:/-]) ]] || die "set QUORUN_RELEASES to the address of the releases"
+    echo "${QUORUN_RELEASES%/}"
 }
 
 # A release builds all of its images.
@@ -86,6 +92,7 @@ release_program() {
     glibc=$(needed_glibc "$WORK/quorun")
     at_most "$glibc" "$PORTABLE_GLIBC" || die "the program needs glibc $glibc"
     install -D "$WORK/quorun" "$PORTABLE"
+    copy_out "$BUILD_IMAGE" /quorun-warden "$PORTABLE-warden"
 }
 
 release_packages() { # [PROGRAM]
@@ -105,6 +112,19 @@ release_images() { # [PROGRAM]
     [[ -z $(missing_parts) ]] || die "the image is incomplete: $(missing_parts)"
     QUORUN_NODE_IMAGE=$NODE_IMAGE prepare_node "$WORK/quorun"
     prepare_native_image "$NATIVE_IMAGE" "$NODE_IMAGE"
+    add_licences "$NODE_IMAGE" "$NATIVE_IMAGE"
+    tests/scripts/notices.sh "$NODE_IMAGE" "$NATIVE_IMAGE"
+}
+
+# A layer of its own, so that a first start, which builds the same images, needs neither npm nor cargo.
+add_licences() { # IMAGE...
+    local image
+    write_licences "$WORK/licences/doc"
+    chmod -R a+rX "$WORK/licences"
+    printf '%s\n' 'ARG BASE' "FROM \${BASE}" 'COPY doc /usr/share/doc/quorun' > "$WORK/licences/Dockerfile"
+    for image; do
+        run_builder "$image" "$WORK/licences" "$image"
+    done
 }
 
 release_jobs() {
@@ -169,16 +189,18 @@ release_client() {
     [[ "$(uname -s)" != Darwin ]] || system=macos program=quorun
     name=quorun-$VERSION-$system-$(architecture)
     cargo build --profile dist --locked -p quorun
-    mkdir -p "$WORK/$name" "$DIST"
-    cp "target/dist/$program" LICENSE CHANGELOG.md "$WORK/$name"
+    mkdir -p "$DIST"
+    write_licences "$WORK/$name"
+    cp "target/dist/$program" CHANGELOG.md "$WORK/$name"
     "$WORK/$name/$program" --version
     (cd "$WORK" && tar -czf - "$name") > "$DIST/$name.tar.gz"
 }
 
 release_installer() {
-    [[ ${QUORUN_RELEASES-} == http?(s)://+([a-zA-Z0-9._:/-]) ]] || die "set QUORUN_RELEASES to the address of the releases"
+    local releases
+    releases=$(releases)
     mkdir -p "$DIST"
-    sed "s|@RELEASES@|${QUORUN_RELEASES%/}|; s|@VERSION@|$VERSION|" deploy/install.sh > "$DIST/install.sh"
+    sed "s|@RELEASES@|$releases|; s|@VERSION@|$VERSION|" deploy/install.sh > "$DIST/install.sh"
 }
 
 release_manifests() { # [ARCHITECTURE]...
@@ -202,6 +224,7 @@ release_chart() {
     local registry
     registry=$(registry)
     cp -R deploy/helm/quorun "$WORK/chart"
+    cp LICENSE "$WORK/chart"
     sed -i "s|^  registry: \"\"|  registry: \"$registry\"|" "$WORK/chart/values.yaml"
     helm package --destination "$DIST" "$WORK/chart"
 }
@@ -224,6 +247,15 @@ release_checksums() {
     rm -f SHA256SUMS
     sha256sum -- * | tee "$WORK/sums"
     cp "$WORK/sums" SHA256SUMS
+}
+
+# The page of a release is outside the tree, so relative links get the address of the tag's files.
+release_notes() {
+    local releases section
+    releases=$(releases)
+    section=$(awk -v version="$VERSION" '/^## / { is_inside = $2 == version; next } is_inside' CHANGELOG.md)
+    [[ $section ]] || die "CHANGELOG.md has no section \"## $VERSION\""
+    sed -E "s|\]\(#|](CHANGELOG.md#|g; s|\]\(([^():]+)\)|](${releases%/releases}/blob/v$VERSION/\1)|g" <<< "$section"
 }
 
 if [[ ${1:--} == -* ]]; then
