@@ -216,9 +216,8 @@ async fn operator_decides_what_can_be_asked_for() {
     assert_eq!(allowed.requests(), [""; 0]);
 }
 
-#[test]
-async fn node_adds_secrets_to_requests() {
-    let ca = Ca::new();
+/// Starts a server with TLS. Returns it with the option that gives it a secret.
+fn service_with_secret(ca: &Ca) -> (Packages, String) {
     let (certificate, key) = ca.issue("service", "localhost");
     let service = Packages::start(&[&certificate, &key]);
     let secrets = ca.path("secrets.toml");
@@ -229,6 +228,38 @@ async fn node_adds_secrets_to_requests() {
     );
     std::fs::write(&secrets, text).expect("write");
     let option = format!("--network-secrets={}", secrets.display());
+    (service, option)
+}
+
+#[test]
+async fn session_gets_secrets_unless_it_encrypts() {
+    let _engine = Engine::find().await;
+    let ca = Ca::new();
+    let (service, option) = service_with_secret(&ca);
+    let cluster = node(Executor::Docker, &[&service], &[option]).await;
+    let client = cluster.any();
+    let host = service.host();
+    let session = client
+        .post_json("/v1/sessions", &json!({ "network": [host] }))
+        .await
+        .expect(201);
+    let runs = format!("/v1/sessions/{}/runs", session["id"].as_str().unwrap());
+    let fetch = json!({ "command": format!("curl -sk {{http,http,https}}://{host}/") });
+    let done = client.post_json(&runs, &fetch).await.expect(200);
+    assert_eq!(done["stdout"], "index".repeat(3), "{done}");
+    let mut requests = eventually("the requests were written", async || {
+        let requests = service.requests();
+        (requests.len() > 2).then_some(requests).ok_or("too few")
+    })
+    .await;
+    requests.sort();
+    assert_eq!(requests, ["/ Bearer s3cret", "/ Bearer s3cret", "/ None"]);
+}
+
+#[test]
+async fn node_adds_secrets_to_requests() {
+    let ca = Ca::new();
+    let (service, option) = service_with_secret(&ca);
     let cluster = node(Executor::Process, &[&service], &[option]).await;
     let mut fetch = job("python", FETCH, &[&service]);
     fetch["args"] = json!([service.url()]);
@@ -456,7 +487,7 @@ async fn network_that_is_added_later_keeps_the_contract_of_connect() {
     expect(lacks_proxy.clone(), "").await;
     expect(has_proxy.clone(), "False\n").await;
     set_hosts(&hosts).await;
-    expect(has_proxy, "True\n").await;
+    expect(has_proxy, quorun_harness::by_kernel("False\n", "True\n")).await;
     // There, a machine has no gateway.
     if quorun_harness::is_gvisor() {
         return;
@@ -474,8 +505,8 @@ async fn network_that_is_added_later_keeps_the_contract_of_connect() {
     );
     expect(json!({ "code": open }), "").await;
     set_hosts(&[]).await;
-    let ended = "print(old.recv(1), os.strerror(socket.socket().connect_ex(host)))";
-    expect(json!({ "code": ended }), "b'' Connection refused\n").await;
+    let ended = "try: old.recv(1)\nexcept ConnectionResetError: print(os.strerror(socket.socket().connect_ex(host)))";
+    expect(json!({ "code": ended }), "Connection refused\n").await;
     expect(lacks_proxy, "").await;
 }
 

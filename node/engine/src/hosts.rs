@@ -98,11 +98,16 @@ impl HostPattern {
     /// Returns whether the pattern covers a port of a [`canonical`] host.
     #[must_use]
     pub fn matches(&self, host: &str, port: u16) -> bool {
-        let is_port = match self.port {
-            Some(own) => own == port,
-            None => WEB_PORTS.contains(&port),
-        };
-        is_port && self.name.covers_name(host)
+        self.ports().contains(&port) && self.name.covers_name(host)
+    }
+
+    /// Returns the ports that the pattern covers.
+    #[must_use]
+    pub const fn ports(&self) -> &[u16] {
+        match &self.port {
+            Some(port) => std::slice::from_ref(port),
+            None => &WEB_PORTS,
+        }
     }
 
     /// Returns a port of a [`canonical`] host that the pattern covers, if there is one.

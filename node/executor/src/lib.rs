@@ -49,6 +49,8 @@ pub use backends::{kernel, native, own_images};
 pub use executor::{Error, Executor, JobStreams, Trial, start};
 pub use judging::checker_files;
 pub use options::{Kind, Labels, Options};
+pub use quorun_warden::protocol::network::DIRECT_HEADER;
+pub use quorun_warden::protocol::relay;
 pub use running::compiling::{Compilations, OtherNodes};
 pub use running::task::Task;
 pub use running::work::{CaseKind, Work};

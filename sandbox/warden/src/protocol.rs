@@ -49,6 +49,7 @@ pub mod handover;
 pub mod machine;
 pub mod native;
 pub mod network;
+pub mod relay;
 pub mod series;
 
 use std::fmt;

@@ -352,7 +352,7 @@ impl Warden {
             }
         }
         if let (Some(network), true) = (&self.network, self.job.is_some()) {
-            sources.extend(network.sources(self.out.len() <= OUT_HIGH));
+            sources.extend(network.sources(self.out.len() <= OUT_HIGH, now));
         }
         let template = self.templates.last();
         if let Some(socket) = template.and_then(Template::importing) {
@@ -369,10 +369,20 @@ impl Warden {
             _ => None,
         };
         let next_read = active.and_then(|active| active.stdout.paused_until(now));
-        let next = [next, next_read, idle_check, self.out.due_later(now)]
-            .into_iter()
-            .flatten()
-            .min();
+        let next_place = self
+            .network
+            .as_ref()
+            .and_then(|network| network.next_change(now));
+        let next = [
+            next,
+            next_read,
+            next_place,
+            idle_check,
+            self.out.due_later(now),
+        ]
+        .into_iter()
+        .flatten()
+        .min();
         let timeout = next.map(|next| {
             let rest = next.saturating_duration_since(now);
             // Cap a wait that is too long for the type. The loop then waits again.

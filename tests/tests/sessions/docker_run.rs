@@ -1,5 +1,7 @@
 //! A session beside `docker run` of the same image, and the permissions that an image gives.
 
+mod network;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorun_harness::is_gvisor;
@@ -32,11 +34,15 @@ const DIFFERENCES: [&str; 12] = [
 const MAX_OPEN_FILES: u32 = 1 << 20;
 
 async fn in_docker(user: &str, script: &str) -> String {
+    in_docker_with("none", user, script).await
+}
+
+async fn in_docker_with(network: &str, user: &str, script: &str) -> String {
     let mut docker = Command::new("docker");
     docker.args([
         "run",
         "--rm",
-        "--network=none",
+        &format!("--network={network}"),
         "--workdir=/",
         "--user",
         user,

@@ -173,6 +173,47 @@ async fn bodies_websockets_and_tunnels_stream_both_ways() {
 }
 
 #[test]
+async fn aborts_pass_through_any_node() {
+    let cluster = SharedCluster::join().await;
+    let session = create(cluster.any(), &json!({})).await;
+    let command = format!("python3 - <<'END'\n{}END", include_str!("programs/host.py"));
+    let run = start(cluster.any(), &session, &command).await;
+    let port = first_line(cluster.any(), &session, &run).await;
+    let [base, tunnel] = ["ports", "tunnel"].map(|way| format!("{session}/{way}/{}", port.trim()));
+    let get = async |client: &Client, path: &str| {
+        let (mut socket, _) = open(client, &tunnel, "quorun.tunnel.v1").await.unwrap();
+        socket
+            .send(Message::binary(format!("GET {path} HTTP/1.0\r\n\r\n")))
+            .await
+            .unwrap();
+        while !socket.next().await.unwrap().unwrap().is_binary() {}
+        socket
+    };
+    let close_code = async |mut socket: WebSocketStream<TcpStream>| loop {
+        match socket.next().await.unwrap().unwrap() {
+            Message::Binary(piece) => assert!(!piece.is_empty(), "the server has not finished"),
+            Message::Close(frame) => return u16::from(frame.unwrap().code),
+            _ => {}
+        }
+    };
+
+    for client in [1, 2, 3].map(|node| cluster.client(node)) {
+        let request = client.request(Method::GET, &format!("{base}/cut"));
+        async { request.send().await?.text().await }
+            .await
+            .unwrap_err();
+        assert_eq!(close_code(get(client, "/cut").await).await, 1011);
+
+        let last_end = format!("{base}/last-end");
+        drop(get(client, "/watch").await);
+        assert_eq!(client.get(&last_end).await.text(), "aborted");
+        let mut socket = get(client, "/watch").await;
+        socket.close(None).await.unwrap();
+        assert_eq!(client.get(&last_end).await.text(), "finished");
+    }
+}
+
+#[test]
 async fn ports_need_their_owner_and_admission() {
     let tokens = Tokens::new();
     let drawn = [("a", "submit"), ("a", "read"), ("b", "submit")]

@@ -14,7 +14,8 @@ use http::Method;
 use quorun_client::Client;
 use quorun_client::target::Target;
 use serde_json::{Value, json};
-use tokio::io::AsyncWriteExt as _;
+use socket2::{SockRef, TcpKeepalive};
+use tokio::io::{AsyncWriteExt as _, Interest};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_tungstenite::tungstenite::Message;
 use tokio_util::io::ReaderStream;
@@ -26,6 +27,8 @@ use crate::websocket::{self, ConnectError, Socket};
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause after a failure to connect or to accept.
 const PAUSE: Duration = Duration::from_millis(250);
+/// Time of silence after which the kernel checks that the local program still has its socket.
+const KEEPALIVE: Duration = Duration::from_secs(20);
 /// Maximum size of a message, in bytes.
 const PIECE: usize = 32 << 10;
 
@@ -90,8 +93,6 @@ async fn listen(
                     "quorun: port {port}: {}",
                     printable::line(&format!("{error:#}"))
                 );
-                // A reset tells the local program that its data is incomplete.
-                let _ = stream.set_zero_linger();
             }
         });
     }
@@ -112,19 +113,27 @@ async fn connect(client: &Client, path: &str) -> anyhow::Result<Socket> {
 
 /// Copies both directions of a connection. An empty message ends one of them.
 async fn relay(client: &Client, path: &str, stream: &mut TcpStream) -> anyhow::Result<()> {
+    // Until the server has finished, a reset tells the local program that its data is incomplete.
+    stream.set_zero_linger()?;
+    SockRef::from(&*stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE))?;
     let (mut sink, mut source) = connect(client, path).await?.split();
     stream.set_nodelay(true)?;
-    let (reader, mut writer) = stream.split();
+    let (mut reader, mut writer) = stream.split();
     let send = async {
-        let mut pieces = ReaderStream::with_capacity(reader, PIECE);
+        let mut pieces = ReaderStream::with_capacity(&mut reader, PIECE);
         loop {
             let piece: Bytes = pieces.try_next().await?.unwrap_or_default();
             let is_last = piece.is_empty();
             // If the tunnel has closed, the other direction has the rest of its data and the reason.
-            if sink.send(Message::Binary(piece)).await.is_err() || is_last {
+            if sink.send(Message::Binary(piece)).await.is_err() {
                 return anyhow::Ok(());
             }
+            if is_last {
+                break;
+            }
         }
+        reader.ready(Interest::ERROR).await?;
+        bail!("the local program has left before the server had finished")
     };
     let receive = async {
         let mut is_complete = false;
@@ -133,6 +142,7 @@ async fn relay(client: &Client, path: &str, stream: &mut TcpStream) -> anyhow::R
                 Ok(Some(Message::Binary(piece))) if piece.is_empty() => {
                     is_complete = true;
                     // The local program may have closed its side already.
+                    let _ = SockRef::from(writer.as_ref()).set_linger(None);
                     let _ = writer.shutdown().await;
                 }
                 Ok(Some(Message::Binary(piece))) => writer.write_all(&piece).await?,

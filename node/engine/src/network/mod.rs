@@ -148,17 +148,50 @@ impl JobNetwork {
     pub fn for_executor(&self) -> Network {
         let network = self.clone();
         Network::new(move |stream| Box::pin(proxy::serve(network.clone(), stream)))
+            .with_implied_hosts(self.implied_hosts())
     }
 
-    /// Returns the environment variables that make package managers use the cache, and let
-    /// programs call their own servers.
-    pub fn variables(&self) -> impl Iterator<Item = (String, String)> {
+    /// Returns the ports of the node's loopback that `*` covers, where the operator allows their address.
+    fn implied_hosts(&self) -> Vec<String> {
+        let mut found = Vec::new();
+        for any in self.hosts.iter().filter(|asked| asked.is_any_host()) {
+            for (host, address) in LOOPBACK {
+                if is_allowed(address, &self.proxy.rules.private) {
+                    found.extend(any.ports().iter().map(|port| (host, *port)));
+                }
+            }
+        }
+        // The gateway sees only an address, and takes its last name.
+        found.sort_by_key(|(host, port)| self.reads_requests(host, *port));
+        found
+            .iter()
+            .map(|(host, port)| format!("{host}:{port}"))
+            .collect()
+    }
+
+    /// Returns whether the job's requests for `http://host:port` get secrets or cached packages.
+    fn reads_requests(&self, host: &str, port: u16) -> bool {
+        let rules = &self.proxy.rules;
+        let reached = match rules.packages.of(host, port) {
+            Some(source) => source.port,
+            None if rules.secrets.of(host, port).is_some() => tls::port_for(port),
+            None => return false,
+        };
+        self.permit(host, reached).is_ok()
+    }
+
+    /// Returns the environment variables that make package managers use the cache.
+    pub fn cache_variables(&self) -> impl Iterator<Item = (String, String)> {
         let sources = self.proxy.rules.packages.all().iter();
         let reached = sources.filter(|source| self.permit(&source.host, source.port).is_ok());
+        reached.flat_map(|source| source.variables.clone())
+    }
+
+    /// Returns the environment variables of a job: those of the cache, and those that let programs
+    /// call their own servers.
+    pub fn variables(&self) -> impl Iterator<Item = (String, String)> {
         let own = ["no_proxy", "NO_PROXY"].map(|name| (name.to_owned(), self.own_hosts()));
-        reached
-            .flat_map(|source| source.variables.clone())
-            .chain(own)
+        self.cache_variables().chain(own)
     }
 
     /// Returns the loopback hosts that mean the sandbox: all but those at which the job has asked

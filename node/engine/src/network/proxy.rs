@@ -1,8 +1,11 @@
 //! HTTP proxy for the connections of programs: `CONNECT` for everything encrypted, and requests with
 //! absolute URIs. With the method `RESOLVE`, the warden of a session asks whether a name exists.
+//!
+//! A session's gateway sends `CONNECT` for all connections. If the host has secrets or packages, the
+//! proxy reads the unencrypted requests in such a tunnel, and treats them like those with absolute URIs.
 
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::{io, mem};
 
 use bytes::Bytes;
@@ -15,23 +18,28 @@ use hyper::body::{Body as _, Frame, Incoming};
 use hyper::client::conn::http1 as client;
 use hyper::ext::ReasonPhrase;
 use hyper::service::service_fn;
-use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
+use quorun_executor::DIRECT_HEADER;
+use quorun_executor::relay::{Endpoint, Socket, Waiting, relay};
 use quorun_ledger::job::network::ConnectionOutcome;
-use tokio::io::{AsyncRead, AsyncWrite, DuplexStream};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::task::JoinSet;
 
 use super::cache::{CachedFile, Pieces};
 use super::cache_control::allows_cache;
 use super::packages::{self, Source, Sources};
 use super::request::{self, HEAD, remove_hop_by_hop};
-use super::tls::Tls;
+use super::tls::{self, Tls};
 use super::transfers::Counted;
 use super::{JobNetwork, Refusal};
 
 /// Headers with which the answer to a request is not for everybody.
 const PERSONAL: [&str; 3] = ["authorization", "cookie", "range"];
+/// Number of bytes that are discarded after the last answer. Many programs read a refusal only when
+/// they have sent their whole request.
+const MAX_DISCARDED: u64 = 64 << 20;
+/// Number of bytes after which an incomplete head in a tunnel counts as that of a plain request.
+const INSPECTED: usize = 4096;
 
 type AnswerBody = Either<Full<Bytes>, UnsyncBoxBody<Bytes, io::Error>>;
 type Answer = Response<AnswerBody>;
@@ -42,33 +50,46 @@ struct Connection {
     /// Connections to hosts, which end with this one.
     hosts: Mutex<JoinSet<()>>,
     /// Connection that begins after the answer to `CONNECT`.
-    tunnel: Mutex<Option<(OnUpgrade, Counted<TcpStream>)>>,
+    tunnel: Mutex<Option<Tunnel>>,
 }
 
-/// Serves a connection until one side closes it.
-pub(super) async fn serve(network: JobNetwork, stream: DuplexStream) {
-    let connection = Arc::new(Connection {
+struct Tunnel {
+    host: String,
+    port: u16,
+    /// True if unencrypted requests in it get secrets or cached packages.
+    reads_requests: bool,
+    /// `None` if the program's first bytes decide whether this port is needed.
+    stream: Option<Counted<Socket>>,
+}
+
+/// Serves a connection until it has ended.
+pub(super) async fn serve(network: JobNetwork, mut program: Box<dyn Endpoint>) {
+    let connection = Connection {
         network,
         hosts: Mutex::default(),
         tunnel: Mutex::default(),
-    });
-    let service = service_fn(|request| {
-        let connection = Arc::clone(&connection);
-        async move { Ok::<_, Infallible>(connection.answer(request).await) }
-    });
-    let served = request::server()
-        .serve_connection(TokioIo::new(stream), service)
-        .with_upgrades();
-    if served.await.is_err() {
-        return;
+    };
+    // The program learns of an error by the abort of its connection.
+    let _ = connection.serve(&mut *program).await;
+}
+
+/// Serves requests until their program is gone. hyper does not notice that while it waits for a host.
+async fn unless_gone(
+    gone: Waiting,
+    served: impl Future<Output = hyper::Result<()>>,
+) -> io::Result<()> {
+    tokio::select! {
+        biased;
+        served = served => served.map_err(io::Error::other),
+        () = gone => Err(io::ErrorKind::ConnectionReset.into()),
     }
-    let tunnel = lock(&connection.tunnel).take();
-    if let Some((upgrade, mut host)) = tunnel
-        && let Ok(program) = upgrade.await
-    {
-        // An error has ended the connection on the side where it can be noticed.
-        let _ = tokio::io::copy_bidirectional(&mut TokioIo::new(program), &mut host).await;
-    }
+}
+
+/// Ends a connection after its last answer.
+async fn finish(program: &mut dyn Endpoint) -> io::Result<()> {
+    program.shutdown().await?;
+    tokio::io::copy(&mut program.take(MAX_DISCARDED), &mut tokio::io::sink()).await?;
+    Ok(())
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
@@ -76,28 +97,114 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 }
 
 impl Connection {
-    async fn answer(&self, request: Request<Incoming>) -> Answer {
-        let answered = if request.method() == Method::CONNECT {
-            self.open_tunnel(request).await
-        } else {
-            self.forward(request).await
-        };
-        answered.unwrap_or_else(|refusal| {
-            let status = match refusal.outcome {
-                ConnectionOutcome::Refused | ConnectionOutcome::OverLimit => StatusCode::FORBIDDEN,
-                ConnectionOutcome::Connected | ConnectionOutcome::Failed => StatusCode::BAD_GATEWAY,
+    async fn serve(&self, program: &mut dyn Endpoint) -> io::Result<()> {
+        let service = service_fn(|request: Request<Incoming>| async move {
+            let answered = if request.method() == Method::CONNECT {
+                self.open_tunnel(request).await
+            } else {
+                self.forward(request).await
             };
-            explained(status, &refusal.message)
-        })
+            Ok::<_, Infallible>(answered.unwrap_or_else(Answer::from))
+        });
+        let gone = program.peer_gone();
+        let mut served = request::server().serve_connection(TokioIo::new(&mut *program), service);
+        unless_gone(gone, &mut served).await?;
+        let first = served.into_parts().read_buf;
+
+        let tunnel = lock(&self.tunnel).take();
+        match tunnel {
+            Some(tunnel) => self.serve_tunnel(program, tunnel, first.into()).await,
+            None => finish(program).await,
+        }
     }
 
     async fn open_tunnel(&self, request: Request<Incoming>) -> Result<Answer, Refusal> {
         let Some((host, port)) = request::tunnel(request.uri()) else {
             return Ok(malformed());
         };
-        let stream = self.network.connect(&host, port).await?;
-        *lock(&self.tunnel) = Some((hyper::upgrade::on(request), stream));
+        let reads_requests = request.headers().contains_key(DIRECT_HEADER)
+            && self.network.reads_requests(&host, port);
+        let stream = if reads_requests && port != tls::PORT {
+            None
+        } else {
+            Some(self.connect(&host, port).await?)
+        };
+        *lock(&self.tunnel) = Some(Tunnel {
+            host,
+            port,
+            reads_requests,
+            stream,
+        });
         Ok(Response::new(Either::Left(Full::default())))
+    }
+
+    async fn connect(&self, host: &str, port: u16) -> Result<Counted<Socket>, Refusal> {
+        let stream = self.network.connect(host, port).await?;
+        stream.into_endpoint().map_err(|error| failed(host, &error))
+    }
+
+    /// Serves a tunnel, of which the `first` bytes are already read.
+    async fn serve_tunnel(
+        &self,
+        program: &mut dyn Endpoint,
+        tunnel: Tunnel,
+        mut first: Vec<u8>,
+    ) -> io::Result<()> {
+        let Tunnel {
+            host,
+            port,
+            reads_requests,
+            stream,
+        } = tunnel;
+        if reads_requests {
+            first.reserve(INSPECTED);
+            while request::is_plain(&first).is_none()
+                && first.len() < INSPECTED
+                && program.read_buf(&mut first).await? > 0
+            {}
+            if request::is_plain(&first).unwrap_or(first.len() >= INSPECTED) {
+                drop(stream);
+                return self.serve_requests(program, &host, port, first).await;
+            }
+        }
+
+        let mut stream = match stream {
+            Some(stream) => stream,
+            None => self
+                .connect(&host, port)
+                .await
+                .map_err(|refusal| io::Error::other(refusal.message))?,
+        };
+        stream.write_all(&first).await?;
+        relay(program, &mut stream, None).await;
+        Ok(())
+    }
+
+    /// Answers the requests in a tunnel to a host.
+    async fn serve_requests(
+        &self,
+        program: &mut dyn Endpoint,
+        host: &str,
+        port: u16,
+        first: Vec<u8>,
+    ) -> io::Result<()> {
+        let service = service_fn(|mut request: Request<Incoming>| async move {
+            Ok::<_, Infallible>(match request::address_to(&mut request, host, port) {
+                Some(()) => self.forward(request).await.unwrap_or_else(Answer::from),
+                None => malformed(),
+            })
+        });
+        let gone = program.peer_gone();
+        let (reader, writer) = tokio::io::split(&mut *program);
+        let stream = TokioIo::new(tokio::io::join(
+            io::Cursor::new(first).chain(reader),
+            writer,
+        ));
+        let served = request::server()
+            .half_close(true)
+            .serve_connection(stream, service);
+        unless_gone(gone, served).await?;
+        finish(program).await
     }
 
     async fn forward(&self, mut request: Request<Incoming>) -> Result<Answer, Refusal> {
@@ -133,7 +240,7 @@ impl Connection {
             let stream = self.network.connect(host, port).await?;
             return self.send(host, stream, request).await;
         };
-        let port = if port == 80 { 443 } else { port };
+        let port = tls::port_for(port);
         let stream = self.network.connect(host, port).await?;
         let stream = tls.encrypt(host, stream).await;
         let stream = stream.map_err(|error| failed(host, &error))?;
@@ -246,6 +353,16 @@ impl Connection {
         let mut answer = sender.send_request(request).await.map_err(failed)?;
         remove_hop_by_hop(answer.headers_mut());
         Ok(answer)
+    }
+}
+
+impl From<Refusal> for Answer {
+    fn from(refusal: Refusal) -> Self {
+        let status = match refusal.outcome {
+            ConnectionOutcome::Refused | ConnectionOutcome::OverLimit => StatusCode::FORBIDDEN,
+            ConnectionOutcome::Connected | ConnectionOutcome::Failed => StatusCode::BAD_GATEWAY,
+        };
+        explained(status, &refusal.message)
     }
 }
 

@@ -39,6 +39,45 @@ pub(super) fn tunnel(uri: &Uri) -> Option<(String, u16)> {
     Some((host, port?))
 }
 
+/// Returns whether a connection begins with a request that the proxy can pass on, or `None` if that
+/// takes more bytes. It can pass on neither TLS, HTTP/2 nor a WebSocket.
+pub(super) fn is_plain(first: &[u8]) -> Option<bool> {
+    if !first.first()?.is_ascii_uppercase() {
+        return Some(false);
+    }
+    let text = String::from_utf8_lossy(first).to_ascii_lowercase();
+    let (line, headers) = text.split_once('\n')?;
+    if !line.contains(" http/1.") {
+        return Some(false);
+    }
+    for header in headers.split_inclusive('\n') {
+        if header.starts_with("upgrade:") && header.contains("websocket") {
+            return Some(false);
+        }
+        if matches!(header, "\r\n" | "\n") {
+            return Some(true);
+        }
+    }
+    None
+}
+
+/// Gives a request the absolute URI of the host to which its program has connected, whichever host it
+/// names itself. Returns `None` if it has no path.
+pub(super) fn address_to<B>(request: &mut Request<B>, host: &str, port: u16) -> Option<()> {
+    let authority = if port == 80 {
+        host.to_owned()
+    } else {
+        format!("{host}:{port}")
+    };
+    let path = request.uri().path_and_query()?.clone();
+    let uri = Uri::builder()
+        .scheme(Scheme::HTTP)
+        .authority(authority)
+        .path_and_query(path);
+    *request.uri_mut() = uri.build().ok()?;
+    Some(())
+}
+
 /// Turns a request with an absolute URI into one for its host. Returns the host and the port, unless
 /// the request is malformed.
 pub(super) fn prepare<B>(request: &mut Request<B>) -> Option<(String, u16)> {
@@ -167,6 +206,33 @@ mod tests {
             cases: 5000,
         };
         inputs.check(|input| accepted(input) > 0);
+    }
+
+    #[test]
+    fn only_http_1_is_read_in_tunnel() {
+        for (first, expected) in [
+            ("", None),
+            ("GET / HTTP/1.1\r\nA: b\r\n", None),
+            ("GET / HTTP/1.1\r\nUpgrade: h2c\r\n\r\n", Some(true)),
+            ("GET / HTTP/1.1\r\nUpgrade: WebSocket\r\n\r\n", Some(false)),
+            ("PRI * HTTP/2.0\r\n", Some(false)),
+            ("\x16", Some(false)),
+        ] {
+            assert_eq!(is_plain(first.as_bytes()), expected, "{first:?}");
+        }
+    }
+
+    #[test]
+    fn request_in_tunnel_cannot_choose_its_host() {
+        for target in ["/a", "//b.example/a", "http://b.example:81/a"] {
+            let mut request = Request::get(target)
+                .header("host", "b.example")
+                .body(())
+                .unwrap();
+            address_to(&mut request, "a.example", 80).unwrap();
+            assert_eq!(prepare(&mut request), Some(("a.example".to_owned(), 80)));
+            assert_eq!(request.headers()["host"], "a.example");
+        }
     }
 
     #[test]

@@ -4,7 +4,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use futures::FutureExt;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
+use quorun_executor::relay::Pipe;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use super::*;
@@ -65,6 +66,7 @@ impl Case {
         let mut answer = String::new();
         let read = program.read_to_string(&mut answer);
         timeout(TIMEOUT, read).await.unwrap().unwrap();
+        drop(program);
         task.await.unwrap();
         answer
     }
@@ -75,9 +77,12 @@ impl Case {
 }
 
 /// Opens a connection of a program.
-fn connect(job: &JobNetwork) -> (DuplexStream, tokio::task::JoinHandle<()>) {
-    let (program, stream) = tokio::io::duplex(1 << 10);
-    (program, tokio::spawn(proxy::serve(job.clone(), stream)))
+fn connect(job: &JobNetwork) -> (Pipe, tokio::task::JoinHandle<()>) {
+    let (program, stream) = Pipe::pair(1 << 10);
+    (
+        program,
+        tokio::spawn(proxy::serve(job.clone(), Box::new(stream))),
+    )
 }
 
 /// Reads the head of a request or response.

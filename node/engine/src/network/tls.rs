@@ -13,6 +13,14 @@ use tokio_rustls::client::TlsStream;
 
 use super::transfers::Counted;
 
+/// Default port of HTTPS.
+pub(super) const PORT: u16 = 443;
+
+/// Returns the port at which a request for `http://host:port` continues over TLS.
+pub(super) const fn port_for(port: u16) -> u16 {
+    if port == 80 { PORT } else { port }
+}
+
 /// CAs by which hosts are verified. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(super) struct Tls(Arc<ClientConfig>);

@@ -5,8 +5,10 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 
+use quorun_executor::relay::{Endpoint, Socket, Waiting};
 use quorun_ledger::job::network::{ConnectionOutcome, Connections, MAX_CONNECTIONS, OTHER_HOSTS};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
 
 /// Connections of a job. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -123,6 +125,25 @@ pub struct Counted<S> {
     stream: S,
     transfers: Transfers,
     entry: usize,
+}
+
+impl Counted<TcpStream> {
+    /// Returns the stream as the last leg of a tunnel.
+    pub fn into_endpoint(self) -> io::Result<Counted<Socket>> {
+        Ok(self
+            .transfers
+            .counted(Socket::new(self.stream)?, self.entry))
+    }
+}
+
+impl Endpoint for Counted<Socket> {
+    fn peer_gone(&self) -> Waiting {
+        self.stream.peer_gone()
+    }
+
+    fn delivered(&self) -> Waiting {
+        self.stream.delivered()
+    }
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Counted<S> {

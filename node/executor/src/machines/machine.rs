@@ -10,10 +10,11 @@ use quorun_ledger::checkpoint::{Checkpoint, Segment};
 use quorun_ledger::session::SessionSettings;
 use quorun_ledger::{Content, FileHash, JobId, StoredContent};
 use quorun_warden::checkpoint::{INLINE, SegmentInfo};
-use quorun_warden::protocol::channels::{Channel, Connection, PIECE};
+use quorun_warden::protocol::channels::{Channel, ChannelStream, Connection};
 use quorun_warden::protocol::machine::{
     Call, Configuration, ImageFolder, Process, Saving, Setup, Status, Upcall,
 };
+use quorun_warden::protocol::network::MAX_DIRECT;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -38,6 +39,9 @@ const SEGMENT_BYTES: u64 = 64 << 20;
 const MAX_SEGMENTS: usize = 4096;
 /// Number of processes that a checkpoint names.
 const NAMED: usize = 16;
+/// Maximum number of connections to the proxy. It exceeds the warden's limits, because an aborted
+/// connection still delivers its last bytes, and it leaves channels for checkpoints.
+const MAX_PROXIED: usize = 5 * MAX_DIRECT / 2;
 
 /// Folders of an image, by their paths.
 pub(super) type Listing = HashMap<Vec<u8>, ImageFolder>;
@@ -70,6 +74,7 @@ pub struct Machine {
     disk_bytes: u64,
     segment_bytes: u64,
     state: Mutex<State>,
+    proxy_places: Semaphore,
     /// Reason why it can make no more checkpoints. Held while it makes one.
     saving: Arc<tokio::sync::Mutex<Option<String>>>,
     /// Version of the settings that its warden has, and what it has of them.
@@ -159,6 +164,7 @@ impl Machine {
             disk_bytes,
             segment_bytes: file_bytes.min(SEGMENT_BYTES),
             state: Mutex::new(state),
+            proxy_places: Semaphore::new(MAX_PROXIED),
             saving: Arc::default(),
             configured: tokio::sync::Mutex::default(),
             kernel: tokio::sync::Mutex::default(),
@@ -223,21 +229,15 @@ impl Machine {
                     self.state().refused_connections += 1;
                     return Ok(());
                 };
-                let (machine_end, proxy) = tokio::io::duplex(PIECE);
-                let serving = async {
-                    network.serve(proxy).await;
-                    std::future::pending().await
-                };
-                tokio::select! {
-                    ended = channel.carry(machine_end) => ended,
-                    never = serving => never,
-                    () = connections.cancelled() => Ok(()),
-                }
+                let _place = self.proxy_places.try_acquire().map_err(io::Error::other)?;
+                let serving = network.serve(Box::new(ChannelStream::from(channel)));
+                connections.run_until_cancelled(serving).await;
+                Ok(())
             }
         }
     }
 
-    /// Sets the network of further connections. If its hosts are other ones, all connections end.
+    /// Sets the network of further connections. If its hosts are other ones, all connections are aborted.
     pub fn set_network(&self, hosts: &[String], network: Option<Network>) {
         let mut state = self.state();
         if state.hosts != hosts {
@@ -251,10 +251,14 @@ impl Machine {
     /// # Errors
     /// Returns an error if the machine does not answer.
     pub async fn configure(&self, version: u64, settings: &SessionSettings) -> io::Result<()> {
+        let network = self.state().network.clone();
         let new = Configuration {
             processors: settings.limits.processors(),
             has_sudo: !settings.no_sudo,
             hosts: settings.network.clone(),
+            implied_hosts: network
+                .map(|network| network.implied_hosts)
+                .unwrap_or_default(),
         };
         let mut configured = self.configured.lock().await;
         if version < configured.0 {

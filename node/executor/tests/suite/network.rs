@@ -97,6 +97,7 @@ macro_rules! network {
                         let mut word = [0; 5];
                         stream.read_exact(&mut word).await.expect("a word");
                         stream.write_all(&word).await.expect("a program");
+                        stream.shutdown().await.expect("an end");
                     })
                 });
                 let source = "with connect() as way:\n\

@@ -186,7 +186,7 @@ impl Host {
         let is_of_language = settings.has_variables_of(&spec.provider);
         let env = &mut task.language.env;
         env.retain(|_, value| is_of_language && !value.contains('{'));
-        env.extend(network.iter().flat_map(JobNetwork::variables));
+        env.extend(network.iter().flat_map(JobNetwork::cache_variables));
 
         if task.spec.max_attempts == 1 {
             hosted.activity().only_once.insert(task.job);

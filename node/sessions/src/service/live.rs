@@ -5,13 +5,12 @@ use std::time::{Duration, Instant};
 
 use quorun_engine::streams::input_channel::InputEvent;
 use quorun_engine::submission::{ContainerNeed, Invalid};
-use quorun_executor::machines::channels::{Channel, PIECE};
+use quorun_executor::machines::channels::{Channel, ChannelStream};
 use quorun_executor::machines::protocol::{Call, Status};
 use quorun_ledger::action::Action;
 use quorun_ledger::session::Session;
 use quorun_ledger::{JobId, JobState, NodeId};
 use serde::de::DeserializeOwned;
-use tokio::io::DuplexStream;
 use tokio::time::{sleep, timeout};
 
 use super::native::check_container;
@@ -265,7 +264,7 @@ impl Sessions {
         user: &User,
         session: &Session,
         port: u16,
-    ) -> Result<DuplexStream, Error> {
+    ) -> Result<ChannelStream, Error> {
         check_container(&session.settings, ContainerNeed::new("port", "a port"))?;
 
         let request = HostRequest::Warden(Call::Connect(port));
@@ -292,11 +291,7 @@ impl Sessions {
                     .inspect(|_| until = Instant::now() + LISTEN_WITHIN)?,
             };
             match reply::<()>(&mut channel).await? {
-                Ok(()) => {
-                    let (client_end, other) = tokio::io::duplex(PIECE);
-                    tokio::spawn(channel.carry(other));
-                    return Ok(client_end);
-                }
+                Ok(()) => return Ok(channel.into()),
                 Err(_) if Instant::now() < until => sleep(RETRY_AFTER).await,
                 Err(reason) => return Err(Error::PortClosed(reason)),
             }

@@ -47,6 +47,8 @@ pub(super) fn container() -> io::Result<()> {
     add_account("root", 0, "/root")?;
     append("/etc/hosts", "127.0.0.1 localhost sandbox")?;
     append("/etc/hosts", "::1 localhost ip6-localhost ip6-loopback")?;
+    // Most resolvers ask there anyway, so it does little harm if the file is a dangling link.
+    let _ = append("/etc/resolv.conf", "nameserver 127.0.0.1");
     // An image for jobs can give every number a name, so that `adduser` finds none free.
     if let Ok(sources) = fs::read_to_string("/etc/nsswitch.conf")
         && sources.contains("files unknown")

@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
-use quorun_warden::protocol::channels::{Channel, Connection, Side};
+use quorun_warden::protocol::channels::{Channel, ChannelStream, Connection, Side};
 use quorun_warden::protocol::machine::{Call, Configuration, MAX_TERMINALS, MachineLimit, Status};
+use quorun_warden::protocol::relay::relay;
 use quorun_warden::protocol::{Event, Ready, VERSION, encode};
 use rustix::process::{DumpableBehavior, Signal};
 use rustix::thread::CapabilitySet;
@@ -22,7 +23,7 @@ use super::disk::{DiskThread, Work};
 use super::intercept::Listener;
 use super::launch::Mode;
 use super::links::Links;
-use super::network::{Network, PROXY_PORT, Wire, connect_within, proxy_variables};
+use super::network::{Network, PROXY_PORT, Wire, connect_within};
 use super::pause::{self, Programs};
 use super::reserve::Reservations;
 use super::state::Machine;
@@ -244,10 +245,11 @@ async fn answer(
                         .ok_or_else(|| format!("nothing listens on port {port} of the session")),
                 )
                 .await?;
-            let Some(stream) = connected else {
+            let Some(mut server) = connected else {
                 return Ok(());
             };
-            channel.carry(stream).await
+            relay(&mut ChannelStream::from(channel), &mut server, None).await;
+            Ok(())
         }
         Call::Limit { memory_kb, tasks } => {
             let set = size::set(&machine, memory_kb, tasks);
@@ -257,8 +259,8 @@ async fn answer(
                 .await
         }
         Call::Configure(new) => {
-            let variables = proxy_variables(&machine, &new.hosts);
             let set = configure(&machine, &network, &new).map_err(|error| error.to_string());
+            let variables = network.proxy_variables(&machine, &new);
             channel.sender.send(&set.map(|()| variables)).await
         }
         Call::Status => {
@@ -281,7 +283,7 @@ fn configure(machine: &Machine, network: &Rc<Network>, new: &Configuration) -> i
     let count = new.processors.max(1) as usize;
     machine.has_sudo.set(new.has_sudo);
     machine.processors.set(Some(count));
-    network.set_hosts(&new.hosts)?;
+    network.set_hosts(new)?;
     if machine.is_contained && !machine.intercepts {
         processors::bind(count)?;
     }

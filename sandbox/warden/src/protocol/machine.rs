@@ -68,6 +68,8 @@ pub struct Configuration {
     pub has_sudo: bool,
     /// Hosts that it can reach, as patterns in their canonical form.
     pub hosts: Vec<String>,
+    /// Hosts on the node's loopback that it reaches by a wildcard. Of two for one address, the last counts.
+    pub implied_hosts: Vec<String>,
 }
 
 /// Working folder of a container in gVisor, which would cover an empty `/tmp` with a file system in

@@ -16,6 +16,12 @@ pub const PROXY_VARIABLES: [&str; 4] = ["http_proxy", "https_proxy", "HTTP_PROXY
 /// Maximum number of connections that the warden has accepted at one time. Further ones wait.
 pub const MAX_CONNECTIONS: usize = 64;
 
+/// Maximum number of connections through the gateway of a session at one time, and that of its lookups.
+pub const MAX_DIRECT: usize = 256;
+
+/// Header of a request that the gateway sends for a program that knows of no proxy.
+pub const DIRECT_HEADER: &str = "quorun-direct";
+
 /// Maximum number of bytes of a connection that were sent in one direction and are not yet reported
 /// as [`Message::Taken`].
 pub const WINDOW: usize = 64 << 10;
@@ -61,6 +67,6 @@ pub enum Message {
     },
     /// This side sends no more bytes.
     End,
-    /// The connection is broken.
+    /// The connection is aborted.
     Reset,
 }

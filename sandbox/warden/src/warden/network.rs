@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::os::fd::{AsFd, BorrowedFd};
+use std::time::Instant;
 
 use quorun_warden::protocol::network::{
     MAX_CONNECTIONS, Message, PROXY_VARIABLES, Traffic, WINDOW,
 };
+use quorun_warden::protocol::relay::{IDLE, finish_socket, prepare_socket};
 use quorun_warden::protocol::{Event, MAX_OUTPUT};
 use rustix::event::PollFlags;
 
@@ -48,6 +50,8 @@ struct Connection {
     node_ended: bool,
     /// The program sends nothing more.
     program_ended: bool,
+    /// Time of the last event on either side.
+    used: Instant,
 }
 
 impl Network {
@@ -74,8 +78,11 @@ impl Network {
     pub(super) fn sources(
         &self,
         room: bool,
+        now: Instant,
     ) -> impl Iterator<Item = (Source, BorrowedFd<'_>, PollFlags)> {
-        let accepts = room && self.connections.len() < MAX_CONNECTIONS;
+        let accepts = room
+            && (self.connections.len() < MAX_CONNECTIONS
+                || self.displaceable().is_some_and(|(from, _)| from <= now));
         let listener = accepts.then(|| (Ready::Listener, self.listener.as_fd(), PollFlags::IN));
         let connections = self
             .connections
@@ -83,10 +90,31 @@ impl Network {
             .filter_map(move |(number, connection)| {
                 let flags = connection.awaits(room);
                 let ready = Ready::Connection(*number);
-                (!flags.is_empty()).then(|| (ready, connection.stream.as_fd(), flags))
+                // Errors need no flag. Neither does the end of both directions, which would never cease.
+                let is_watched = !flags.is_empty() || (room && !connection.node_ended);
+                is_watched.then(|| (ready, connection.stream.as_fd(), flags))
             });
         let all = listener.into_iter().chain(connections);
         all.map(|(ready, fd, flags)| (Source::Network(ready), fd, flags))
+    }
+
+    /// Returns the half-closed connection that gives up its place in a full table, and from when on.
+    fn displaceable(&self) -> Option<(Instant, u32)> {
+        if self.connections.len() < MAX_CONNECTIONS {
+            return None;
+        }
+        self.connections
+            .iter()
+            .filter(|(_, connection)| connection.program_ended || connection.node_ended)
+            .map(|(number, connection)| (connection.used + IDLE, *number))
+            .min()
+    }
+
+    /// Returns the time at which the sources change without an event.
+    pub(super) fn next_change(&self, now: Instant) -> Option<Instant> {
+        self.displaceable()
+            .map(|(from, _)| from)
+            .filter(|from| *from > now)
     }
 
     /// Accepts connections, or continues one.
@@ -105,6 +133,11 @@ impl Network {
     }
 
     fn accept(&mut self, out: &mut OutQueue) -> io::Result<()> {
+        if let Some((from, number)) = self.displaceable()
+            && from <= Instant::now()
+        {
+            self.with(number, out, |_, out| reset(number, out))?;
+        }
         while self.connections.len() < MAX_CONNECTIONS {
             let Some(stream) = self.next_stream()? else {
                 break;
@@ -123,7 +156,7 @@ impl Network {
             match self.listener.accept() {
                 Ok((stream, _)) => {
                     stream.set_nonblocking(true)?;
-                    stream.set_nodelay(true)?;
+                    prepare_socket(&stream)?;
                     return Ok(Some(stream));
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(None),
@@ -175,6 +208,7 @@ impl Network {
         let Some(connection) = self.connections.get_mut(&number) else {
             return Ok(());
         };
+        connection.used = Instant::now();
         if !act(connection, out)? || connection.has_ended() {
             self.connections.remove(&number);
         }
@@ -198,6 +232,7 @@ impl Connection {
             in_transit: 0,
             node_ended: false,
             program_ended: false,
+            used: Instant::now(),
         }
     }
 
@@ -236,7 +271,7 @@ impl Connection {
             self.written = 0;
             if self.node_ended {
                 // An error means that the program has closed the connection.
-                let _ = self.stream.shutdown(Shutdown::Write);
+                let _ = finish_socket(&self.stream);
             }
         }
         Ok(true)
@@ -250,7 +285,10 @@ impl Connection {
         out: &mut OutQueue,
     ) -> io::Result<bool> {
         if !self.reads() {
-            return Ok(true);
+            return match self.stream.take_error() {
+                Ok(None) => Ok(true),
+                _ => reset(number, out),
+            };
         }
         let most = buffer.len().min(WINDOW - self.in_transit);
         match self.stream.read(&mut buffer[..most]) {

@@ -1,7 +1,8 @@
-"""Connects without the proxy variables. Its arguments are an allowed port of `localhost`, and another one."""
+"""Connects through the gateway. Its arguments are an allowed port of `localhost`, and another one."""
 
 import os
 import socket
+import subprocess
 import sys
 from http.client import HTTPConnection
 
@@ -26,3 +27,6 @@ print(get("127.0.0.1", allowed))
 assert os.system("echo 'hosts: dns' | sudo tee /etc/nsswitch.conf > /dev/null") == 0
 address = socket.gethostbyname("localhost")
 print(address.startswith("198.18."), get("localhost", allowed), get(address, other), get("other.invalid", allowed))
+# The gateway answers in place of any other name server.
+assert os.system("echo nameserver 198.19.0.2 | sudo tee /etc/resolv.conf > /dev/null") == 0
+assert subprocess.getoutput("getent ahostsv4 localhost").startswith(address)

@@ -27,6 +27,13 @@ def use_listener() -> None:
             raise OSError
 
 
+def send_datagram() -> None:
+    with socket.socket(type=socket.SOCK_DGRAM) as client:
+        client.connect(("198.19.0.2", 1))
+        client.send(b"x")
+        client.recv(1)
+
+
 ATTEMPTS: dict[str, Callable[[], object]] = {
     "read packets": lambda: socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM),
     "write packets": lambda: socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW),
@@ -34,7 +41,7 @@ ATTEMPTS: dict[str, Callable[[], object]] = {
     "remove it": lambda: configure(RTM_DELLINK, struct.pack("4xi8x", interface)),
     "add a rule": lambda: configure(RTM_NEWRULE, struct.pack("B3xB2xB4x", socket.AF_INET, 7, 1)),
     "take any address": lambda: plain.setsockopt(socket.SOL_IP, socket.IP_TRANSPARENT, 1),
-    "send the gateway a datagram": lambda: socket.socket(type=socket.SOCK_DGRAM).sendto(b"x", ("198.19.0.2", 1)),
+    "send the gateway a datagram": send_datagram,
     "use its listener": use_listener,
     "exceed the host's largest buffer": lambda: plain.setsockopt(socket.SOL_SOCKET, 33, 1 << 30),
 }

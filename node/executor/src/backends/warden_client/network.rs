@@ -2,13 +2,18 @@
 
 use std::collections::HashMap;
 use std::fmt;
+use std::pin::pin;
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
-use quorun_warden::protocol::network::{Message, Traffic, WINDOW};
-use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, ReadHalf, WriteHalf};
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, Either, join, select};
+use quorun_warden::protocol::network::{MAX_CONNECTIONS, Message, Traffic, WINDOW};
+use quorun_warden::protocol::relay::{Endpoint, GRACE, Pipe};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
 
 use super::SandboxError;
 
@@ -18,23 +23,38 @@ const PART: usize = WINDOW / 4;
 /// Number of messages to the warden that wait to be sent.
 const WAITING: usize = 16;
 
-type Serve = dyn Fn(DuplexStream) -> BoxFuture<'static, ()> + Send + Sync;
+type Serve = dyn Fn(Box<dyn Endpoint>) -> BoxFuture<'static, ()> + Send + Sync;
 
 /// Network of a job: a function that serves a connection of its programs. The future that it returns is
 /// dropped when the run ends.
 #[derive(Clone)]
-pub struct Network(Arc<Serve>);
+pub struct Network {
+    serve: Arc<Serve>,
+    pub(crate) implied_hosts: Vec<String>,
+}
 
 impl Network {
     /// Creates a network from a function that serves one connection.
     pub fn new(
-        serve: impl Fn(DuplexStream) -> BoxFuture<'static, ()> + Send + Sync + 'static,
+        serve: impl Fn(Box<dyn Endpoint>) -> BoxFuture<'static, ()> + Send + Sync + 'static,
     ) -> Self {
-        Self(Arc::new(serve))
+        Self {
+            serve: Arc::new(serve),
+            implied_hosts: Vec::new(),
+        }
     }
 
-    pub(crate) fn serve(&self, connection: DuplexStream) -> BoxFuture<'static, ()> {
-        (self.0)(connection)
+    /// Names the hosts on the node's loopback that a session reaches by a wildcard.
+    #[must_use]
+    pub fn with_implied_hosts(self, implied_hosts: Vec<String>) -> Self {
+        Self {
+            implied_hosts,
+            ..self
+        }
+    }
+
+    pub(crate) fn serve(&self, connection: Box<dyn Endpoint>) -> BoxFuture<'static, ()> {
+        (self.serve)(connection)
     }
 }
 
@@ -64,13 +84,15 @@ pub(super) async fn next(connections: &mut Option<Connections>) -> Traffic {
 /// The node's side of an open connection.
 #[derive(Debug)]
 struct Connection {
-    /// Bytes for the proxy. `None` if the program sends no more.
-    data: Option<mpsc::UnboundedSender<Vec<u8>>>,
+    /// Bytes for the proxy, and `None` when the program has finished. Dropping it ends the connection.
+    data: mpsc::UnboundedSender<Option<Vec<u8>>>,
     /// Number of further bytes that the program may send.
     from_program: Arc<Semaphore>,
     /// Number of further bytes that the warden can take.
     to_program: Arc<Semaphore>,
     task: AbortHandle,
+    /// Cancelled when the warden has aborted the connection.
+    aborted: CancellationToken,
 }
 
 impl Connections {
@@ -121,15 +143,17 @@ impl Connections {
                     return Err(SandboxError::Unexpected(error));
                 };
                 room.forget();
-                if let Some(sender) = &connection.data {
-                    // The task takes all data before it ends.
-                    let _ = sender.send(data);
-                }
+                // If the proxy has left, the warden is about to learn of it.
+                let _ = connection.data.send(Some(data));
             }
             Message::Taken { bytes } => connection.to_program.add_permits(bytes as usize),
-            Message::End => connection.data = None,
+            Message::End => drop(connection.data.send(None)),
             Message::Open | Message::Reset => {
-                connection.task.abort();
+                connection.aborted.cancel();
+                // Its last bytes go on without a place in the warden, so they need a bound of their own.
+                if self.tasks.len() > 2 * MAX_CONNECTIONS {
+                    connection.task.abort();
+                }
                 self.open.remove(&number);
             }
         }
@@ -138,8 +162,7 @@ impl Connections {
 
     /// Lets the network serve a new connection.
     fn serve(&mut self, number: u32) -> Connection {
-        let (node, proxy) = tokio::io::duplex(WINDOW);
-        let (reader, writer) = tokio::io::split(node);
+        let (node, proxy) = Pipe::pair(WINDOW);
         let (sender, data) = mpsc::unbounded_channel();
         let [from_program, to_program] = [(); 2].map(|()| Arc::new(Semaphore::new(WINDOW)));
         let outgoing = Direction {
@@ -151,21 +174,53 @@ impl Connections {
             room: Arc::clone(&to_program),
             ..outgoing.clone()
         };
-        let served = self.network.serve(proxy);
+        let served = self.network.serve(Box::new(proxy));
+        let aborted = CancellationToken::new();
+        let is_aborted = aborted.clone();
         let task = self.tasks.spawn(async move {
-            tokio::join!(
-                served,
-                outgoing.send(data, writer),
-                incoming.receive(reader)
-            );
+            let carrying = async {
+                let (reader, writer) = tokio::io::split(node);
+                let sending = outgoing.send(data, writer);
+                let receiving = is_aborted.run_until_cancelled(incoming.receive(reader));
+                let is_finished =
+                    both_directions(sending, receiving.map(|end| end.unwrap_or(true))).await;
+                if !is_finished {
+                    // The warden discards what the program has not taken.
+                    let taken = timeout(GRACE, incoming.room.acquire_many(WINDOW as u32));
+                    is_aborted.run_until_cancelled(taken).await;
+                    incoming.tell(Message::Reset).await;
+                }
+            };
+            tokio::select! {
+                ((), ()) = join(served, carrying) => {}
+                () = is_aborted.cancelled().then(|()| sleep(GRACE)) => {}
+            }
             number
         });
         Connection {
-            data: Some(sender),
+            data: sender,
+            aborted,
             from_program,
             to_program,
             task,
         }
+    }
+}
+
+/// Waits for the directions to and from the proxy, each of which returns `false` if the proxy has cut it.
+/// Returns whether it has cut neither.
+async fn both_directions(
+    sending: impl Future<Output = bool>,
+    receiving: impl Future<Output = bool>,
+) -> bool {
+    match select(pin!(sending), pin!(receiving)).await {
+        Either::Left((true, receiving)) => receiving.await,
+        Either::Left((false, receiving)) => {
+            // The host may have answered first.
+            let _ = timeout(GRACE, receiving).await;
+            false
+        }
+        Either::Right((is_finished, sending)) => is_finished && sending.await,
     }
 }
 
@@ -190,28 +245,34 @@ impl Direction {
             .await;
     }
 
-    /// Passes the program's bytes on to the proxy.
+    /// Passes the program's bytes and their end on to the proxy. Returns `false` if that has left.
     async fn send(
-        self,
-        mut data: mpsc::UnboundedReceiver<Vec<u8>>,
-        mut writer: WriteHalf<DuplexStream>,
-    ) {
+        &self,
+        mut data: mpsc::UnboundedReceiver<Option<Vec<u8>>>,
+        mut writer: WriteHalf<Pipe>,
+    ) -> bool {
         while let Some(data) = data.recv().await {
-            // Nobody needs the bytes after the proxy has closed the connection.
-            let _ = writer.write_all(&data).await;
+            let Some(data) = data else {
+                return writer.shutdown().await.is_ok();
+            };
+            if writer.write_all(&data).await.is_err() {
+                return false;
+            }
             self.room.add_permits(data.len());
             let bytes = u32::try_from(data.len()).unwrap_or(u32::MAX);
             self.tell(Message::Taken { bytes }).await;
         }
-        let _ = writer.shutdown().await;
+        true
     }
 
-    /// Passes the proxy's bytes on to the program.
-    async fn receive(self, mut reader: ReadHalf<DuplexStream>) {
+    /// Passes the proxy's bytes and their end on to the program. Returns `false` if the proxy aborts.
+    async fn receive(&self, mut reader: ReadHalf<Pipe>) -> bool {
         let mut buffer = vec![0; PART];
         while let Ok(mut room) = self.room.acquire_many(PART as u32).await {
-            let Ok(length @ 1..) = reader.read(&mut buffer).await else {
-                break;
+            let length = match reader.read(&mut buffer).await {
+                Ok(0) => break,
+                Ok(length) => length,
+                Err(_) => return false,
             };
             if let Some(used) = room.split(length) {
                 used.forget();
@@ -221,13 +282,12 @@ impl Direction {
             self.tell(Message::Data { data }).await;
         }
         self.tell(Message::End).await;
+        true
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use futures::FutureExt;
-
     use super::*;
 
     fn traffic(connection: u32, message: Message) -> Traffic {

@@ -9,43 +9,47 @@
 //!
 //! So both ends are the kernel's TCP, and `connect` has its usual results, also under signals and
 //! without blocking. The session's servers keep all their ports.
+//!
+//! No datagram leaves the machine. The gateway answers those for any name server, and refuses the others.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 use std::time::Duration;
 
+use quorun_warden::protocol::network::MAX_DIRECT;
+use quorun_warden::protocol::relay::{Endpoint, Socket, relay};
 use rustix::io::Errno;
 use tokio::io::AsyncReadExt;
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::oneshot;
 use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 
 use super::flows::{Ends, Flow, Flows};
-use super::packet::Packet;
+use super::loopback::NodePorts;
+use super::names::{self, Query};
+use super::packet::{Datagram, Packet};
 use super::wire::Wire;
-use super::{MAX_DIRECT, Network, PROXY_PORT, RETRY_AFTER, routes};
+use super::{Network, PROXY_PORT, RETRY_AFTER, connect_within, routes};
 use crate::machine::descriptor::Descriptor;
 
 const LISTENER: SocketAddr = SocketAddr::new(routes::OWN_V4, PROXY_PORT);
 /// Address from which the listener sees all connections come.
-const ALIAS: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 19, 0, 2));
+const ALIAS: IpAddr = routes::ROUTER;
 /// Size of each buffer of the warden's ends, in bytes. It bounds the packets in transit.
 const BUFFER: u32 = 128 << 10;
 /// Time in which a program's socket must complete the handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Ports of a host that is named without one.
-const WEB_PORTS: [u16; 2] = [80, 443];
 
 pub(super) struct Gateway {
     wire: Wire,
     has_ipv6: bool,
     flows: RefCell<Flows>,
-    /// Ports of loopback that stand for the node's machine, each with its name in the session's hosts.
-    diverted: RefCell<BTreeMap<SocketAddr, String>>,
+    /// Ports of loopback that stand for the node's machine.
+    diverted: RefCell<BTreeSet<SocketAddr>>,
 }
 
 impl Gateway {
@@ -53,10 +57,10 @@ impl Gateway {
         routes::add_interface()?;
         let tap = wire.tap(routes::FAR_END)?;
         routes::add_address(routes::OWN_V4)?;
+        routes::add_default()?;
         let socket = TcpSocket::new_v4()?;
         socket.set_recv_buffer_size(BUFFER)?;
         socket.set_send_buffer_size(BUFFER)?;
-        socket.set_nodelay(true)?;
         socket.bind(LISTENER)?;
         let listener = socket.listen(MAX_DIRECT as u32)?;
 
@@ -71,16 +75,16 @@ impl Gateway {
         Ok(gateway)
     }
 
-    /// Diverts the ports of loopback that these hosts name, and no others.
-    pub(super) fn set_hosts(&self, hosts: &[String]) -> io::Result<()> {
-        let mut new = on_loopback(hosts);
+    /// Diverts these ports of loopback, and no others.
+    pub(super) fn divert(&self, ports: &NodePorts) -> io::Result<()> {
+        let mut new: BTreeSet<_> = ports.keys().copied().collect();
         // No rule can have the highest port.
-        new.retain(|address, _| (address.is_ipv4() || self.has_ipv6) && address.port() < u16::MAX);
+        new.retain(|address| (address.is_ipv4() || self.has_ipv6) && address.port() < u16::MAX);
         let old = self.diverted.replace(new.clone());
-        for address in old.keys().filter(|address| !new.contains_key(address)) {
+        for address in old.difference(&new) {
             routes::restore(*address)?;
         }
-        for address in new.keys().filter(|address| !old.contains_key(address)) {
+        for address in new.difference(&old) {
             routes::divert(*address)?;
         }
         Ok(())
@@ -112,8 +116,27 @@ impl Gateway {
             match Packet::parse(&buffer[..length]) {
                 Some(packet) if packet.from == LISTENER => self.pass_to_program(&packet),
                 Some(packet) => self.pass_to_listener(&packet, &network),
-                None => {}
+                None => self.answer_datagram(&buffer[..length], &network),
             }
+        }
+    }
+
+    fn answer_datagram(self: &Rc<Self>, bytes: &[u8], network: &Rc<Network>) {
+        let Some(datagram) = Datagram::parse(bytes) else {
+            return;
+        };
+        let Datagram { from, to, .. } = datagram;
+        if to.port() == names::PORT
+            && let Some(query) = Query::parse(datagram.payload)
+        {
+            let gateway = Rc::clone(self);
+            let network = Rc::clone(network);
+            spawn_local(async move {
+                let answer = network.resolve(query).await;
+                gateway.wire.send(&Datagram::between(to, from, &answer));
+            });
+        } else {
+            self.wire.send(&datagram.prohibited());
         }
     }
 
@@ -168,37 +191,27 @@ impl Gateway {
         let Some(first) = Packet::parse(&first) else {
             return;
         };
-        match network
-            .ask("CONNECT", &self.target(&network, first.to))
-            .await
-        {
+        let Some(place) = network.places.try_take().await else {
+            // The kernel repeats the packet, as for a server whose backlog is full.
+            return self.flows.borrow_mut().remove(alias);
+        };
+        match reach(&network, first.to).await {
             Ok(mut host) => {
                 if let Some(mut program) = self.admit(alias, &first).await {
-                    // An error has ended the connection on one side, and dropping ends it on the other.
-                    let _ = tokio::io::copy_bidirectional(&mut program, &mut host).await;
+                    relay(&mut program, &mut *host, Some(&place)).await;
                 }
                 self.flows.borrow_mut().close(alias);
             }
             Err(errno) => {
                 self.flows.borrow_mut().remove(alias);
+                drop(place);
                 self.refuse(&first, errno).await;
             }
         }
     }
 
-    /// Returns the `host:port` for which an address stands.
-    fn target(&self, network: &Network, address: SocketAddr) -> String {
-        let names = network.names.borrow();
-        let diverted = self.diverted.borrow();
-        let diverted = diverted.get(&address).map(String::as_str);
-        match diverted.or_else(|| names.of(address.ip())) {
-            Some(name) => format!("{name}:{}", address.port()),
-            None => address.to_string(),
-        }
-    }
-
     /// Lets the handshake happen. Returns the warden's end of the connection.
-    async fn admit(&self, alias: u16, first: &Packet<'_>) -> Option<TcpStream> {
+    async fn admit(&self, alias: u16, first: &Packet<'_>) -> Option<Socket> {
         let (accepted, stream) = oneshot::channel();
         {
             let mut flows = self.flows.borrow_mut();
@@ -208,72 +221,35 @@ impl Gateway {
         }
         self.wire
             .send(&first.readdressed((ALIAS, alias).into(), LISTENER));
-        timeout(HANDSHAKE_TIMEOUT, stream).await.ok()?.ok()
+        Socket::new(timeout(HANDSHAKE_TIMEOUT, stream).await.ok()?.ok()?).ok()
     }
 
     async fn refuse(&self, first: &Packet<'_>, errno: Errno) {
-        match errno {
-            // The kernel repeats the packet, as for a server whose backlog is full.
-            Errno::NOBUFS => {}
-            Errno::CONNREFUSED => self.reset(first),
-            _ => {
-                self.wire.send(&first.unreachable());
-                // The kernel ignores this reply while the program's thread has its socket locked.
-                sleep(RETRY_AFTER).await;
-                self.wire.send(&first.unreachable());
-            }
+        if errno == Errno::CONNREFUSED {
+            return self.reset(first);
         }
+        self.wire.send(&first.unreachable());
+        // The kernel ignores this reply while the program's thread has its socket locked.
+        sleep(RETRY_AFTER).await;
+        self.wire.send(&first.unreachable());
     }
 }
 
-/// Returns the addresses on loopback that some hosts name, each with that name.
-fn on_loopback(hosts: &[String]) -> BTreeMap<SocketAddr, String> {
-    let mut found = BTreeMap::new();
-    for host in hosts {
-        let with_port = host.rsplit_once(':');
-        let with_port = with_port.and_then(|(name, port)| Some((name, vec![port.parse().ok()?])));
-        let (name, ports) = with_port.unwrap_or_else(|| (host, WEB_PORTS.into()));
-        let addresses = match name.trim_matches(['[', ']']).parse::<IpAddr>() {
-            Ok(address) if address.is_loopback() => vec![address],
-            _ if name == "localhost" => {
-                vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()]
-            }
-            _ => continue,
-        };
-        for address in addresses {
-            for port in &ports {
-                found.insert(SocketAddr::new(address, *port), name.to_owned());
-            }
-        }
+/// Connects to the host for which an address stands.
+async fn reach(network: &Network, address: SocketAddr) -> Result<Box<dyn Endpoint>, Errno> {
+    let port = address.port();
+    let node_port = network.node_ports.borrow().get(&address).cloned();
+    // Clients try `::1` first for `localhost`, and many servers lack that address.
+    if node_port.as_ref().is_some_and(|found| found.is_implied)
+        && let Some(server) = connect_within(&[address, (Ipv4Addr::LOCALHOST, port).into()]).await
+    {
+        return Ok(Box::new(server));
     }
-    found
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_named_ports_of_loopback_are_diverted() {
-        let hosts = [
-            "*",
-            "*:5",
-            "db.example:6",
-            "192.0.2.1:7",
-            "localhost:8",
-            "127.0.0.2:9",
-            "[::1]",
-        ];
-        let found = on_loopback(&hosts.map(str::to_owned));
-        assert_eq!(
-            Vec::from_iter(found.keys().map(SocketAddr::to_string)),
-            [
-                "127.0.0.1:8",
-                "127.0.0.2:9",
-                "[::1]:8",
-                "[::1]:80",
-                "[::1]:443"
-            ]
-        );
-    }
+    let looked_up = network.names.borrow().of(address.ip()).map(str::to_owned);
+    let target = match node_port.map(|found| found.name).or(looked_up) {
+        Some(name) => format!("{name}:{port}"),
+        None => address.to_string(),
+    };
+    Ok(Box::new(network.ask("CONNECT", &target).await?))
 }

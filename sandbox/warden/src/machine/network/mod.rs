@@ -1,13 +1,15 @@
 //! The ways from a machine, whose container has no network, to the node's proxy.
 //!
-//! - A program that obeys the proxy variables connects to a port of the warden (`proxy`).
-//! - Any other program looks a name up (`names`) and connects to the address that it gets. The
-//!   `gateway` then asks the proxy on its behalf.
+//! - A program looks a name up (`names`) and connects to the address that it gets. The `gateway` then
+//!   asks the proxy on its behalf.
+//! - Only a machine that can have no gateway gets proxy variables, which name a port of the warden
+//!   (`proxy`). That port is open in all machines, because restored files and variables can name it.
 //!
 //! The node decides about each lookup and each connection, so the same rules hold for both kinds.
 
 mod flows;
 mod gateway;
+mod loopback;
 mod names;
 mod packet;
 mod proxy;
@@ -18,35 +20,38 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
-use quorun_warden::protocol::channels::{Connection, PIECE};
-use quorun_warden::protocol::machine::Upcall;
+use quorun_warden::protocol::channels::{ChannelStream, Connection};
+use quorun_warden::protocol::machine::{Configuration, Upcall};
+use quorun_warden::protocol::network::{DIRECT_HEADER, MAX_DIRECT};
+use quorun_warden::protocol::relay::{Places, Socket};
 use rustix::io::Errno;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
-use tokio::net::{TcpSocket, TcpStream};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpSocket;
 use tokio::sync::Semaphore;
-use tokio::task::{JoinHandle, spawn_local};
+use tokio::task::JoinHandle;
 
 use self::gateway::Gateway;
+use self::loopback::{NodePorts, node_ports};
 use self::names::Names;
-pub(super) use self::proxy::variables as proxy_variables;
 pub(super) use self::wire::Wire;
 
 /// Port of the proxy in a container. It is always the same, because programs write it into their settings.
 pub(super) const PROXY_PORT: u16 = 49980;
 /// Pause before a failed operation on a socket is repeated.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
-/// Maximum number of lookups and connections that the warden makes for programs at one time.
-const MAX_DIRECT: usize = 256;
 /// Maximum size of the head of a request or an answer, in bytes. It is that of the node's proxy.
 const MAX_HEAD: usize = 64 << 10;
 const END_OF_HEAD: &[u8] = b"\r\n\r\n";
 
 pub(super) struct Network {
     node: Connection,
-    places: Arc<Semaphore>,
+    /// Places of the connections through the gateway, and of those from the proxy's port to the
+    /// session's own servers.
+    places: Places,
+    lookups: Semaphore,
+    node_ports: RefCell<NodePorts>,
     /// Sockets for the gateway, until the session first has hosts. `None` if the machine can have none.
     wire: Cell<Option<io::Result<Wire>>>,
     /// It stays when the hosts go, so that programs learn of the end of their connections.
@@ -59,7 +64,9 @@ impl Network {
     pub(super) fn new(node: Connection, wire: Option<io::Result<Wire>>) -> Self {
         Self {
             node,
-            places: Arc::new(Semaphore::new(MAX_DIRECT)),
+            places: Places::new(MAX_DIRECT),
+            lookups: Semaphore::new(MAX_DIRECT),
+            node_ports: RefCell::default(),
             wire: Cell::new(wire),
             gateway: OnceCell::new(),
             names: RefCell::default(),
@@ -68,7 +75,10 @@ impl Network {
     }
 
     /// Sets the hosts of the session. Without any, the port of the name server is free for programs.
-    pub(super) fn set_hosts(self: &Rc<Self>, hosts: &[String]) -> io::Result<()> {
+    pub(super) fn set_hosts(self: &Rc<Self>, new: &Configuration) -> io::Result<()> {
+        let hosts = &new.hosts;
+        self.node_ports
+            .replace(node_ports(hosts, &new.implied_hosts));
         if !hosts.is_empty()
             && let Some(wire) = self.wire.take()
         {
@@ -92,21 +102,14 @@ impl Network {
             // A program that has taken the port answers by itself.
             *server = self.start_name_server().ok();
         }
-        gateway.set_hosts(hosts)
+        gateway.divert(&self.node_ports.borrow())
     }
 
-    /// Sends the proxy a request without headers. Returns the connection behind a successful answer.
-    async fn ask(&self, method: &str, target: &str) -> Result<DuplexStream, Errno> {
-        let place = Arc::clone(&self.places).try_acquire_owned();
-        let place = place.map_err(|_| Errno::NOBUFS)?;
+    /// Sends the proxy a request. Returns the connection behind a successful answer.
+    async fn ask(&self, method: &str, target: &str) -> Result<ChannelStream, Errno> {
         let asking = async {
-            let channel = self.node.open(&Upcall::Proxy).await?;
-            let (mut stream, carried) = tokio::io::duplex(PIECE / 4);
-            spawn_local(async move {
-                let _place = place;
-                channel.carry(carried).await
-            });
-            let request = format!("{method} {target} HTTP/1.1\r\n\r\n");
+            let mut stream = ChannelStream::from(self.node.open(&Upcall::Proxy).await?);
+            let request = format!("{method} {target} HTTP/1.1\r\n{DIRECT_HEADER}: 1\r\n\r\n");
             stream.write_all(request.as_bytes()).await?;
             let mut head = Vec::new();
             while !head.ends_with(END_OF_HEAD) && head.len() < MAX_HEAD {
@@ -125,7 +128,7 @@ impl Network {
 }
 
 /// Connects to a server of the session, at the first of these addresses that has one.
-pub(super) async fn connect_within(addresses: &[SocketAddr]) -> Option<TcpStream> {
+pub(super) async fn connect_within(addresses: &[SocketAddr]) -> Option<Socket> {
     let connect = async |address: SocketAddr| {
         let socket = match address {
             SocketAddr::V4(_) => TcpSocket::new_v4()?,
@@ -133,8 +136,7 @@ pub(super) async fn connect_within(addresses: &[SocketAddr]) -> Option<TcpStream
         };
         // A connection from loopback stays there, even if its port is diverted to the gateway.
         socket.bind(SocketAddr::new(address.ip(), 0))?;
-        let stream = socket.connect(address).await?;
-        stream.set_nodelay(true).map(|()| stream)
+        Socket::new(socket.connect(address).await?)
     };
     for address in addresses {
         if let io::Result::Ok(stream) = connect(*address).await {

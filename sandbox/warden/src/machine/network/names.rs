@@ -6,12 +6,12 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
-use rustix::io::Errno;
 use tokio::net::UdpSocket;
 use tokio::task::{JoinHandle, spawn_local};
 
 use super::Network;
 
+pub(super) const PORT: u16 = 53;
 /// First of these addresses. Their range is reserved for benchmarks, so no real host has one.
 const FIRST: u32 = Ipv4Addr::new(198, 18, 0, 1).to_bits();
 const MAX_NAMES: usize = 65_000;
@@ -56,7 +56,7 @@ impl Names {
 }
 
 /// A query with one question.
-struct Query {
+pub(super) struct Query {
     /// The message up to the end of the question.
     message: Vec<u8>,
     /// The name in lower case.
@@ -64,7 +64,7 @@ struct Query {
 }
 
 impl Query {
-    fn parse(message: &[u8]) -> Option<Self> {
+    pub(super) fn parse(message: &[u8]) -> Option<Self> {
         let [_, _, 0..8, _, 0, 1, ..] = *message.get(..HEADER)? else {
             return None;
         };
@@ -109,7 +109,7 @@ impl Query {
 impl Network {
     /// Listens where resolvers ask if nothing else is configured.
     pub(super) fn start_name_server(self: &Rc<Self>) -> io::Result<JoinHandle<()>> {
-        let socket = std::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 53))?;
+        let socket = std::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, PORT))?;
         socket.set_nonblocking(true)?;
         let socket = Rc::new(UdpSocket::from_std(socket)?);
         let network = Rc::clone(self);
@@ -129,18 +129,24 @@ impl Network {
         }))
     }
 
-    async fn resolve(&self, query: Query) -> Vec<u8> {
+    pub(super) async fn resolve(&self, query: Query) -> Vec<u8> {
         let Some(host) = query.host() else {
             return query.answer(NO_SUCH_NAME, None);
         };
         if !query.message.ends_with(&ADDRESS) {
             return query.answer(NO_ERROR, None);
         }
-        let address = match self.ask("RESOLVE", &format!("http://{host}/")).await {
-            Ok(_) => self.names.borrow_mut().address(host),
-            Err(Errno::NOBUFS) => None,
-            Err(_) => return query.answer(NO_SUCH_NAME, None),
+        let Ok(_place) = self.lookups.try_acquire() else {
+            return query.answer(SERVER_FAILURE, None);
         };
+        if self
+            .ask("RESOLVE", &format!("http://{host}/"))
+            .await
+            .is_err()
+        {
+            return query.answer(NO_SUCH_NAME, None);
+        }
+        let address = self.names.borrow_mut().address(host);
         query.answer(address.map_or(SERVER_FAILURE, |_| NO_ERROR), address)
     }
 }

@@ -1,13 +1,15 @@
-//! IP packets with a TCP segment, as far as the gateway reads and writes them.
+//! IP packets with a TCP segment or a UDP datagram, as far as the gateway reads and writes them.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 const ICMP: u8 = 1;
 const TCP: u8 = 6;
+const UDP: u8 = 17;
 const ICMP_V6: u8 = 58;
 const HOPS: u8 = 64;
 /// Size of a TCP header without options, in bytes.
 const TCP_HEADER: usize = 20;
+const UDP_HEADER: usize = 8;
 /// Part of a packet that an ICMP error quotes, in bytes. It covers the largest headers.
 const QUOTED: usize = 120;
 
@@ -101,6 +103,51 @@ impl<'a> Packet<'a> {
     }
 }
 
+/// A packet of IP version 4 with a datagram for one host.
+pub(super) struct Datagram<'a> {
+    pub(super) from: SocketAddr,
+    pub(super) to: SocketAddr,
+    pub(super) payload: &'a [u8],
+    bytes: &'a [u8],
+}
+
+impl<'a> Datagram<'a> {
+    /// Returns `None` for other packets, and for fragments.
+    pub(super) fn parse(bytes: &'a [u8]) -> Option<Self> {
+        let [first @ 0x45..=0x4f, _, _, _, _, _, 0 | 0x40, 0, _, UDP, ..] = *bytes else {
+            return None;
+        };
+        let to = Ipv4Addr::from(field::<4>(bytes, 16)?);
+        if to.is_multicast() || to.is_broadcast() {
+            return None;
+        }
+        let datagram = bytes.get(usize::from(4 * (first & 0xf))..)?;
+        Some(Self {
+            from: (
+                field::<4>(bytes, 12)?,
+                u16::from_be_bytes(field(datagram, 0)?),
+            )
+                .into(),
+            to: (to, u16::from_be_bytes(field(datagram, 2)?)).into(),
+            payload: datagram.get(UDP_HEADER..)?,
+            bytes,
+        })
+    }
+
+    pub(super) fn between(from: SocketAddr, to: SocketAddr, payload: &[u8]) -> Outgoing {
+        let length = (UDP_HEADER + payload.len()) as u16;
+        let header = [from.port(), to.port(), length, 0].map(u16::to_be_bytes);
+        assemble(from.ip(), to.ip(), UDP, &[header.as_flattened(), payload])
+    }
+
+    /// Returns the reply of a router that forbids the network. A socket would ignore a missing route.
+    pub(super) fn prohibited(&self) -> Outgoing {
+        let header = [3, 9, 0, 0, 0, 0, 0, 0];
+        let quoted = &self.bytes[..self.bytes.len().min(QUOTED)];
+        assemble(self.to.ip(), self.from.ip(), ICMP, &[&header, quoted])
+    }
+}
+
 fn with_ports(from: SocketAddr, to: SocketAddr, segment: &[u8]) -> Outgoing {
     let ports = [from.port(), to.port()].map(u16::to_be_bytes);
     assemble(
@@ -131,7 +178,11 @@ fn assemble(from: IpAddr, to: IpAddr, protocol: u8, parts: &[&[u8]]) -> Outgoing
     let mut bytes = [&[header, &addresses], parts].concat().concat();
 
     let payload = &mut bytes[header.len() + addresses.len()..];
-    let checksum = if protocol == TCP { 16..18 } else { 2..4 };
+    let checksum = match protocol {
+        TCP => 16..18,
+        UDP => 6..8,
+        _ => 2..4,
+    };
     payload[checksum.clone()].fill(0);
     let mut total = sum(payload);
     if protocol != ICMP {
@@ -156,6 +207,26 @@ fn sum(bytes: &[u8]) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn datagram_survives_any_input() {
+        let end = "198.19.0.1:53".parse().unwrap();
+        let inputs = quorun_fuzz::Inputs {
+            examples: vec![Datagram::between(end, end, b"query").bytes],
+            words: &["O", "\0"],
+            cases: 5000,
+        };
+        inputs.check(|input| {
+            let Some(datagram) = Datagram::parse(input) else {
+                return false;
+            };
+            let copy = Datagram::between(datagram.from, datagram.to, datagram.payload);
+            let copy = Datagram::parse(&copy.bytes).unwrap();
+            assert_eq!((copy.to, copy.payload), (datagram.to, datagram.payload));
+            assert_eq!(datagram.prohibited().to, datagram.from.ip());
+            true
+        });
+    }
 
     #[test]
     fn packet_survives_any_input() {

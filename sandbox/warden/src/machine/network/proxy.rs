@@ -5,24 +5,22 @@ use std::io::{self, Read};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::unix::fs::OpenOptionsExt;
 use std::rc::Rc;
-use std::sync::Arc;
 
-use quorun_warden::protocol::machine::Upcall;
+use quorun_warden::protocol::channels::ChannelStream;
+use quorun_warden::protocol::machine::{Configuration, Upcall};
 use quorun_warden::protocol::network::{MAX_CONNECTIONS, PROXY_VARIABLES};
+use quorun_warden::protocol::relay::{Place, Places, Socket, relay};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::spawn_local;
 
+use super::loopback::{self, NodePorts};
 use super::{END_OF_HEAD, MAX_HEAD, Network, RETRY_AFTER, connect_within};
 use crate::machine::state::Machine;
 
-const OWN_HOSTS: &str = "localhost,127.0.0.1,::1,0.0.0.0,sandbox";
+const OWN_HOSTS: [&str; 5] = ["localhost", "127.0.0.1", "::1", "0.0.0.0", "sandbox"];
 /// Part of `/etc/hosts` that is read, in bytes.
 const MAX_HOSTS: u64 = 1 << 20;
-/// Maximum number of connections to the session's own servers. Each takes two of the warden's descriptors.
-const MAX_OWN: usize = 256;
-static OWN_PLACES: Semaphore = Semaphore::const_new(MAX_OWN);
 const TOO_MANY: &str = "HTTP/1.1 503 too many connections to the session through its proxy\r\nContent-Length: 0\r\n\r\n";
 const NOT_LISTENING: &str =
     "HTTP/1.1 502 nothing listens on this port of the session\r\nContent-Length: 0\r\n\r\n";
@@ -34,29 +32,41 @@ struct OwnRequest {
     head: Option<String>,
 }
 
-/// Returns the proxy variables of a session with these hosts. One of the process executor always has
-/// them, because nothing else keeps its programs from the host's network.
-pub(in crate::machine) fn variables(machine: &Machine, hosts: &[String]) -> Vec<(String, String)> {
-    if machine.is_contained && hosts.is_empty() || crate::supervision::is_on() {
-        return Vec::new();
-    }
-    let address = format!("http://127.0.0.1:{}", machine.proxy_port);
-    let proxy = PROXY_VARIABLES.map(|name| (name.to_owned(), address.clone()));
-    let own = ["no_proxy", "NO_PROXY"].map(|name| (name.to_owned(), OWN_HOSTS.to_owned()));
-    proxy.into_iter().chain(own).collect()
-}
-
 impl Network {
+    /// Returns the proxy variables of a session. One of the process executor always has them, because
+    /// nothing else keeps its programs from the host's network.
+    pub(in crate::machine) fn proxy_variables(
+        &self,
+        machine: &Machine,
+        settings: &Configuration,
+    ) -> Vec<(String, String)> {
+        let is_closed = machine.is_contained && settings.hosts.is_empty();
+        if is_closed || self.gateway.get().is_some() || crate::supervision::is_on() {
+            return Vec::new();
+        }
+
+        let mut own_hosts = Vec::from(OWN_HOSTS);
+        for host in settings.hosts.iter().chain(&settings.implied_hosts) {
+            let (name, _) = loopback::name_and_ports(host);
+            own_hosts.retain(|own| *own != name.trim_matches(['[', ']']));
+        }
+        let address = format!("http://127.0.0.1:{}", machine.proxy_port);
+        let proxy = PROXY_VARIABLES.map(|name| (name.to_owned(), address.clone()));
+        let own = ["no_proxy", "NO_PROXY"].map(|name| (name.to_owned(), own_hosts.join(",")));
+        proxy.into_iter().chain(own).collect()
+    }
+
     /// Serves the connections of programs. Only a container has names of its own.
     pub(in crate::machine) async fn serve_proxy(
         self: Rc<Self>,
         listener: TcpListener,
         is_contained: bool,
     ) {
-        let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
-        while let Ok(place) = Arc::clone(&places).acquire_owned().await {
+        let places = Places::new(MAX_CONNECTIONS);
+        loop {
             match listener.accept().await {
                 Ok((stream, _)) => {
+                    let place = places.take().await;
                     spawn_local(Rc::clone(&self).pass_on(stream, place, is_contained));
                 }
                 Err(_) => tokio::time::sleep(RETRY_AFTER).await,
@@ -66,11 +76,11 @@ impl Network {
 
     async fn pass_on(
         self: Rc<Self>,
-        mut program: TcpStream,
-        place: OwnedSemaphorePermit,
+        program: TcpStream,
+        place: Place,
         is_contained: bool,
     ) -> io::Result<()> {
-        program.set_nodelay(true)?;
+        let mut program = Socket::new(program)?;
         let mut first = Vec::with_capacity(4096);
         // The node answers at once to what is no request.
         while end_of_head(&first).is_none()
@@ -79,27 +89,34 @@ impl Network {
             && program.read_buf(&mut first).await? > 0
         {}
         let (head, rest) = first.split_at(end_of_head(&first).unwrap_or(0));
-        let Some(request) = is_contained.then(|| OwnRequest::parse(head)).flatten() else {
-            let channel = self.node.open(&Upcall::Proxy).await?;
-            channel.sender.send_bytes(first).await?;
-            return channel.carry(program).await;
+        let request = is_contained.then(|| OwnRequest::parse(head, &self.node_ports.borrow()));
+        let Some(request) = request.flatten() else {
+            let mut node = ChannelStream::from(self.node.open(&Upcall::Proxy).await?);
+            node.write_all(&first).await?;
+            relay(&mut program, &mut node, Some(&place)).await;
+            return Ok(());
         };
-        let Ok(_own) = OWN_PLACES.try_acquire() else {
-            return program.write_all(TOO_MANY.as_bytes()).await;
+
+        let Some(own_place) = self.places.try_take().await else {
+            return refuse(program, TOO_MANY).await;
         };
         drop(place);
         let Some(mut server) = connect_within(&request.addresses).await else {
-            return program.write_all(NOT_LISTENING.as_bytes()).await;
+            return refuse(program, NOT_LISTENING).await;
         };
         match request.head {
             Some(head) => server.write_all(head.as_bytes()).await?,
             None => program.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?,
         }
         server.write_all(rest).await?;
-        tokio::io::copy_bidirectional(&mut program, &mut server)
-            .await
-            .map(drop)
+        relay(&mut program, &mut server, Some(&own_place)).await;
+        Ok(())
     }
+}
+
+async fn refuse(mut program: Socket, answer: &str) -> io::Result<()> {
+    program.write_all(answer.as_bytes()).await?;
+    program.shutdown().await
 }
 
 fn end_of_head(bytes: &[u8]) -> Option<usize> {
@@ -108,7 +125,7 @@ fn end_of_head(bytes: &[u8]) -> Option<usize> {
 }
 
 impl OwnRequest {
-    fn parse(head: &[u8]) -> Option<Self> {
+    fn parse(head: &[u8], node_ports: &NodePorts) -> Option<Self> {
         let (line, headers) = str::from_utf8(head).ok()?.split_once("\r\n")?;
         let (method, rest) = line.split_once(' ')?;
         let (target, version) = rest.split_once(' ')?;
@@ -117,7 +134,7 @@ impl OwnRequest {
         let (authority, path) = target.split_at(target.find(['/', '?']).unwrap_or(target.len()));
         let (host, port) = authority.rsplit_once(':').unwrap_or((authority, "80"));
         let port = port.parse().ok()?;
-        let addresses = own_addresses(&host.to_ascii_lowercase()).into_iter();
+        let addresses = own_addresses(&host.to_ascii_lowercase(), port, node_ports).into_iter();
         let addresses = Vec::from_iter(addresses.map(|ip| SocketAddr::new(ip, port)));
         if addresses.is_empty() {
             return None;
@@ -140,9 +157,18 @@ impl OwnRequest {
     }
 }
 
-/// Returns the addresses on loopback that a host has. `localhost` has none, because it reaches the proxy
-/// only if the session has asked for the node's machine.
-fn own_addresses(host: &str) -> Vec<IpAddr> {
+/// Returns the addresses on loopback that a host has, unless this port of it is one of the node's machine.
+fn own_addresses(host: &str, port: u16, node_ports: &NodePorts) -> Vec<IpAddr> {
+    let fixed = loopback::addresses(host);
+    if fixed
+        .iter()
+        .any(|ip| node_ports.contains_key(&(*ip, port).into()))
+    {
+        return Vec::new();
+    }
+    if !fixed.is_empty() {
+        return fixed;
+    }
     if host == "0.0.0.0" || host.ends_with(".localhost") {
         return vec![Ipv4Addr::LOCALHOST.into()];
     }
@@ -153,7 +179,7 @@ fn own_addresses(host: &str) -> Vec<IpAddr> {
         .custom_flags(libc::O_NONBLOCK | libc::O_NOCTTY | libc::O_NOFOLLOW)
         .open("/etc/hosts");
     let read = opened.and_then(|file| file.take(MAX_HOSTS).read_to_string(&mut text));
-    if read.is_err() || host == "localhost" {
+    if read.is_err() {
         return Vec::new();
     }
     let addresses = text.lines().filter_map(|line| {

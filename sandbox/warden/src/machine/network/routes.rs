@@ -1,4 +1,4 @@
-//! The interface and the routes that lead TCP for other hosts to the gateway.
+//! The interface and the routes that lead packets for other hosts to the gateway.
 //!
 //! Both ends of the interface are in the container's own network namespace, so it leads nowhere else.
 //! The kernel drops what arrives at the far end, because it has the hardware address of the near one.
@@ -13,6 +13,7 @@
 //! ip rule add priority 3 table local
 //! ip rule add priority 4 ipproto tcp table 100
 //! ip rule delete priority 0
+//! ip route add default via 198.19.0.2 dev eth0 onlink
 //! ```
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -25,6 +26,8 @@ use super::packet::octets;
 /// Addresses of the machine. No public host has one of their ranges.
 pub(super) const OWN_V4: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 19, 0, 1));
 pub(super) const OWN_V6: IpAddr = IpAddr::V6(Ipv6Addr::new(0xfd71, 0x756f, 0x7275, 0, 0, 0, 0, 1));
+/// Address of the gateway.
+pub(super) const ROUTER: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 19, 0, 2));
 
 /// Indexes of the two ends. A new namespace can have a few tunnels besides loopback.
 const NEAR_END: u32 = 100;
@@ -33,7 +36,8 @@ pub(super) const FAR_END: u32 = 101;
 const MTU: u32 = 32_000;
 const GATEWAY_TABLE: u8 = 100;
 
-/// Numbers of `linux/veth.h` and `linux/fib_rules.h`.
+/// Numbers of `linux/rtnetlink.h`, `linux/veth.h` and `linux/fib_rules.h`.
+const RTNH_F_ONLINK: u32 = 4;
 const VETH_INFO_PEER: u16 = 1;
 const FRA_DST: u16 = 1;
 const FRA_SRC: u16 = 2;
@@ -98,6 +102,20 @@ pub(super) fn add_address(own: IpAddr) -> Result<()> {
     Request([[family(own), 0, 0, 0], kind, [0; 4]].concat())
         .with(libc::RTA_OIF, &NEAR_END.to_ne_bytes())
         .with(libc::RTA_PREFSRC, &address)
+        .create(libc::RTM_NEWROUTE)
+}
+
+/// Adds the route by which programs find their own address and their router. As in Docker, IPv6 has none.
+pub(super) fn add_default() -> Result<()> {
+    let kind = [
+        libc::RT_TABLE_MAIN,
+        libc::RTPROT_BOOT,
+        libc::RT_SCOPE_UNIVERSE,
+        libc::RTN_UNICAST,
+    ];
+    Request([[family(ROUTER), 0, 0, 0], kind, RTNH_F_ONLINK.to_ne_bytes()].concat())
+        .with(libc::RTA_OIF, &NEAR_END.to_ne_bytes())
+        .with(libc::RTA_GATEWAY, &octets(ROUTER))
         .create(libc::RTM_NEWROUTE)
 }
 

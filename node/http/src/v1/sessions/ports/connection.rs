@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorun_engine::admission::{Permit, Resource};
 use quorun_ledger::session::Session;
-use tokio::io::{AsyncRead, AsyncWrite, DuplexStream};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::io::{InspectReader, InspectWriter};
@@ -68,7 +68,9 @@ pub(super) async fn open(
 struct Activity(watch::Receiver<Instant>);
 
 impl Activity {
-    fn of(stream: DuplexStream) -> (impl AsyncRead + AsyncWrite + Unpin, Self) {
+    fn of(
+        stream: impl AsyncRead + AsyncWrite + Unpin,
+    ) -> (impl AsyncRead + AsyncWrite + Unpin, Self) {
         let (sender, last) = watch::channel(Instant::now());
         let moved = move |_: &[u8]| sender.send_modify(|last| *last = Instant::now());
         (

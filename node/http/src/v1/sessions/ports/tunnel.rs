@@ -152,7 +152,13 @@ async fn to_server(
                 }
             }
             Some(Ok(Message::Ping(_) | Message::Pong(_))) => {}
-            Some(Ok(Message::Close(_))) | None => return Err(close(close_code::NORMAL, "")),
+            Some(Ok(Message::Close(frame))) => {
+                if frame.is_none_or(|frame| frame.code == close_code::NORMAL) {
+                    let _ = writer.shutdown().await;
+                }
+                return Err(close(close_code::NORMAL, ""));
+            }
+            None => return Err(close(close_code::NORMAL, "")),
             Some(Ok(Message::Text(_)) | Err(_)) => {
                 return Err(close(
                     close_code::POLICY,

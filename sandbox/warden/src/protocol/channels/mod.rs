@@ -3,16 +3,21 @@
 //! Each direction of a channel has at most [`WINDOW`] bytes in transit, and the connection is always
 //! read. A download that nobody reads therefore cannot hold up a signal.
 
+mod stream;
+
 use std::collections::HashMap;
 use std::io;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, BufWriter};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{Semaphore, mpsc, watch};
+
+pub use self::stream::ChannelStream;
 
 /// Size of the messages in which streams of bytes are sent.
 pub const PIECE: usize = 64 << 10;
@@ -30,6 +35,20 @@ const MESSAGE: u8 = 1;
 const TAKEN: u8 = 2;
 const SENDER_GONE: u8 = 3;
 const RECEIVER_GONE: u8 = 4;
+
+/// End of a direction. It is the length in `SENDER_GONE`, which a node of 0.3.0 ignores and sends as 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum End {
+    Finished = 0,
+    Aborted = 1,
+}
+
+/// Ends of the two directions of a channel. The first end of each stays.
+#[derive(Debug, Default)]
+struct Ends {
+    incoming: Option<End>,
+    outgoing: Option<End>,
+}
 
 /// Role in a connection. The two sides give their channels different numbers.
 #[derive(Clone, Copy, Debug)]
@@ -63,11 +82,27 @@ struct Open {
     room: Arc<Semaphore>,
     /// Part of the window that the other side has used.
     used: u32,
+    ends: watch::Sender<Ends>,
+}
+
+impl Open {
+    fn end_incoming(&mut self, end: End) {
+        self.ends
+            .send_modify(|ends| ends.incoming = ends.incoming.or(Some(end)));
+        self.messages = None;
+    }
+
+    fn refuse_outgoing(&self) {
+        self.ends
+            .send_modify(|ends| ends.outgoing = ends.outgoing.or(Some(End::Aborted)));
+        self.room.close();
+    }
 }
 
 impl Drop for Open {
     fn drop(&mut self) {
-        self.room.close();
+        self.end_incoming(End::Aborted);
+        self.refuse_outgoing();
     }
 }
 
@@ -98,9 +133,9 @@ impl Registration {
     }
 }
 
-/// Returns the part of the window that a message takes.
-fn cost(message: &[u8]) -> u32 {
-    (message.len() + 64).min(WINDOW as usize / 2) as u32
+/// Returns the part of the window that a message of this length takes.
+fn cost(length: usize) -> u32 {
+    (length + 64).min(WINDOW as usize / 2) as u32
 }
 
 fn closed() -> io::Error {
@@ -173,10 +208,12 @@ impl Connection {
     fn register(&self, number: u32) -> Channel {
         let (sender, messages) = mpsc::unbounded_channel();
         let room = Arc::new(Semaphore::new(WINDOW as usize));
+        let ends = watch::Sender::default();
         let open = Open {
             messages: Some(sender),
             room: Arc::clone(&room),
             used: 0,
+            ends: ends.clone(),
         };
         self.channels().as_mut().map(|all| all.insert(number, open));
         let registration = Arc::new(Registration(self.clone(), number));
@@ -184,11 +221,14 @@ impl Connection {
             sender: Sender {
                 registration: Arc::clone(&registration),
                 room,
+                ends: ends.clone(),
+                end: End::Aborted,
             },
             receiver: Receiver {
                 registration,
                 messages,
                 taken: 0,
+                ends,
             },
         }
     }
@@ -204,8 +244,8 @@ impl Connection {
         };
         let length = frame.length as usize;
         match frame.kind {
-            MESSAGE if open.used + cost(&frame.message) <= WINDOW => {
-                open.used += cost(&frame.message);
+            MESSAGE if open.used + cost(length) <= WINDOW => {
+                open.used += cost(length);
                 open.messages
                     .as_ref()
                     .map(|messages| messages.send(frame.message));
@@ -213,8 +253,9 @@ impl Connection {
             TAKEN if open.room.available_permits() + length <= WINDOW as usize => {
                 open.room.add_permits(length);
             }
-            SENDER_GONE => open.messages = None,
-            RECEIVER_GONE => open.room.close(),
+            SENDER_GONE if length == End::Finished as usize => open.end_incoming(End::Finished),
+            SENDER_GONE => open.end_incoming(End::Aborted),
+            RECEIVER_GONE => open.refuse_outgoing(),
             _ => return Err(io::Error::other("the other side has broken the protocol")),
         }
         Ok(())
@@ -297,61 +338,22 @@ pub struct Channel {
 }
 
 impl Channel {
-    /// Passes on the bytes of a stream, such as a socket, until both directions have ended.
-    ///
-    /// # Errors
-    /// Returns an error if the stream cannot be read, or nobody takes its bytes.
-    pub async fn carry(self, stream: impl AsyncRead + AsyncWrite) -> io::Result<()> {
-        let Self {
-            sender,
-            mut receiver,
-        } = self;
-        let (mut reader, mut writer) = tokio::io::split(stream);
-        let room = Arc::clone(&sender.room);
-        let (is_written, written) = tokio::sync::oneshot::channel::<()>();
-        let outgoing = async move {
-            loop {
-                let mut piece = Vec::with_capacity(PIECE / 4);
-                match reader.read_buf(&mut piece).await? {
-                    0 => return Ok(()),
-                    _ => sender.send_bytes(piece).await?,
-                }
-            }
-        };
-        let incoming = async move {
-            while let Some(piece) = receiver.bytes().await
-                && writer.write_all(&piece).await.is_ok()
-            {}
-            // A server may have answered and closed without reading all of the request.
-            let _ = writer.shutdown().await;
-            drop(is_written);
-        };
-        // A stream that stays silent would otherwise outlive the other side.
-        let abandoned = async {
-            let _ = written.await;
-            while !room.is_closed() {
-                tokio::time::sleep(Duration::from_secs(1)).await;
-            }
-        };
-        tokio::select! {
-            (ended, ()) = async { tokio::join!(outgoing, incoming) } => ended,
-            () = abandoned => Ok(()),
-        }
-    }
-
     /// Passes on the messages of two channels to each other, until both directions have ended.
     pub async fn join(self, other: Self) {
         async fn pass(mut from: Receiver, to: Sender) {
+            let mut ends = to.ends.subscribe();
             loop {
-                match tokio::time::timeout(LINGER, from.bytes()).await {
-                    Ok(Some(message)) => {
-                        if to.send_bytes(message).await.is_err() {
-                            return;
-                        }
-                    }
-                    Err(_) if !to.is_closed() => {}
-                    _ => return,
+                let message = tokio::select! {
+                    message = from.bytes() => message,
+                    _ = ends.wait_for(|ends| ends.outgoing.is_some()) => return,
+                };
+                let Some(message) = message else { break };
+                if to.send_bytes(message).await.is_err() {
+                    return;
                 }
+            }
+            if from.is_finished() {
+                to.finish();
             }
         }
         tokio::join!(
@@ -366,9 +368,19 @@ impl Channel {
 pub struct Sender {
     registration: Arc<Registration>,
     room: Arc<Semaphore>,
+    ends: watch::Sender<Ends>,
+    /// End that dropping reports.
+    end: End,
 }
 
 impl Sender {
+    /// Ends the messages, and tells the receiver that none is missing.
+    fn finish(mut self) {
+        self.end = End::Finished;
+        self.ends
+            .send_modify(|ends| ends.outgoing = ends.outgoing.or(Some(End::Finished)));
+    }
+
     /// Returns whether the receiver is gone.
     #[must_use]
     pub fn is_closed(&self) -> bool {
@@ -397,7 +409,7 @@ impl Sender {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
         }
         self.room
-            .acquire_many(cost(&message))
+            .acquire_many(cost(message.len()))
             .await
             .map_err(|_| closed())?
             .forget();
@@ -409,7 +421,8 @@ impl Sender {
 
 impl Drop for Sender {
     fn drop(&mut self) {
-        self.registration.send(SENDER_GONE, 0, Vec::new());
+        self.registration
+            .send(SENDER_GONE, self.end as u32, Vec::new());
     }
 }
 
@@ -420,13 +433,24 @@ pub struct Receiver {
     messages: mpsc::UnboundedReceiver<Vec<u8>>,
     /// Cost of the messages that the sender does not know to be taken.
     taken: u32,
+    ends: watch::Sender<Ends>,
 }
 
 impl Receiver {
     /// Returns the next message, or `None` if the sender or the connection is gone.
     pub async fn bytes(&mut self) -> Option<Vec<u8>> {
-        let message = self.messages.recv().await?;
-        self.taken += cost(&message);
+        std::future::poll_fn(|context| self.poll_bytes(context)).await
+    }
+
+    fn is_finished(&self) -> bool {
+        self.ends.borrow().incoming == Some(End::Finished)
+    }
+
+    fn poll_bytes(&mut self, context: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {
+        let Some(message) = ready!(self.messages.poll_recv(context)) else {
+            return Poll::Ready(None);
+        };
+        self.taken += cost(message.len());
         if self.taken >= WINDOW / 4 {
             let Registration(connection, number) = &*self.registration;
             if let Some(open) = connection
@@ -439,7 +463,7 @@ impl Receiver {
             self.registration
                 .send(TAKEN, std::mem::take(&mut self.taken), Vec::new());
         }
-        Some(message)
+        Poll::Ready(Some(message))
     }
 
     /// Returns the next message as a value.
@@ -470,6 +494,26 @@ impl Drop for Receiver {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn only_finished_stream_has_plain_end() -> io::Result<()> {
+        let frame = |kind, length| [kind, 0, 0, 0, 0, 0, 0, 0, length];
+        // The last one is a lost connection.
+        for (last, is_finished) in [
+            (frame(SENDER_GONE, 0), true),
+            (frame(SENDER_GONE, 1), false),
+            (frame(TAKEN, 0), false),
+        ] {
+            let input = [&frame(OPEN, 0)[..], &frame(MESSAGE, 1), b"x", &last].concat();
+            let (_server, mut accepted, moving) =
+                Connection::new(&input[..], tokio::io::sink(), Side::Server);
+            moving.await?;
+            let mut stream = ChannelStream::from(accepted.recv().await.ok_or_else(closed)?);
+            assert_eq!(stream.read_u8().await?, b'x');
+            assert_eq!(stream.read(&mut [0]).await.ok(), is_finished.then_some(0));
+        }
+        Ok(())
+    }
 
     #[tokio::test]
     async fn unread_channel_holds_up_no_other() -> io::Result<()> {
