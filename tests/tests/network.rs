@@ -254,6 +254,16 @@ async fn session_gets_secrets_unless_it_encrypts() {
     .await;
     requests.sort();
     assert_eq!(requests, ["/ Bearer s3cret", "/ Bearer s3cret", "/ None"]);
+
+    // Only with the proxy variables is a host that is down an HTTP response.
+    drop(service);
+    let fetch = json!({ "command": format!("curl -s {host}") });
+    let done = client.post_json(&runs, &fetch).await.expect(200);
+    assert_eq!(
+        done["exit_code"],
+        quorun_harness::by_kernel(56, 0),
+        "{done}"
+    );
 }
 
 #[test]

@@ -230,6 +230,12 @@ impl JobNetwork {
     /// Checks that a host has an address to which the job can connect, on some port. A refusal is
     /// recorded with the port 0.
     async fn resolve(&self, host: &str) -> Result<(), Refusal> {
+        // The cache answers even while its source cannot be found.
+        let mut sources = self.proxy.rules.packages.all().iter();
+        if sources.any(|source| source.host == host && self.permit(host, source.port).is_ok()) {
+            return Ok(());
+        }
+
         let port = self.hosts.iter().find_map(|own| own.port_of(host));
         let found = self.find(host, port.unwrap_or(0)).await;
         found.map(drop).inspect_err(|refusal| {

@@ -170,10 +170,7 @@ impl Connection {
 
         let mut stream = match stream {
             Some(stream) => stream,
-            None => self
-                .connect(&host, port)
-                .await
-                .map_err(|refusal| io::Error::other(refusal.message))?,
+            None => self.connect(&host, port).await.map_err(aborting)?,
         };
         stream.write_all(&first).await?;
         relay(program, &mut stream, None).await;
@@ -189,10 +186,11 @@ impl Connection {
         first: Vec<u8>,
     ) -> io::Result<()> {
         let service = service_fn(|mut request: Request<Incoming>| async move {
-            Ok::<_, Infallible>(match request::address_to(&mut request, host, port) {
-                Some(()) => self.forward(request).await.unwrap_or_else(Answer::from),
-                None => malformed(),
-            })
+            match request::address_to(&mut request, host, port) {
+                // The program would take an answer of the proxy for one of the host.
+                Some(()) => self.forward(request).await.map_err(aborting),
+                None => Ok(malformed()),
+            }
         });
         let gone = program.peer_gone();
         let (reader, writer) = tokio::io::split(&mut *program);
@@ -364,6 +362,12 @@ impl From<Refusal> for Answer {
         };
         explained(status, &refusal.message)
     }
+}
+
+/// Returns the error that aborts a tunnel, which has no way to tell its program the reason.
+fn aborting(refusal: Refusal) -> io::Error {
+    tracing::debug!(reason = %refusal.message, "a connection of a session is reset");
+    io::Error::other(refusal.message)
 }
 
 fn streamed(pieces: Pieces) -> AnswerBody {

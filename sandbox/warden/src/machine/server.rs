@@ -248,7 +248,7 @@ async fn answer(
             let Some(mut server) = connected else {
                 return Ok(());
             };
-            relay(&mut ChannelStream::from(channel), &mut server, None).await;
+            relay(&mut server, &mut ChannelStream::from(channel), None).await;
             Ok(())
         }
         Call::Limit { memory_kb, tasks } => {

@@ -152,7 +152,7 @@ async fn whatever_cuts_a_connection_aborts_it() {
     );
 
     run(&client, &create(&client, &new).await, open).await;
-    cluster.kill(1).await;
+    cluster.kill_all();
     assert_eq!(host.last_end().await, "aborted");
 }
 

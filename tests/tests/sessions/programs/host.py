@@ -8,7 +8,7 @@ from contextlib import suppress
 
 OK = b"HTTP/1.0 200 OK\r\n\r\n"
 ends: queue.Queue[bytes] = queue.Queue()
-stuck = []
+stuck: list[socket.socket] = []
 
 
 def serve(client: socket.socket) -> None:

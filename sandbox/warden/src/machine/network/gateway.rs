@@ -20,7 +20,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use quorun_warden::protocol::network::MAX_DIRECT;
-use quorun_warden::protocol::relay::{Endpoint, Socket, relay};
+use quorun_warden::protocol::relay::{Endpoint, Place, Socket, relay};
 use rustix::io::Errno;
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpSocket};
@@ -191,12 +191,8 @@ impl Gateway {
         let Some(first) = Packet::parse(&first) else {
             return;
         };
-        let Some(place) = network.places.try_take().await else {
-            // The kernel repeats the packet, as for a server whose backlog is full.
-            return self.flows.borrow_mut().remove(alias);
-        };
         match reach(&network, first.to).await {
-            Ok(mut host) => {
+            Ok((mut host, place)) => {
                 if let Some(mut program) = self.admit(alias, &first).await {
                     relay(&mut program, &mut *host, Some(&place)).await;
                 }
@@ -204,7 +200,6 @@ impl Gateway {
             }
             Err(errno) => {
                 self.flows.borrow_mut().remove(alias);
-                drop(place);
                 self.refuse(&first, errno).await;
             }
         }
@@ -225,31 +220,40 @@ impl Gateway {
     }
 
     async fn refuse(&self, first: &Packet<'_>, errno: Errno) {
-        if errno == Errno::CONNREFUSED {
-            return self.reset(first);
+        match errno {
+            // The kernel repeats the packet, as for a server whose backlog is full.
+            Errno::NOBUFS => {}
+            Errno::CONNREFUSED => self.reset(first),
+            _ => {
+                self.wire.send(&first.unreachable());
+                // The kernel ignores this reply while the program's thread has its socket locked.
+                sleep(RETRY_AFTER).await;
+                self.wire.send(&first.unreachable());
+            }
         }
-        self.wire.send(&first.unreachable());
-        // The kernel ignores this reply while the program's thread has its socket locked.
-        sleep(RETRY_AFTER).await;
-        self.wire.send(&first.unreachable());
     }
 }
 
 /// Connects to the host for which an address stands.
-async fn reach(network: &Network, address: SocketAddr) -> Result<Box<dyn Endpoint>, Errno> {
+async fn reach(
+    network: &Network,
+    address: SocketAddr,
+) -> Result<(Box<dyn Endpoint>, Place), Errno> {
     let port = address.port();
     let node_port = network.node_ports.borrow().get(&address).cloned();
-    // Clients try `::1` first for `localhost`, and many servers lack that address.
-    if node_port.as_ref().is_some_and(|found| found.is_implied)
-        && let Some(server) = connect_within(&[address, (Ipv4Addr::LOCALHOST, port).into()]).await
-    {
-        return Ok(Box::new(server));
+    if node_port.as_ref().is_some_and(|found| found.is_implied) {
+        let place = network.own_places.try_take().await.ok_or(Errno::NOBUFS)?;
+        // Clients try `::1` first for `localhost`, and many servers lack that address.
+        if let Some(server) = connect_within(&[address, (Ipv4Addr::LOCALHOST, port).into()]).await {
+            return Ok((Box::new(server), place));
+        }
     }
 
+    let place = network.places.try_take().await.ok_or(Errno::NOBUFS)?;
     let looked_up = network.names.borrow().of(address.ip()).map(str::to_owned);
     let target = match node_port.map(|found| found.name).or(looked_up) {
         Some(name) => format!("{name}:{port}"),
         None => address.to_string(),
     };
-    Ok(Box::new(network.ask("CONNECT", &target).await?))
+    Ok((Box::new(network.ask("CONNECT", &target).await?), place))
 }

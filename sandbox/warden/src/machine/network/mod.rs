@@ -47,9 +47,10 @@ const END_OF_HEAD: &[u8] = b"\r\n\r\n";
 
 pub(super) struct Network {
     node: Connection,
-    /// Places of the connections through the gateway, and of those from the proxy's port to the
-    /// session's own servers.
+    /// Places of the connections through the gateway to the node.
     places: Places,
+    /// Places of those that the warden passes on to the session's own servers.
+    own_places: Places,
     lookups: Semaphore,
     node_ports: RefCell<NodePorts>,
     /// Sockets for the gateway, until the session first has hosts. `None` if the machine can have none.
@@ -65,6 +66,7 @@ impl Network {
         Self {
             node,
             places: Places::new(MAX_DIRECT),
+            own_places: Places::new(MAX_DIRECT),
             lookups: Semaphore::new(MAX_DIRECT),
             node_ports: RefCell::default(),
             wire: Cell::new(wire),

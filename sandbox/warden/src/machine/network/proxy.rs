@@ -97,7 +97,7 @@ impl Network {
             return Ok(());
         };
 
-        let Some(own_place) = self.places.try_take().await else {
+        let Some(own_place) = self.own_places.try_take().await else {
             return refuse(program, TOO_MANY).await;
         };
         drop(place);

@@ -60,16 +60,19 @@ pub(super) fn aborted() -> io::Error {
 
 /// Passes on the bytes of two endpoints to each other, until the connection has ended. The caller
 /// then drops both, which tells the peers of an abort.
-pub async fn relay(one: &mut dyn Endpoint, other: &mut dyn Endpoint, place: Option<&Place>) {
-    let mut one_gone = one.peer_gone();
-    let mut other_gone = other.peer_gone();
-    let delivered = [one.delivered(), other.delivered()];
+///
+/// `inner` leads to the program in the sandbox. Its unread bytes wait for as long as it keeps its socket,
+/// unless it writes to a peer that is gone.
+pub async fn relay(inner: &mut dyn Endpoint, outer: &mut dyn Endpoint, place: Option<&Place>) {
+    let mut inner_gone = inner.peer_gone();
+    let mut outer_gone = outer.peer_gone();
+    let delivered = [inner.delivered(), outer.delivered()];
 
     let progress = Notify::new();
-    let (from_one, to_one) = tokio::io::split(one);
-    let (from_other, to_other) = tokio::io::split(other);
-    let mut forth = pin!(pass(from_one, to_other, &progress));
-    let mut back = pin!(pass(from_other, to_one, &progress));
+    let (from_inner, to_inner) = tokio::io::split(inner);
+    let (from_outer, to_outer) = tokio::io::split(outer);
+    let mut forth = pin!(pass(from_inner, to_outer, &progress));
+    let mut back = pin!(pass(from_outer, to_inner, &progress));
 
     // Both have the index of the peer that sends.
     let mut directions = [Direction::Open; 2];
@@ -86,17 +89,17 @@ pub async fn relay(one: &mut dyn Endpoint, other: &mut dyn Endpoint, place: Opti
         let (peer, passed) = tokio::select! {
             passed = &mut forth, if directions[0] == Direction::Open => (0, passed),
             passed = &mut back, if directions[1] == Direction::Open => (1, passed),
-            () = &mut one_gone, if !is_gone[0] => {
+            () = &mut inner_gone, if !is_gone[0] => {
                 is_gone[0] = true;
                 continue;
             }
-            () = &mut other_gone, if !is_gone[1] => {
+            () = &mut outer_gone, if !is_gone[1] => {
                 is_gone[1] = true;
                 continue;
             }
             () = progress.notified(), if is_ending => continue,
             () = displaced, if is_ending => return,
-            () = sleep(GRACE), if is_gone.contains(&true) => return,
+            () = sleep(GRACE), if is_gone[0] || directions[0] == Direction::Refused => return,
         };
         let Ok(direction) = passed else { break };
         directions[peer] = direction;
@@ -106,8 +109,8 @@ pub async fn relay(one: &mut dyn Endpoint, other: &mut dyn Endpoint, place: Opti
         }
     }
 
-    let [to_one, to_other] = delivered;
-    let _ = timeout(GRACE, async { tokio::join!(to_one, to_other) }).await;
+    let [to_inner, to_outer] = delivered;
+    let _ = timeout(GRACE, async { tokio::join!(to_inner, to_outer) }).await;
 }
 
 /// Passes on one direction with its end.

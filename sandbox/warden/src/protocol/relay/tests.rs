@@ -36,8 +36,6 @@ async fn answer_precedes_abort() {
 #[tokio::test(start_paused = true)]
 async fn finished_answer_waits_for_slow_reader() {
     let (mut program, mut host, _) = connect(None);
-    program.shutdown().await.unwrap();
-    assert!(rest(&mut host).await.1);
     host.write_all(b"the answer").await.unwrap();
     host.shutdown().await.unwrap();
     drop(host);
