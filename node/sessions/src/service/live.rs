@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use quorun_engine::streams::input_channel::InputEvent;
 use quorun_engine::submission::{ContainerNeed, Invalid};
-use quorun_executor::machines::channels::{Channel, ChannelStream};
+use quorun_executor::machines::channels::{Channel, ChannelStream, PIECE};
 use quorun_executor::machines::protocol::{Call, Status};
 use quorun_ledger::action::Action;
 use quorun_ledger::session::Session;
