@@ -1,15 +1,16 @@
-//! System call filter for programs of a job, in addition to the engine's own seccomp profile. It
-//! rejects calls that no computation needs and that have been used to escape from a sandbox, or
-//! that could leave something for the next job.
+//! System call filters for programs, in addition to the engine's own seccomp profile. The first has
+//! the list of [`allowed`] calls. The others reject arguments that have been used to escape from a
+//! sandbox or from its limits.
 //!
 //! A rejected call fails with an errno, as on a kernel built without it or for a user without the
-//! right. Programs that can do without the call therefore continue. All other calls are left to the
-//! engine's profile. Programs for another architecture than the warden's, such as 32-bit ones on
-//! x86-64, are killed, because their calls have other numbers.
+//! right. Programs that can do without the call therefore continue. Programs for another
+//! architecture than the warden's, such as 32-bit ones on x86-64, are killed, because their calls
+//! have other numbers.
 //!
 //! The warden installs the filter for itself once, at its start, and the programs that it starts
 //! inherit it. Otherwise the kernel would have to check and compile the filter again for each job.
 
+mod allowed;
 pub(crate) mod native;
 
 use std::collections::BTreeMap;
@@ -22,75 +23,13 @@ use seccompiler::{
     SeccompRule,
 };
 
-/// Calls that affect the machine as a whole, other processes or the kernel itself. They fail with
-/// EPERM.
-#[rustfmt::skip]
-const FORBIDDEN: &[libc::c_long] = &[
-    // other processes
-    libc::SYS_ptrace, libc::SYS_process_vm_readv, libc::SYS_process_vm_writev, libc::SYS_kcmp, libc::SYS_pidfd_getfd,
-    // keys outlive a job, and sandboxes with the same user id share them
-    libc::SYS_add_key, libc::SYS_request_key, libc::SYS_keyctl,
-    // kernel programs and kernel internals
-    libc::SYS_bpf, libc::SYS_perf_event_open, libc::SYS_userfaultfd, libc::SYS_fanotify_init,
-    libc::SYS_name_to_handle_at, libc::SYS_open_by_handle_at, libc::SYS_syslog, libc::SYS_lookup_dcookie,
-    // mounts and roots
-    libc::SYS_mount, libc::SYS_umount2, libc::SYS_pivot_root, libc::SYS_chroot, libc::SYS_move_mount,
-    libc::SYS_open_tree, libc::SYS_fsopen, libc::SYS_fsconfig, libc::SYS_fsmount, libc::SYS_fspick,
-    libc::SYS_mount_setattr,
-    // namespaces
-    libc::SYS_unshare, libc::SYS_setns,
-    // the machine as a whole
-    libc::SYS_reboot, libc::SYS_kexec_load, libc::SYS_init_module, libc::SYS_finit_module, libc::SYS_delete_module,
-    libc::SYS_swapon, libc::SYS_swapoff, libc::SYS_acct, libc::SYS_quotactl, libc::SYS_vhangup,
-    libc::SYS_settimeofday, libc::SYS_clock_settime, libc::SYS_sethostname, libc::SYS_setdomainname,
-    #[cfg(target_arch = "x86_64")] libc::SYS_iopl,
-    #[cfg(target_arch = "x86_64")] libc::SYS_ioperm,
-    #[cfg(target_arch = "x86_64")] libc::SYS_modify_ldt,
-    #[cfg(target_arch = "x86_64")] libc::SYS_kexec_file_load,
-];
-
-/// Calls that fail with ENOSYS, as if they did not exist. Programs then use an alternative.
-#[rustfmt::skip]
-const MISSING: &[libc::c_long] = &[
-    // its flags are behind a pointer, where a filter cannot read them; the C library falls back to
-    // clone
-    libc::SYS_clone3,
-    libc::SYS_io_uring_setup, libc::SYS_io_uring_enter, libc::SYS_io_uring_register,
-];
-
-/// Further calls that the profiles of engines can tie to `CAP_SYS_ADMIN`, with which some machines start.
-/// They are missing there. Their numbers are the same on all architectures.
-#[rustfmt::skip]
-const OF_ADMIN: &[libc::c_long] = &[
-    443, // quotactl_fd
-    459, 460, 461, // lsm_get_self_attr, lsm_set_self_attr, lsm_list_modules
-    467, // open_tree_attr
-];
-
-/// Calls for objects that exist without a process or a file, and so would outlive a job. They are
-/// missing too, except in a machine, which serves no one else afterwards.
-#[rustfmt::skip]
-const SHARED_OBJECTS: &[libc::c_long] = &[
-    libc::SYS_shmget, libc::SYS_shmat, libc::SYS_shmctl, libc::SYS_shmdt,
-    libc::SYS_semget, libc::SYS_semop, libc::SYS_semctl, libc::SYS_semtimedop,
-    libc::SYS_msgget, libc::SYS_msgsnd, libc::SYS_msgrcv, libc::SYS_msgctl,
-    libc::SYS_mq_open, libc::SYS_mq_unlink, libc::SYS_mq_timedsend, libc::SYS_mq_timedreceive, libc::SYS_mq_notify,
-    libc::SYS_mq_getsetattr,
-];
+use self::allowed::{Profile, TRACING};
 
 /// Calls that make a hard link.
 #[rustfmt::skip]
 pub(crate) const LINKS: &[libc::c_long] = &[
     libc::SYS_linkat,
     #[cfg(target_arch = "x86_64")] libc::SYS_link,
-];
-
-/// Calls with which a debugger works. The programs of a machine have them, for processes that have
-/// no more rights than they do.
-const TRACING: [libc::c_long; 3] = [
-    libc::SYS_ptrace,
-    libc::SYS_process_vm_readv,
-    libc::SYS_process_vm_writev,
 ];
 
 /// Flags of clone that create a namespace.
@@ -143,8 +82,11 @@ pub(crate) struct Filter {
 impl Filter {
     /// Builds the filters for jobs.
     pub(crate) fn new() -> Result<Self, seccompiler::Error> {
-        let missing = [MISSING, SHARED_OBJECTS].concat();
-        let mut filter = Self::build(always(FORBIDDEN), &missing, other_sockets(&JOB_SOCKETS)?)?;
+        Self::with_job_sockets(Profile::Job)
+    }
+
+    fn with_job_sockets(profile: Profile) -> Result<Self, seccompiler::Error> {
+        let mut filter = Self::build(profile, other_sockets(&JOB_SOCKETS)?)?;
         // These calls do nothing, and succeed.
         let ignored = program(larger_buffers()?, SeccompAction::Errno(0))?;
         filter.programs.push(ignored);
@@ -154,11 +96,7 @@ impl Filter {
     /// Builds the filters for a session's machine, whose programs may be root.
     pub(crate) fn of_machine() -> Result<Self, seccompiler::Error> {
         let sockets = other_sockets(&[JOB_SOCKETS, MACHINE_SOCKETS].concat())?;
-        let mut forbidden = always(FORBIDDEN);
-        for call in TRACING.iter().chain(&[libc::SYS_chroot]) {
-            forbidden.remove(call);
-        }
-        let mut filter = Self::build(forbidden, &[MISSING, OF_ADMIN].concat(), sockets)?;
+        let mut filter = Self::build(Profile::Machine, sockets)?;
         // These would reserve space past the warden.
         let by_ioctl = RESERVING_IOCTLS
             .iter()
@@ -197,7 +135,8 @@ impl Filter {
     /// Builds the filter for the programs of a machine in gVisor. There, a tracer could change a call after
     /// the filters have seen it.
     pub(crate) fn without_tracing() -> Result<Self, seccompiler::Error> {
-        let programs = vec![program(always(&TRACING), errno(Errno::PERM))?];
+        let tracing = always(&TRACING.map(libc::c_long::from));
+        let programs = vec![program(tracing, errno(Errno::PERM))?];
         Ok(Self { programs })
     }
 
@@ -209,11 +148,7 @@ impl Filter {
         Ok(Self { programs })
     }
 
-    fn build(
-        mut forbidden: Rules,
-        missing: &[libc::c_long],
-        sockets: Vec<SeccompRule>,
-    ) -> Result<Self, seccompiler::Error> {
+    fn build(profile: Profile, sockets: Vec<SeccompRule>) -> Result<Self, seccompiler::Error> {
         let namespaces = NEW_NAMESPACES
             .iter()
             .map(|flag| {
@@ -221,7 +156,7 @@ impl Filter {
                 rule(vec![argument(0, SeccompCmpOp::MaskedEq(flag), flag)?])
             })
             .collect::<Result<_, _>>()?;
-        forbidden.insert(libc::SYS_clone, namespaces);
+        let mut forbidden = Rules::from([(libc::SYS_clone, namespaces)]);
         if crate::gvisor::is_kernel() {
             forbidden.extend(unchecked_by_gvisor()?);
         }
@@ -252,10 +187,8 @@ impl Filter {
         ]);
 
         let programs = vec![
-            #[cfg(target_arch = "x86_64")]
-            no_x32(),
+            profile.program(),
             program(forbidden, errno(Errno::PERM))?,
-            program(always(missing), errno(Errno::NOSYS))?,
             program(sockets, errno(Errno::AFNOSUPPORT))?,
             program(huge, errno(Errno::NOMEM))?,
         ];
@@ -449,37 +382,6 @@ fn program(rules: Rules, action: SeccompAction) -> Result<BpfProgram, seccompile
     Ok(filter.try_into()?)
 }
 
-/// Returns a filter that rejects x32 calls. They have the architecture of x86-64 but other numbers,
-/// so a list of numbers does not match them.
-#[cfg(target_arch = "x86_64")]
-fn no_x32() -> BpfProgram {
-    const X32_BIT: u32 = 0x4000_0000;
-    missing_from(X32_BIT)
-}
-
-/// Returns a filter with which all calls from this number on are missing.
-fn missing_from(number: u32) -> BpfProgram {
-    use seccompiler::sock_filter;
-    const ALLOW: u32 = 0x7fff_0000;
-    const ERRNO: u32 = 0x0005_0000;
-    let load = libc::BPF_LD | libc::BPF_W | libc::BPF_ABS;
-    let jump = libc::BPF_JMP | libc::BPF_JGE | libc::BPF_K;
-    let give = libc::BPF_RET | libc::BPF_K;
-    let instruction = |code: u32, jt, jf, k| sock_filter {
-        code: code as u16,
-        jt,
-        jf,
-        k,
-    };
-    vec![
-        // The call's number is the first field of the filter's input.
-        instruction(load, 0, 0, 0),
-        instruction(jump, 0, 1, number),
-        instruction(give, 0, 0, ERRNO | libc::ENOSYS.cast_unsigned()),
-        instruction(give, 0, 0, ALLOW),
-    ]
-}
-
 #[cfg(test)]
 mod tests {
     use std::os::fd::AsRawFd;
@@ -528,12 +430,35 @@ mod tests {
     }
 
     #[test]
-    fn listed_calls_fail_with_errno() {
-        for number in FORBIDDEN {
-            assert_eq!(call(*number, 0, 0, 0), libc::EPERM, "call {number}");
+    fn unlisted_calls_fail_with_errno() {
+        use linux_raw_sys::general::{__NR_file_getattr, __NR_lsm_list_modules};
+        // The kernel would reject these arguments with other errors.
+        for number in [
+            libc::SYS_ptrace,
+            libc::SYS_keyctl,
+            libc::SYS_bpf,
+            libc::SYS_mount,
+            libc::SYS_unshare,
+            libc::SYS_setns,
+            libc::SYS_pidfd_getfd,
+            libc::SYS_process_madvise,
+            libc::SYS_move_pages,
+        ] {
+            assert_eq!(call(number, -1, 0, 0), libc::EPERM, "call {number}");
         }
-        for number in MISSING.iter().chain(SHARED_OBJECTS) {
-            assert_eq!(call(*number, 0, 0, 0), libc::ENOSYS, "call {number}");
+        for number in [
+            libc::SYS_clone3,
+            libc::SYS_io_uring_setup,
+            libc::SYS_shmget,
+            libc::SYS_mq_open,
+            __NR_lsm_list_modules.into(),
+            __NR_file_getattr.into(),
+            // No kernel has these.
+            400,
+            10_000,
+            -1,
+        ] {
+            assert_eq!(call(number, -1, 0, 0), libc::ENOSYS, "call {number}");
         }
     }
 
@@ -632,7 +557,7 @@ mod tests {
     }
 
     #[test]
-    fn other_calls_are_allowed() {
+    fn listed_calls_are_allowed() {
         assert_eq!(call(libc::SYS_getpid, 0, 0, 0), 0);
         assert_eq!(call(libc::SYS_sched_yield, 0, 0, 0), 0);
     }

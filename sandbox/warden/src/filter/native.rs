@@ -11,28 +11,12 @@ use rustix::io::Errno;
 use seccompiler::SeccompCmpOp::{Eq, MaskedEq, Ne};
 use seccompiler::{BpfProgram, Error, SeccompAction, SeccompCmpOp, SeccompRule};
 
-use super::{
-    Filter, Rules, SOCKET_TYPE, always, argument, errno, listen, load, missing_from, program, rule,
-};
+use super::allowed::{LAST_ESTABLISHED, Profile};
+use super::{Filter, Rules, SOCKET_TYPE, always, argument, errno, listen, load, program, rule};
 use crate::supervision;
 
 /// Last argument of an `openat` that goes to the listener. The kernel ignores that argument.
 pub(crate) const FOR_BROKER: u32 = 0x5155_4f52;
-
-/// Number of the first call that came after Linux 5.16. Such calls are missing, because these filters
-/// cannot know what future ones do.
-const FIRST_UNKNOWN: u32 = 450;
-
-/// Further calls that are missing. Programs use older ones instead, which the supervisor checks.
-#[rustfmt::skip]
-const MISSING: &[c_long] = &[
-    libc::SYS_openat2, libc::SYS_pidfd_open, libc::SYS_pidfd_send_signal, libc::SYS_process_madvise,
-    libc::SYS_process_mrelease, libc::SYS_memfd_secret, libc::SYS_quotactl_fd, libc::SYS_migrate_pages,
-    libc::SYS_move_pages, libc::SYS_vmsplice, libc::SYS_io_setup,
-    #[cfg(target_arch = "x86_64")] libc::SYS_uselib,
-    #[cfg(target_arch = "x86_64")] libc::SYS_ustat,
-    #[cfg(target_arch = "x86_64")] libc::SYS_sysfs,
-];
 
 /// Place of a path among the arguments of a call.
 #[derive(Clone, Copy, Debug)]
@@ -122,16 +106,8 @@ pub(crate) const fn traced(number: c_long) -> Option<Traced> {
 }
 
 /// Numbers that the crate `libc` lacks for arm64.
-const SETRLIMIT: c_long = if cfg!(target_arch = "x86_64") {
-    160
-} else {
-    164
-};
-const RENAMEAT: c_long = if cfg!(target_arch = "x86_64") {
-    264
-} else {
-    38
-};
+const SETRLIMIT: c_long = linux_raw_sys::general::__NR_setrlimit as c_long;
+const RENAMEAT: c_long = linux_raw_sys::general::__NR_renameat as c_long;
 
 /// The steps with which a process of a native sandbox becomes a program.
 #[derive(Debug)]
@@ -191,13 +167,11 @@ pub(crate) fn of_warden() -> Result<Filter, Error> {
     let mut stopping = of_prctl(supervision::OPTION)?;
     stopping.insert(libc::SYS_clone, Vec::new());
 
-    let mut filter = Filter::new()?;
+    let mut filter = Filter::with_job_sockets(Profile::Native)?;
     filter
         .programs
         .extend(Filter::without_reserving()?.programs);
     filter.programs.extend([
-        missing_from(FIRST_UNKNOWN),
-        program(always(MISSING), errno(Errno::NOSYS))?,
         program(forbidden()?, errno(Errno::PERM))?,
         program(other_sockets()?, errno(Errno::ACCESS))?,
         program(other_ioctls()?, errno(Errno::NOTTY))?,
@@ -219,7 +193,7 @@ pub(crate) fn listen_for_broker() -> io::Result<OwnedFd> {
 /// Builds the filter with which the calls of [`traced`] stop, unless their arguments show that there
 /// is no need.
 fn stopping() -> Result<BpfProgram, Error> {
-    let numbers = (0..FIRST_UNKNOWN.into()).filter(|number| traced(*number).is_some());
+    let numbers = (0..=LAST_ESTABLISHED.into()).filter(|number| traced(*number).is_some());
     let mut rules = always(&Vec::from_iter(numbers));
     rules.extend([
         (
