@@ -218,6 +218,7 @@ impl Config {
         options.templates = !settings.fresh_interpreters;
         options.session_image_bytes = sessions::image_cache_mb(settings) << 20;
         options.session_layer_bytes = sessions::layer_cache_mb(settings) << 20;
+        options.allows_hosts = !self.network.allow.is_empty();
         options.artefact_bytes = settings.artefact_cache_mb.saturating_mul(1 << 20);
         options.runtime.clone_from(&settings.runtime);
         options.native_read.clone_from(&settings.native_read);

@@ -25,6 +25,8 @@ pub(crate) struct Cgroup {
     tasks: Option<Counter>,
     memory: Option<Memory>,
     kernel: Option<Counter>,
+    /// CPU weight at the start. Only version 2 has it.
+    pub(crate) cpu_weight: Option<u64>,
 }
 
 /// Memory statistics and memory limit of the container.
@@ -83,6 +85,8 @@ impl Cgroup {
                     )
                 },
             ),
+            cpu_weight: Counter::first(&unified("cpu.weight"), Format::Number)
+                .and_then(|weight| weight.read()),
             tasks: Counter::first(&unified("pids.current"), Format::Number)
                 .or_else(|| Counter::first(&legacy(&["pids"], "pids.current"), Format::Number)),
             memory: Memory::open(&unified, "memory.max", ["anon", "shmem"]).or_else(|| {

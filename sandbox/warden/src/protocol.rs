@@ -59,7 +59,7 @@ pub use frame::{Decoder, FrameError, HEADER, MAX_FRAME, encode};
 use network::Traffic;
 
 /// Version of the protocol. It changes whenever one of its types changes.
-pub const VERSION: u32 = 19;
+pub const VERSION: u32 = 20;
 
 /// Environment variable with a token and the path of a socket, separated by a blank. The warden sends
 /// the token there, and receives a connection ([`handover`]) that it uses in place of its stdin and
@@ -472,6 +472,8 @@ pub struct Ready {
     pub cgroup_memory: bool,
     /// `true` if gVisor is the kernel.
     pub gvisor: bool,
+    /// CPU weight of the container, if it has cgroup version 2.
+    pub cpu_weight: Option<u64>,
 }
 
 /// A step of a job.

@@ -252,6 +252,7 @@ impl Warden {
             contained: warden.options.uids.is_some() || warden.restriction.is_some(),
             cgroup_cpu: warden.meters.cgroup.cpu_us().is_some(),
             cgroup_memory: warden.meters.cgroup.oom_kills().is_some(),
+            cpu_weight: warden.meters.cgroup.cpu_weight,
             gvisor: gvisor::is_kernel(),
         }))?;
         Ok(warden)

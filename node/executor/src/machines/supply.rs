@@ -121,6 +121,7 @@ struct Inner {
     health: HealthState,
     images: ImageCache,
     layers: Layers,
+    allows_hosts: bool,
     /// Builds that machines have begun with since the last [`MachineSupply::release_except`]. The ledger may
     /// not name them yet.
     recent_builds: tokio::sync::Mutex<BTreeSet<String>>,
@@ -191,6 +192,7 @@ impl MachineSupply {
                 options.session_image_bytes,
             ),
             layers: Layers::new(options.session_layer_bytes),
+            allows_hosts: options.allows_hosts,
             recent_builds: tokio::sync::Mutex::default(),
             spares: Mutex::default(),
             started: Mutex::default(),
@@ -577,6 +579,7 @@ impl MachineSupply {
             let key = MachineKey {
                 size: kind.size,
                 allows_set_id: kind.allows_set_id,
+                allows_hosts: inner.allows_hosts,
             };
             let mut handle = inner
                 .pool

@@ -14,7 +14,7 @@ pub(super) const USER: &str = "user.";
 fn is_kept(name: &[u8]) -> bool {
     name.starts_with(USER.as_bytes())
         || name.starts_with(b"system.posix_acl_")
-        || name == b"security.capability" && super::set_id::is_enabled()
+        || name == b"security.capability" && super::capabilities::allow_set_id()
 }
 
 /// Returns the sorted names and values. Some file systems have none.

@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot};
 
-use super::set_id;
+use super::capabilities;
 use crate::filter::{self, Filter};
 use crate::gvisor;
 use crate::intercepted::Intercepted;
@@ -45,19 +45,19 @@ impl Listener {
             let (installed, descriptor) = oneshot::channel();
             let (received, calls) = mpsc::channel(MAX_RECEIVED);
             // It begins before the filter, because it could not answer its own calls.
-            set_id::spawn_thread(move || {
+            capabilities::spawn_thread(capabilities::OF_RECEIVER, move || {
                 if let Ok(listener) = descriptor.blocking_recv() {
                     receive(&Arc::new(listener), &received, note_link);
                 }
             })?;
-            if set_id::installing(filter::intercept)
+            if capabilities::installing(filter::intercept)
                 .is_ok_and(|listener| installed.send(listener).is_ok())
             {
                 return Ok(Some(Self(calls)));
             }
         }
         let filter = Filter::without_reserving().map_err(io::Error::other)?;
-        set_id::installing(|| filter.load())?;
+        capabilities::installing(|| filter.load())?;
         Ok(None)
     }
 

@@ -5,10 +5,10 @@
 //!
 //! - As PID 1 it gets no signal from within that it does not handle, and its program is on a read-only
 //!   volume.
-//! - It is not dumpable and has capabilities that no program gets, so root can neither trace it nor
+//! - It is not dumpable and has `capabilities` that no program gets, so root can neither trace it nor
 //!   open its memory or its descriptors. These are the only way to the node.
 //! - It opens no path for a client. `launch`, `file_calls` and `build` run in processes of their own.
-//! - Programs gain no rights by `exec`, or with `set_id` at most those of the session's root.
+//! - Programs gain no rights by `exec`, or as set-ID programs at most those of the session's root.
 //! - It starts its threads at once, so it still works when programs have used up the processes.
 //!
 //! One thread serves the [calls](quorun_warden::protocol::machine). A second has the `disk`, and
@@ -18,6 +18,7 @@
 mod accounts;
 mod attributes;
 mod build;
+mod capabilities;
 mod descriptor;
 mod disk;
 mod file_calls;
@@ -31,7 +32,6 @@ mod process;
 mod processors;
 mod reserve;
 mod server;
-mod set_id;
 mod size;
 mod sockets;
 mod state;

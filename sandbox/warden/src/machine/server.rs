@@ -26,7 +26,7 @@ use super::network::{Network, PROXY_PORT, Wire, connect_within, proxy_variables}
 use super::pause::{self, Programs};
 use super::reserve::Reservations;
 use super::state::Machine;
-use super::{prepare, process, processors, set_id, size, sockets, sudo, table};
+use super::{capabilities, prepare, process, processors, size, sockets, sudo, table};
 use crate::cgroup::Cgroup;
 use crate::filter::Filter;
 use crate::{gvisor, processes, supervision};
@@ -49,9 +49,9 @@ pub(super) fn main(root: PathBuf) -> io::Result<()> {
         ));
     }
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
-    let wire = (is_contained && !gvisor::is_kernel()).then(Wire::open);
+    let wire = (is_contained && capabilities::allow_gateway()).then(Wire::open);
     if is_contained {
-        set_id::confine_admin()?;
+        capabilities::confine(matches!(wire, Some(Ok(_))))?;
         prepare::container()?;
         protect()?;
     } else {
@@ -80,21 +80,9 @@ pub(super) fn main(root: PathBuf) -> io::Result<()> {
 
 /// Puts the warden out of reach of programs that are root.
 fn protect() -> io::Result<()> {
-    // The warden keeps these. It needs the first one to pause other users, and to see their open files.
-    for capability in [
-        CapabilitySet::SYS_PTRACE,
-        CapabilitySet::NET_ADMIN,
-        CapabilitySet::NET_RAW,
-        CapabilitySet::SETPCAP,
-    ] {
-        rustix::thread::remove_capability_from_bounding_set(capability)?;
-    }
-    let mut own = rustix::thread::capabilities(None)?;
-    own.inheritable = CapabilitySet::empty();
-    rustix::thread::set_capabilities(None, own)?;
     rustix::process::set_dumpable_behavior(DumpableBehavior::NotDumpable)?;
     let filter = Filter::of_machine().map_err(io::Error::other)?;
-    set_id::installing(|| filter.load())
+    capabilities::installing(|| filter.load())
 }
 
 /// Installs the last filter, for which all threads must have started.
@@ -110,8 +98,8 @@ fn protect_threads() -> io::Result<()> {
         );
     }
     let filter = Filter::without_limiting(&threads).map_err(io::Error::other)?;
-    set_id::installing(|| filter.load())?;
-    set_id::drop_admin()
+    capabilities::installing(|| filter.load())?;
+    capabilities::give_up(CapabilitySet::SYS_ADMIN)
 }
 
 async fn serve(mut machine: Machine, wire: Option<io::Result<Wire>>) -> io::Result<()> {
@@ -153,6 +141,7 @@ async fn serve(mut machine: Machine, wire: Option<io::Result<Wire>>) -> io::Resu
         contained: machine.is_contained || supervision::is_on(),
         cgroup_cpu: machine.cgroup.cpu_us().is_some(),
         cgroup_memory: machine.cgroup.oom_kills().is_some(),
+        cpu_weight: machine.cgroup.cpu_weight,
         gvisor: gvisor::is_kernel(),
     };
     let mut frame = Vec::new();
@@ -193,6 +182,9 @@ async fn answer(
     match channel.receiver.receive().await? {
         Call::ListImage => disk.send(Work::ListImage(channel.sender)),
         Call::Restore(setup) => {
+            if machine.is_contained && !setup.may_be_root {
+                capabilities::give_up(capabilities::ONLY_FOR_ROOT)?;
+            }
             machine.max_disk_bytes.set(setup.disk_bytes);
             machine.may_be_root.set(setup.may_be_root);
             if setup.has_image_permissions && machine.is_contained {

@@ -29,7 +29,7 @@ const KB_PER_INODE: u64 = 16;
 const LEAST_INODES: u64 = 1024;
 
 /// CPU weight of a sandbox when processors are scarce; the node's own processes have 1024. With
-/// cgroup version 2 the engine converts it to 5 or 20, depending on its version, where the default
+/// cgroup version 2 the engine converts it to 5 or 21, depending on its version, where the default
 /// is 100.
 const CPU_SHARES: i64 = 128;
 

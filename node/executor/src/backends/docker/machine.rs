@@ -8,6 +8,7 @@ use quorun_warden::protocol::machine::{MACHINE_OPTION, TMP_PLACEHOLDER};
 
 use super::Docker;
 use super::volume::{Volume, WARDEN_NAME};
+use super::weight::WeightScale;
 use crate::backends::types::{MachineKey, MachineSize};
 
 /// Capabilities that package managers and servers need as root. The last two are for the warden, which
@@ -30,20 +31,6 @@ const CAPABILITIES: [&str; 11] = [
 /// proxy. It keeps them from all programs.
 const NETWORK_CAPABILITIES: [&str; 2] = ["NET_ADMIN", "NET_RAW"];
 
-/// CPU weight of an ordinary container.
-const USUAL_SHARES: i64 = 1024;
-/// Highest CPU weight that Linux takes.
-const MAX_SHARES: i64 = 1 << 18;
-
-/// Returns the CPU weight of a machine: that of an ordinary container for each of its processors.
-fn shares(millicpus: u32) -> Option<i64> {
-    match USUAL_SHARES * i64::from(millicpus) / 1000 {
-        // With cgroup version 2, older runtimes convert this number to less than their default.
-        USUAL_SHARES => None,
-        other => Some(other.min(MAX_SHARES)),
-    }
-}
-
 /// Returns the limits of the container: bytes of memory, and processes.
 fn limits(size: MachineSize) -> (Option<i64>, Option<i64>) {
     let size = size.with_warden();
@@ -54,7 +41,12 @@ fn limits(size: MachineSize) -> (Option<i64>, Option<i64>) {
 }
 
 /// Turns the configuration of a sandbox with a network into that of a machine.
-pub(super) fn configure(container: &mut ContainerCreateBody, key: MachineKey, is_gvisor: bool) {
+pub(super) fn configure(
+    container: &mut ContainerCreateBody,
+    key: MachineKey,
+    scale: WeightScale,
+    is_gvisor: bool,
+) {
     let size = key.size;
     if is_gvisor {
         container.working_dir = Some(TMP_PLACEHOLDER.to_owned());
@@ -67,10 +59,10 @@ pub(super) fn configure(container: &mut ContainerCreateBody, key: MachineKey, is
     host.nano_cpus = host
         .nano_cpus
         .and(Some(i64::from(size.millicpus) * 1_000_000));
-    host.cpu_shares = shares(size.millicpus);
+    host.cpu_shares = Some(scale.shares(size.millicpus).into());
     host.readonly_rootfs = Some(false);
     host.cap_add = Some(CAPABILITIES.map(str::to_owned).into());
-    if !is_gvisor {
+    if key.allows_hosts && !is_gvisor {
         let capabilities = host.cap_add.get_or_insert_default();
         capabilities.extend(NETWORK_CAPABILITIES.map(str::to_owned));
     }
@@ -135,12 +127,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn weight_follows_the_processors() {
-        let weights = [500, 1000, 8000, 512_000].map(shares);
-        assert_eq!(weights, [Some(512), None, Some(8192), Some(MAX_SHARES)]);
-    }
-
-    #[test]
     fn admin_capability_comes_with_an_unknown_entrypoint() {
         let start = |allows_set_id, is_gvisor| {
             let size = MachineSize {
@@ -154,7 +140,9 @@ mod tests {
                 MachineKey {
                     size,
                     allows_set_id,
+                    allows_hosts: false,
                 },
+                WeightScale::default(),
                 is_gvisor,
             );
             let capabilities = container.host_config.unwrap().cap_add.unwrap();

@@ -18,6 +18,7 @@ mod removal;
 mod sizes;
 mod socket;
 mod volume;
+mod weight;
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -35,7 +36,7 @@ use bollard::query_parameters::{
 };
 use futures::StreamExt;
 use quorun_metrics::Pace;
-use quorun_warden::protocol::CONFINED_OPTION;
+use quorun_warden::protocol::{CONFINED_OPTION, Ready};
 use tokio_util::io::StreamReader;
 
 pub(crate) use self::builds::Build;
@@ -48,6 +49,7 @@ pub(crate) use self::images::NotShown;
 pub(crate) use self::sizes::Parts;
 use self::socket::{SharedFolder, WardenSocket};
 use self::volume::Volume;
+use self::weight::WeightScale;
 use crate::backends::own_images::is_layer;
 use crate::backends::types::{CreateError, MachineKey, SandboxHandle, SandboxKey};
 use crate::backends::warden_client::Link;
@@ -87,6 +89,7 @@ pub(crate) struct Docker {
     is_suitable: AtomicBool,
     /// Limits that the engine does not support, according to its latest answer.
     host: Mutex<Host>,
+    weight_scale: Mutex<WeightScale>,
     /// The connection. It is dropped when the engine stops answering, so that the next one
     /// negotiates the API version again.
     client: Mutex<Option<bollard::Docker>>,
@@ -123,6 +126,7 @@ impl Docker {
             runtime,
             is_suitable: AtomicBool::new(false),
             host: Mutex::default(),
+            weight_scale: Mutex::default(),
             client: Mutex::new(None),
             filled: tokio::sync::Mutex::default(),
             shared_folder: tokio::sync::OnceCell::new(),
@@ -300,9 +304,10 @@ impl Docker {
                 .get_or_insert_default()
                 .push(CONFINED_OPTION.to_owned());
         }
+        let scale = *self.weight_scale();
         let socket = if let Some(machine) = machine {
             // Root could enter the folder with the sockets of other sandboxes, so it uses the engine's streams.
-            machine::configure(&mut body, machine, self.is_gvisor());
+            machine::configure(&mut body, machine, scale, self.is_gvisor());
             None
         } else if self.is_gvisor() {
             gvisor::reveal_cpus(&mut body);
@@ -354,18 +359,26 @@ impl Docker {
             Some(id) => Some(self.content_id_of(id).await),
             None => None,
         };
-        match self.open(client, &id, socket).await {
-            Ok(link) => Ok(SandboxHandle {
-                id,
-                image_id,
-                link,
-                child: None,
-            }),
+        let (link, ready) = match self.open(client, &id, socket).await {
+            Ok(opened) => opened,
             Err(error) => {
                 self.remove_surely(client, &id).await;
-                Err(error)
+                return Err(error);
             }
+        };
+        // In gVisor, the warden does not see the host's control groups.
+        if let (Some(machine), Some(found)) = (machine, ready.cpu_weight)
+            && !ready.gvisor
+        {
+            self.correct_weight(&id, machine.size.millicpus, scale, found)
+                .await;
         }
+        Ok(SandboxHandle {
+            id,
+            image_id,
+            link,
+            child: None,
+        })
     }
 
     /// Attaches to a container and starts it. Returns the connection to its warden, which uses the
@@ -375,7 +388,7 @@ impl Docker {
         client: &bollard::Docker,
         id: &str,
         socket: Option<WardenSocket>,
-    ) -> Result<Link, CreateFailure> {
+    ) -> Result<(Link, Ready), CreateFailure> {
         let options = AttachContainerOptionsBuilder::default()
             .stdin(true)
             .stdout(true)
@@ -450,7 +463,7 @@ impl Docker {
                 "counters of the cgroup are not readable"
             );
         }
-        Ok(link)
+        Ok((link, ready))
     }
 
     /// Returns whether the engine reports that the container ran out of memory. Returns `false` if

@@ -396,6 +396,7 @@ async fn other_protocol_version_is_rejected() {
         cgroup_cpu: true,
         cgroup_memory: true,
         gvisor: false,
+        cpu_weight: None,
     });
     let sent = bytes(&[ready]);
     let (result, written) = tokio::join!(

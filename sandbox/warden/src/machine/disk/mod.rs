@@ -74,7 +74,8 @@ impl DiskThread {
             journal: None,
         };
         let (sender, work) = mpsc::channel();
-        super::set_id::spawn_thread(move || work.into_iter().for_each(|work| disk.serve(work)))?;
+        let serve = move || work.into_iter().for_each(|work| disk.serve(work));
+        super::capabilities::spawn_thread(super::capabilities::OF_DISK, serve)?;
         Ok(Self(sender))
     }
 
