@@ -16,6 +16,7 @@ mod owners;
 mod parking;
 mod paths;
 pub mod ports;
+mod privileges;
 mod processes;
 mod ready;
 mod requests;

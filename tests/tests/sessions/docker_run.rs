@@ -31,7 +31,7 @@ const DIFFERENCES: [&str; 12] = [
 /// A session has no more open files, whatever the engine allows.
 const MAX_OPEN_FILES: u32 = 1 << 20;
 
-async fn in_docker(user: &str, script: &str) -> String {
+pub(super) async fn in_docker(user: &str, script: &str) -> String {
     let mut docker = Command::new("docker");
     docker.args([
         "run",
