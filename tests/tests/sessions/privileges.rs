@@ -44,6 +44,8 @@ async fn system_calls_are_those_of_docker_run() {
         for (line, expected) in of_session.lines().zip(of_docker.lines()) {
             let (call, result) = line.split_once(' ').unwrap();
             let is_right = match call.parse::<u32>() {
+                // Docker 20.10 refuses what later versions allow to debuggers.
+                Err(_) if call == "process_vm" => result == "allowed",
                 Err(_) => result != "allowed" && page.contains(&format!("`{call}`")),
                 Ok(number) if number > LAST_LISTED_CALL => result == "ENOSYS",
                 // The error of a recent call depends on the engine's age.

@@ -1,7 +1,7 @@
 //! The allow list of system calls.
 //!
-//! It has only calls that an ordinary Docker container gets. An engine permits more for each
-//! capability that the warden starts with, and some sandboxes have no engine's profile at all.
+//! It has only calls that current Docker gives an ordinary container. An engine permits more for
+//! each capability that the warden starts with, and some sandboxes have no engine's profile at all.
 //!
 //! Any other call fails. An established one gives `EPERM`, as in Docker. A recent or unknown one
 //! gives `ENOSYS`, as on an older kernel, because only then does a C library try an older call.

@@ -61,13 +61,16 @@ static const char *probe(long number) {
     return "allowed";
 }
 
-/* Returns the name of a call that the manual lists as a difference. */
+/* Returns the name of a call in which a session can differ from Docker. */
 static const char *name(long number) {
     switch (number) {
     case SYS_io_uring_setup ... SYS_io_uring_register:
         return "io_uring";
     case SYS_name_to_handle_at:
         return "name_to_handle_at";
+    case SYS_process_vm_readv:
+    case SYS_process_vm_writev:
+        return "process_vm";
 #ifdef SYS_modify_ldt
     case SYS_modify_ldt:
         return "modify_ldt";
