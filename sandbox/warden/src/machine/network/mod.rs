@@ -76,6 +76,7 @@ impl Network {
                 Ok(gateway) => drop(self.gateway.set(gateway)),
                 Err(error) => {
                     eprintln!("a session gets no route, and needs the proxy variables: {error}");
+                    super::capabilities::give_up(rustix::thread::CapabilitySet::NET_ADMIN)?;
                 }
             }
         }
