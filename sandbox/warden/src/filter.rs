@@ -442,7 +442,6 @@ mod tests {
             libc::SYS_setns,
             libc::SYS_pidfd_getfd,
             libc::SYS_process_madvise,
-            libc::SYS_move_pages,
         ] {
             assert_eq!(call(number, -1, 0, 0), libc::EPERM, "call {number}");
         }

@@ -126,6 +126,13 @@ const OPAQUE: &[u32] = &[
     __NR_io_uring_register,
 ];
 
+/// Calls that place memory on NUMA nodes. A machine refuses them as Docker does. Elsewhere they are
+/// missing, because older versions of libnuma print any other error into a job's output.
+#[rustfmt::skip]
+const NUMA: &[u32] = &[
+    __NR_get_mempolicy, __NR_set_mempolicy, __NR_mbind, __NR_migrate_pages, __NR_move_pages,
+];
+
 /// Common calls that are missing in a native sandbox, as are all recent ones. Programs use older
 /// ones instead, which the supervisor checks.
 #[rustfmt::skip]
@@ -174,10 +181,10 @@ impl Profile {
         set(&[COMMON, OF_ARCHITECTURE], None);
         set(&[OPAQUE, SHARED_OBJECTS], MISSING);
         match self {
-            Self::Job => {}
+            Self::Job => set(&[NUMA], MISSING),
             Self::Machine => set(&[SHARED_OBJECTS, &TRACING, &[__NR_chroot]], None),
             Self::Native => {
-                set(&[UNSUPERVISED], MISSING);
+                set(&[NUMA, UNSUPERVISED], MISSING);
                 errors[LAST_ESTABLISHED as usize + 1..].fill(MISSING);
             }
         }
@@ -227,6 +234,7 @@ mod tests {
             (__NR_ptrace, [forbidden, None, forbidden]),
             (__NR_chroot, [forbidden, None, forbidden]),
             (__NR_shmget, [missing, None, missing]),
+            (__NR_mbind, [missing, forbidden, missing]),
             (__NR_openat2, [None, None, missing]),
             (__NR_fchmodat2, [None, None, missing]),
             (__NR_setxattrat, [None, None, missing]),

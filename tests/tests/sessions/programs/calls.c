@@ -68,6 +68,8 @@ static const char *name(long number) {
         return "io_uring";
     case SYS_name_to_handle_at:
         return "name_to_handle_at";
+    case SYS_pidfd_getfd:
+        return "pidfd_getfd";
     case SYS_process_vm_readv:
     case SYS_process_vm_writev:
         return "process_vm";

@@ -30,6 +30,7 @@ use std::time::Duration;
 
 use bollard::container::LogOutput;
 use bollard::errors::Error as DockerError;
+use bollard::models::SystemInfoCgroupVersionEnum;
 use bollard::query_parameters::{
     AttachContainerOptionsBuilder, CreateContainerOptionsBuilder, InspectContainerOptions,
     StartContainerOptions, WaitContainerOptions,
@@ -178,6 +179,10 @@ impl Docker {
         let runtime = self.runtime.as_deref().or(info.default_runtime.as_deref());
         self.gvisor
             .store(runtime.is_some_and(Options::is_gvisor), Ordering::Relaxed);
+        // No warden can report its weight there. This scale gives enough with either formula.
+        if self.is_gvisor() && info.cgroup_version == Some(SystemInfoCgroupVersionEnum::_2) {
+            *self.weight_scale() = WeightScale::Linear;
+        }
         if let Some(wanted) = &self.runtime {
             let mut known: Vec<String> = info.runtimes.unwrap_or_default().into_keys().collect();
             let version = client.client_version();
