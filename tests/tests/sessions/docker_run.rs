@@ -33,7 +33,7 @@ const DIFFERENCES: [&str; 12] = [
 /// A session has no more open files, whatever the engine allows.
 const MAX_OPEN_FILES: u32 = 1 << 20;
 
-async fn in_docker(user: &str, script: &str) -> String {
+pub(super) async fn in_docker(user: &str, script: &str) -> String {
     in_docker_with("none", user, script).await
 }
 
