@@ -25,7 +25,7 @@ pub struct Checkpoint {
     /// True if a restore loses or changes variables.
     #[serde(skip_serializing_if = "is_false")]
     pub inexact: bool,
-    /// Reason why the machine was stopped after this checkpoint, if it could not save another.
+    /// Reason why it lacks files that its machine had, or why that could not save another.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped: Option<String>,
 }

@@ -12,7 +12,7 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::path::{Path, PathBuf};
 
 use quorun_warden::protocol::File;
-use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags, RawDir, SeekFrom};
+use rustix::fs::{AtFlags, CWD, Dir, FileType, Mode, OFlags, RawDir, SeekFrom};
 use rustix::io::Errno;
 
 use crate::user::User;
@@ -29,6 +29,14 @@ pub(crate) fn folder_at(parent: impl AsFd, name: impl rustix::path::Arg) -> Resu
         FileType::Directory => rustix::fs::openat(found, ".", flags, Mode::empty()),
         _ => Err(Errno::NOTDIR),
     }
+}
+
+/// Opens a folder for a listing that leaves its time of access as it is.
+pub(crate) fn quiet_listing(parent: impl AsFd, name: impl rustix::path::Arg) -> Result<Dir, Errno> {
+    let folder = folder_at(parent, name)?;
+    // Linux refuses this for a folder whose owner is outside the user namespace.
+    let _ = rustix::fs::fcntl_setfl(&folder, OFlags::NOATIME);
+    Dir::new(folder)
 }
 
 /// Returns a mode with which the owner can read a file, or list and enter a folder.

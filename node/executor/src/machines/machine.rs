@@ -108,6 +108,24 @@ pub(super) struct State {
     connections: CancellationToken,
 }
 
+/// What the warden has saved.
+struct Received {
+    /// All segments, or `None` if the files stay those of the last checkpoint.
+    segments: Option<Vec<Segment>>,
+    processes: Vec<Process>,
+    /// Description of the files that are not saved.
+    omission: Option<String>,
+}
+
+/// A checkpoint that can lack some of the machine's files.
+pub(super) struct Snapshot {
+    pub(super) checkpoint: Checkpoint,
+    /// Description of these files.
+    pub(super) omission: Option<String>,
+    /// True if it lacks all changes since the last one.
+    pub(super) is_postponed: bool,
+}
+
 /// Gives a call to the warden a time limit.
 pub(super) async fn within<T>(
     limit: Duration,
@@ -470,6 +488,17 @@ impl Machine {
     /// no further checkpoints then. After an error of the kind [`io::ErrorKind::ResourceBusy`] it does:
     /// its disk could not be read as of one instant.
     pub async fn save(self: &Arc<Self>) -> io::Result<Checkpoint> {
+        let snapshot = self.snapshot().await?;
+        match snapshot.omission {
+            Some(reason) if snapshot.is_postponed => {
+                Err(io::Error::new(io::ErrorKind::ResourceBusy, reason))
+            }
+            _ => Ok(snapshot.checkpoint),
+        }
+    }
+
+    /// Saves what can be saved now. An error is final.
+    pub(super) async fn snapshot(self: &Arc<Self>) -> io::Result<Snapshot> {
         let _step = Step::begin(2 * DISK_TIMEOUT);
         let (machine, mut failure) = (
             Arc::clone(self),
@@ -481,15 +510,18 @@ impl Machine {
                 return Err(io::Error::other(reason.clone()));
             }
             let received = within(DISK_TIMEOUT, machine.receive_segments()).await;
-            let (segments, processes) = received.inspect_err(|error| {
-                *failure = (error.kind() != io::ErrorKind::ResourceBusy).then(|| error.to_string());
-            })?;
-            Ok(machine.describe(segments, &processes))
+            let received = received.inspect_err(|error| *failure = Some(error.to_string()))?;
+            Ok(machine.describe(received))
         });
         saving.await?
     }
 
-    fn describe(&self, segments: Vec<Segment>, running: &[Process]) -> Checkpoint {
+    fn describe(&self, received: Received) -> Snapshot {
+        let Received {
+            segments,
+            processes: running,
+            omission,
+        } = received;
         let mut state = self.state();
         let unreported = state.notice.as_ref().filter(|notice| !notice.is_shown);
         let unreported = unreported.map(|notice| &notice.base);
@@ -508,24 +540,38 @@ impl Machine {
             let more = processes.drain(NAMED..).len();
             processes.push(format!("and {more} more"));
         }
+
+        let earlier = unreported.and_then(|base| base.stopped.clone());
+        let stopped = match (&omission, earlier) {
+            (Some(omission), Some(earlier)) => {
+                Some(format!("{omission}; earlier: {earlier:.1000}"))
+            }
+            (_, earlier) => earlier.or_else(|| omission.clone()),
+        };
+        let is_postponed = segments.is_none();
+        let last_run = if is_postponed { None } else { state.last_run };
         let mut new = Checkpoint {
             version: state.last.version,
             base: state.last.base,
-            run: state.last.run.max(state.last_run.unwrap_or(0)),
+            run: state.last.run.max(last_run.unwrap_or(0)),
             image: unreported
                 .map_or(&self.image_reference, |base| &base.image)
                 .clone(),
-            stopped: unreported.and_then(|base| base.stopped.clone()),
-            inexact: state.inexact,
-            segments,
+            stopped,
+            inexact: state.inexact || is_postponed && state.last.inexact,
+            segments: segments.unwrap_or_else(|| state.last.segments.clone()),
             processes,
         };
         new.version.1 += u64::from(new != state.last);
         state.last.clone_from(&new);
-        new
+        Snapshot {
+            checkpoint: new,
+            omission,
+            is_postponed,
+        }
     }
 
-    async fn receive_segments(&self) -> io::Result<(Vec<Segment>, Vec<Process>)> {
+    async fn receive_segments(&self) -> io::Result<Received> {
         let mut channel = self.call(&Call::Save(self.segment_bytes)).await?;
         let (mut segments, mut inline) = (self.state().last.segments.clone(), 0);
         let (mut bytes, mut file, mut size, mut total) =
@@ -568,12 +614,26 @@ impl Machine {
                         content,
                     });
                 }
-                Saving::Done(kept, processes) => {
+                Saving::Done {
+                    segments: kept,
+                    processes,
+                    omission,
+                } => {
                     segments.retain(|segment| kept.contains(&segment.id));
-                    return Ok((segments, processes));
+                    return Ok(Received {
+                        segments: Some(segments),
+                        processes,
+                        omission: omission.map(|text| format!("{text:.1000}")),
+                    });
                 }
-                Saving::NoInstant(reason) => {
-                    return Err(io::Error::new(io::ErrorKind::ResourceBusy, reason));
+                Saving::Postponed(reason) => {
+                    return Ok(Received {
+                        segments: None,
+                        processes: self.status().await?.processes,
+                        omission: Some(format!(
+                            "the latest changes are in no checkpoint: {reason:.1000}"
+                        )),
+                    });
                 }
             }
         }

@@ -46,7 +46,7 @@ impl Notice {
             (!base.image.is_empty() && base.image != image)
                 .then(|| "the image, which is another build".to_owned()),
             base.stopped
-                .map(|reason| format!("files that were written in the background: {reason}")),
+                .map(|reason| format!("files that were not saved: {reason}")),
             self.layered_folders.map(|folders| {
                 format!("folders in a layer, whose rename can fail with EXDEV although `mv` works: {folders}")
             }),

@@ -301,7 +301,10 @@ impl Process {
         let verdict = verdict.or(clock.advance(0).err());
         let is_out_of_memory = self.used.oom_kills > before.oom_kills && exit.code != Some(0);
         let outcome = match (exit.limit, verdict) {
-            (Some(limit @ MachineLimit::Disk), _) => failed(Reason::FileSize, limit.to_string()),
+            (
+                Some(limit @ (MachineLimit::Disk | MachineLimit::Paths | MachineLimit::Unmeasured)),
+                _,
+            ) => failed(Reason::FileSize, limit.to_string()),
             (Some(limit @ MachineLimit::Sockets), _) => failed(Reason::Sockets, limit.to_string()),
             (Some(limit @ MachineLimit::Terminals), _) => {
                 failed(Reason::Processes, limit.to_string())

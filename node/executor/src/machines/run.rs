@@ -20,7 +20,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::cells::{Variables, WaitingKernel, changed_variables};
-use super::machine::{DISK_TIMEOUT, Machine, cause};
+use super::machine::{DISK_TIMEOUT, Machine, Snapshot, cause};
 use super::printed::{Excess, Printed};
 use super::process::{Process, Supervision, exited};
 use super::ready::Waited;
@@ -136,9 +136,10 @@ impl Machine {
             let has_stopped = self.has_stopped().await;
             let saved = match executed {
                 Ok(_) if has_stopped => Err(io::Error::other("the session's machine was stopped")),
-                Ok(outcome) => match self.save().await {
+                Ok(outcome) => match self.snapshot().await {
                     Err(error) if self.container.connection.has_ended() => Err(error),
-                    checkpoint => Ok((outcome, checkpoint.map_err(|error| error.to_string()))),
+                    Err(error) => Ok((outcome, Err(error.to_string()))),
+                    Ok(snapshot) => Ok((outcome, Ok(run.report_omission(snapshot)))),
                 },
                 Err(error) => Err(error),
             };
@@ -252,6 +253,24 @@ impl Run<'_> {
             }
         }
         Ok(outcome)
+    }
+
+    /// Names what a checkpoint lacks, and returns it. The ledger would take the machine from a run that
+    /// ends without one.
+    fn report_omission(&mut self, snapshot: Snapshot) -> Checkpoint {
+        // An upload with `not_saved` fails, which the long paths of a program must not cause.
+        let is_program = matches!(self.work.spec.action, Action::Command(_) | Action::Code(_));
+        if let Some(omission) = snapshot.omission
+            && (is_program || snapshot.is_postponed)
+        {
+            self.report.not_saved = Some(match &self.report.not_saved {
+                Some(of_variables) if !snapshot.is_postponed => {
+                    format!("{of_variables}; {omission}")
+                }
+                _ => omission,
+            });
+        }
+        snapshot.checkpoint
     }
 
     /// Waits for the session's servers. Returns the outcome of the run if it cannot begin.

@@ -74,8 +74,17 @@ impl Hosted {
         self.note(self.machine.save().await)
     }
 
+    /// Returns what [`save`](Self::save) does, or an error if a later attempt can succeed. Committing such
+    /// a failure would end the session's processes.
+    pub(super) async fn save_or_postpone(&self) -> std::io::Result<Result<Checkpoint, String>> {
+        match self.machine.save().await {
+            Err(error) if error.kind() == std::io::ErrorKind::ResourceBusy => Err(error),
+            saved => Ok(self.note(saved)),
+        }
+    }
+
     /// Notes what parking would lose after a checkpoint.
-    pub(super) fn note(&self, saved: std::io::Result<Checkpoint>) -> Result<Checkpoint, String> {
+    fn note(&self, saved: std::io::Result<Checkpoint>) -> Result<Checkpoint, String> {
         let checkpoint = saved.map_err(|error| error.to_string())?;
         self.activity().loses = Losses::of(&checkpoint);
         Ok(checkpoint)

@@ -268,13 +268,7 @@ impl Host {
     /// That run would find its own writes in it.
     async fn save_between_runs(&self, hosted: &Hosted, session: &Session) -> Result<()> {
         let id = hosted.id;
-        let checkpoint = match hosted.machine.save().await {
-            // Its processes did not stand still. Parking would end them, and the next check tries again.
-            Err(error) if error.kind() == std::io::ErrorKind::ResourceBusy => {
-                return Err(error.into());
-            }
-            saved => hosted.note(saved),
-        };
+        let checkpoint = hosted.save_or_postpone().await?;
 
         let current = ledger::read_few(&self.0.node.consensus, move |view| view.checkpoint(id));
         let current = current.await?.map(|current| current.version);
@@ -292,6 +286,12 @@ impl Host {
             self.commit(hosted, checkpoint, false).await?;
         }
         Ok(())
+    }
+
+    /// Commits a checkpoint that a client has asked for.
+    pub(super) async fn save_now(&self, hosted: &Hosted) -> Result<()> {
+        let checkpoint = hosted.save_or_postpone().await?;
+        self.commit(hosted, checkpoint, false).await
     }
 
     /// Commits a checkpoint, or stops the session for the lack of one.

@@ -201,7 +201,7 @@ impl Host {
                 }
                 return channel.sender.send(&Ok::<_, String>(input.is_some())).await;
             }
-            HostRequest::Save => self.commit(&hosted, hosted.save().await, false).await,
+            HostRequest::Save => self.save_now(&hosted).await,
             HostRequest::Refresh => match self
                 .0
                 .node

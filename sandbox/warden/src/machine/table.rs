@@ -140,10 +140,16 @@ pub(super) fn open_files() -> OpenFiles {
             .flatten()
             .flatten()
         {
-            let path = fs::read_link(entry.path())
-                .unwrap_or_default()
-                .into_os_string()
-                .into_vec();
+            let Ok(path) = fs::read_link(entry.path()) else {
+                // The path is too long to be shown.
+                if let Ok(file) = fs::metadata(entry.path())
+                    && file.nlink() == 0
+                {
+                    open.nameless.insert(file.ino(), file.blocks() * 512);
+                }
+                continue;
+            };
+            let path = path.into_os_string().into_vec();
             if !is_on_disk(&path) {
                 continue;
             }

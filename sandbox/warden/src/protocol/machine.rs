@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Stream, WindowSize};
-use crate::checkpoint::SegmentInfo;
+use crate::checkpoint::{MAX_PATHS, SegmentInfo};
 
 /// Option of a warden that serves a session. The root folder follows it.
 pub const MACHINE_OPTION: &str = "--machine";
@@ -122,11 +122,18 @@ pub enum Saving {
     Data(#[serde(with = "serde_bytes")] Vec<u8>),
     /// End of that segment.
     Segment(SegmentInfo),
-    /// End of the checkpoint, with the IDs of all its segments and the processes that run.
-    Done(Vec<u32>, Vec<Process>),
+    /// End of the checkpoint.
+    Done {
+        /// IDs of all its segments.
+        segments: Vec<u32>,
+        /// Processes that run.
+        processes: Vec<Process>,
+        /// Description of the paths that it lacks, if there are any.
+        omission: Option<String>,
+    },
     /// End without a checkpoint, with the reason why the disk could not be read as of one instant. The
     /// new segments are void, and the next checkpoint builds on the last one.
-    NoInstant(String),
+    Postponed(String),
 }
 
 /// A process to start.
@@ -325,7 +332,7 @@ pub struct Exit {
 /// Limit of a machine that its warden enforces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MachineLimit {
-    /// [`Setup::disk_bytes`], or the number or the length of paths.
+    /// [`Setup::disk_bytes`].
     Disk,
     /// Memory in the buffers of internet sockets. In gVisor, their number.
     Sockets,
@@ -333,6 +340,10 @@ pub enum MachineLimit {
     Terminals,
     /// Memory for the list of the changed paths.
     Memory,
+    /// [`MAX_PATHS`].
+    Paths,
+    /// Time for which a part of the disk cannot be measured.
+    Unmeasured,
 }
 
 impl std::fmt::Display for MachineLimit {
@@ -345,6 +356,8 @@ impl std::fmt::Display for MachineLimit {
             }
             Self::Terminals => write!(f, "it had more than {MAX_TERMINALS} terminals"),
             Self::Memory => f.write_str("the list of its files did not fit into its memory"),
+            Self::Paths => write!(f, "it had changed more than {MAX_PATHS} files and folders"),
+            Self::Unmeasured => f.write_str("the size of its files could not be measured"),
         }
     }
 }

@@ -290,5 +290,5 @@ impl Usage {
 
 fn open_folder(parent: impl AsFd, name: impl rustix::path::Arg) -> Result<Dir> {
     let folder = files::make_readable(parent, name)?;
-    Dir::new(files::folder_at(folder, c".")?)
+    files::quiet_listing(folder, c".")
 }

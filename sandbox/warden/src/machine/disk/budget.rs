@@ -3,8 +3,7 @@
 //! When memory runs out, the kernel kills programs first, and then the warden. The node would see only
 //! a lost connection, and repeat the run. So the warden gives up shortly before, and names the cause.
 
-use std::io;
-
+use super::limit::Exceeded;
 use crate::cgroup::Cgroup;
 use crate::processes;
 
@@ -25,7 +24,7 @@ pub(super) struct Budget {
 
 impl Budget {
     /// Notes a new entry with this many bytes. Returns an error if the memory is nearly used up.
-    pub(super) fn spend(&mut self, bytes: usize, watches: usize) -> io::Result<()> {
+    pub(super) fn spend(&mut self, bytes: usize, watches: usize) -> Result<(), Exceeded> {
         self.grown += bytes + ENTRY;
         if self.grown < MEASURE_AFTER || std::process::id() != 1 {
             return Ok(());
@@ -34,10 +33,7 @@ impl Budget {
         let own = processes::memory_bytes(None) + watches as u64 * WATCH;
         // The limit can have changed since the start.
         match Cgroup::open().room_without_programs() {
-            Some(room) if own + own / 8 + RESERVE > room => Err(io::Error::new(
-                io::ErrorKind::OutOfMemory,
-                "the list of the session's files does not fit into its memory (limits.memory_kb)",
-            )),
+            Some(room) if own + own / 8 + RESERVE > room => Err(Exceeded::Memory),
             _ => Ok(()),
         }
     }

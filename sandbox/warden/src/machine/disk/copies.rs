@@ -40,10 +40,10 @@ impl Spool {
     }
 
     /// Frees the space of all copies.
-    pub(super) fn clear(&mut self) -> io::Result<()> {
-        match std::mem::take(&mut self.end) {
-            0 => Ok(()),
-            _ => self.file.set_len(0),
+    pub(super) fn clear(&mut self) {
+        if std::mem::take(&mut self.end) > 0 {
+            // If this fails, the next copies use the space again.
+            let _ = self.file.set_len(0);
         }
     }
 }

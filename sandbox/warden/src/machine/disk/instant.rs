@@ -13,7 +13,7 @@
 //! A write that is under way at the instant can be there in part, as after a power failure. Its end
 //! causes an event, so the next checkpoint has all of it.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::time::{Duration, Instant};
 
@@ -41,6 +41,8 @@ pub(super) struct Draft<'a, 'w> {
     spool: &'a mut Spool,
     writer: &'a mut Writer<'w>,
     states: BTreeMap<Vec<u8>, State>,
+    /// Paths that the current round has yet to read.
+    unread: BTreeSet<Vec<u8>>,
     /// Contents of the files whose states have no extents yet.
     copies: BTreeMap<Vec<u8>, FileCopy>,
 }
@@ -67,23 +69,28 @@ impl<'a, 'w> Draft<'a, 'w> {
             spool,
             writer,
             states: BTreeMap::new(),
+            unread: BTreeSet::new(),
             copies: BTreeMap::new(),
         }
     }
 
-    /// Returns the states of the changed paths, whose chunks are written. If no instant can be had, it
-    /// returns the reason, and leaves the paths to the next checkpoint.
-    pub(super) fn take(
-        mut self,
-        programs: &Programs,
-    ) -> io::Result<Result<BTreeMap<Vec<u8>, State>, String>> {
-        if let Err(reason) = self.reach_instant(programs)? {
-            for path in self.states.into_keys() {
+    /// Returns the states of the changed paths, whose chunks are written. After an error, the paths
+    /// are left to the next checkpoint.
+    pub(super) fn take(mut self, programs: &Programs) -> io::Result<BTreeMap<Vec<u8>, State>> {
+        if let Err(error) = self
+            .reach_instant(programs)
+            .and_then(|()| self.send_copies())
+        {
+            for path in self.states.into_keys().chain(self.unread) {
                 self.tracker.postpone(path);
             }
-            return Ok(Err(reason));
+            return Err(error);
         }
-        for (path, copy) in self.copies {
+        Ok(self.states)
+    }
+
+    fn send_copies(&mut self) -> io::Result<()> {
+        for (path, copy) in std::mem::take(&mut self.copies) {
             let mut extents = Vec::new();
             for part in copy.parts(self.spool) {
                 match part {
@@ -97,22 +104,22 @@ impl<'a, 'w> Draft<'a, 'w> {
                 inode.extents = extents.into();
             }
         }
-        Ok(Ok(self.states))
+        Ok(())
     }
 
-    fn reach_instant(&mut self, programs: &Programs) -> io::Result<Result<(), String>> {
+    fn reach_instant(&mut self, programs: &Programs) -> io::Result<()> {
         // The last survey is old, so it mostly takes two.
         let are_still = programs.are_still()? || programs.are_still()?;
         let mut changed = self.round(if are_still { Sent::All } else { Sent::Closed })?;
         if changed == 0 || programs.are_still()? && are_still {
-            return Ok(Ok(()));
+            return Ok(());
         }
         for pauses in 0..PAUSES {
             std::thread::sleep(pauses * BETWEEN_PAUSES);
             loop {
                 let before = std::mem::replace(&mut changed, self.round(Sent::None)?);
                 if changed == 0 {
-                    return Ok(Ok(()));
+                    return Ok(());
                 } else if changed <= FEW || 4 * changed > 3 * before {
                     break;
                 }
@@ -123,29 +130,32 @@ impl<'a, 'w> Draft<'a, 'w> {
             for _ in 0..ROUNDS {
                 are_still = are_still && pause.stop()?;
                 if self.round(Sent::None)? == 0 || are_still && programs.are_still()? {
-                    return Ok(Ok(()));
+                    return Ok(());
                 } else if began.elapsed() >= MAX_PAUSE {
-                    return Ok(Err(format!(
+                    return Err(io::Error::other(format!(
                         "the files that programs are writing cannot be read within a pause of {} s",
                         MAX_PAUSE.as_secs()
                     )));
                 }
             }
         }
-        Ok(Err(
-            "a program that cannot be paused keeps changing files".to_owned()
+        Err(io::Error::other(
+            "a program that cannot be paused keeps changing files",
         ))
     }
 
     /// Reads the paths that have changed since the last round, and returns their number.
     fn round(&mut self, sent: Sent) -> io::Result<usize> {
         self.tracker.refresh()?;
-        let changed = self.tracker.take_changed();
-        let count = changed.len();
+        if let Some(error) = self.tracker.error() {
+            return Err(io::Error::other(error));
+        }
+        self.unread = self.tracker.take_changed();
+        let count = self.unread.len();
         let mut measured = Instant::now();
         // States of the files with several names, each of which is read once.
         let mut shared: HashMap<_, State> = HashMap::new();
-        for path in changed {
+        while let Some(path) = self.unread.pop_first() {
             // Programs may go on writing meanwhile, and must not fill the disk.
             if measured.elapsed() > MEASURE_EVERY {
                 self.tracker.refresh()?;
@@ -172,7 +182,11 @@ impl<'a, 'w> Draft<'a, 'w> {
                     self.states.insert(path, state);
                 }
                 Ok(None) => self.tracker.postpone(path),
-                Err(error) => return Err(paths::named(&path, error)),
+                Err(error) => {
+                    let error = paths::named(&path, error);
+                    self.unread.insert(path);
+                    return Err(error);
+                }
             }
         }
         Ok(count)
@@ -184,7 +198,8 @@ impl<'a, 'w> Draft<'a, 'w> {
             Found::Gone => return Ok(None),
             Found::Other(state) => {
                 self.copies.remove(path);
-                return self.tracker.spend(path.len()).map(|()| Some(state));
+                self.tracker.spend(path.len())?;
+                return Ok(Some(state));
             }
             Found::File(file, data, inode) => (file, data, inode),
         };

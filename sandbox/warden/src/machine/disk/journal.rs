@@ -28,6 +28,7 @@ use super::budget::Budget;
 use super::node::Node;
 use super::paths::{self, if_there};
 use super::segments::{Reader, Writer};
+use super::targets::Targets;
 use super::tracker::{Seen, Tracker};
 use crate::machine::attributes;
 
@@ -61,6 +62,7 @@ pub(super) struct Journal {
     pub(super) links: HashMap<u64, u64>,
     /// Gives the numbers of all others.
     new_links: RandomState,
+    targets: Targets,
     segments: BTreeMap<u32, SegmentInfo>,
     next_id: u32,
     /// Places of chunks. Some may be in segments that are retired.
@@ -110,6 +112,7 @@ impl Journal {
             records,
             links: HashMap::new(),
             new_links: RandomState::new(),
+            targets: Targets::default(),
             segments: segments
                 .iter()
                 .map(|segment| (segment.id, *segment))
@@ -178,6 +181,7 @@ impl Journal {
             self.retire(&mut paths, &mut writer)?;
             self.write_records(&mut paths, &mut writer)?;
         }
+        self.targets.trim(self.records.len());
         let (new, inline) = writer.finish()?;
         if let Some(last) = new.last() {
             self.next_id = last.id + 1;
@@ -190,7 +194,7 @@ impl Journal {
     }
 
     /// Describes a path that has changed.
-    pub(super) fn describe(&self, tracker: &mut Tracker, path: &[u8]) -> io::Result<Found> {
+    pub(super) fn describe(&mut self, tracker: &mut Tracker, path: &[u8]) -> io::Result<Found> {
         let stamp = match tracker.seen(path) {
             None => return Ok(Found::Other(State::Reverted)),
             Some(Seen::Removed { is_folder }) => {
@@ -207,12 +211,12 @@ impl Journal {
         match found.st_mode & TYPE {
             FIFO => {}
             LINK => {
-                let Ok(target) = root.at(path, |folder, name| {
-                    rustix::fs::readlinkat(folder, name, Vec::new())
-                }) else {
-                    return Ok(Found::Gone);
+                let link = root.open(path, OFlags::PATH);
+                inode.target = match if_there(link.and_then(|link| self.targets.read(&link))) {
+                    Ok(Some(target)) => target,
+                    Ok(None) | Err(Errno::INVAL) => return Ok(Found::Gone),
+                    Err(error) => return Err(error.into()),
                 };
-                inode.target = target.into_bytes().into();
                 inode.size = inode.target.len() as u64;
             }
             REGULAR | FOLDER => {

@@ -4,16 +4,22 @@
 //! them into segments, and `restore` applies segments to an unused machine, which can have a `layer`. All of it runs on one
 //! thread, and so counts towards the session's own processor time and memory. The node only stores the
 //! bytes.
+//!
+//! Only a `limit` ends the session's processes. A checkpoint leaves out paths that are too `deep`, and
+//! any other obstacle postpones it.
 
 mod budget;
 mod copies;
+mod deep;
 mod instant;
 mod journal;
 mod layer;
+mod limit;
 mod node;
 mod paths;
 mod restore;
 mod segments;
+mod targets;
 mod tracker;
 
 use std::io;
@@ -29,6 +35,7 @@ use self::copies::Spool;
 use self::instant::Draft;
 use self::journal::Journal;
 use self::layer::Layer;
+use self::limit::Exceeded;
 use self::node::Node;
 use self::tracker::Tracker;
 use super::links::Links;
@@ -103,10 +110,7 @@ impl Disk {
                     Some(_) => self.tracker.refresh(),
                     None => Ok(0),
                 };
-                let _ = reply.send(measured.map_err(|error| match error.kind() {
-                    io::ErrorKind::OutOfMemory => MachineLimit::Memory,
-                    _ => MachineLimit::Disk,
-                }));
+                let _ = reply.send(measured.map_err(|exceeded| exceeded.limit()));
                 return;
             }
         };
@@ -186,15 +190,17 @@ impl Disk {
             &mut writer,
         );
         let taken = draft.take(&self.programs);
-        self.spool.clear()?;
-        let end = match taken? {
-            Ok(states) => Saving::Done(
-                journal.commit(states, writer, &mut self.tracker)?,
-                table::of_programs(),
-            ),
-            Err(reason) => {
+        self.spool.clear();
+        let end = match taken {
+            Ok(states) => Saving::Done {
+                segments: journal.commit(states, writer, &mut self.tracker)?,
+                processes: table::of_programs(),
+                omission: self.tracker.omission(),
+            },
+            Err(error) if Exceeded::of(&error).is_some() => return Err(error),
+            Err(error) => {
                 journal.forget_new_chunks();
-                Saving::NoInstant(reason)
+                Saving::Postponed(error.to_string())
             }
         };
         self.journal = Some(journal);

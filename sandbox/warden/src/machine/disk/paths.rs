@@ -9,13 +9,16 @@ use std::ops::Range;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::Path;
 
-use quorun_warden::checkpoint::FOREIGN;
 pub(super) use quorun_warden::checkpoint::split;
-use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, SeekFrom, Stat, openat, seek, statat};
+use quorun_warden::checkpoint::{FOLDER, FOREIGN, TYPE};
+use rustix::fs::{AtFlags, FileType, Mode, OFlags, SeekFrom, Stat, openat, seek, statat};
 use rustix::io::{Errno, Result};
 
-use crate::files::{folder_at, make_readable};
+use super::limit::Exceeded;
+use crate::files::{folder_at, make_readable, quiet_listing};
 
+/// Number of folders that stay open. A path can have more than the warden has descriptors.
+const OPEN_FOLDERS: usize = 64;
 const SAFELY: OFlags = OFlags::NOFOLLOW
     .union(OFlags::CLOEXEC)
     .union(OFlags::NONBLOCK)
@@ -43,15 +46,35 @@ pub(super) fn if_there<T>(result: Result<T>) -> Result<Option<T>> {
     }
 }
 
-/// Adds its path to an error, unless memory has run out.
+/// Adds its path to an error, unless that is a limit of the whole session.
 pub(super) fn named(path: &[u8], error: io::Error) -> io::Error {
-    if error.kind() == io::ErrorKind::OutOfMemory {
+    if Exceeded::of(&error).is_some() {
         return error;
     }
-    io::Error::other(format!(
-        "{}: {error}",
-        String::from_utf8_lossy(&path[..path.len().min(200)])
-    ))
+    io::Error::other(format!("{}: {error}", shortened(path)))
+}
+
+/// Returns a path for a message.
+pub(super) fn shortened(path: &[u8]) -> String {
+    let (start, rest) = path.split_at(path.len().min(200));
+    let ellipsis = if rest.is_empty() { "" } else { "…" };
+    format!("{}{ellipsis}", String::from_utf8_lossy(start))
+}
+
+pub(super) fn stat_at(folder: BorrowedFd<'_>, name: &[u8]) -> Result<Stat> {
+    if crate::supervision::is_on() {
+        return rustix::fs::fstat(make_readable(folder, name)?);
+    }
+    statat(folder, name, AtFlags::SYMLINK_NOFOLLOW)
+}
+
+/// Returns the space of a path, in bytes. The names of a file share its space.
+pub(super) fn space(found: &Stat) -> u64 {
+    let names = match found.st_mode & TYPE {
+        FOLDER => 1,
+        _ => u64::from(found.st_nlink as u32).max(1),
+    };
+    found.st_blocks as u64 * 512 / names
 }
 
 /// Returns the ranges of a file that are not holes.
@@ -81,8 +104,8 @@ pub(super) fn part<'a>(mut file: &'a File, range: &Range<u64>) -> io::Result<io:
 /// The root folder.
 pub(super) struct Root {
     root: OwnedFd,
-    /// Names and descriptors of the folders down to the one that was used last.
-    trail: Vec<(Vec<u8>, OwnedFd)>,
+    /// Names of the folders down to the one that was used last, and descriptors of the last ones.
+    trail: Vec<(Vec<u8>, Option<OwnedFd>)>,
 }
 
 impl Root {
@@ -105,9 +128,15 @@ impl Root {
             .take_while(|(name, (open, _))| name == open)
             .count();
         self.trail.truncate(same);
-        for name in names().skip(same) {
+        if matches!(self.trail.last(), Some((_, None))) {
+            self.trail.clear();
+        }
+        for name in names().skip(self.trail.len()) {
             let folder = folder_at(self.last(), name)?;
-            self.trail.push((name.to_vec(), folder));
+            if let Some(far) = self.trail.len().checked_sub(OPEN_FOLDERS) {
+                self.trail[far].1 = None;
+            }
+            self.trail.push((name.to_vec(), Some(folder)));
         }
         Ok(self.last())
     }
@@ -115,7 +144,8 @@ impl Root {
     fn last(&self) -> BorrowedFd<'_> {
         self.trail
             .last()
-            .map_or(&self.root, |(_, folder)| folder)
+            .and_then(|(_, folder)| folder.as_ref())
+            .unwrap_or(&self.root)
             .as_fd()
     }
 
@@ -130,29 +160,27 @@ impl Root {
     }
 
     pub(super) fn stat(&mut self, path: &[u8]) -> Result<Option<Stat>> {
-        if_there(self.at(path, |folder, name| {
-            if crate::supervision::is_on() {
-                return rustix::fs::fstat(make_readable(folder, name)?);
-            }
-            statat(folder, name, AtFlags::SYMLINK_NOFOLLOW)
-        }))
+        if_there(self.at(path, stat_at))
     }
 
+    /// Opens a path so that reading leaves its time of access as it is.
     pub(super) fn open(&mut self, path: &[u8], flags: OFlags) -> Result<OwnedFd> {
         self.at(path, |folder, name| {
-            openat(folder, name, SAFELY | flags, Mode::from_raw_mode(0o600))
+            let open = |flags| openat(folder, name, SAFELY | flags, Mode::from_raw_mode(0o600));
+            match open(flags | OFlags::NOATIME) {
+                // Its owner is outside the user namespace.
+                Err(Errno::PERM) => open(flags),
+                opened => opened,
+            }
         })
     }
 
     /// Returns the names in a folder, each with whether it is a folder.
     pub(super) fn list(&mut self, path: &[u8]) -> Result<Vec<(Vec<u8>, bool)>> {
         let mut names = Vec::new();
-        for entry in if_there(
-            self.at(path, |folder, name| folder_at(folder, name))
-                .and_then(Dir::new),
-        )?
-        .into_iter()
-        .flatten()
+        for entry in if_there(self.at(path, |folder, name| quiet_listing(folder, name)))?
+            .into_iter()
+            .flatten()
         {
             let Some(entry) = if_there(entry)? else { break };
             let name = entry.file_name().to_bytes();

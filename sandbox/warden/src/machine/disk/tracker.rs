@@ -14,6 +14,9 @@
 //!   a file that a program [has linked](crate::machine::links). Where that cannot be observed, all watched
 //!   folders are walked if a changed file has several names, or if a name can have come and gone unseen.
 //! - Everything, when the queue has overflowed or a folder has no watch. They are walked then, too.
+//!
+//! A path that is too long for a checkpoint is only [measured](super::deep). After an error at a path,
+//! the others are still examined, and the next refresh walks all folders.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasher, RandomState};
@@ -30,6 +33,8 @@ use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 use rustix::fs::{Mode, Stat, Uid};
 
 use super::budget::Budget;
+use super::deep::DeepTrees;
+use super::limit::Exceeded;
 use super::node::Node;
 use super::paths::{self, Root, below, join, split};
 use crate::machine::links::Links;
@@ -40,6 +45,8 @@ use crate::machine::table::{self, OpenFiles};
 const TICK_NS: i64 = 20_000_000;
 /// Time within which an asynchronous write ends, in nanoseconds.
 const ASYNC_IO_NS: i64 = 3_000_000_000;
+/// Time for which all refreshes may meet an error. Programs could fill the host's disk behind it.
+const UNMEASURED_GRACE: Duration = Duration::from_secs(3);
 const OVERLAYFS: i64 = 0x794c_7630;
 const EVENTS: WatchFlags = WatchFlags::ALL_EVENTS.difference(
     WatchFlags::ACCESS
@@ -114,8 +121,13 @@ pub(super) struct Tracker {
     has_layer: bool,
     /// True if overlayfs lets programs rename old folders.
     has_redirects: bool,
-    /// Reason why changes cannot be followed any more.
-    failure: Option<(io::ErrorKind, String)>,
+    /// Topmost paths that are too long for a checkpoint.
+    deep: BTreeSet<Vec<u8>>,
+    /// First error of the last refresh.
+    error: Option<String>,
+    /// Time since which each refresh has had one.
+    failing_since: Option<Instant>,
+    exceeded: Option<Exceeded>,
 }
 
 fn changed_ns(found: &Stat) -> i64 {
@@ -241,7 +253,10 @@ impl Tracker {
             lacks_watches: false,
             has_layer: false,
             has_redirects,
-            failure: None,
+            deep: BTreeSet::new(),
+            error: None,
+            failing_since: None,
+            exceeded: None,
         })
     }
 
@@ -315,32 +330,99 @@ impl Tracker {
     }
 
     /// Notes a new entry of this size in any list. Returns an error if the memory is nearly used up.
-    pub(super) fn spend(&mut self, bytes: usize) -> io::Result<()> {
+    pub(super) fn spend(&mut self, bytes: usize) -> Result<(), Exceeded> {
         self.budget.spend(bytes, self.watches.len())
     }
 
-    /// Finds what has changed. Returns the space that all changes take, or an error if they exceed a limit.
-    pub(super) fn refresh(&mut self) -> io::Result<u64> {
-        if self.failure.is_none() {
-            self.failure = self
-                .find_changes()
-                .err()
-                .map(|error| (error.kind(), error.to_string()));
-        }
-        let bytes = self.bytes + self.open.nameless.values().sum::<u64>();
-        if bytes > self.max_bytes {
-            let reason = format!(
-                "the session's files take more than {} MiB (limits.disk_mb)",
-                self.max_bytes >> 20
-            );
-            self.failure = Some((io::ErrorKind::QuotaExceeded, reason));
-        }
-        self.failure.clone().map_or(Ok(bytes), |(kind, reason)| {
-            Err(io::Error::new(kind, reason))
-        })
+    /// Returns why the last refresh can have missed changes, if it can.
+    pub(super) fn error(&self) -> Option<&str> {
+        self.error.as_deref()
     }
 
-    fn find_changes(&mut self) -> io::Result<()> {
+    /// Describes the paths that no checkpoint can hold, if there are any.
+    pub(super) fn omission(&self) -> Option<String> {
+        let first = paths::shortened(self.deep.first()?);
+        Some(format!(
+            "paths of more than {MAX_PATH} bytes are left out, such as {first}; all other files are saved"
+        ))
+    }
+
+    /// Finds what has changed, and returns the space that all changes take. An error is final.
+    pub(super) fn refresh(&mut self) -> Result<u64, Exceeded> {
+        if let Some(exceeded) = &self.exceeded {
+            return Err(exceeded.clone());
+        }
+        self.measure()
+            .inspect_err(|exceeded| self.exceeded = Some(exceeded.clone()))
+    }
+
+    fn measure(&mut self) -> Result<u64, Exceeded> {
+        if self.error.take().is_some() {
+            self.needs_walk = true;
+            self.suspects.insert(Vec::new());
+        } else {
+            self.failing_since = None;
+        }
+        self.find_changes()?;
+        let bytes = self.measure_deep()? + self.bytes + self.open.nameless.values().sum::<u64>();
+        if bytes > self.max_bytes {
+            return Err(Exceeded::Bytes(self.max_bytes));
+        }
+
+        // Unconfined programs can close a folder to the warden, but can also write anywhere else.
+        let is_confined = std::process::id() == 1 || crate::supervision::is_on();
+        if let Some(error) = &self.error
+            && is_confined
+            && self
+                .failing_since
+                .get_or_insert_with(Instant::now)
+                .elapsed()
+                > UNMEASURED_GRACE
+        {
+            return Err(Exceeded::Unmeasured(error.clone()));
+        }
+        Ok(bytes)
+    }
+
+    /// Returns the space of the paths that are too long.
+    fn measure_deep(&mut self) -> Result<u64, Exceeded> {
+        let mut trees = DeepTrees {
+            bytes: 0,
+            paths_left: MAX_PATHS.saturating_sub(self.seen.len()),
+        };
+        let deep = std::mem::take(&mut self.deep);
+        for path in &deep {
+            self.attempt(path, |tracker, path| {
+                let (folder, name) = split(path);
+                let Some(folder) = paths::if_there(tracker.root.folder(folder))? else {
+                    return Ok(());
+                };
+                trees.add(folder, name, |bytes| {
+                    tracker.budget.spend(bytes, tracker.watches.len())
+                })
+            })?;
+        }
+        self.deep = deep;
+        Ok(trees.bytes)
+    }
+
+    /// Works on a path. An error that is no limit is only noted.
+    fn attempt(
+        &mut self,
+        path: &[u8],
+        work: impl FnOnce(&mut Self, &[u8]) -> io::Result<()>,
+    ) -> Result<(), Exceeded> {
+        if let Err(error) = work(self, path) {
+            if let Some(exceeded) = Exceeded::of(&error) {
+                return Err(exceeded.clone());
+            }
+            self.error
+                .get_or_insert_with(|| paths::named(path, error).to_string());
+        }
+        Ok(())
+    }
+
+    fn find_changes(&mut self) -> Result<(), Exceeded> {
         self.root.forget();
         // The host's clock may have been set back.
         self.start_ns = self
@@ -370,10 +452,7 @@ impl Tracker {
             None => self.suspect_known()?,
         }
         for path in &self.frontier {
-            if self
-                .root
-                .stat(path)?
-                .is_none_or(|found| changed_ns(&found) >= self.start_ns)
+            if !matches!(self.root.stat(path), Ok(Some(found)) if changed_ns(&found) < self.start_ns)
             {
                 self.suspects.insert(path.clone());
             }
@@ -383,7 +462,7 @@ impl Tracker {
         if (self.needs_walk || self.lacks_watches) && !is_first {
             self.suspect_known()?;
             for path in Vec::from_iter(self.watched.keys().cloned()) {
-                self.walk(&path)?;
+                self.attempt(&path, Self::walk)?;
             }
             self.examine_suspects()?;
         }
@@ -394,13 +473,13 @@ impl Tracker {
     }
 
     /// Suspects all paths that the session has written, and those of the image beside them.
-    fn suspect_known(&mut self) -> io::Result<()> {
+    fn suspect_known(&mut self) -> Result<(), Exceeded> {
         let of_image = self
             .watched
             .iter()
             .flat_map(|(folder, watched)| watched.image.keys().map(|name| join(folder, name)));
         let mut known = Vec::new();
-        for path in self.seen.keys().cloned().chain(of_image) {
+        for path in self.seen.keys().chain(&self.deep).cloned().chain(of_image) {
             self.budget.spend(path.len(), self.watches.len())?;
             known.push(path);
         }
@@ -426,7 +505,7 @@ impl Tracker {
     }
 
     /// Makes all names of a file change with one of them.
-    fn examine_other_names(&mut self) -> io::Result<()> {
+    fn examine_other_names(&mut self) -> Result<(), Exceeded> {
         let names = self
             .incomplete
             .iter()
@@ -457,7 +536,7 @@ impl Tracker {
         Ok(())
     }
 
-    fn read_events(&mut self) -> io::Result<()> {
+    fn read_events(&mut self) -> Result<(), Exceeded> {
         let Some(instance) = &self.inotify else {
             return Ok(());
         };
@@ -504,15 +583,12 @@ impl Tracker {
         Ok(())
     }
 
-    fn examine_suspects(&mut self) -> io::Result<()> {
+    fn examine_suspects(&mut self) -> Result<(), Exceeded> {
         while let Some(path) = self.suspects.pop_first() {
-            self.examine(&path)
-                .map_err(|error| paths::named(&path, error))?;
+            self.attempt(&path, Self::examine)?;
             self.spend(2 * path.len())?;
-            if self.seen.len() > MAX_PATHS {
-                return Err(io::Error::other(format!(
-                    "the session has changed more than {MAX_PATHS} files and folders"
-                )));
+            if self.seen.len() + self.deep.len() > MAX_PATHS {
+                return Err(Exceeded::Paths);
             }
         }
         Ok(())
@@ -528,6 +604,14 @@ impl Tracker {
         let is_async = self.open.has_async_io && self.is_open(path);
         let fresh_ns = now_ns() - if is_async { ASYNC_IO_NS } else { TICK_NS };
         let found = self.root.stat(path)?;
+        if path.len() > MAX_PATH {
+            match found {
+                Some(_) => self.deep.insert(path.to_vec()),
+                None => self.deep.remove(path),
+            };
+            return Ok(());
+        }
+
         let old = found.filter(|found| changed_ns(found) < self.start_ns);
         let is_of_layer = matches!((self.seen(path), old), (Some(Seen::Present(stamp)), Some(old))
             if stamp.is_of_layer && stamp.inode == outline_of(&old));
@@ -562,21 +646,11 @@ impl Tracker {
         {
             _ if is_old => None,
             None => image_folder.map(|is_folder| Seen::Removed { is_folder }),
-            Some(_) if path.len() > MAX_PATH => {
-                return Err(io::Error::other(format!(
-                    "a path may have {MAX_PATH} bytes"
-                )));
-            }
             Some(found) => Some(Seen::Present(Stamp {
                 in_image: image_folder.is_some(),
                 inode: if is_folder { 0 } else { found.st_ino },
                 changed_ns: changed_ns(&found),
-                bytes: found.st_blocks as u64 * 512
-                    / if is_folder {
-                        1
-                    } else {
-                        u64::from(found.st_nlink as u32).max(1)
-                    },
+                bytes: paths::space(&found),
                 names: if is_folder { 1 } else { found.st_nlink as u32 },
                 is_fresh: changed_ns(&found) >= fresh_ns,
                 is_of_layer: false,
@@ -697,6 +771,7 @@ impl Tracker {
         self.frontier
             .extract_if(below(path), |_| true)
             .for_each(drop);
+        self.deep.extract_if(below(path), |_| true).for_each(drop);
         for path in Vec::from_iter(self.seen.range(below(path)).map(|(path, _)| path.clone())) {
             self.note(&path, None);
         }
