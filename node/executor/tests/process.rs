@@ -55,6 +55,7 @@ fn run_of_a_session_names_the_shutdown_that_ends_it() {
             may_be_root: false,
             allows_set_id: false,
             has_image_permissions: false,
+            begins_plain: false,
             is_starting_point: false,
             owner: None,
             checkpoint: Checkpoint::default(),

@@ -451,6 +451,7 @@ impl Machine {
         &self,
         may_be_root: bool,
         has_image_permissions: bool,
+        begins_plain: bool,
     ) -> io::Result<()> {
         if self.container.pool.backend().limits_within() {
             let size = *self.container.size.lock().await;
@@ -467,6 +468,7 @@ impl Machine {
             disk_bytes: self.disk_bytes,
             may_be_root,
             has_image_permissions,
+            begins_plain,
         };
         let restored = within(DISK_TIMEOUT, async {
             self.call(&Call::Restore(setup))

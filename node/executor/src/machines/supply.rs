@@ -73,6 +73,8 @@ pub struct MachineSpec {
     pub allows_set_id: bool,
     /// True if it lacks Quorun's `sudo`.
     pub has_image_permissions: bool,
+    /// True if its session is new, and begins without the account `user` and its folders.
+    pub begins_plain: bool,
     /// State to begin with.
     pub checkpoint: Checkpoint,
     /// True if further machines are likely to begin with it, as with that of an environment or a fork.
@@ -433,7 +435,11 @@ impl MachineSupply {
             (spec.disk_bytes, spec.file_bytes),
         );
         machine
-            .restore(spec.may_be_root, spec.has_image_permissions)
+            .restore(
+                spec.may_be_root,
+                spec.has_image_permissions,
+                spec.begins_plain,
+            )
             .await?;
         if let Some(layer) = &kind.layer
             && let Some(notice) = &mut machine.state().notice

@@ -191,7 +191,8 @@ impl Builder {
             Box::pin(steps::build(self, &mut point)).await?;
         }
 
-        let segments = point.checkpoint.stored_files();
+        let segments = point.plain.iter().flat_map(|plain| plain.stored_files());
+        let segments = segments.chain(point.checkpoint.stored_files());
         self.files.extend(segments.map(|stored| stored.hash));
         // The build must hold its files, or they would go with the session that tries them.
         self.record(self.building(None)).await?;

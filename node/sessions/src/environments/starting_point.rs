@@ -31,6 +31,10 @@ pub struct StartingPoint {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) entrypoint: Option<String>,
     pub(super) checkpoint: Checkpoint,
+    /// Result of its Dockerfile without the account `user` and its folders, for sessions with the
+    /// image's permissions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) plain: Option<Box<Checkpoint>>,
 }
 
 impl StartingPoint {
@@ -94,7 +98,10 @@ impl Environments {
             if settings.user.is_some() || settings.cwd.is_some() {
                 first.run.action = Action::Wake;
             }
-            first.from = Some(point.checkpoint);
+            first.from = Some(match point.plain {
+                Some(plain) if settings.image_permissions => *plain,
+                _ => point.checkpoint,
+            });
             if settings.start.is_empty() {
                 settings.start = defaults.start;
                 settings.ready_timeout_s = settings.ready_timeout_s.or(defaults.ready_timeout_s);
@@ -150,6 +157,7 @@ impl Environments {
                 settings: session.settings,
                 entrypoint: None,
                 checkpoint,
+                plain: None,
             };
             let state = BuildState::Ready(self.store(owner, &point, None).await?);
             let build = Build {

@@ -46,6 +46,7 @@ pub(super) async fn build(builder: &mut Builder, point: &mut StartingPoint) -> R
             _ => steps.builder.begin_step(instruction.to_string()),
         }
         if let Some(run) = steps.translate(&instruction)? {
+            steps.point.plain = None;
             steps.builder.apply(steps.point, Work::from(run)).await?;
         }
     }

@@ -10,11 +10,12 @@ use quorun_engine::languages::executors::requires_native;
 use quorun_engine::ledger;
 use quorun_engine::worker::NotRun;
 use quorun_executor::machines::MachineSpec;
+use quorun_executor::machines::protocol::USER;
 use quorun_executor::{JobFiles, Task, own_images};
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::node::Hosting;
-use quorun_ledger::session::Session;
-use quorun_ledger::{FileHash, RULES_HEALTH, View};
+use quorun_ledger::session::{Session, SessionSettings};
+use quorun_ledger::{FileHash, RULES_ATTEMPTS, RULES_HEALTH, View};
 use tokio::sync::{Notify, RwLock, Semaphore};
 use tokio::time::Instant;
 
@@ -25,6 +26,13 @@ use super::{Host, not_run};
 
 /// Number of images and environments that the node tells the ledger of.
 const CACHED: usize = 48;
+
+/// Returns whether a session is new, and has no use for the account `user`.
+fn begins_plain(settings: &SessionSettings, checkpoint: &Checkpoint) -> bool {
+    settings.image_permissions
+        && settings.user.as_deref().is_some_and(|user| user != USER)
+        && *checkpoint == Checkpoint::default()
+}
 
 impl Host {
     /// Returns the machine of a session's epoch, or replaces the one that it has here.
@@ -148,6 +156,8 @@ impl Host {
             // Older nodes cannot restore file capabilities.
             allows_set_id: wants_set_id && rules >= RULES_HEALTH,
             has_image_permissions: settings.image_permissions,
+            // Older nodes do not add the account when a run asks for it.
+            begins_plain: begins_plain(settings, &checkpoint) && rules >= RULES_ATTEMPTS,
             is_starting_point: self.is_starting_point(session, &checkpoint).await,
             environment_files: self.environment_files(session).await,
             owner: session.owner.clone(),

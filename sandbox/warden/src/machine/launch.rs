@@ -21,7 +21,7 @@ use rustix::fs::{Access, Gid, MemfdFlags, Uid};
 use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process_group};
 
 use super::accounts::Account;
-use super::{build, file_calls};
+use super::{build, file_calls, prepare};
 use crate::filter::Filter;
 use crate::filter::native::Restriction;
 use crate::options::DEFAULT_PATH;
@@ -107,6 +107,13 @@ fn enter(launch: &Launch, mode: Mode, root: &Path) -> io::Result<Account> {
     reset_internal_signals();
     if launch.terminal.is_some() {
         rustix::process::ioctl_tiocsctty(io::stdin())?;
+    }
+    if root == Path::new("/") {
+        prepare::provide_for(launch).map_err(|error| {
+            io::Error::other(format!(
+                "the account `{USER}` or its folder cannot be added: {error}"
+            ))
+        })?;
     }
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(launch.umask));
     let limits = launch.limits;

@@ -39,8 +39,9 @@ mod sudo;
 mod table;
 
 use std::io;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 
 use quorun_warden::protocol::machine::MACHINE_OPTION;
 
@@ -53,6 +54,10 @@ pub(crate) fn main() -> Option<ExitCode> {
         let (option, root) = (arguments.next()?, PathBuf::from(arguments.next()?));
         match option.to_str()? {
             MACHINE_OPTION => server::main(root).map(|()| 0),
+            prepare::SUDO_OPTION => Err(Command::new(prepare::SUDO_PROGRAM)
+                .arg0("sudo")
+                .args(arguments)
+                .exec()),
             build::OPTION => build::main(&root),
             option => launch::main(launch::Mode::of(option)?, &root),
         }

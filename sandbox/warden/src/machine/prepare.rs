@@ -1,13 +1,22 @@
-//! Additions to any image, which make it a machine. They count as part of the image.
+//! Additions to any image, which make it a machine.
+//!
+//! Stored checkpoints and layers are changes to the image with all additions, so each machine begins
+//! with them. A *plain* state lacks the account `user` and its folders. Its checkpoints record that like
+//! any other change, and a request that names one of them gets it [then](provide_for).
 
-use std::fs::{self, OpenOptions, Permissions};
+use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::{PermissionsExt, chown, symlink};
+use std::os::unix::fs::{PermissionsExt, lchown, symlink};
 use std::path::Path;
 
-use quorun_warden::protocol::machine::{HOME, STATE, TMP_PLACEHOLDER, USER};
+use quorun_warden::protocol::build::TOOL;
+use quorun_warden::protocol::machine::{
+    FileAction, HOME, Launch, Program, STATE, TMP_PLACEHOLDER, USER,
+};
+use rustix::fs::Access;
 
 use super::accounts::{Account, Accounts};
+use super::file_calls;
 
 /// Folders that are written here. The file system no longer shows the first change in them.
 pub(super) const WRITTEN: [&str; 8] = [
@@ -27,8 +36,16 @@ const ADDED: &str = "/dev/.quorun-added";
 /// The warden's program in a container.
 pub(super) const WARDEN: &str = "/.quorun/quorun-warden";
 
-/// Link through which `sudo` leads to the warden. It is not part of the disk either.
-const SUDO: &str = "/dev/.quorun-sudo";
+/// Link by which programs find `sudo`.
+const SUDO_LINK: &str = "/usr/local/bin/sudo";
+/// Its target, which is not part of the disk either. It is a script, because `chmod` and `chown` follow
+/// the link, and the warden's program is read-only.
+const SUDO_SCRIPT: &str = "/dev/.quorun-sudo";
+/// Option with which that script starts the warden's program.
+pub(super) const SUDO_OPTION: &str = "--sudo";
+/// Link that gives that program its name in lists of processes, and the link's folder.
+pub(super) const SUDO_PROGRAM: &str = "/dev/.quorun/sudo";
+const SUDO_FOLDER: &str = "/dev/.quorun";
 
 /// Creates the folders of a machine without a container.
 pub(super) fn folder(root: &Path) -> io::Result<()> {
@@ -37,8 +54,8 @@ pub(super) fn folder(root: &Path) -> io::Result<()> {
         .try_for_each(|folder| fs::create_dir_all(root.join(&folder[1..])))
 }
 
-/// Adds the user, its folders, the name of loopback, and `sudo`.
-pub(super) fn container() -> io::Result<()> {
+/// Adds the user, its folders, the name of loopback, and `sudo`. Returns the result of [`add_user`].
+pub(super) fn container() -> io::Result<Vec<&'static str>> {
     crate::gvisor::remove_devices();
     std::env::set_current_dir("/")?;
     if fs::remove_dir(TMP_PLACEHOLDER).is_ok() {
@@ -71,46 +88,131 @@ pub(super) fn container() -> io::Result<()> {
             fs::set_permissions(folder, Permissions::from_mode(mode))?;
         }
     }
-    // In gVisor, `/dev` can refuse links.
-    let sudo = symlink(WARDEN, SUDO).map_or(WARDEN, |()| SUDO);
-    let _ =
-        fs::create_dir_all("/usr/local/bin").and_then(|()| symlink(sudo, "/usr/local/bin/sudo"));
+    // `/dev` can refuse links or programs.
+    let sudo = add_sudo_script().map_or(WARDEN, |()| SUDO_SCRIPT);
+    let _ = fs::create_dir_all("/usr/local/bin").and_then(|()| symlink(sudo, SUDO_LINK));
     // The profile of a login shell replaces the search path of the image and of the session.
     let _ = fs::write(
         "/etc/profile.d/00-quorun.sh",
         "PATH=${QUORUN_PATH:-$PATH}\n",
     );
-    Ok(())
+    Ok(added)
+}
+
+fn add_sudo_script() -> io::Result<()> {
+    fs::create_dir(SUDO_FOLDER)?;
+    symlink(WARDEN, SUDO_PROGRAM)?;
+    fs::write(SUDO_SCRIPT, format!("#!{WARDEN} {SUDO_OPTION}\n"))?;
+    fs::set_permissions(SUDO_SCRIPT, Permissions::from_mode(0o755))?;
+    Ok(rustix::fs::access(SUDO_SCRIPT, Access::EXEC_OK)?)
 }
 
 /// Lets a search for `sudo` find that of the image, or none.
 pub(super) fn remove_sudo() -> io::Result<()> {
-    super::file_calls::remove(Path::new(SUDO))
+    let own_targets = [SUDO_SCRIPT, WARDEN].map(Path::new);
+    if fs::read_link(SUDO_LINK).is_ok_and(|target| own_targets.contains(&&*target)) {
+        fs::remove_file(SUDO_LINK)?;
+    }
+    file_calls::remove(Path::new(SUDO_SCRIPT))?;
+    file_calls::remove(Path::new(SUDO_FOLDER))
+}
+
+/// Adds the account or the folder that a process asks for, if its session is plain.
+pub(super) fn provide_for(launch: &Launch) -> io::Result<()> {
+    let path = match &launch.program {
+        // The steps of a Dockerfile have only what it creates.
+        Program::Argv(argv) if argv == &[TOOL] => return Ok(()),
+        Program::File(call) if matches!(call.action, FileAction::Each(_)) => "/",
+        Program::File(call) => &call.path,
+        _ => &launch.cwd,
+    };
+    let lacks_user = || Accounts::users().find(USER).is_none();
+    if launch.user.split(':').any(|name| name == USER) && Account::find(&launch.user).is_none() {
+        // Processes start side by side.
+        let turn = File::open("/etc")?;
+        turn.lock()?;
+        if lacks_user() {
+            // An earlier request of another user can have needed it.
+            if Path::new(HOME).is_dir() {
+                let id = free_id();
+                lchown(HOME, Some(id), Some(id))?;
+            }
+            add_user()?;
+        }
+    }
+
+    let path = Path::new(HOME).join(path);
+    let folder =
+        if path.starts_with(HOME) || path.starts_with("/box") && !Path::new("/box").exists() {
+            HOME
+        } else if path == Path::new("/workspace") && !matches!(launch.program, Program::File(_)) {
+            "/workspace"
+        } else {
+            return Ok(());
+        };
+    // In any other session, a program has removed it.
+    if !path.exists()
+        && (launch.state_owner.is_some() || lacks_user())
+        && let Some(owner) = Account::find(&launch.user)
+    {
+        add_folder(folder, (owner.uid, owner.gid))?;
+        if path.starts_with("/box") {
+            add_box();
+        }
+    }
+    Ok(())
+}
+
+/// Returns the first number that neither a user nor a group has.
+fn free_id() -> u32 {
+    let known = [Accounts::users(), Accounts::groups()];
+    let is_free = |id: &u32| known.iter().all(|all| all.find(&id.to_string()).is_none());
+    (1000..u32::MAX).find(is_free).unwrap_or(1000)
+}
+
+/// Creates a folder. Returns `false` if its path is taken.
+fn add_folder(path: &str, (uid, gid): (u32, u32)) -> io::Result<bool> {
+    if fs::symlink_metadata(path).is_ok() {
+        return Ok(false);
+    }
+    fs::create_dir_all(path)?;
+    lchown(path, Some(uid), Some(gid))?;
+    Ok(true)
+}
+
+/// Gives the home folder the name that jobs know. Returns `false` if that is taken.
+fn add_box() -> bool {
+    symlink(HOME, "/box").is_ok()
 }
 
 /// Adds `user` and its folders, as far as they are missing. Returns the paths that it has changed.
 pub(super) fn add_user() -> io::Result<Vec<&'static str>> {
-    let known = [Accounts::users(), Accounts::groups()];
-    let is_free = |id: &u32| known.iter().all(|all| all.find(&id.to_string()).is_none());
-    let mut added = add_account(USER, (1000..u32::MAX).find(is_free).unwrap_or(1000), HOME)?;
-    let user = Account::find(USER)
-        .ok_or_else(|| io::Error::other("/etc/passwd of the image is malformed"))?;
+    let id = free_id();
+    let owner = Account::find(USER).map_or((id, id), |user| (user.uid, user.gid));
+    let mut added = Vec::new();
     for folder in [HOME, "/workspace"] {
-        if fs::symlink_metadata(folder).is_err() {
-            fs::create_dir_all(folder)?;
-            chown(folder, Some(user.uid), Some(user.gid))?;
+        if add_folder(folder, owner)? {
             added.push(folder);
         }
     }
-    added.extend(symlink(HOME, "/box").is_ok().then_some("/box"));
+    if add_box() {
+        added.push("/box");
+    }
+
+    // This comes last, because a process that finds the account waits for nothing.
+    added.extend(add_account(USER, id, HOME)?);
+    Account::find(USER).ok_or_else(|| io::Error::other("/etc/passwd of the image is malformed"))?;
     Ok(added)
 }
 
+/// Returns the result of [`container`] to another process, with one path in each line.
+pub(super) fn read_added() -> io::Result<String> {
+    fs::read_to_string(ADDED).map_err(|error| io::Error::other(format!("{ADDED}: {error}")))
+}
+
 /// Undoes [`add_user`] in an unused machine.
-pub(super) fn remove_user() -> io::Result<()> {
-    let added =
-        fs::read_to_string(ADDED).map_err(|error| io::Error::other(format!("{ADDED}: {error}")))?;
-    for path in added.lines() {
+pub(super) fn remove_user<'a>(added: impl IntoIterator<Item = &'a str>) -> io::Result<()> {
+    for path in added {
         if path.starts_with("/etc/") {
             let text = fs::read(path)?;
             let last_line = text
@@ -119,7 +221,7 @@ pub(super) fn remove_user() -> io::Result<()> {
                 .rposition(|byte| *byte == b'\n');
             fs::write(path, &text[..last_line.map_or(0, |end| end + 1)])?;
         } else {
-            super::file_calls::remove(Path::new(path))?;
+            file_calls::remove(Path::new(path))?;
         }
     }
     Ok(())
@@ -145,6 +247,7 @@ fn add_account(name: &str, id: u32, home: &str) -> io::Result<Vec<&'static str>>
     }
     let appended = lines
         .iter()
+        .rev()
         .map(|(path, line)| append(path, line).map(|()| *path));
     appended.collect()
 }

@@ -48,11 +48,12 @@ pub(super) fn main(root: PathBuf) -> io::Result<()> {
             "only the first process of a container can be its warden",
         ));
     }
+    let mut added = Vec::new();
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
     let wire = (is_contained && !gvisor::is_kernel()).then(Wire::open);
     if is_contained {
         set_id::confine_admin()?;
-        prepare::container()?;
+        added = prepare::container()?;
         protect()?;
     } else {
         prepare::folder(&root)?;
@@ -67,6 +68,7 @@ pub(super) fn main(root: PathBuf) -> io::Result<()> {
         root,
         program,
         is_contained,
+        added,
         cgroup,
         ..Machine::default()
     };
@@ -131,6 +133,7 @@ async fn serve(mut machine: Machine, wire: Option<io::Result<Wire>>) -> io::Resu
     let links = Links::default();
     let disk = DiskThread::start(
         &machine.root,
+        machine.added.clone(),
         node.clone(),
         Programs(programs),
         links.clone(),
@@ -195,9 +198,7 @@ async fn answer(
         Call::Restore(setup) => {
             machine.max_disk_bytes.set(setup.disk_bytes);
             machine.may_be_root.set(setup.may_be_root);
-            if setup.has_image_permissions && machine.is_contained {
-                prepare::remove_sudo()?;
-            } else if setup.may_be_root && machine.is_contained {
+            if setup.may_be_root && !setup.has_image_permissions && machine.is_contained {
                 let listener = std::os::unix::net::UnixListener::bind_addr(&sudo::address()?)?;
                 listener.set_nonblocking(true)?;
                 spawn_local(serve_sudo(UnixListener::from_std(listener)?, machine));

@@ -21,6 +21,8 @@ pub(super) struct Machine {
     /// Path of the warden's program.
     pub(super) program: PathBuf,
     pub(super) is_contained: bool,
+    /// Paths of the image that were changed for the account `user`.
+    pub(super) added: Vec<&'static str>,
     pub(super) cgroup: Cgroup,
     pub(super) proxy_port: u16,
     pub(super) may_be_root: Cell<bool>,

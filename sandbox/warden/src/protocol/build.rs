@@ -43,6 +43,8 @@ pub enum Operation {
     Mount(Mount),
     /// Undoes that.
     Unmount(Mount),
+    /// Like `Finish`, but without the user and its folders.
+    FinishPlain(Vec<String>),
 }
 
 /// Source of a copy.

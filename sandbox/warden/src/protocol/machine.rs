@@ -113,6 +113,8 @@ pub struct Setup {
     pub may_be_root: bool,
     /// True if it lacks the warden's `sudo` all the same.
     pub has_image_permissions: bool,
+    /// True if the session is new, and begins without the account [`USER`] and its folders.
+    pub begins_plain: bool,
 }
 
 /// Progress of [`Call::Save`].

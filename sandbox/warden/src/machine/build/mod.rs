@@ -31,20 +31,24 @@ pub(super) fn main(root: &Path) -> io::Result<u8> {
     io::stdin().read_to_end(&mut input)?;
     let make_folder =
         |path: &str| Placer::new(root, &Destination::default())?.make_folders(Path::new(path));
+    let finish = |folders: &[String]| {
+        file_calls::remove(&within(root, STAGED))?;
+        folders
+            .iter()
+            .try_for_each(|folder| make_folder(folder).map(drop))
+    };
     match postcard::from_bytes(&input).map_err(io::Error::other)? {
         Operation::Begin(folder) => {
-            prepare::remove_user()?;
+            prepare::remove_user(prepare::read_added()?.lines())?;
             make_folder(&folder)?;
         }
         Operation::Finish(folders) => {
-            file_calls::remove(&within(root, STAGED))?;
-            for folder in folders {
-                make_folder(&folder)?;
-            }
+            finish(&folders)?;
             if root == Path::new("/") {
                 prepare::add_user()?;
             }
         }
+        Operation::FinishPlain(folders) => finish(&folders)?,
         Operation::Run {
             argv,
             folder,

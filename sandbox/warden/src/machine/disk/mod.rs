@@ -40,7 +40,7 @@ use self::node::Node;
 use self::tracker::Tracker;
 use super::links::Links;
 use super::pause::Programs;
-use super::table;
+use super::{prepare, table};
 
 /// Work for the disk's thread, with the channel of its replies.
 pub(super) enum Work {
@@ -56,6 +56,8 @@ pub(super) struct DiskThread(mpsc::Sender<Work>);
 struct Disk {
     node: Node,
     programs: Programs,
+    /// Paths of the image that were changed for the account `user`.
+    added: Vec<&'static str>,
     layer: Layer,
     spool: Spool,
     tracker: Tracker,
@@ -66,6 +68,7 @@ struct Disk {
 impl DiskThread {
     pub(super) fn start(
         root: &Path,
+        added: Vec<&'static str>,
         node: Connection,
         programs: Programs,
         links: Links,
@@ -73,6 +76,7 @@ impl DiskThread {
         let node = Node::new(node);
         let mut disk = Disk {
             programs,
+            added,
             // Before the tracker, so that they are no changes.
             layer: Layer::take(root)?,
             spool: Spool::new(&root.join(&STATE[1..]))?,
@@ -165,6 +169,10 @@ impl Disk {
             _ => None,
         });
         self.tracker.begin_with_layer(kept)?;
+        // It follows from the session's settings, and so is no change.
+        if setup.has_image_permissions && std::process::id() == 1 {
+            prepare::remove_sudo()?;
+        }
         // Another file system can need more space for the same files. The session must be able to remove some.
         let bytes = self.tracker.refresh()?;
         self.tracker.max_bytes = setup.disk_bytes.max(bytes);
@@ -172,6 +180,9 @@ impl Disk {
         orphans
             .into_iter()
             .for_each(|path| self.tracker.postpone(path));
+        if setup.begins_plain {
+            prepare::remove_user(self.added.iter().copied())?;
+        }
         self.journal = Some(journal);
         self.node.reply(replies, &())
     }
