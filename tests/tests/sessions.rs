@@ -24,6 +24,7 @@ mod root;
 mod size;
 mod state;
 mod tools;
+mod unsaved;
 mod upgrade;
 
 use std::ffi::OsStr;

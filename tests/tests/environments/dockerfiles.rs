@@ -125,6 +125,16 @@ async fn results_are_those_of_the_engine() {
         printed(site.client(), "names", added).await,
         "1001\nuser\nroot\n"
     );
+    let plain = json!({ "environment": "copies", "permissions": "image" });
+    let runs = begin(site.client(), &plain).await;
+    let added =
+        "grep -c ^user: /etc/passwd; ls -d /box /home/user /t /usr/local/bin/sudo /workspace";
+    let run = site
+        .client()
+        .post_json(&runs, &json!({ "command": added }))
+        .await
+        .expect(200);
+    assert_eq!(run["stdout"], "0\n/t\n", "{run}");
 
     let log = String::from_utf8(site.env(&["logs", "names"]).await.stdout).unwrap();
     assert!(

@@ -9,6 +9,7 @@ use serde_json::json;
 use super::create;
 use super::disk::{command, printed};
 use super::restores::fork;
+use super::unsaved::nested;
 
 #[test]
 async fn root_stays_inside() {
@@ -93,7 +94,9 @@ async fn session_over_a_limit_is_stopped_and_goes_on() {
             false,
         ),
         (
-            python("for _ in range(30): os.mkdir(\"d\" * 200); os.chdir(\"d\" * 200)"),
+nested("open(\"big\", \"wb\").write(bytes(30 << 20))"),
+"file_size", false, ), (
+nested("f = open(\"gone\", \"wb\"); os.remove(\"gone\"); f.write(bytes(30 << 20))\nwhile True: pass"),
             "file_size",
             false,
         ),

@@ -15,6 +15,7 @@ ENV T_OLD some  words
 RUN useradd -m -u 1000 app && useradd user && mkdir /workspace && groupadd -g 1002 staff2
 RUN echo 'one\ntwo' > text && echo "$TARGETOS $TARGETARCH $OUTER $LOCAL ${UNSET-none} ${USER-none} $HOME" >> text
 RUN echo $((1<<3)) '<<END' > shift && stat -c %U /workspace >> shift
+RUN touch /usr/local/bin/tool && chmod +x /usr/local/bin/[st]* && chown root /usr/local/bin/[st]*
 SHELL ["/bin/bash", "-o", "pipefail", "-c"]
 RUN echo {a,b} > braces && chmod 777 .
 RUN ["touch", "$not replaced"]

@@ -1,0 +1,96 @@
+//! States that a checkpoint cannot hold.
+
+use quorun_tests::SharedCluster;
+use reqwest::Method;
+use serde_json::json;
+
+use super::create;
+use super::disk::{command, printed};
+use super::restores::fork;
+
+/// Python code for a tree that the warden cannot walk. It enters the last name of a folder first.
+const BRANCHES: &str =
+    r#"for _ in range(300): os.mkdir("a"); os.mkdir("b"); os.chdir(os.listdir()[-1])"#;
+const SLEEPER: &str = "sleep 1000 &> /dev/null & echo $! > pid";
+
+/// Returns a command that runs Python code in a new folder whose path is too long for a checkpoint.
+pub fn nested(code: &str) -> String {
+    format!(
+        "python3 -c 'import os\nfor _ in range(100): os.mkdir(50 * \"d\"); os.chdir(50 * \"d\")\n{code}'"
+    )
+}
+
+#[test]
+async fn long_paths_are_left_out_and_named() {
+    let cluster = SharedCluster::with_containers().await;
+    let client = cluster.any();
+    let session = create(client, &json!({})).await;
+    let deep = nested(r#"open("inner", "w").write("deep")"#);
+    let run = command(client, &session, &format!("echo kept > work; {deep}")).await;
+    let named = "4096 bytes are left out, such as /home/user/ddd";
+    assert!(
+        run["verdict"] == "accepted" && run["not_saved"].to_string().contains(named),
+        "{run}"
+    );
+    let upload = client.request(Method::PUT, &format!("{session}/files/upload"));
+    client.send(upload.body("sent")).await.expect(204);
+
+    let run = command(client, &fork(client, &session).await, "cat work upload").await;
+    assert_eq!(run["stdout"], "kept\nsent");
+    assert!(
+        run["restored"]["changed"].to_string().contains(named),
+        "{run}"
+    );
+
+    printed(
+        client,
+        &session,
+        "mv $(find . -mindepth 50 -maxdepth 50) near",
+    )
+    .await;
+    let read = "cat $(find near -name inner)";
+    let run = command(client, &fork(client, &session).await, read).await;
+    assert!(
+        run["stdout"] == "deep" && run["restored"]["state"] == "full",
+        "{run}"
+    );
+}
+
+/// Only the process executor has no time limit for an obstacle.
+#[test]
+async fn postponed_checkpoint_keeps_the_machine() {
+    let cluster = SharedCluster::with_processes().await;
+    let client = cluster.any();
+    let session = create(client, &json!({})).await;
+    let text = format!("{SLEEPER}; echo kept > work; {}", nested(BRANCHES));
+    let run = command(client, &session, &text).await;
+    assert!(
+        run["verdict"] == "accepted" && run["not_saved"].to_string().contains("branches"),
+        "{run}"
+    );
+    let refused = client
+        .post_json(&format!("{session}/fork"), &json!({}))
+        .await
+        .text();
+    assert!(refused.contains("branches"), "{refused}");
+
+    printed(client, &session, "rm -r ddd* && kill $(cat pid)").await;
+    assert_eq!(
+        printed(client, &fork(client, &session).await, "cat work").await,
+        "kept\n"
+    );
+}
+
+#[test]
+async fn disk_that_stays_unmeasured_is_not_called_full() {
+    let cluster = SharedCluster::with_containers().await;
+    let client = cluster.any();
+    let session = create(client, &json!({})).await;
+    let text = nested(&format!("{BRANCHES}\nwhile True: pass"));
+    let run = command(client, &session, &text).await;
+    assert!(
+        run["message"].to_string().contains("could not be measured"),
+        "{run}"
+    );
+    assert_eq!(printed(client, &session, "ls").await, "");
+}
