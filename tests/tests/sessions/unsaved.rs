@@ -33,7 +33,7 @@ async fn long_paths_are_left_out_and_named() {
         "{run}"
     );
     let upload = client.request(Method::PUT, &format!("{session}/files/upload"));
-    client.send(upload.body("sent")).await.expect(204);
+    assert_eq!(client.send(upload.body("sent")).await.status, 204);
 
     let run = command(client, &fork(client, &session).await, "cat work upload").await;
     assert_eq!(run["stdout"], "kept\nsent");

@@ -134,7 +134,11 @@ impl Warden {
         }
         reply(
             sender,
-            Saving::Done(state.segments.clone(), state.processes()),
+            Saving::Done {
+                segments: state.segments.clone(),
+                processes: state.processes(),
+                omission: None,
+            },
         )
         .await
     }
