@@ -103,7 +103,11 @@ class TaskSession:
         return run
 
     async def _reject_losses(self, run: Run) -> None:
-        if run.not_saved:
+        for change in run.restored.changed if run.restored else []:
+            if change.startswith("files that were not saved"):
+                raise JobError(f"the session was restored without {change}", run)
+        # The session keeps its long paths until such a restore.
+        if run.not_saved and not run.not_saved.startswith("paths of more than"):
             raise JobError(f"the session's files were not saved: {run.not_saved}", run)
         # Nodes of version 0.3.0 say it only in the message.
         if run.not_ready or (has_not_started(run) and "the session is not ready" in (run.message or "")):

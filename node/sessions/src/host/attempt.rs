@@ -221,7 +221,12 @@ impl Host {
             .unwrap_or_default();
         let loses = checkpoint.as_ref().map(Losses::of).unwrap_or_default();
         hosted.activity().loses = loses;
-        let is_unwanted = settings.idle_s == 0 || node.max_machines == 0;
+        // The keeper then tries again, and parks the session.
+        let lacks_files = report.not_saved.is_some()
+            && checkpoint
+                .as_ref()
+                .is_ok_and(|saved| saved.stopped.is_some());
+        let is_unwanted = (settings.idle_s == 0 || node.max_machines == 0) && !lacks_files;
         let parks = machine.ended().is_cancelled()
             || is_unwanted && !loses.processes && spec.action != Action::Wake;
 

@@ -211,7 +211,8 @@ impl Host {
 
         let is_unused = activity.users == 0 && activity.used.elapsed() >= activity.idle;
         if is_unused && status.processes.is_empty() {
-            return self.park(hosted).await;
+            let checkpoint = hosted.save_or_postpone().await?;
+            return self.commit(hosted, checkpoint, true).await;
         }
 
         // Threads of the kernel count among the variables that a restore loses.

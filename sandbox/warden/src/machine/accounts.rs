@@ -40,6 +40,11 @@ impl Accounts {
             .find(|fields| fields[0] == wanted || fields[2] == wanted)
     }
 
+    /// Returns whether a user has this home folder.
+    pub(super) fn has_home(&self, folder: &str) -> bool {
+        self.lines().any(|fields| fields.get(5) == Some(&folder))
+    }
+
     /// Returns the name of a number, or else the number.
     pub(super) fn name(&self, id: u32) -> String {
         let id = id.to_string();

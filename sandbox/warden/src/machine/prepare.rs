@@ -13,7 +13,6 @@ use quorun_warden::protocol::build::TOOL;
 use quorun_warden::protocol::machine::{
     FileAction, HOME, Launch, Program, STATE, TMP_PLACEHOLDER, USER,
 };
-use rustix::fs::Access;
 
 use super::accounts::{Account, Accounts};
 use super::file_calls;
@@ -38,9 +37,10 @@ pub(super) const WARDEN: &str = "/.quorun/quorun-warden";
 
 /// Link by which programs find `sudo`.
 const SUDO_LINK: &str = "/usr/local/bin/sudo";
-/// Its target, which is not part of the disk either. It is a script, because `chmod` and `chown` follow
-/// the link, and the warden's program is read-only.
-const SUDO_SCRIPT: &str = "/dev/.quorun-sudo";
+/// Its target, which stored checkpoints can have. It is a further link, and not part of the disk.
+const SUDO_TARGET: &str = "/dev/.quorun-sudo";
+/// End of these links. Unlike the warden's program, it can be changed like any file of the image.
+const SUDO_SCRIPT: &str = "/.quorun-sudo";
 /// Option with which that script starts the warden's program.
 pub(super) const SUDO_OPTION: &str = "--sudo";
 /// Link that gives that program its name in lists of processes, and the link's folder.
@@ -88,8 +88,8 @@ pub(super) fn container() -> io::Result<Vec<&'static str>> {
             fs::set_permissions(folder, Permissions::from_mode(mode))?;
         }
     }
-    // `/dev` can refuse links or programs.
-    let sudo = add_sudo_script().map_or(WARDEN, |()| SUDO_SCRIPT);
+    // In gVisor, `/dev` can refuse links.
+    let sudo = add_sudo_script().map_or(WARDEN, |()| SUDO_TARGET);
     let _ = fs::create_dir_all("/usr/local/bin").and_then(|()| symlink(sudo, SUDO_LINK));
     // The profile of a login shell replaces the search path of the image and of the session.
     let _ = fs::write(
@@ -99,21 +99,37 @@ pub(super) fn container() -> io::Result<Vec<&'static str>> {
     Ok(added)
 }
 
+fn sudo_script() -> String {
+    format!("#!{WARDEN} {SUDO_OPTION}\n")
+}
+
 fn add_sudo_script() -> io::Result<()> {
     fs::create_dir(SUDO_FOLDER)?;
     symlink(WARDEN, SUDO_PROGRAM)?;
-    fs::write(SUDO_SCRIPT, format!("#!{WARDEN} {SUDO_OPTION}\n"))?;
+    fs::write(SUDO_SCRIPT, sudo_script())?;
     fs::set_permissions(SUDO_SCRIPT, Permissions::from_mode(0o755))?;
-    Ok(rustix::fs::access(SUDO_SCRIPT, Access::EXEC_OK)?)
+    symlink(SUDO_SCRIPT, SUDO_TARGET)
 }
 
 /// Lets a search for `sudo` find that of the image, or none.
 pub(super) fn remove_sudo() -> io::Result<()> {
-    let own_targets = [SUDO_SCRIPT, WARDEN].map(Path::new);
+    if let Ok(found) = fs::symlink_metadata(SUDO_SCRIPT) {
+        let script = sudo_script().into_bytes();
+        // A program has written its own `sudo` through the links.
+        if !found.is_file()
+            || found.len() != script.len() as u64
+            || fs::read(SUDO_SCRIPT)? != script
+        {
+            return Ok(());
+        }
+        fs::remove_file(SUDO_SCRIPT)?;
+    }
+
+    let own_targets = [SUDO_TARGET, WARDEN].map(Path::new);
     if fs::read_link(SUDO_LINK).is_ok_and(|target| own_targets.contains(&&*target)) {
         fs::remove_file(SUDO_LINK)?;
     }
-    file_calls::remove(Path::new(SUDO_SCRIPT))?;
+    file_calls::remove(Path::new(SUDO_TARGET))?;
     file_calls::remove(Path::new(SUDO_FOLDER))
 }
 
@@ -127,13 +143,17 @@ pub(super) fn provide_for(launch: &Launch) -> io::Result<()> {
         _ => &launch.cwd,
     };
     let lacks_user = || Accounts::users().find(USER).is_none();
-    if launch.user.split(':').any(|name| name == USER) && Account::find(&launch.user).is_none() {
+    let names_user = match Account::find(&launch.user) {
+        Some(account) => account.name.parse().is_ok_and(|id: u32| id == free_id()),
+        None => launch.user.split(':').any(|name| name == USER),
+    };
+    if names_user {
         // Processes start side by side.
         let turn = File::open("/etc")?;
         turn.lock()?;
         if lacks_user() {
             // An earlier request of another user can have needed it.
-            if Path::new(HOME).is_dir() {
+            if Path::new(HOME).is_dir() && !Accounts::users().has_home(HOME) {
                 let id = free_id();
                 lchown(HOME, Some(id), Some(id))?;
             }
@@ -150,6 +170,11 @@ pub(super) fn provide_for(launch: &Launch) -> io::Result<()> {
         } else {
             return Ok(());
         };
+    let is_reading = matches!(&launch.program, Program::File(call)
+        if matches!(call.action, FileAction::Stat | FileAction::List(_) | FileAction::Read));
+    if is_reading && ![HOME, "/box"].map(Path::new).contains(&&*path) && !Path::new(HOME).exists() {
+        return Ok(());
+    }
     // In any other session, a program has removed it.
     if !path.exists()
         && (launch.state_owner.is_some() || lacks_user())

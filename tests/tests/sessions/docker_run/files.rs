@@ -29,7 +29,7 @@ async fn compare(commands: &[&str]) {
 
 fn linux() -> Result<(), String> {
     match is_gvisor() {
-        true => Err("gVisor has its own rules for times of access".to_owned()),
+        true => Err("gVisor has its own rules for times of access and for /dev".to_owned()),
         false => Ok(()),
     }
 }
@@ -93,5 +93,31 @@ async fn request_gets_the_addition_that_it_names() {
     assert_eq!(
         printed(client, &fork(client, &session).await, show).await,
         "1\n/home/user user\n/workspace root\n"
+    );
+}
+
+#[test(needs = linux())]
+async fn sudo_can_be_changed_like_any_file() {
+    let cluster = SharedCluster::with_root().await;
+    let client = cluster.any();
+    let session = create(client, &json!({})).await;
+    printed(client, &session, "sudo chmod a+w /usr/local/bin/sudo").await;
+    let copy = fork(client, &session).await;
+    let text = "sudo whoami; echo 'echo own' > /usr/local/bin/sudo";
+    assert_eq!(printed(client, &copy, text).await, "root\n");
+    assert_eq!(
+        printed(client, &fork(client, &copy).await, "sudo").await,
+        "own\n"
+    );
+}
+
+#[test]
+async fn number_of_the_account_names_it() {
+    let cluster = SharedCluster::with_root().await;
+    let client = cluster.any();
+    let session = create(client, &json!({ "permissions": "image", "user": "1000" })).await;
+    assert_eq!(
+        printed(client, &session, "touch own && whoami").await,
+        "user\n"
     );
 }
