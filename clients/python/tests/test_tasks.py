@@ -26,6 +26,17 @@ def test_registered_servers_return_beside_the_entrypoint(image: str) -> None:
     assert asyncio.run(task.session.info()).permissions == "image"
 
 
+def test_long_paths_are_lost_only_by_a_restore(image: str) -> None:
+    async def check() -> None:
+        async with await AsyncClient(timeout_s=120).session(image=image) as session:
+            run = await TaskSession(session).command("mkdir -p $(printf '%0200d/' {1..30})", {})
+            assert run.ok and run.not_saved
+            with pytest.raises(JobError, match="4096 bytes"):
+                await TaskSession(await session.fork()).command("true", {})
+
+    asyncio.run(check())
+
+
 @pytest.mark.parametrize(("servers", "message"), [({}, "without its processes"), ({"ready": "false", "ready_timeout_s": 1}, "not ready")])
 def test_loss_fails_all_later_commands(image: str, servers: Servers, message: str) -> None:
     task = asyncio.run(restored_task(image, servers))
