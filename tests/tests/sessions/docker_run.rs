@@ -1,5 +1,6 @@
 //! A session beside `docker run` of the same image, and the permissions that an image gives.
 
+mod files;
 mod network;
 
 use std::collections::{BTreeMap, BTreeSet};

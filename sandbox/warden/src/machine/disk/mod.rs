@@ -4,16 +4,22 @@
 //! them into segments, and `restore` applies segments to an unused machine, which can have a `layer`. All of it runs on one
 //! thread, and so counts towards the session's own processor time and memory. The node only stores the
 //! bytes.
+//!
+//! Only a `limit` ends the session's processes. A checkpoint leaves out paths that are too `deep`, and
+//! any other obstacle postpones it.
 
 mod budget;
 mod copies;
+mod deep;
 mod instant;
 mod journal;
 mod layer;
+mod limit;
 mod node;
 mod paths;
 mod restore;
 mod segments;
+mod targets;
 mod tracker;
 
 use std::io;
@@ -29,11 +35,12 @@ use self::copies::Spool;
 use self::instant::Draft;
 use self::journal::Journal;
 use self::layer::Layer;
+use self::limit::Exceeded;
 use self::node::Node;
 use self::tracker::Tracker;
 use super::links::Links;
 use super::pause::Programs;
-use super::table;
+use super::{prepare, table};
 
 /// Work for the disk's thread, with the channel of its replies.
 pub(super) enum Work {
@@ -49,6 +56,8 @@ pub(super) struct DiskThread(mpsc::Sender<Work>);
 struct Disk {
     node: Node,
     programs: Programs,
+    /// Paths of the image that were changed for the account `user`.
+    added: Vec<&'static str>,
     layer: Layer,
     spool: Spool,
     tracker: Tracker,
@@ -59,6 +68,7 @@ struct Disk {
 impl DiskThread {
     pub(super) fn start(
         root: &Path,
+        added: Vec<&'static str>,
         node: Connection,
         programs: Programs,
         links: Links,
@@ -66,6 +76,7 @@ impl DiskThread {
         let node = Node::new(node);
         let mut disk = Disk {
             programs,
+            added,
             // Before the tracker, so that they are no changes.
             layer: Layer::take(root)?,
             spool: Spool::new(&root.join(&STATE[1..]))?,
@@ -104,10 +115,7 @@ impl Disk {
                     Some(_) => self.tracker.refresh(),
                     None => Ok(0),
                 };
-                let _ = reply.send(measured.map_err(|error| match error.kind() {
-                    io::ErrorKind::OutOfMemory => MachineLimit::Memory,
-                    _ => MachineLimit::Disk,
-                }));
+                let _ = reply.send(measured.map_err(|exceeded| exceeded.limit()));
                 return;
             }
         };
@@ -162,6 +170,10 @@ impl Disk {
             _ => None,
         });
         self.tracker.begin_with_layer(kept)?;
+        // It follows from the session's settings, and so is no change.
+        if setup.has_image_permissions && std::process::id() == 1 {
+            prepare::remove_sudo()?;
+        }
         // Another file system can need more space for the same files. The session must be able to remove some.
         let bytes = self.tracker.refresh()?;
         self.tracker.max_bytes = setup.disk_bytes.max(bytes);
@@ -169,6 +181,9 @@ impl Disk {
         orphans
             .into_iter()
             .for_each(|path| self.tracker.postpone(path));
+        if setup.begins_plain {
+            prepare::remove_user(self.added.iter().copied())?;
+        }
         self.journal = Some(journal);
         self.node.reply(replies, &())
     }
@@ -187,15 +202,17 @@ impl Disk {
             &mut writer,
         );
         let taken = draft.take(&self.programs);
-        self.spool.clear()?;
-        let end = match taken? {
-            Ok(states) => Saving::Done(
-                journal.commit(states, writer, &mut self.tracker)?,
-                table::of_programs(),
-            ),
-            Err(reason) => {
+        self.spool.clear();
+        let end = match taken {
+            Ok(states) => Saving::Done {
+                segments: journal.commit(states, writer, &mut self.tracker)?,
+                processes: table::of_programs(),
+                omission: self.tracker.omission(),
+            },
+            Err(error) if Exceeded::of(&error).is_some() => return Err(error),
+            Err(error) => {
                 journal.forget_new_chunks();
-                Saving::NoInstant(reason)
+                Saving::Postponed(error.to_string())
             }
         };
         self.journal = Some(journal);
