@@ -240,6 +240,7 @@ class Restored(_Answer):
     lost: list[str]
     changed: list[str]
     processes: list[str]
+    entrypoint_repeated: bool = False
 
 
 class Run(Job):

@@ -205,6 +205,7 @@ export interface Run extends Job {
     lost: string[];
     changed: string[];
     processes: string[];
+    entrypoint_repeated?: boolean;
   } | null;
   not_ready?: boolean;
   not_saved?: string;

@@ -27,7 +27,8 @@ pub struct SessionRequest {
     /// Environment to start from, instead of an image: `NAME`, `NAME:TAG` or `NAME:BUILD`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub environment: Option<String>,
-    /// Adds the environment's `ENTRYPOINT` and `CMD` to the `start` commands.
+    /// Adds the environment's `ENTRYPOINT` and `CMD` to the `start` commands. If they leave only
+    /// files, they run once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub entrypoint: Option<bool>,
     /// User to run code and commands as; `user` by default. Any other user, such as `root`,
@@ -346,6 +347,9 @@ pub struct Restored {
     #[serde(default)]
     #[schema(required = true)]
     pub processes: Vec<String>,
+    /// True if the session's entrypoint has started again, and so may have overwritten files.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub entrypoint_repeated: bool,
 }
 
 impl Restored {

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec::{is_default, is_false};
 use crate::content::{Content, StoredContent};
+use crate::file::FileHash;
 
 /// Saved state of a session: the changes to its image, which include the variables.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +29,9 @@ pub struct Checkpoint {
     /// Reason why the machine was stopped after this checkpoint, if it could not save another.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped: Option<String>,
+    /// Entrypoint of the session, if it was created with one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub entrypoint: Option<Entrypoint>,
 }
 
 impl Checkpoint {
@@ -37,6 +41,46 @@ impl Checkpoint {
             .iter()
             .filter_map(|segment| segment.content.stored())
     }
+}
+
+/// The `start` command that is an image's entrypoint, and what the files of a checkpoint have of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entrypoint {
+    /// BLAKE3 hash of the command. Clients can move it among the `start` commands, or remove it.
+    pub command: FileHash,
+    /// How far it is.
+    pub stage: EntrypointStage,
+    /// True if it has run again, and no answer has said so yet.
+    pub repeated: bool,
+}
+
+impl Entrypoint {
+    /// Returns the record of a command that has not run.
+    #[must_use]
+    pub fn new(command: &str) -> Self {
+        Self {
+            command: FileHash::new(blake3::hash(command.as_bytes()).into()),
+            stage: EntrypointStage::Pending,
+            repeated: false,
+        }
+    }
+
+    /// Returns whether it is this command.
+    #[must_use]
+    pub fn is(&self, command: &str) -> bool {
+        self.command == Self::new(command).command
+    }
+}
+
+/// Progress of an [`Entrypoint`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EntrypointStage {
+    /// It has not run.
+    Pending,
+    /// It has begun, and the next machine repeats it.
+    Started,
+    /// It has left only files, and never runs again.
+    Done,
 }
 
 /// Part of a checkpoint.

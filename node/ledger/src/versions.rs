@@ -37,6 +37,7 @@ pub const RULES_HEALTH: u32 = 8;
 /// End users have shares of the finished jobs, the files, the queue and the slots.
 /// [Notices](crate::Notice) and awaited [resources](crate::Resource) are stored as values.
 /// Each submission to a problem has a lasting [grade](crate::grades).
+/// Checkpoints record the [entrypoint](crate::checkpoint::Entrypoint) of their session.
 pub const RULES_ATTEMPTS: u32 = 9;
 
 /// The newest rules that this program knows. The effect of a command may only change through

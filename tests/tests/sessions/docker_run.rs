@@ -1,5 +1,7 @@
 //! A session beside `docker run` of the same image, and the permissions that an image gives.
 
+mod entrypoint;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorun_harness::is_gvisor;

@@ -6,7 +6,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use quorun_ledger::checkpoint::{Checkpoint, Segment};
+use quorun_ledger::checkpoint::{Checkpoint, Entrypoint, Segment};
 use quorun_ledger::session::SessionSettings;
 use quorun_ledger::{Content, FileHash, JobId, StoredContent};
 use quorun_warden::checkpoint::{INLINE, SegmentInfo};
@@ -18,6 +18,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::cells::WaitingKernel;
+use super::entrypoint::EntrypointState;
 use super::layers::Layer;
 use super::notice::Notice;
 use super::ready::Readiness;
@@ -88,6 +89,7 @@ pub(super) struct State {
     last: Checkpoint,
     /// Set if the machine began with a checkpoint.
     pub(super) notice: Option<Notice>,
+    pub(super) entrypoint: EntrypointState,
     /// True once its processes are told to end, and these processes.
     pub(super) is_stopping: bool,
     pub(super) stopped_processes: Vec<Process>,
@@ -149,6 +151,7 @@ impl Machine {
             },
             inexact: base.inexact,
             notice: Notice::of(base),
+            entrypoint: EntrypointState::new(base.entrypoint),
             ..State::default()
         };
         let machine = Arc::new(Self {
@@ -292,10 +295,10 @@ impl Machine {
     /// # Errors
     /// Returns an error if the machine does not answer.
     pub async fn status(&self) -> io::Result<Status> {
-        within(CALL_TIMEOUT, async {
-            self.call(&Call::Status).await?.receiver.reply().await
-        })
-        .await
+        let asked = async { self.call(&Call::Status).await?.receiver.reply().await };
+        let mut status: Status = within(CALL_TIMEOUT, asked).await?;
+        self.state().entrypoint.remove_idle(&mut status.processes);
+        Ok(status)
     }
 
     /// Returns the checkpoint that it has made last, on which the next one builds.
@@ -480,17 +483,26 @@ impl Machine {
             if let Some(reason) = &*failure {
                 return Err(io::Error::other(reason.clone()));
             }
+            machine.observe_entrypoint().await?;
+            let entrypoint = machine.state().entrypoint.record;
             let received = within(DISK_TIMEOUT, machine.receive_segments()).await;
             let (segments, processes) = received.inspect_err(|error| {
                 *failure = (error.kind() != io::ErrorKind::ResourceBusy).then(|| error.to_string());
             })?;
-            Ok(machine.describe(segments, &processes))
+            Ok(machine.describe(segments, processes, entrypoint))
         });
         saving.await?
     }
 
-    fn describe(&self, segments: Vec<Segment>, running: &[Process]) -> Checkpoint {
+    /// Completes a checkpoint. `entrypoint` is the record from before its instant.
+    fn describe(
+        &self,
+        segments: Vec<Segment>,
+        mut running: Vec<Process>,
+        entrypoint: Option<Entrypoint>,
+    ) -> Checkpoint {
         let mut state = self.state();
+        state.entrypoint.remove_idle(&mut running);
         let unreported = state.notice.as_ref().filter(|notice| !notice.is_shown);
         let unreported = unreported.map(|notice| &notice.base);
         let mut processes = unreported
@@ -517,6 +529,10 @@ impl Machine {
                 .clone(),
             stopped: unreported.and_then(|base| base.stopped.clone()),
             inexact: state.inexact,
+            entrypoint: entrypoint.map(|record| Entrypoint {
+                repeated: record.repeated && unreported.is_some(),
+                ..record
+            }),
             segments,
             processes,
         };

@@ -2,13 +2,14 @@
 //!
 //! `supply` makes them ahead, also of `layers`. A [`Machine`] begins with a checkpoint and makes further ones (`machine`).
 //! Once its servers are `ready`, it carries out any number of runs at once (`run`), whose processes it
-//! holds to their limits (`process`).
+//! holds to their limits (`process`). It repeats the `entrypoint` only if that has left more than files.
 //!
 //! Code runs in the kernel, a process that stays (`cells`). Each run has a `report`, which can
 //! include the `notice` of the restore. The caller decides which session has a machine, when it has to
 //! `stop`, and commits the checkpoints.
 
 mod cells;
+mod entrypoint;
 mod image_cache;
 mod layers;
 mod machine;

@@ -36,6 +36,7 @@ impl Notice {
         of_kernel: Option<Restored>,
         image: &str,
         own_run: Option<u32>,
+        entrypoint_repeated: bool,
     ) -> Restored {
         let base = self.base;
         let has_other_variables = base.inexact && of_kernel.is_none();
@@ -53,8 +54,10 @@ impl Notice {
             own_run.filter(|run| *run <= base.run).map(|_| {
                 "what an earlier attempt of this run has done, which was saved beside it".to_owned()
             }),
+            entrypoint_repeated.then(|| "files that the entrypoint writes, which has started again".to_owned()),
         ];
         restored.changed.extend(changes.into_iter().flatten());
+        restored.entrypoint_repeated = entrypoint_repeated;
         restored.files = true;
         restored.from_run = base.run;
         restored.processes = base.processes;

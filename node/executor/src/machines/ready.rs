@@ -209,6 +209,7 @@ impl Machine {
             Ok(process) => process,
             Err(reason) => return Ok(Try::Refused(reason)),
         };
+        self.state().entrypoint.note_leader(process.pid);
 
         let mut printed = Vec::new();
         let exit = loop {

@@ -67,6 +67,9 @@ pub struct Restored {
     pub changed: Vec<String>,
     /// Command lines of the processes that have ended.
     pub processes: Vec<String>,
+    /// True if the entrypoint has started again.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub entrypoint_repeated: bool,
 }
 
 /// Whether a restore has brought back everything.

@@ -192,6 +192,8 @@ impl Run<'_> {
             ..
         } = self.work;
         machine.configure(self.work.version, settings).await?;
+        // A daemon that this run starts would count as a process of the entrypoint.
+        machine.observe_entrypoint().await?;
         let notice = {
             let mut state = machine.state();
             state.last_run = state.last_run.max(Some(number));
@@ -237,7 +239,9 @@ impl Run<'_> {
         if let Some(notice) = notice {
             let own_run = self.work.is_partly_saved.then_some(number);
             let of_kernel = self.report.restored.take();
-            self.report.restored = Some(notice.render(of_kernel, machine.image(), own_run));
+            let is_repeated = machine.state().entrypoint.is_repeated();
+            self.report.restored =
+                Some(notice.render(of_kernel, machine.image(), own_run, is_repeated));
             // Nobody may read the results of the other runs.
             let is_answer = number > 0
                 && spec.mode() != Mode::Background
@@ -349,7 +353,8 @@ impl Run<'_> {
     }
 
     async fn start(&self, launch: Launch) -> io::Result<Result<Process, String>> {
-        Process::start(&self.machine.container.connection, launch).await
+        let started = Process::start(&self.machine.container.connection, launch).await?;
+        Ok(started.inspect(|process| self.machine.state().entrypoint.note_leader(process.pid)))
     }
 
     fn refused(&mut self, reason: &str) -> Outcome {
@@ -367,7 +372,14 @@ impl Run<'_> {
         let shell = self.launch(Program::Shell(String::new()));
         self.machine.readiness.begin(self.work.settings, shell);
 
-        for (n, command) in self.work.settings.start.iter().enumerate() {
+        let start = &self.work.settings.start;
+        let entrypoint = self.machine.state().entrypoint.position(start);
+        for (n, command) in start.iter().enumerate() {
+            let is_entrypoint = entrypoint == Some(n);
+            if is_entrypoint && !self.machine.state().entrypoint.begin() {
+                continue;
+            }
+
             // The log may be another user's, from an environment. With `fs.protected_regular`, root
             // can remove it, but not overwrite it. A link there must not be followed.
             let log = format!("\"${{TMPDIR:-/tmp}}/start-{n}.log\"");
@@ -380,6 +392,10 @@ impl Run<'_> {
             else {
                 continue;
             };
+            if is_entrypoint {
+                self.machine.state().entrypoint.watch(process);
+                continue;
+            }
             tokio::spawn(async move {
                 let mut process = process;
                 while process.output.bytes().await.is_some() {}

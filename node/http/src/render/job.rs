@@ -154,6 +154,7 @@ pub fn restored(restored: quorun_sessions::Restored) -> Restored {
         lost: restored.lost,
         changed: restored.changed,
         processes: restored.processes,
+        entrypoint_repeated: restored.entrypoint_repeated,
     }
 }
 

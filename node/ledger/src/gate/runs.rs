@@ -1,13 +1,13 @@
 //! The gate for the runs of sessions and their checkpoints.
 
 use super::{Gated, if_used, newest};
-use crate::checkpoint::{Checkpoint, Segment};
+use crate::checkpoint::{Checkpoint, Entrypoint, EntrypointStage, Segment};
 use crate::job::action::{
     Action, Code, Command, Context, FileAction, FileCall, Input, Mode, Program, Provider, Repeat,
     RunSpec,
 };
 use crate::session::InMachine;
-use crate::versions::{RULES_HEALTH, RULES_KEEPING, RULES_RECORDS};
+use crate::versions::{RULES_ATTEMPTS, RULES_HEALTH, RULES_KEEPING, RULES_RECORDS};
 
 impl Gated for RunSpec {
     #[rustfmt::skip] // lists of fields
@@ -94,8 +94,18 @@ impl Gated for Checkpoint {
     fn rules(&self) -> u32 {
         let Self {
             version: _, base: _, run: _, image: _, segments, processes: _, inexact: _, stopped: _,
+            entrypoint,
         } = self;
-        segments.rules().max(RULES_KEEPING)
+        newest([segments.rules(), entrypoint.rules(), RULES_KEEPING])
+    }
+}
+
+impl Gated for Entrypoint {
+    #[rustfmt::skip] // list of fields
+    fn rules(&self) -> u32 {
+        let Self { command: _, stage, repeated: _ } = self;
+        let (EntrypointStage::Pending | EntrypointStage::Started | EntrypointStage::Done) = stage;
+        RULES_ATTEMPTS
     }
 }
 

@@ -145,6 +145,7 @@ fn saved() -> Saved {
         processes: vec!["serve".to_owned()],
         inexact: true,
         stopped: Some("full".to_owned()),
+        entrypoint: None,
     };
     Saved {
         checkpoint,

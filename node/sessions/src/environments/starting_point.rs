@@ -6,10 +6,10 @@ use futures::future::BoxFuture;
 use quorun_engine::caller::Principal;
 use quorun_engine::submission::Invalid;
 use quorun_ledger::action::Action;
-use quorun_ledger::checkpoint::Checkpoint;
+use quorun_ledger::checkpoint::{Checkpoint, Entrypoint};
 use quorun_ledger::environment::{Build, BuildState};
 use quorun_ledger::session::{Session, SessionSettings};
-use quorun_ledger::{RULES_HEALTH, StoredContent, View};
+use quorun_ledger::{RULES_ATTEMPTS, RULES_HEALTH, StoredContent, View};
 use serde::{Deserialize, Serialize};
 
 use super::records::{BuildId, Target, build_of, split_tag};
@@ -42,6 +42,7 @@ impl StartingPoint {
         let text = "entrypoint: the environment has no ENTRYPOINT and no CMD from a Dockerfile";
         let command = self.entrypoint.take();
         let command = command.ok_or_else(|| Invalid::new("entrypoint", text))?;
+        self.checkpoint.entrypoint = Some(Entrypoint::new(&command));
         if settings.start.is_empty() {
             self.settings.start.push(command);
         } else {
@@ -78,7 +79,7 @@ impl Environments {
     pub fn create_session<'a>(
         &'a self,
         user: &'a User,
-        point: StartingPoint,
+        mut point: StartingPoint,
         mut settings: SessionSettings,
         mut first: Step,
     ) -> BoxFuture<'a, Result<Session, Error>> {
@@ -87,6 +88,12 @@ impl Environments {
                 return Err(
                     Invalid::new("image", "`image` and `environment` cannot be combined").into(),
                 );
+            }
+
+            let rules = self.sessions.read(View::counters).await?.rules;
+            if rules < RULES_ATTEMPTS {
+                // Older nodes take it for an ordinary `start` command.
+                point.checkpoint.entrypoint = None;
             }
 
             let defaults = point.settings;
@@ -99,7 +106,7 @@ impl Environments {
                 settings.start = defaults.start;
                 settings.ready_timeout_s = settings.ready_timeout_s.or(defaults.ready_timeout_s);
                 if let (None, Some(ready)) = (&settings.ready, point.ready) {
-                    if self.sessions.read(View::counters).await?.rules >= RULES_HEALTH {
+                    if rules >= RULES_HEALTH {
                         settings.ready = Some(ready);
                     } else {
                         released::ready::wait_in(&mut first, &ready, &settings);
