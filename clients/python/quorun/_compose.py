@@ -17,7 +17,6 @@ from .options import EnvironmentOptions, Limits, SessionOptions
 
 _NEEDLESS = {"init", "expose", "labels", "mem_reservation", "memswap_limit", "pull_policy", "stdin_open", "stop_grace_period", "tty"}
 _WITHOUT_EFFECT = {"hostname", "platform", "ports", "restart", "shm_size", "ulimits"}
-_IDLE_COMMANDS = (["tail", "-f", "/dev/null"], ["sleep", "infinity"])
 _DEFAULT_MEMORY_KB = 1 << 20
 _SECONDS = {"us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
 
@@ -212,15 +211,10 @@ def _dockerfile(service: _Service, folder: Path) -> str:
     if service.user:
         lines.append(f"USER {service.user}")
     if service.entrypoint is not None:
-        lines += [f"ENTRYPOINT {_exec_form(service.entrypoint)}", "CMD []"]
+        lines += [f"ENTRYPOINT {json.dumps(service.entrypoint)}", "CMD []"]
     if service.command is not None:
-        lines.append(f"CMD {_exec_form(service.command)}")
+        lines.append(f"CMD {json.dumps(service.command)}")
     return "\n".join(lines)
-
-
-def _exec_form(words: list[str]) -> str:
-    # A session needs no process to stay alive, and without one it loses nothing with its node.
-    return json.dumps(["true"] if words in _IDLE_COMMANDS else words)
 
 
 def _variables(service: _Service, folder: Path) -> dict[str, str | None]:

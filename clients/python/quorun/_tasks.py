@@ -1,8 +1,10 @@
 """Sessions in which benchmarks run their tasks in place of containers."""
 
+import asyncio
 import os
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import aclosing
 
 from pydantic import ConfigDict, with_config
 from typing_extensions import TypedDict
@@ -46,6 +48,18 @@ def stderr_of(run: Run) -> str:
     return f"{run.stderr}\nquorun: {run.message}\n"
 
 
+def repeated_entrypoint(run: Run) -> JobError:
+    return JobError("the session was restored, and its entrypoint has run again over the agent's files; set `ready` to accept that", run)
+
+
+async def reject_lost_time(session: AsyncSession) -> None:
+    """Raises if the cluster has repeated a run. It is for an agent whose time is up."""
+    async with aclosing(session._client.jobs(label=f"session:{session.id}")) as jobs:
+        async for job in jobs:
+            if job.attempts > 1:
+                raise JobError(f"the agent's time is up, but the cluster has used a part of it to repeat job {job.id}", job)
+
+
 class Launcher:
     """Starts programs as `docker exec` does, although a session's command is a line for a shell.
 
@@ -71,17 +85,23 @@ class Launcher:
 
 
 class TaskSession:
-    """A session whose commands raise once it has lost something, so that this never becomes a score of 0."""
+    """A session whose commands raise once it has lost something, so that this never becomes a score of 0.
 
-    def __init__(self, session: AsyncSession) -> None:
+    Time that a repeated run has taken is a loss only if the agent's time is up. A cancelled command shows that, and so does `is_time_up`.
+    """
+
+    def __init__(self, session: AsyncSession, is_time_up: Callable[[], bool] = lambda: False) -> None:
         self.session = session
-        self._loss: ClusterError | None = None
+        self.loss: ClusterError | None = None
+        self._is_time_up = is_time_up
+        self._was_cancelled = False
+        self._is_time_checked = False
 
     @classmethod
-    async def create(cls, client: AsyncClient, options: SessionOptions) -> "TaskSession":
+    async def create(cls, client: AsyncClient, options: SessionOptions, is_time_up: Callable[[], bool] = lambda: False) -> "TaskSession":
         """Starts an environment with its entrypoint, and with the users' rights as the image has them."""
         options = {**options, "entrypoint": True, "permissions": "image"}
-        return cls(await client.session(**options))
+        return cls(await client.session(**options), is_time_up)
 
     async def register(self, servers: Servers) -> None:
         """Adds servers to the entrypoint. They start only after a restore."""
@@ -91,16 +111,24 @@ class TaskSession:
 
     async def command(self, command: str, options: RunOptions) -> Run:
         # The cluster reports a loss once, and frameworks go on to the tests after most errors.
-        if self._loss is not None:
-            raise self._loss
+        if self.loss is not None:
+            raise self.loss
         options = {**options, "on_output_limit": "truncate"}
         try:
             run = await self.session.command(command, **options)
             await self._reject_losses(run)
+        except asyncio.CancelledError:
+            self._was_cancelled = True
+            self._is_time_checked = False
+            raise
         except ClusterError as error:
-            self._loss = error
+            self.loss = error
             raise
         return run
+
+    async def check(self) -> None:
+        """Raises if the session has lost something. Calls about files do not report that."""
+        await self.command(":", {"cwd": "/", "env": {"PATH": SYSTEM_PATH, "BASH_ENV": ""}})
 
     async def _reject_losses(self, run: Run) -> None:
         if run.not_saved:
@@ -109,6 +137,15 @@ class TaskSession:
         if run.not_ready or (has_not_started(run) and "the session is not ready" in (run.message or "")):
             raise JobError(str(run.message), run)
         # With `ready`, the task itself says what must be back, and the run has waited for it.
-        if run.restored and run.restored.processes and not (await self.session.info()).ready:
+        if run.restored and (run.restored.processes or run.restored.entrypoint_repeated) and not (await self.session.info()).ready:
+            if run.restored.entrypoint_repeated:
+                raise repeated_entrypoint(run)
             lost = ", ".join(run.restored.processes)
             raise JobError(f"the session was restored without its processes: {lost}; register servers with `start` and `ready`", run)
+
+        # This follows a run, because the cluster may not have noticed a dead node before.
+        is_time_up = self._is_time_up()
+        if not self._is_time_checked and (is_time_up or self._was_cancelled):
+            await reject_lost_time(self.session)
+            self._was_cancelled = False
+            self._is_time_checked = is_time_up

@@ -6,9 +6,11 @@ The cluster builds a task's Dockerfile, so its stages, its here-documents and th
 import asyncio
 import stat
 from collections import defaultdict
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
+from weakref import WeakValueDictionary
 
 import yaml
 from harbor.environments.base import BaseEnvironment, ExecResult, SandboxBuildFailedError
@@ -31,6 +33,10 @@ from .options import Limits, RunOptions
 
 _builds: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
 """Lets the trials of a task wait for one build."""
+_first_tasks: WeakValueDictionary[int, TaskSession] = WeakValueDictionary()
+"""Sessions of the agents, by the identity of their trial's paths. A separate verifier has the same paths."""
+_CHECK_TIMEOUT_S = 30
+"""Longest time for which a cancelled command looks for a loss."""
 
 
 class QuorunEnvironment(BaseEnvironment):  # type: ignore[misc]
@@ -41,6 +47,7 @@ class QuorunEnvironment(BaseEnvironment):  # type: ignore[misc]
         self._internet = internet_hosts(network)
         self._client = AsyncClient(timeout_s=LONGEST_S)
         self._task: TaskSession | None = None
+        self._is_stopped = False
 
     @staticmethod
     def type() -> str:
@@ -66,9 +73,14 @@ class QuorunEnvironment(BaseEnvironment):  # type: ignore[misc]
         return self._started().session
 
     def _started(self) -> TaskSession:
-        if self._task is None:
+        if self._task is None or self._is_stopped:
             raise RuntimeError("the environment has not been started")
         return self._task
+
+    def _is_time_up(self) -> bool:
+        """Returns whether Harbor has ended the agent for its time, perhaps between two commands."""
+        file = self.trial_paths.exception_message_path
+        return bool(file.exists() and "AgentTimeoutError" in file.read_text())
 
     def _servers(self) -> Servers:
         """Returns the table `metadata.quorun.servers` of the task. Harbor passes no metadata to environments."""
@@ -114,8 +126,8 @@ class QuorunEnvironment(BaseEnvironment):  # type: ignore[misc]
             build = await self._client.build_environment(
                 name,
                 None if image else self.environment_dir,
-                # Harbor starts the ENTRYPOINT of a task, but not its CMD.
-                dockerfile=f'{text}\nCMD ["true"]\n',
+                # Harbor starts the ENTRYPOINT of a task with this command in place of its CMD.
+                dockerfile=f'{text}\nCMD ["sh", "-c", "sleep infinity"]\n',
                 cache=not is_forced,
                 limits=self._limits(),
                 network=self._internet,
@@ -126,23 +138,28 @@ class QuorunEnvironment(BaseEnvironment):  # type: ignore[misc]
             self.logger.warning("%s: %s", self.environment_name, warning)
 
     async def start(self, force_build: bool) -> None:
-        name = f"harbor-{self.environment_id}"
+        if (first := _first_tasks.get(id(self.trial_paths))) and first.loss:
+            raise first.loss
+        # Environments without `task-` are those of version 0.3.0, which have another CMD.
+        name = f"harbor-task-{self.environment_id}"
         async with _builds[name]:
             if force_build or not await self._is_built(name):
                 await self._build(name, force_build)
         hosts = self._hosts(self.network_policy)
         self._task = await TaskSession.create(
-            self._client, {"environment": name, "env": self._startup_env(), "limits": self._limits(), "network": hosts}
+            self._client, {"environment": name, "env": self._startup_env(), "limits": self._limits(), "network": hosts}, self._is_time_up
         )
+        self._is_stopped = False
+        _first_tasks.setdefault(id(self.trial_paths), self._task)
         await self._task.register(self._servers())
         await self.ensure_dirs(self._mount_targets(writable_only=True))
         await self._upload_environment_dir_after_start()
 
     async def stop(self, delete: bool) -> None:
         """Removes the session, unless Harbor wants to keep it. The environment stays for further trials."""
-        if self._task is not None and delete:
+        if self._task is not None and not self._is_stopped and delete:
             await self.session.delete()
-        self._task = None
+        self._is_stopped = True
 
     async def _apply_network_policy(self, network_policy: NetworkPolicy) -> None:
         await self.session.update(network=self._hosts(network_policy))
@@ -161,7 +178,14 @@ class QuorunEnvironment(BaseEnvironment):  # type: ignore[misc]
             options["cwd"] = cwd
         if (user := self._resolve_user(user)) is not None:
             options["user"] = str(user)
-        run = await self._started().command(command, options)
+        task = self._started()
+        try:
+            run = await task.command(command, options)
+        except asyncio.CancelledError:
+            # Harbor records the first error, and does not repeat a trial after a timeout.
+            with suppress(TimeoutError, RequestError):
+                await asyncio.wait_for(task.check(), _CHECK_TIMEOUT_S)
+            raise
         if run.verdict == "time_limit":
             raise RuntimeError(f"Command timed out after {timeout_sec} seconds")
         return ExecResult(stdout=run.stdout, stderr=stderr_of(run), return_code=exit_status(run))
@@ -172,6 +196,7 @@ class QuorunEnvironment(BaseEnvironment):  # type: ignore[misc]
 
     async def download_file(self, source_path: str, target_path: Path | str) -> None:
         Path(target_path).write_bytes(await self.session.read(source_path, user="root"))
+        await self._started().check()
 
     async def upload_dir(self, source_dir: Path | str, target_dir: str) -> None:
         archive = f"/tmp/{uuid4()}.tar.gz"

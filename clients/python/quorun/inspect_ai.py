@@ -27,6 +27,7 @@ from inspect_ai.util import (
     SandboxEnvironmentLimits,
     SandboxTimeoutError,
     is_dockerfile,
+    sample_limits,
     sandboxenv,
 )
 
@@ -74,7 +75,9 @@ class QuorunSandboxEnvironment(SandboxEnvironment):  # type: ignore[misc]
     ) -> dict[str, SandboxEnvironment]:
         client = AsyncClient(timeout_s=LONGEST_S)
         plan = await _plan(client, config, metadata)
-        task = await TaskSession.create(client, {**plan.session, "environment": await _build(client, plan), "labels": [_LABEL]})
+        task = await TaskSession.create(
+            client, {**plan.session, "environment": await _build(client, plan), "labels": [_LABEL]}, _is_time_up
+        )
         _sessions.add(task.session.id)
         try:
             launcher = Launcher(await task.command(Launcher.PROBE, {}))
@@ -91,7 +94,13 @@ class QuorunSandboxEnvironment(SandboxEnvironment):  # type: ignore[misc]
         cls, task_name: str, config: SandboxEnvironmentConfigType | None, environments: dict[str, SandboxEnvironment], interrupted: bool
     ) -> None:
         for environment in environments.values():
-            await _delete(environment.as_type(cls).session.id)
+            task = environment.as_type(cls)._task
+            try:
+                # A scorer need not use the sandbox.
+                if not interrupted and task.loss is None and _is_time_up():
+                    await task.check()
+            finally:
+                await _delete(task.session.id)
 
     @classmethod
     async def task_cleanup(cls, task_name: str, config: SandboxEnvironmentConfigType | None, cleanup: bool) -> None:
@@ -188,8 +197,13 @@ class QuorunSandboxEnvironment(SandboxEnvironment):  # type: ignore[misc]
         if self._absolute(file) == "/":
             raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR), file)
         limit = SandboxEnvironmentLimits.MAX_READ_FILE_SIZE
-        with _os_errors(file):
-            content = await self.session.read(self._absolute(file), user=user, max_bytes=limit + 1)
+        try:
+            with _os_errors(file):
+                content = await self.session.read(self._absolute(file), user=user, max_bytes=limit + 1)
+        except OSError:
+            await self._task.check()
+            raise
+        await self._task.check()
         if len(content) > limit:
             raise OutputLimitExceededError(SandboxEnvironmentLimits.MAX_READ_FILE_SIZE_STR, None)
         return content.decode() if text else content
@@ -197,6 +211,14 @@ class QuorunSandboxEnvironment(SandboxEnvironment):  # type: ignore[misc]
     async def connection(self, *, user: str | None = None) -> SandboxConnection:
         words = ["quorun", "session", "shell", self.session.id, *(["--user", user] if user else [])]
         return SandboxConnection(type="quorun", command=shlex.join(words))
+
+
+def _is_time_up() -> bool:
+    try:
+        limits = sample_limits()
+    except RuntimeError:
+        return False  # the sample has not begun
+    return any(limit.remaining is not None and limit.remaining <= 0 for limit in (limits.time, limits.working))
 
 
 @contextmanager
@@ -211,7 +233,7 @@ def _os_errors(file: str) -> Iterator[None]:
 
 async def _plan(client: AsyncClient, config: SandboxEnvironmentConfigType | None, metadata: Mapping[str, object]) -> ServicePlan:
     def without_network(**service: object) -> dict[str, Any]:
-        return {"services": {"default": {**service, "command": "true", "network_mode": "none"}}}
+        return {"services": {"default": {**service, "command": "tail -f /dev/null", "network_mode": "none"}}}
 
     if config is None:
         document = without_network(image=(await client.request("GET", "/v1/languages/python"))["image"])

@@ -10,7 +10,8 @@ from minisweagent.exceptions import Submitted
 from pydantic import BaseModel, ConfigDict
 
 from ._blocking import Client
-from ._tasks import Launcher, has_not_started
+from ._loop import start
+from ._tasks import Launcher, has_not_started, reject_lost_time, repeated_entrypoint
 from ._transport import log
 from .errors import QuorunError
 from .options import Limits, RunOptions
@@ -79,6 +80,8 @@ class QuorunEnvironment:
         run = self.session.command(f"exec 2>&1; {command}", **options)
         if has_not_started(run) and cwd == _SWE_BENCH_CWD and not self._has_own_image:
             raise QuorunError(f"the standard image has no {cwd}; `quorun-mini-extra swebench` gives each instance its own image")
+        if run.restored and run.restored.entrypoint_repeated and not self.session.info().ready:
+            raise repeated_entrypoint(run)
         return run
 
     def execute(self, action: dict[str, Any], cwd: str = "", *, timeout: float | None = None) -> dict[str, Any]:
@@ -90,6 +93,10 @@ class QuorunEnvironment:
         if run.ok and first.strip() == _SUBMIT and not run.truncated.stdout:
             raise Submitted({"role": "exit", "content": rest, "extra": {"exit_status": "Submitted", "submission": rest}})
         return {"output": run.stdout + run.stderr, "returncode": run.exit_code if exited else -1, "exception_info": " ".join(notes)}
+
+    def reject_lost_time(self) -> None:
+        """Raises if the cluster has repeated a command. Call it if the agent ends with `TimeExceeded`."""
+        start(reject_lost_time(self.session._async)).result()
 
     def get_template_vars(self, **more: Any) -> dict[str, Any]:
         return self.config.model_dump() | self._uname | more

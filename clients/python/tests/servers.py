@@ -54,6 +54,15 @@ class Cluster:
         self.processes[node].kill()
         self.processes[node].wait()
 
+    def repeat_run(self, session_id: str) -> None:
+        """Kills the node of a session once `sleep 777` runs in it, and waits until another node repeats that."""
+        client = Client(timeout_s=120)
+        path = f"/v1/sessions/{session_id}"
+        eventually(lambda: any(found["command"] == "sleep 777" for found in client.request("GET", f"{path}/processes")["processes"]))
+        session = client.request("GET", path)
+        self.kill(session["node"])
+        eventually(lambda: client.job(session["job"]).attempts > 1)
+
     def stop(self) -> None:
         try:
             if self.executor == "docker":

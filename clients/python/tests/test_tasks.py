@@ -3,19 +3,20 @@
 import asyncio
 
 import pytest
+from servers import Cluster
 
 from quorun import AsyncClient, JobError
 from quorun._tasks import Servers, TaskSession
 
 
 async def restored_task(image: str, servers: Servers) -> TaskSession:
-    """Returns a fork of a task that has left a process behind."""
+    """Returns a fork of a task whose entrypoint still runs."""
     client = AsyncClient(timeout_s=120)
-    await client.build_environment("task", dockerfile=f"FROM {image}\nCMD echo entered >> log")
+    await client.build_environment("task", dockerfile=f"FROM {image}\nCMD echo entered >> log; sleep 600")
     task = await TaskSession.create(client, {"environment": "task"})
     async with task.session:
         await task.register(servers)
-        await task.command("until rm log; do sleep 0.1; done; sleep 600 &", {})
+        await task.command("until rm log; do sleep 0.1; done", {})
         return TaskSession(await task.session.fork())
 
 
@@ -26,9 +27,39 @@ def test_registered_servers_return_beside_the_entrypoint(image: str) -> None:
     assert asyncio.run(task.session.info()).permissions == "image"
 
 
-@pytest.mark.parametrize(("servers", "message"), [({}, "without its processes"), ({"ready": "false", "ready_timeout_s": 1}, "not ready")])
+@pytest.mark.parametrize(
+    ("servers", "message"), [({}, "entrypoint has run again"), ({"ready": "false", "ready_timeout_s": 1}, "not ready")]
+)
 def test_loss_fails_all_later_commands(image: str, servers: Servers, message: str) -> None:
     task = asyncio.run(restored_task(image, servers))
     for _ in range(2):
         with pytest.raises(JobError, match=message):
             asyncio.run(task.command("true", {}))
+
+
+def test_lost_process_is_a_loss() -> None:
+    async def run() -> None:
+        async with await AsyncClient(timeout_s=120).session() as session:
+            await session.command("sleep 600 &")
+            with pytest.raises(JobError, match="without its processes"):
+                await TaskSession(await session.fork()).check()
+
+    asyncio.run(run())
+
+
+def test_repeated_run_is_a_loss_once_the_time_is_up(cluster: Cluster) -> None:
+    async def run() -> None:
+        async with await AsyncClient(timeout_s=120).session() as session:
+            await TaskSession(session, lambda: True).check()
+            task = TaskSession(session)
+            command = asyncio.create_task(task.command("sleep 777", {"limits": {"wall_ms": 300_000}}))
+            await asyncio.to_thread(cluster.repeat_run, session.id)
+            await task.check()
+
+            command.cancel()
+            await asyncio.wait([command])
+            for late in (task, TaskSession(session, lambda: True)):
+                with pytest.raises(JobError, match="time is up"):
+                    await late.check()
+
+    asyncio.run(run())

@@ -1,7 +1,9 @@
 """Trials of Harbor, whose agent `oracle` runs a scripted solution."""
 
 import asyncio
+import json
 from pathlib import Path
+from typing import Any
 
 import pytest
 from harbor.models.trial.config import TrialConfig
@@ -12,6 +14,14 @@ from servers import Cluster
 SERVER = "exec python3 -m http.server -b 127.0.0.1 8000"
 FETCH = "curl -fs 127.0.0.1:8000"
 SERVE = f"({SERVER}) &> /dev/null & until {FETCH}; do sleep 0.1; done"
+
+
+def find(pattern: str) -> str:
+    """Returns a command that prints the files of the processes with such a command line."""
+    return f"grep -lsax '{pattern}.' /proc/[0-9]*/cmdline"
+
+
+ENTERED = f"until {find('sleep.infinity')}; do sleep 0.1; done"
 
 
 def write_task(folder: Path, dockerfile: str, solution: str, test: str, settings: str = "") -> None:
@@ -27,12 +37,16 @@ def write_task(folder: Path, dockerfile: str, solution: str, test: str, settings
         (folder / name).write_text(text)
 
 
+async def new_trial(folder: Path) -> Any:
+    environment = {"import_path": "quorun.harbor:QuorunEnvironment"}
+    return await Trial.create(TrialConfig(task={"path": folder}, trials_dir=folder / "trials", environment=environment))
+
+
 def outcome(folder: Path, failing: Cluster | None = None) -> str:
     """Returns the reward or the error of a trial. `failing` loses the session's node before the tests."""
 
     async def run() -> str:
-        environment = {"import_path": "quorun.harbor:QuorunEnvironment"}
-        trial = await Trial.create(TrialConfig(task={"path": folder}, trials_dir=folder / "trials", environment=environment))
+        trial = await new_trial(folder)
 
         async def kill_node(_: object) -> None:
             if failing:
@@ -75,6 +89,55 @@ def test_agent_has_the_rights_of_its_image(image: str, tmp_path: Path, user: str
 def test_lost_server_is_never_a_reward_of_zero(cluster: Cluster, image: str, tmp_path: Path, servers: str, expected: str) -> None:
     write_task(tmp_path, f"FROM {image}", SERVE, FETCH, f"[metadata.quorun.servers]\n{servers}")
     assert expected in outcome(tmp_path, failing=cluster)
+
+
+def with_entrypoint(image: str, script: str) -> str:
+    return f"FROM {image}\nENTRYPOINT {json.dumps(['bash', '-c', script, 'entry'])}"
+
+
+@pytest.mark.parametrize(("more", "expected"), [("", "reward 1"), ("sleep 600 &", "entrypoint has run again")])
+def test_entrypoint_never_undoes_the_work(cluster: Cluster, image: str, tmp_path: Path, more: str, expected: str) -> None:
+    dockerfile = with_entrypoint(image, f'echo broken > /conf; {more} exec "$@"')
+    write_task(tmp_path, dockerfile, f"{ENTERED}; echo fixed > /conf", "grep fixed /conf")
+    assert expected in outcome(tmp_path, failing=cluster)
+
+
+def test_entrypoint_keeps_its_server_while_its_command_runs(image: str, tmp_path: Path) -> None:
+    dockerfile = with_entrypoint(image, f"{SERVE}; trap 'kill %1' EXIT; \"$@\"")
+    write_task(tmp_path, dockerfile, ENTERED, FETCH, "[agent]\ntimeout_sec = 60")
+    assert outcome(tmp_path) == "reward 1"
+
+
+def test_timeout_of_an_undisturbed_agent_counts(image: str, tmp_path: Path) -> None:
+    write_task(tmp_path, f"FROM {image}", "sleep 777", "false", "[agent]\ntimeout_sec = 2")
+
+    async def run() -> None:
+        result = await (await new_trial(tmp_path)).run()
+        assert (result.exception_info.exception_type, result.verifier_result.rewards) == ("AgentTimeoutError", {"reward": 0})
+
+    asyncio.run(run())
+
+
+@pytest.mark.parametrize(("is_in_command", "mode"), [(True, "shared"), (False, "separate")])
+def test_lost_time_is_never_a_reward_of_zero(cluster: Cluster, image: str, tmp_path: Path, is_in_command: bool, mode: str) -> None:
+    write_task(tmp_path, f"FROM {image}", "true", "false", f'[verifier]\nenvironment_mode = "{mode}"')
+
+    async def agent(environment: Any, **_: object) -> None:
+        command = asyncio.create_task(environment.exec("sleep 777 || true"))
+        await asyncio.to_thread(cluster.repeat_run, environment.session.id)
+        if not is_in_command:
+            await environment.exec(f"until kill $({find('sleep.777')} | cut -d/ -f3); do sleep 0.1; done")
+            await command
+        await asyncio.wait_for(command if is_in_command else asyncio.Event().wait(), 0)
+
+    async def run() -> None:
+        trial = await new_trial(tmp_path)
+        trial.agent.run = agent
+        result = await trial.run()
+        assert result.exception_info.exception_type == ("JobError" if is_in_command else "AgentTimeoutError")
+        assert result.verifier_result is None and "time is up" in str(trial.agent_environment._task.loss)
+
+    asyncio.run(run())
 
 
 def test_several_services_are_refused(image: str, tmp_path: Path) -> None:

@@ -10,13 +10,15 @@ import inspect_ai
 import pytest
 from inspect_ai.dataset import Sample
 from inspect_ai.model import ModelOutput, ModelUsage, get_model
-from inspect_ai.solver import generate, use_tools
+from inspect_ai.scorer import match
+from inspect_ai.solver import generate, solver, use_tools
 from inspect_ai.tool import bash, text_editor
 from inspect_ai.util import ComposeConfig
 from inspect_ai.util._sandbox import self_check
 from servers import Cluster
 
-from quorun import Client, QuorunError
+from quorun import Client, JobError, QuorunError
+from quorun._tasks import Servers, TaskSession
 from quorun.inspect_ai import QuorunSandboxEnvironment as Provider
 
 
@@ -94,6 +96,33 @@ def test_files_of_a_sample_are_in_the_workdir(image: str, tmp_path: Path) -> Non
 def test_failed_healthcheck_is_an_error(image: str) -> None:
     with pytest.raises(QuorunError, match="healthcheck has failed: exit code 3: down"):
         start(image=image, command="true", healthcheck={"test": "echo down; exit 3", "interval": "1ms"})
+
+
+def test_file_is_not_read_behind_a_repeated_entrypoint(image: str) -> None:
+    sandbox = start(image=image, command="sh -c 'echo broken > /conf; sleep 600'")
+    asyncio.run(sandbox.session.rewind(1))
+    with pytest.raises(JobError, match="entrypoint has run again"):
+        asyncio.run(sandbox.read_file("/conf"))
+
+
+def test_lost_time_is_an_error(cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    register = TaskSession.register
+
+    async def fail_over(task: TaskSession, servers: Servers) -> None:
+        """Has a run repeated before the sample's clock starts."""
+        await register(task, servers)
+        await task.session.command("sleep 777", background=True, repeat=True)
+        await asyncio.to_thread(cluster.repeat_run, task.session.id)
+        await task.session.command(":")
+
+    async def think(state: object, generate: object) -> None:
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(TaskSession, "register", fail_over)
+    task = inspect_ai.Task(dataset=[Sample("Think", target="42")], solver=solver("think")(lambda: think)(), scorer=match(), time_limit=2)
+    [log] = inspect_ai.eval(task, model="mockllm/model", sandbox="quorun", log_dir=str(tmp_path), display="none", fail_on_error=False)
+    assert "time is up" in log.samples[0].error.message
+    assert not log.results or not any(score.scored_samples for score in log.results.scores)
 
 
 def test_cleanup_command_leaves_other_sessions(client: Client, image: str) -> None:

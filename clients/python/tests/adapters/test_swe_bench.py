@@ -5,10 +5,13 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from minisweagent.models.test_models import make_output
+from minisweagent.agents.default import DefaultAgent
+from minisweagent.exceptions import TimeExceeded
+from minisweagent.models.test_models import DeterministicModel, make_output
+from servers import Cluster
 
-from quorun import Client, QuorunError
-from quorun._mini_extra import InstanceEnvironment
+from quorun import Client, JobError, QuorunError
+from quorun._mini_extra import InstanceEnvironment, query
 
 # An instance's image has root's repository, and activates its tools in root's .bashrc.
 PREPARE = "git init -q; echo 41 > answer; git add .; git -c user.name=a -c user.email=a@b commit -qm a; echo 'NEW=42' > /root/.bashrc"
@@ -28,6 +31,19 @@ def test_stock_configuration_gives_a_patch(client: Client, image: str, tmp_path:
     predictions = json.loads((tmp_path / "preds.json").read_text())
     assert [predictions[name]["model_patch"].partition("@@\n")[2] for name in "ab"] == [" 41\n+42 /testbed\n"] * 2
     assert {session.id for session in client.sessions()} == before
+
+
+def test_lost_time_is_an_error(cluster: Cluster, image: str) -> None:
+    environment = InstanceEnvironment(image=image)
+    agent = DefaultAgent(DeterministicModel(outputs=[]), environment, system_template="", instance_template="", wall_time_limit_seconds=1)
+    agent._start_time = 0
+    with pytest.raises(TimeExceeded):
+        query(agent)
+
+    environment.session.command("sleep 777", background=True, repeat=True)
+    cluster.repeat_run(environment.session.id)
+    with pytest.raises(JobError, match="time is up"):
+        query(agent)
 
 
 def test_token_without_root_is_refused(admin: Client, image: str, monkeypatch: pytest.MonkeyPatch) -> None:
