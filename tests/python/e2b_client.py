@@ -103,7 +103,9 @@ def manage() -> None:
     assert info.metadata == {"user": "a b"}, info
     at().set_timeout(900)
     assert at().get_info().end_at > info.end_at
-    other = Sandbox.create()
+    other, repeated = (Sandbox.create(idempotency_key="other", lifecycle={"on_timeout": "pause", "paused_retention": 7200}) for _ in "ab")
+    assert other.sandbox_id == repeated.sandbox_id
+    assert other.get_info().lifecycle == {"on_timeout": "pause", "auto_resume": False, "paused_retention": 7200}
     listed = Sandbox.list(query=None, limit=1)
     assert [found.sandbox_id for found in listed.next_items()] == [other.sandbox_id] and listed.has_next
     assert other.kill() and not other.kill() and not other.is_running()

@@ -1,6 +1,7 @@
 //! The API of E2B: requests with the answers that its reference describes, and its public SDK.
 
 mod machine;
+mod requests;
 mod snapshots;
 mod templates;
 mod watch;
@@ -53,7 +54,7 @@ async fn template_gets_the_processors_that_are_allowed() {
     let plan = quorun_tests::Plan::new(quorun_tests::Executor::Process).nodes(1);
     let cluster = Cluster::start(plan.arg("--max-session-cpus=2")).await;
     let client = cluster.any();
-    let new = json!({ "name": "app", "cpuCount": 3 });
+    let new = json!({ "name": "app", "cpuCount": 3, "minFreeDiskMb": 9 });
     let announced = client
         .post_json("/e2b/v3/templates", &new)
         .await
@@ -77,6 +78,7 @@ async fn template_gets_the_processors_that_are_allowed() {
     })
     .await;
     assert!(status.contains("gets 2 processors"), "{status}");
+    assert!(status.contains("minFreeDiskMb"), "{status}");
     let id = create(client, &json!({ "templateID": "app" })).await;
     let shown = client
         .get(&format!("/e2b/sandboxes/{id}"))

@@ -28,6 +28,7 @@ use serde_json::{Value, json};
 use url::form_urlencoded::parse;
 
 use super::Answer;
+use super::ignored::Ignored;
 use super::templates::{self, TEMPLATES};
 
 /// Images of E2B for which the standard image stands in.
@@ -57,20 +58,30 @@ struct Announcement {
     memory_mb: Option<u64>,
     #[serde(rename = "cpuCount")]
     cpu_count: Option<u32>,
+    #[serde(flatten)]
+    ignored: Ignored,
 }
 
 async fn announce(client: SessionClient, headers: HeaderMap, body: Body) -> Answer {
-    let new: Announcement = client.read(&headers, body).await?;
+    let mut new: Announcement = client.read(&headers, body).await?;
     let target = templates::target(
         &new.name.or(new.alias).unwrap_or_default(),
         new.tags.unwrap_or_default(),
     )?;
     let memory_kb = new.memory_mb.map(|mb| mb.saturating_mul(1024));
     let millicpus = new.cpu_count.map(|count| count.saturating_mul(1000));
+    new.ignored.add_key(&headers);
+    let warning = new.ignored.warning("the template");
     let build = client
         .sessions
         .environments()
-        .announce(&client.user.principal, &target, memory_kb, millicpus)
+        .announce(
+            &client.user.principal,
+            &target,
+            memory_kb,
+            millicpus,
+            warning,
+        )
         .await?;
     let name = target.name;
     let answer = json!({ "templateID": name, "buildID": build.id, "public": false, "names": [name], "aliases": [name], "tags": target.tags });
@@ -160,6 +171,8 @@ struct Definition {
     steps: BoundedVec<TemplateStep, MAX_STEPS>,
     start_cmd: Option<String>,
     ready_cmd: Option<String>,
+    #[serde(flatten)]
+    ignored: Ignored,
 }
 
 #[derive(Default, Deserialize)]
@@ -169,6 +182,8 @@ struct TemplateStep {
     args: Vec<String>,
     files_hash: Option<String>,
     force: Option<bool>,
+    #[serde(flatten)]
+    ignored: Ignored,
 }
 
 impl TemplateStep {
@@ -249,7 +264,7 @@ async fn start(
 async fn recipe(
     files: &Files,
     client: &SessionClient,
-    definition: Definition,
+    mut definition: Definition,
 ) -> Result<Recipe, ApiError> {
     let image = definition
         .from_image
@@ -279,6 +294,12 @@ async fn recipe(
             "the ready command `{wait}` is left out, because it would delay each sandbox"
         ));
     }
+    for step in &mut definition.steps.0 {
+        definition.ignored.append(&mut step.ignored);
+    }
+    recipe
+        .warnings
+        .extend(definition.ignored.warning("the build"));
     if definition.from_image_registry.is_some() {
         recipe.warnings.push(
             "the credentials for the registry are not used; the operator provides private images"

@@ -134,7 +134,9 @@ pub async fn execute(
         .run(&client.user, &found.id(), step, quorun_sessions::deadline())
         .await?;
     let running = Running {
-        followed: Followed::new(&runs, client, run, Kind::Code, waits),
+        followed: Followed::new(&runs, client, run, Kind::Code, waits)
+            .with_warnings(&found)
+            .await,
         unsent: Default::default(),
         due: None,
         sessions: runs.sessions,

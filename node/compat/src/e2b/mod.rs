@@ -11,6 +11,7 @@
 //! - `transfer` moves the content of files, and `gzip` decodes uploads. `watch` reports changes.
 //! - `disk` makes calls about files for an `account`, and `entry` describes files.
 //! - `network` chooses the hosts of a sandbox, and `metrics` measures it.
+//! - `ignored` names the fields of requests that have no effect.
 //! - `output` follows what a run prints, and `frames` sends that of a process.
 
 mod account;
@@ -22,6 +23,7 @@ mod entry;
 mod files;
 mod frames;
 mod gzip;
+mod ignored;
 mod list;
 mod metrics;
 mod network;
@@ -45,7 +47,7 @@ use serde_json::json;
 
 use crate::Form;
 use quorun_http::app::App;
-use quorun_http::error::{ApiError, Explanation};
+use quorun_http::error::{ApiError, ErrorType, Explanation};
 use quorun_http::render::json::Json;
 use quorun_http::v1::sessions::SessionClient;
 use state::Found;
@@ -131,7 +133,12 @@ impl Failure {
 
 impl<E: Into<ApiError>> From<E> for Failure {
     fn from(error: E) -> Self {
-        Self::Error(Box::new(error.into()))
+        let mut error = error.into();
+        // Clients take the status 409 to mean that a folder exists, or that a sandbox is paused.
+        if error.is(ErrorType::SessionBusy) {
+            error = ApiError::new(ErrorType::ClientBusy, error.detail()).retry();
+        }
+        Self::Error(Box::new(error))
     }
 }
 

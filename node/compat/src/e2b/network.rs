@@ -4,6 +4,7 @@ use quorun_http::error::ApiError;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::ignored::{Ignored, is_empty};
 use super::state::Ingress;
 
 const EVERYTHING: [&str; 2] = ["0.0.0.0/0", "::/0"];
@@ -21,6 +22,8 @@ pub struct Network {
     https_ports: Value,
     #[serde(flatten)]
     pub ingress: Ingress,
+    #[serde(flatten)]
+    pub ignored: Ignored,
 }
 
 impl Network {
@@ -32,7 +35,7 @@ impl Network {
             ("dnsServers", &self.dns_servers),
             ("httpsPorts", &self.https_ports),
         ] {
-            if !matches!(value.to_string().as_str(), "null" | "{}" | "[]") {
+            if !is_empty(value) {
                 let text = format!(
                     "{field} is not supported: all traffic passes the node's proxy, which the operator configures"
                 );

@@ -82,6 +82,8 @@ pub struct Followed {
     attempt: Option<u32>,
     /// The result, until the client has all of its output.
     ended: Option<Box<Details>>,
+    /// Lines for stderr that precede the output.
+    warnings: String,
     closing: BoxFuture<'static, ()>,
     over: bool,
     _waits: Permit,
@@ -102,14 +104,26 @@ impl Followed {
             kind,
             attempt: None,
             ended: None,
+            warnings: String::new(),
             closing: async move { closing.shutdown.grace_over().await }.boxed(),
             over: false,
             _waits: waits,
         }
     }
 
+    /// Lets the output begin with the warnings of a sandbox.
+    pub async fn with_warnings(mut self, found: &state::Found) -> Self {
+        let warnings = found.take_warnings(&self.client).await;
+        self.warnings.extend(warnings.iter().map(|text| note(text)));
+        self
+    }
+
     /// Returns the next event, or [`Event::Quiet`] after `quiet`. Only that and output are followed by others.
     pub async fn next(&mut self, quiet: Duration) -> Event {
+        if !self.warnings.is_empty() {
+            return Event::Output(Std::Stderr, std::mem::take(&mut self.warnings).into());
+        }
+
         let event = self.next_of_job(quiet).await;
         let was_stopped = match &event {
             Event::Ended(details) => details

@@ -24,6 +24,7 @@ use serde_json::{Value, json};
 use super::account::Account;
 use super::frames::{self, SIGKILL};
 use super::output::{Followed, Kind, QUIET, Runs};
+use super::state::Found;
 use super::{Answer, Failure, connect, inside};
 use crate::home::absolute;
 use quorun_http::error::{ApiError, quoted};
@@ -112,11 +113,13 @@ pub async fn call(
     } else {
         client.read(&headers, body).await?
     };
-    let (session, sessions) = (&inside(&client, &headers).await?.session, &runs.sessions);
+    let found = inside(&client, &headers).await?;
+    let session = &found.session;
+    let sessions = &runs.sessions;
     let event = match call.as_str() {
         "Start" => {
             let step = step(request, account, connect::timeout_ms(&headers))?;
-            return Box::pin(start(&runs, client, session, step)).await;
+            return Box::pin(start(&runs, client, &found, step)).await;
         }
         "Connect" => {
             let RunningCommand { run, pid } = match running(sessions, session, &request.process)
@@ -262,7 +265,8 @@ fn step(request: Request, account: Account, timeout_ms: Option<u64>) -> Result<S
     })
 }
 
-async fn start(runs: &Runs, client: SessionClient, session: &Session, step: Step) -> Answer {
+async fn start(runs: &Runs, client: SessionClient, found: &Found, step: Step) -> Answer {
+    let session = &found.session;
     let sessions = &runs.sessions;
     let waits = client.requester.waiting_slot()?;
     let cwd = step.run.cwd.clone();
@@ -293,7 +297,7 @@ async fn start(runs: &Runs, client: SessionClient, session: &Session, step: Step
     // No process has this ID. A client that ran `kill 0` would hit its own processes.
     Ok(frames::stream(
         sessions.clone(),
-        followed,
+        followed.with_warnings(found).await,
         pid.unwrap_or(i32::MAX),
         is_terminal,
     ))

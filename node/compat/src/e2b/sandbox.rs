@@ -7,11 +7,14 @@ use axum::extract::Path;
 use axum::response::IntoResponse;
 use futures::{StreamExt as _, stream};
 use http::{HeaderMap, StatusCode};
+use quorun_ledger::IdempotencyKey;
 use quorun_ledger::session::{Session, SessionLimits, SessionSettings};
 use quorun_sessions::Step;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::ignored::Ignored;
 use super::network::Network;
 use super::state::{Found, MEMORY_KB, Sandbox, keep, known, unknown};
 use super::templates::TEMPLATES;
@@ -19,6 +22,8 @@ use super::{Answer, Failure, LIFETIME_S, code};
 use crate::Api;
 use quorun_http::error::ApiError;
 use quorun_http::render::json::Json;
+use quorun_http::request::body;
+use quorun_http::request::idempotency::idempotency;
 use quorun_http::v1::sessions::SessionClient;
 
 /// Maximum number of copies in a request.
@@ -51,11 +56,71 @@ struct New {
     memory_mb: Option<u64>,
     cpu_count: Option<u32>,
     auto_pause: Option<bool>,
+    auto_pause_memory: Value,
     auto_resume: Value,
+    paused_retention_seconds: Value,
     #[serde(rename = "allow_internet_access")]
     has_internet: Option<bool>,
     network: Option<Network>,
     volume_mounts: Option<Vec<Value>>,
+    #[serde(flatten)]
+    ignored: Ignored,
+}
+
+impl New {
+    /// Returns the data of a sandbox with this lifetime, with warnings about what it does not get.
+    fn sandbox(&mut self, client: &SessionClient, network: &mut Network, seconds: u64) -> Sandbox {
+        let resumes = self.auto_resume["enabled"] == true;
+        let forgets = self.auto_pause_memory == false;
+        if forgets && resumes {
+            self.ignored.add("autoPauseMemory");
+        }
+        let asked_s = self
+            .paused_retention_seconds
+            .as_u64()
+            .filter(|asked| *asked > 0);
+        if asked_s.is_none() && !self.paused_retention_seconds.is_null() {
+            self.ignored.add("pausedRetentionSeconds");
+        }
+        self.ignored.append(&mut network.ignored);
+
+        let mut warnings = Vec::from_iter(self.ignored.warning("the sandbox"));
+        let longest = client.sessions.longest_retention_s();
+        if asked_s > Some(longest) {
+            warnings.push(format!(
+                "pausedRetentionSeconds is lowered to {longest}, the most that this cluster allows"
+            ));
+        }
+
+        Sandbox {
+            template: self
+                .template
+                .take()
+                .unwrap_or_else(|| TEMPLATES[0].to_owned()),
+            metadata: self.metadata.take().unwrap_or_default(),
+            end_ms: 0,
+            resumes_s: resumes.then_some(seconds.max(LIFETIME_S)),
+            pauses: self.auto_pause.unwrap_or_default(),
+            pauses_without_memory: forgets && !resumes,
+            paused_retention_s: asked_s.map(|asked| asked.min(longest)),
+            paused_ms: None,
+            warnings,
+            contexts: Vec::new(),
+            watchers: Vec::new(),
+            ingress: network.ingress.clone(),
+        }
+    }
+}
+
+/// Reads a request with its idempotency key.
+async fn read_with_key<T: DeserializeOwned>(
+    client: &SessionClient,
+    headers: &HeaderMap,
+    body: Body,
+) -> Result<(T, Option<IdempotencyKey>), ApiError> {
+    let request: Value = client.read(headers, body).await?;
+    let typed = body::json(request.to_string().as_bytes())?;
+    Ok((typed, idempotency(headers, || json!({ "e2b": request }))?))
 }
 
 /// Returns a lifetime if sessions can be kept as long.
@@ -69,21 +134,20 @@ fn lifetime(client: &SessionClient, asked: Option<u64>, default: u64) -> Result<
 }
 
 pub async fn create(client: SessionClient, headers: HeaderMap, body: Body, default: u64) -> Answer {
-    let new: New = client.read(&headers, body).await?;
-    let mut network = new.network.unwrap_or_default();
+    let (mut new, key) = read_with_key::<New>(&client, &headers, body).await?;
+    let mut network = new.network.take().unwrap_or_default();
     network.has_internet = new.has_internet.or(network.has_internet);
-    let ingress = network.ingress.clone();
     // A mask that is no host name is refused now, not with each request.
-    ingress.host(u16::MAX)?;
-    let hosts = network.hosts(&client.sessions.policy().network)?;
+    network.ingress.host(u16::MAX)?;
     let seconds = lifetime(&client, new.timeout, default)?;
-    let template = new.template.unwrap_or_else(|| TEMPLATES[0].to_owned());
+    let mut sandbox = new.sandbox(&client, &mut network, seconds);
+    let hosts = network.hosts(&client.sessions.policy().network)?;
     let environments = client.sessions.environments();
-    let point = match TEMPLATES.contains(&template.as_str()) {
+    let point = match TEMPLATES.contains(&sandbox.template.as_str()) {
         true => None,
         false => Some(
             environments
-                .starting_point(&client.user.principal, &template)
+                .starting_point(&client.user.principal, &sandbox.template)
                 .await?,
         ),
     };
@@ -94,19 +158,9 @@ pub async fn create(client: SessionClient, headers: HeaderMap, body: Body, defau
     let most = client.sessions.most_limits();
     let asked_kb = new.memory_mb.map(|mb| mb.saturating_mul(1024));
     let inherited = point.as_ref().map(|point| &point.settings);
-    let contexts = inherited
-        .and_then(Sandbox::of)
-        .map(|sandbox| sandbox.contexts);
-    let sandbox = Sandbox {
-        template,
-        metadata: new.metadata.unwrap_or_default(),
-        end_ms: 0,
-        resumes_s: (new.auto_resume["enabled"] == true).then_some(seconds.max(LIFETIME_S)),
-        pauses: new.auto_pause.unwrap_or_default(),
-        contexts: contexts.unwrap_or_default(),
-        watchers: Vec::new(),
-        ingress,
-    };
+    if let Some(original) = inherited.and_then(Sandbox::of) {
+        sandbox.contexts = original.contexts;
+    }
     let (sessions, user) = (&client.sessions, &client.user);
     let memory_kb = asked_kb
         .or(inherited.and_then(|settings| settings.limits.memory_kb))
@@ -128,18 +182,19 @@ pub async fn create(client: SessionClient, headers: HeaderMap, body: Body, defau
         ..sessions.default_settings()
     };
     Sandbox::live(&client, &mut settings, seconds);
+    let mut first = Step {
+        key,
+        ..Step::default()
+    };
     let session = match point {
         Some(point) => {
             environments
-                .create_session(user, point, settings, Step::default())
+                .create_session(user, point, settings, first)
                 .await?
         }
         None => {
             let opened = sessions.with_open_folders(&OPEN_FOLDERS)?;
-            let first = Step {
-                from: sessions.may_be_root(user).then_some(opened),
-                ..Step::default()
-            };
+            first.from = sessions.may_be_root(user).then_some(opened);
             sessions.create(user, settings, first).await?
         }
     };
@@ -159,10 +214,15 @@ fn opened(
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Lifetime {
+struct Connect {
     timeout: Option<u64>,
-    /// Number of copies.
-    count: Option<usize>,
+    /// False if a paused sandbox resumes without its variables.
+    memory: Value,
+    /// Older clients repeat this setting of the sandbox.
+    #[serde(rename = "autoPause")]
+    auto_pause: Value,
+    #[serde(flatten)]
+    ignored: Ignored,
 }
 
 pub async fn connect(
@@ -171,13 +231,25 @@ pub async fn connect(
     headers: HeaderMap,
     body: Body,
 ) -> Answer {
-    let request: Lifetime = client.read(&headers, body).await?;
+    let mut request: Connect = client.read(&headers, body).await?;
     let seconds = lifetime(&client, request.timeout, LIFETIME_S)?;
-    let found = known(&client, &id).await?;
+    let mut found = known(&client, &id).await?;
+    if !request.auto_pause.is_null() && request.auto_pause != found.sandbox.pauses {
+        request.ignored.add("autoPause");
+    }
+    found
+        .warn(&client, request.ignored.warning("connect"))
+        .await?;
+
     let was_running = found.is_running(&client);
     if was_running && client.sessions.steady_ms() + seconds * 1000 <= found.sandbox.end_ms {
         return Ok(Json(found.opened(&client, &headers)).into_response());
     }
+    let has_no_memory = found.sandbox.pauses_without_memory && found.sandbox.paused_ms.is_none();
+    if !was_running && (request.memory == false || has_no_memory) {
+        reboot(&client, &found).await?;
+    }
+
     let live = |settings: &mut SessionSettings| Sandbox::live(&client, settings, seconds);
     let session = client.sessions.change(&client.user, &id, &live).await?;
     let status = if was_running {
@@ -186,6 +258,31 @@ pub async fn connect(
         StatusCode::CREATED
     };
     opened(&client, &headers, session, status)
+}
+
+/// Removes the variables and processes of a paused sandbox, unless another client has resumed it.
+async fn reboot(client: &SessionClient, found: &Found) -> Result<(), Failure> {
+    let pause = |settings: &mut SessionSettings| {
+        if Sandbox::of(settings).is_some_and(|sandbox| sandbox.end_ms == found.sandbox.end_ms) {
+            settings.paused = true;
+            // Otherwise its node would stop the runs that remove the variables.
+            settings.until_ms = Some(client.sessions.steady_ms() + LIFETIME_S * 1000);
+        }
+    };
+    let id = found.id();
+    let session = client.sessions.change(&client.user, &id, &pause).await?;
+    if session.settings.paused {
+        code::forget_variables(client, &id, &found.sandbox.contexts).await?;
+    }
+    Ok(())
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Lifetime {
+    timeout: Option<u64>,
+    #[serde(flatten)]
+    ignored: Ignored,
 }
 
 pub async fn set_timeout(
@@ -199,7 +296,11 @@ pub async fn set_timeout(
         .timeout
         .ok_or_else(|| ApiError::invalid("timeout", "timeout is missing"));
     let seconds = lifetime(&client, Some(asked?), 0)?;
-    if !known(&client, &id).await?.is_running(&client) {
+    let mut found = known(&client, &id).await?;
+    found
+        .warn(&client, request.ignored.warning("a timeout"))
+        .await?;
+    if !found.is_running(&client) {
         return Err(Failure::new(
             StatusCode::CONFLICT,
             "the sandbox is paused; connect to it",
@@ -216,9 +317,16 @@ pub async fn set_network(
     headers: HeaderMap,
     body: Body,
 ) -> Answer {
-    let network: Network = client.read(&headers, body).await?;
+    let mut network: Network = client.read(&headers, body).await?;
+    if network.ingress.allow_public_traffic.is_some() {
+        network.ignored.add("allowPublicTraffic");
+    }
+    if network.ingress.mask_request_host.is_some() {
+        network.ignored.add("maskRequestHost");
+    }
+    let warning = network.ignored.warning("a network update");
     let hosts = network.hosts(&client.sessions.policy().network)?;
-    known(&client, &id).await?;
+    known(&client, &id).await?.warn(&client, warning).await?;
     let set = |settings: &mut SessionSettings| settings.network.clone_from(&hosts);
     client.sessions.change(&client.user, &id, &set).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
@@ -229,6 +337,8 @@ pub async fn set_network(
 struct Pause {
     /// Whether the variables are kept.
     memory: Option<bool>,
+    #[serde(flatten)]
+    ignored: Ignored,
 }
 
 pub async fn pause(
@@ -245,9 +355,14 @@ pub async fn pause(
             "the sandbox is paused already",
         ));
     }
+    let warning = request.ignored.warning("a pause");
     let pause = |settings: &mut SessionSettings| {
         settings.paused = true;
-        keep(settings, client.sessions.longest_retention_s());
+        Sandbox::change(settings, |sandbox| {
+            sandbox.paused_ms = Some(client.sessions.steady_ms());
+            sandbox.warn(warning.as_deref());
+        });
+        keep(settings, found.sandbox.retention_s(&client, 0));
     };
     client.sessions.change(&client.user, &id, &pause).await?;
     // No cell can come in between any more.
@@ -257,13 +372,24 @@ pub async fn pause(
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Fork {
+    timeout: Option<u64>,
+    /// Number of copies.
+    count: Option<usize>,
+    #[serde(flatten)]
+    ignored: Ignored,
+}
+
 pub async fn fork(
     client: SessionClient,
     Path(id): Path<String>,
     headers: HeaderMap,
     body: Body,
 ) -> Answer {
-    let request: Lifetime = client.read(&headers, body).await?;
+    let (request, key) = read_with_key::<Fork>(&client, &headers, body).await?;
+    let warning = request.ignored.warning("a fork");
     let seconds = lifetime(&client, request.timeout, LIFETIME_S)?;
     let count = request.count.unwrap_or(1);
     if count > MAX_COPIES {
@@ -278,10 +404,20 @@ pub async fn fork(
         from = Some(sessions.mark(user, &original).await?);
     }
     let live = |settings: &mut SessionSettings| {
-        Sandbox::change(settings, |sandbox| sandbox.watchers.clear());
+        Sandbox::change(settings, |sandbox| {
+            sandbox.watchers.clear();
+            sandbox.warn(warning.as_deref());
+        });
         Sandbox::live(&client, settings, seconds);
     };
-    let forks = Vec::from_iter((0..count).map(|_| sessions.fork(user, &id, from, None, &live)));
+    let forks = Vec::from_iter((0..count).map(|n| {
+        // No key of a client has a tab.
+        let key = key.as_ref().map(|key| IdempotencyKey {
+            key: format!("{}\t{}\t{n}", key.key, original.id),
+            fingerprint: key.fingerprint,
+        });
+        sessions.fork(user, &id, from, key, &live)
+    }));
     let mut copies: Vec<_> = stream::iter(forks).buffered(COPIES_AT_ONCE).collect().await;
     if copies.iter().all(Result::is_err) {
         copies.pop().transpose()?;

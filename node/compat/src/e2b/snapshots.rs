@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use url::form_urlencoded::parse;
 use uuid::Uuid;
 
+use super::ignored::Ignored;
 use super::list::{NEXT, Paging};
 use super::{Answer, code, state, templates};
 
@@ -38,6 +39,8 @@ struct New {
     name: Option<String>,
     /// Whether the variables belong to it.
     memory: Option<bool>,
+    #[serde(flatten)]
+    ignored: Ignored,
 }
 
 pub async fn create(
@@ -46,10 +49,14 @@ pub async fn create(
     headers: HeaderMap,
     body: Body,
 ) -> Answer {
-    let new: New = client.read(&headers, body).await?;
+    let mut new: New = client.read(&headers, body).await?;
     let reference = new.name.unwrap_or_else(|| Uuid::now_v7().to_string());
     let target = templates::target(&reference, BTreeSet::new())?;
-    let found = state::known(&client, &id).await?;
+    let mut found = state::known(&client, &id).await?;
+    new.ignored.add_key(&headers);
+    found
+        .warn(&client, new.ignored.warning("a snapshot"))
+        .await?;
     let (sessions, principal) = (&client.sessions, &client.user.principal);
     let mut fork = None;
     if new.memory == Some(false) {

@@ -19,6 +19,8 @@ const VERSION: &str = "0.6.4";
 const OLDER_VERSION: &str = "0.5.7";
 /// Memory of a sandbox that asks for none, in KiB.
 pub const MEMORY_KB: u64 = 1 << 20;
+/// Maximum number of warnings that wait for the next command or cell.
+const MAX_WARNINGS: usize = 16;
 
 /// Variables that cells share. Each language has a context whose id is its name; the others are in the
 /// [`Sandbox`].
@@ -62,6 +64,18 @@ pub struct Sandbox {
     /// Lifetime that a request to it begins while it is paused, in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resumes_s: Option<u64>,
+    /// Whether its variables are removed when it resumes after its end.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pauses_without_memory: bool,
+    /// Time for which it is kept while it is paused, in seconds, if its client has chosen one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub paused_retention_s: Option<u64>,
+    /// Time at which a client has last paused it, in Unix milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub paused_ms: Option<u64>,
+    /// Sentences about requests that were not honoured, until a command or a cell has printed them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     pub contexts: Vec<Context>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub watchers: Vec<Watcher>,
@@ -82,22 +96,38 @@ impl Sandbox {
         }
     }
 
+    /// Keeps a warning for the next command or cell.
+    pub fn warn(&mut self, warning: Option<&str>) {
+        if let Some(warning) = warning
+            && self.warnings.len() < MAX_WARNINGS
+            && !self.warnings.iter().any(|known| known == warning)
+        {
+            self.warnings.push(warning.to_owned());
+        }
+    }
+
+    /// Returns the retention of its session if a pause begins in `after_s` seconds.
+    pub fn retention_s(&self, client: &SessionClient, after_s: u64) -> u64 {
+        let longest = client.sessions.longest_retention_s();
+        self.paused_retention_s
+            .map_or(longest, |seconds| longest.min(after_s + seconds))
+    }
+
     /// Begins a new lifetime.
     pub fn live(client: &SessionClient, settings: &mut SessionSettings, seconds: u64) {
         let sessions = &client.sessions;
         let end_ms = sessions.steady_ms() + seconds * 1000;
-        Self::change(settings, |sandbox| sandbox.end_ms = end_ms);
+        Self::change(settings, |sandbox| {
+            sandbox.end_ms = end_ms;
+            sandbox.paused_ms = None;
+        });
         settings.until_ms = Some(end_ms);
         settings.paused = false;
-        let pauses = Self::of(settings).is_some_and(|sandbox| sandbox.pauses);
-        keep(
-            settings,
-            if pauses {
-                sessions.longest_retention_s()
-            } else {
-                seconds
-            },
-        );
+        let retention_s = match Self::of(settings) {
+            Some(sandbox) if sandbox.pauses => sandbox.retention_s(client, seconds),
+            _ => seconds,
+        };
+        keep(settings, retention_s);
     }
 }
 
@@ -119,7 +149,57 @@ impl Found {
         let sandbox = Sandbox::of(&session.settings)?;
         let found = Self { session, sandbox };
         let is_kept = found.sandbox.pauses || found.session.settings.paused;
-        (is_kept || found.is_running(client)).then_some(found)
+        let has_expired = found
+            .expires_ms(client)
+            .is_some_and(|at| at <= client.sessions.steady_ms());
+        (is_kept && !has_expired || found.is_running(client)).then_some(found)
+    }
+
+    /// Returns when a paused sandbox with a retention of its own is removed, in steady time.
+    fn expires_ms(&self, client: &SessionClient) -> Option<u64> {
+        let seconds = self.sandbox.paused_retention_s?;
+        if self.is_running(client) {
+            return None;
+        }
+        let since_ms = self.sandbox.paused_ms.unwrap_or(self.sandbox.end_ms);
+        let of_session = self.session.used_ms + self.session.settings.retention_ms;
+        Some(of_session.min(since_ms + seconds * 1000))
+    }
+
+    /// Records a warning for the next command or cell.
+    pub async fn warn(
+        &mut self,
+        client: &SessionClient,
+        warning: Option<String>,
+    ) -> Result<(), Failure> {
+        if warning.is_some() {
+            let add = |settings: &mut SessionSettings| {
+                Sandbox::change(settings, |sandbox| sandbox.warn(warning.as_deref()));
+            };
+            client
+                .sessions
+                .change(&client.user, &self.id(), &add)
+                .await?;
+            self.sandbox.warn(warning.as_deref());
+        }
+        Ok(())
+    }
+
+    /// Returns its warnings, and removes them. If that fails, the next run prints them again.
+    pub async fn take_warnings(&self, client: &SessionClient) -> &[String] {
+        let taken = &self.sandbox.warnings;
+        if !taken.is_empty() {
+            let remove = |settings: &mut SessionSettings| {
+                Sandbox::change(settings, |sandbox| {
+                    sandbox.warnings.retain(|warning| !taken.contains(warning))
+                });
+            };
+            let _ = client
+                .sessions
+                .change(&client.user, &self.id(), &remove)
+                .await;
+        }
+        taken
     }
 
     /// Returns the id of the session.
@@ -162,8 +242,13 @@ impl Found {
             "diskSizeMB": disk_mb,
             "state": if self.is_running(client) { "running" } else { "paused" },
             "metadata": self.sandbox.metadata,
-            "pausedRetentionSeconds": null,
-            "expiresAt": null,
+            "lifecycle": {
+                "onTimeout": if self.sandbox.pauses { "pause" } else { "kill" },
+                "autoResume": self.sandbox.resumes_s.is_some(),
+            },
+            "pausedRetentionSeconds": self.sandbox.paused_retention_s,
+            "expiresAt": self.expires_ms(client).map(|at| values::time(client.sessions.date_of(at))),
+            "warnings": self.sandbox.warnings,
         })
     }
 

@@ -11,9 +11,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use futures::{StreamExt as _, TryStreamExt as _};
 use http::{HeaderMap, StatusCode, header};
-use quorun_engine::admission::Resource;
+use quorun_engine::admission::{Permit, Resource};
 use quorun_engine::files::Files;
 use quorun_http::render::json::Json;
+use quorun_http::request::body;
 use quorun_http::v1::files::{Uploads, receive};
 use quorun_http::v1::sessions::SessionClient;
 use quorun_ledger::action::{FileAction, FileCall};
@@ -35,7 +36,7 @@ const MAX_PARTS: usize = 10_000;
 /// Maximum length of the path of such a file, in bytes.
 const MAX_PATH: usize = 4096;
 const MAX_UNREAD: usize = 8 << 20;
-/// Size up to which a file of a form stays in memory, and that of all such files, in bytes. The engine
+/// Size up to which a file stays in memory, and that of all such files, in bytes. The engine
 /// stores and writes them together.
 const SMALL: usize = 256 << 10;
 const ALL_SMALL: usize = 32 << 20;
@@ -210,6 +211,10 @@ pub async fn write(
                 "the form has no part with the name \"file\"",
             ));
         }
+    } else if let Some(permit) = memory_for_small(&client, &headers) {
+        permits.push(permit);
+        let content = Content::Inline(body::whole(&headers, body, SMALL).await?);
+        files.push((absolute(&named.path.unwrap_or_default()), content));
     } else {
         // The reader of forms would keep in memory whatever a decoder yields.
         let body = gzip::decoded(&mut headers, body);
@@ -236,6 +241,19 @@ pub async fn write(
     Ok(Json(written).into_response())
 }
 
+/// Reserves the memory for a body that is one small file. Storing it would take more, and so limit
+/// the number of parallel writes.
+fn memory_for_small(client: &SessionClient, headers: &HeaderMap) -> Option<Permit> {
+    let length = body::length(headers)?;
+    if length > SMALL as u64 || headers.contains_key(header::CONTENT_ENCODING) {
+        return None;
+    }
+    client
+        .requester
+        .acquire(Resource::BodyBytes, 2 * length)
+        .ok()
+}
+
 /// Returns the pieces of a form. Its reader keeps all in memory that it gets before a file's content.
 fn bounded(
     body: Body,
@@ -244,7 +262,7 @@ fn bounded(
     futures::stream::try_unfold((body, unread), async |(mut body, unread)| {
         // Otherwise the reader would take further pieces before it hands one out.
         tokio::task::yield_now().await;
-        let piece = quorun_http::request::body::next_piece(&mut body)
+        let piece = body::next_piece(&mut body)
             .await
             .map_err(|_| "it was broken off or came too slowly")?;
         match unread.fetch_add(

@@ -40,7 +40,9 @@ impl Environments {
     ) -> BoxFuture<'a, Result<BuildId, Error>> {
         Box::pin(async move {
             self.plan(user, &recipe).await?;
-            let place = self.announce(&user.principal, target, None, None).await?;
+            let place = self
+                .announce(&user.principal, target, None, None, None)
+                .await?;
             self.start(user, place.clone(), recipe).await?;
             Ok(place)
         })

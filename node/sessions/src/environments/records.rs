@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
+use quorun_api::environment::LogKind;
 use quorun_engine::caller::Principal;
 use quorun_engine::clock::id_after;
 use quorun_engine::submission::Invalid;
@@ -14,6 +15,7 @@ pub use quorun_ledger::environment::{DEFAULT_TAG, split_tag};
 use quorun_ledger::{Command, JobId, Rejection, Reply, StoredContent};
 use uuid::Uuid;
 
+use super::log::LogEntry;
 use super::recipe::STEP_MS;
 use super::store::Environments;
 use crate::error::Error;
@@ -269,7 +271,7 @@ impl Environments {
         })
     }
 
-    /// Records a build whose steps follow with [`start`](Self::start).
+    /// Records a build whose steps follow with [`start`](Self::start). Its log begins with `warning`.
     ///
     /// # Errors
     /// Returns an error if the owner is over a quota, or the cluster did not confirm.
@@ -279,13 +281,23 @@ impl Environments {
         target: &Target,
         memory_kb: Option<u64>,
         millicpus: Option<u32>,
+        warning: Option<String>,
     ) -> Result<BuildId, Error> {
         let owner = principal.owner_name();
         let state = BuildState::Waiting {
             memory_kb,
             millicpus,
         };
-        let build = self.new_build(target, state);
+        let mut build = self.new_build(target, state);
+        if let Some(text) = warning {
+            let entries = vec![LogEntry {
+                time_ms: self.sessions.time_ms(),
+                step: None,
+                kind: LogKind::Warning,
+                text,
+            }];
+            build.log.push(self.store(owner, &entries, None).await?);
+        }
         self.add(owner, target, build).await
     }
 

@@ -13,6 +13,7 @@ mod records;
 pub(crate) mod run;
 mod validation;
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorun_consensus::{Handle, Records};
@@ -21,6 +22,7 @@ use quorun_engine::caller::Principal;
 use quorun_engine::cluster::settings::ClusterSettings;
 use quorun_engine::files::Files;
 use quorun_engine::jobs::Jobs;
+use quorun_engine::keyed_semaphore::KeyedSemaphore;
 use quorun_engine::languages::registry::LanguageRegistry;
 use quorun_engine::ledger;
 use quorun_engine::submission::Submissions;
@@ -28,6 +30,7 @@ use quorun_ledger::session::SessionSettings;
 use quorun_ledger::{Limits, StoreError, View};
 use quorun_opaque::OpaqueArc;
 use tokio_util::sync::CancellationToken;
+use uuid::Uuid;
 
 use crate::error::Error;
 use crate::host::Host;
@@ -84,6 +87,8 @@ pub struct Parts {
 #[derive(Clone)]
 pub struct Sessions {
     pub(crate) node: OpaqueArc<Parts>,
+    /// Queues of the steps that have found no place, by their session and whether they are ordered.
+    turns: Arc<KeyedSemaphore<(Uuid, bool)>>,
 }
 
 impl Sessions {
@@ -92,6 +97,7 @@ impl Sessions {
     pub fn new(parts: Parts) -> Self {
         Self {
             node: OpaqueArc::new(parts),
+            turns: Arc::new(KeyedSemaphore::new(1)),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use futures::future::{BoxFuture, try_join_all};
+use futures::future::{BoxFuture, select_all, try_join_all};
 use quorun_engine::admission::Resource;
 use quorun_engine::caller::Principal;
 use quorun_engine::clock::new_id;
@@ -19,6 +19,7 @@ use quorun_ledger::session::{
 use quorun_ledger::{
     IdempotencyKey, JobId, JobSpec, JobState, RULES_HEALTH, Verdict, View, requirement,
 };
+use tokio::time::timeout_at;
 use uuid::Uuid;
 
 use super::{Sessions, User, deadline};
@@ -73,8 +74,8 @@ pub struct Source {
 }
 
 impl Sessions {
-    /// Submits a run of a session. Code waits for the code before it. A request that is repeated
-    /// with its key joins its run.
+    /// Submits a run of a session. Code waits for the code before it, and any step waits while the
+    /// session has [`MAX_ACTIVE`] runs. A request that is repeated with its key joins its run.
     ///
     /// # Errors
     /// Returns an error if the step is invalid or refused, or the session is still busy at `deadline`.
@@ -87,14 +88,23 @@ impl Sessions {
     ) -> BoxFuture<'a, Result<Run, Error>> {
         Box::pin(async move {
             let deadline = deadline.max(Instant::now() + Duration::from_secs(1));
+            let mut turn = None;
             loop {
                 let session = self.find(&user.principal, id).await?;
                 // A run with this key that the ledger here lacks has the next number, which is then taken.
                 if let Some(first) = self.repeated_run(&session, step.key.as_ref()).await? {
                     return Ok(first);
                 }
-                if let Some(run) = self.next_run(user, &session, &step, deadline).await? {
+                let is_full = session.active.len() >= MAX_ACTIVE;
+                if (!is_full || turn.is_some())
+                    && let Some(run) = self.next_run(user, &session, &step, deadline).await?
+                {
                     return Ok(run);
+                }
+                // Otherwise all steps that wait would propose themselves for each free place.
+                if turn.is_none() {
+                    let queued = self.turns.acquire((session.id, step.is_ordered()), 1);
+                    turn = Some(timeout_at(deadline.into(), queued).await);
                 }
                 self.node.jobs.linearize().await?;
                 if Instant::now() >= deadline + jobs::DEADLINE {
@@ -393,10 +403,9 @@ impl Sessions {
         deadline: Instant,
     ) -> Result<Option<Run>, Error> {
         let id = session.id;
-        if let Some((oldest, _)) = session.active.first_key_value()
-            && session.active.len() >= MAX_ACTIVE
-        {
-            return Err(Error::Busy(*oldest));
+        if session.active.len() >= MAX_ACTIVE {
+            self.wait_for_place(session, deadline).await?;
+            return Ok(None);
         }
 
         let mut from = step.from.clone();
@@ -426,6 +435,26 @@ impl Sessions {
             from,
         };
         self.submit(user, position, step).await
+    }
+
+    /// Waits until one of the runs of a session may have ended.
+    async fn wait_for_place(&self, session: &Session, deadline: Instant) -> Result<(), Error> {
+        let Some((&oldest, _)) = session.active.first_key_value() else {
+            return Ok(());
+        };
+        let mut watches =
+            Vec::from_iter(session.active.keys().map(|job| self.node.jobs.watch(*job)));
+        let id = session.id;
+        let now = self.read(move |view| view.session(id)).await?;
+        if now.is_none_or(|now| now.active != session.active) {
+            return Ok(());
+        }
+
+        let ended = select_all(watches.iter_mut().map(|watch| Box::pin(watch.ended())));
+        tokio::select! {
+            ended = timeout_at(deadline.into(), ended) => ended.map(drop).map_err(|_| Error::Busy(oldest)),
+            () = self.node.closing.cancelled() => Err(jobs::Error::Stopped.into()),
+        }
     }
 
     /// Submits a run. Returns `None` if another one has its place or its key.
