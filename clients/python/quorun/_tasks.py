@@ -17,6 +17,7 @@ from .results import Run
 LONGEST_S = 24 * 3600
 """Time limit of a command for which the framework names none."""
 SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+_SLEEPERS = {"sh -c sleep infinity", "sleep infinity", "tail -f /dev/null"}
 
 
 @with_config(ConfigDict(extra="forbid"))
@@ -53,11 +54,13 @@ def repeated_entrypoint(run: Run) -> JobError:
 
 
 async def reject_lost_time(session: AsyncSession) -> None:
-    """Raises if the cluster has repeated a run. It is for an agent whose time is up."""
+    """Raises if the cluster has repeated a run or moved the session. It is for an agent whose time is up."""
+    nodes: set[int | None] = set()
     async with aclosing(session._client.jobs(label=f"session:{session.id}")) as jobs:
         async for job in jobs:
-            if job.attempts > 1:
-                raise JobError(f"the agent's time is up, but the cluster has used a part of it to repeat job {job.id}", job)
+            nodes.add(job.node)
+            if job.attempts > 1 or len(nodes - {None}) > 1:
+                raise JobError("the agent's time is up, but the cluster has used a part of it to restore the session", job)
 
 
 class Launcher:
@@ -87,7 +90,7 @@ class Launcher:
 class TaskSession:
     """A session whose commands raise once it has lost something, so that this never becomes a score of 0.
 
-    Time that a repeated run has taken is a loss only if the agent's time is up. A cancelled command shows that, and so does `is_time_up`.
+    Time that a failover has taken is a loss only if the agent's time is up. A cancelled command shows that, and so does `is_time_up`.
     """
 
     def __init__(self, session: AsyncSession, is_time_up: Callable[[], bool] = lambda: False) -> None:
@@ -137,11 +140,13 @@ class TaskSession:
         if run.not_ready or (has_not_started(run) and "the session is not ready" in (run.message or "")):
             raise JobError(str(run.message), run)
         # With `ready`, the task itself says what must be back, and the run has waited for it.
-        if run.restored and (run.restored.processes or run.restored.entrypoint_repeated) and not (await self.session.info()).ready:
+        if run.restored and (run.restored.processes or run.restored.entrypoint_repeated) and not (info := await self.session.info()).ready:
             if run.restored.entrypoint_repeated:
                 raise repeated_entrypoint(run)
-            lost = ", ".join(run.restored.processes)
-            raise JobError(f"the session was restored without its processes: {lost}; register servers with `start` and `ready`", run)
+            # Nodes of version 0.3.0 count the sleeper as a process. Unless it is the whole entrypoint, it shows a repetition.
+            only_sleeps = any(command.replace("'", "").removeprefix("exec ") in _SLEEPERS for command in info.start)
+            if lost := ", ".join(name for name in run.restored.processes if not (only_sleeps and name in _SLEEPERS)):
+                raise JobError(f"the session was restored without its processes: {lost}; register servers with `start` and `ready`", run)
 
         # This follows a run, because the cluster may not have noticed a dead node before.
         is_time_up = self._is_time_up()

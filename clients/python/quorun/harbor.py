@@ -183,7 +183,7 @@ class QuorunEnvironment(BaseEnvironment):  # type: ignore[misc]
             run = await task.command(command, options)
         except asyncio.CancelledError:
             # Harbor records the first error, and does not repeat a trial after a timeout.
-            with suppress(TimeoutError, RequestError):
+            with suppress(asyncio.TimeoutError, RequestError):
                 await asyncio.wait_for(task.check(), _CHECK_TIMEOUT_S)
             raise
         if run.verdict == "time_limit":

@@ -95,7 +95,7 @@ class QuorunEnvironment:
         return {"output": run.stdout + run.stderr, "returncode": run.exit_code if exited else -1, "exception_info": " ".join(notes)}
 
     def reject_lost_time(self) -> None:
-        """Raises if the cluster has repeated a command. Call it if the agent ends with `TimeExceeded`."""
+        """Raises if the cluster has repeated a command or moved the session. Call it if the agent ends with `TimeExceeded`."""
         start(reject_lost_time(self.session._async)).result()
 
     def get_template_vars(self, **more: Any) -> dict[str, Any]:

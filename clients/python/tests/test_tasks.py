@@ -47,6 +47,18 @@ def test_lost_process_is_a_loss() -> None:
     asyncio.run(run())
 
 
+def test_plain_sleeper_among_the_start_commands_is_no_loss() -> None:
+    async def run() -> None:
+        async with await AsyncClient(timeout_s=120).session(start=["exec 'sleep' 'infinity'"]) as session:
+            while [process.command for process in await session.processes()] != ["sleep infinity"]:
+                await asyncio.sleep(0.05)
+            await session.command(":")
+            async with await session.fork() as copy:
+                await TaskSession(copy).check()
+
+    asyncio.run(asyncio.wait_for(run(), 120))
+
+
 def test_repeated_run_is_a_loss_once_the_time_is_up(cluster: Cluster) -> None:
     async def run() -> None:
         async with await AsyncClient(timeout_s=120).session() as session:

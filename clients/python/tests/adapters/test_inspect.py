@@ -120,9 +120,9 @@ def test_lost_time_is_an_error(cluster: Cluster, tmp_path: Path, monkeypatch: py
 
     monkeypatch.setattr(TaskSession, "register", fail_over)
     task = inspect_ai.Task(dataset=[Sample("Think", target="42")], solver=solver("think")(lambda: think)(), scorer=match(), time_limit=2)
-    [log] = inspect_ai.eval(task, model="mockllm/model", sandbox="quorun", log_dir=str(tmp_path), display="none", fail_on_error=False)
+    [log] = inspect_ai.eval(task, model="mockllm/model", sandbox="quorun", log_dir=str(tmp_path), display="none")
     assert "time is up" in log.samples[0].error.message
-    assert not log.results or not any(score.scored_samples for score in log.results.scores)
+    assert log.status == "error"
 
 
 def test_cleanup_command_leaves_other_sessions(client: Client, image: str) -> None:

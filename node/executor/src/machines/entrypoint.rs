@@ -7,7 +7,6 @@
 //! leader is another process that the node has started. An error thus ends in a named repetition.
 
 use std::collections::BTreeSet;
-use std::io;
 use std::time::Duration;
 
 use quorun_ledger::checkpoint::{Entrypoint, EntrypointStage};
@@ -111,15 +110,19 @@ impl EntrypointState {
 
 impl Machine {
     /// Notes whether the entrypoint is done. This precedes a checkpoint, which then has all its files.
-    pub(super) async fn observe_entrypoint(&self) -> io::Result<()> {
+    /// If the machine does not answer, the stage stays.
+    pub(super) async fn observe_entrypoint(&self) {
         let Some(mut watched) = self.state().entrypoint.watched.clone() else {
-            return Ok(());
+            return;
         };
 
         // One listing can miss a process that forks and ends meanwhile.
         let mut left = Vec::new();
         for _ in 0..2 {
-            left = self.status().await?.processes;
+            let Ok(status) = self.status().await else {
+                return;
+            };
+            left = status.processes;
             left.retain(|process| {
                 !self
                     .state()
@@ -128,13 +131,13 @@ impl Machine {
                     .contains(&process.leader)
             });
             if !left.is_empty() && !only_sleep(&left, watched.pid) {
-                return Ok(());
+                return;
             }
             if left.iter().all(|process| process.pid != watched.pid) {
                 let ended = watched.success.wait_for(Option::is_some);
                 drop(tokio::time::timeout(EXIT_TIMEOUT, ended).await);
                 if *watched.success.borrow() != Some(true) {
-                    return Ok(());
+                    return;
                 }
             }
         }
@@ -150,7 +153,6 @@ impl Machine {
                 ..EntrypointState::new(Some(Entrypoint { stage, ..record }))
             };
         }
-        Ok(())
     }
 }
 

@@ -483,7 +483,7 @@ impl Machine {
             if let Some(reason) = &*failure {
                 return Err(io::Error::other(reason.clone()));
             }
-            machine.observe_entrypoint().await?;
+            machine.observe_entrypoint().await;
             let entrypoint = machine.state().entrypoint.record;
             let received = within(DISK_TIMEOUT, machine.receive_segments()).await;
             let (segments, processes) = received.inspect_err(|error| {

@@ -193,7 +193,7 @@ impl Run<'_> {
         } = self.work;
         machine.configure(self.work.version, settings).await?;
         // A daemon that this run starts would count as a process of the entrypoint.
-        machine.observe_entrypoint().await?;
+        machine.observe_entrypoint().await;
         let notice = {
             let mut state = machine.state();
             state.last_run = state.last_run.max(Some(number));

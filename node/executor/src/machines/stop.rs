@@ -22,9 +22,8 @@ impl Machine {
     /// # Errors
     /// Returns an error if the machine does not answer.
     pub async fn stop_processes(&self, grace: Duration) -> io::Result<()> {
-        let observed = self.observe_entrypoint().await;
+        self.observe_entrypoint().await;
         self.state().is_stopping = true;
-        observed?;
         let mut left = self.status().await?.processes;
         self.state().stopped_processes.extend(left.clone());
         self.signal_all(&left, SIGTERM).await?;

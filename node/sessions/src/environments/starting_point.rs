@@ -79,7 +79,7 @@ impl Environments {
     pub fn create_session<'a>(
         &'a self,
         user: &'a User,
-        mut point: StartingPoint,
+        point: StartingPoint,
         mut settings: SessionSettings,
         mut first: Step,
     ) -> BoxFuture<'a, Result<Session, Error>> {
@@ -91,10 +91,7 @@ impl Environments {
             }
 
             let rules = self.sessions.read(View::counters).await?.rules;
-            if rules < RULES_ATTEMPTS {
-                // Older nodes take it for an ordinary `start` command.
-                point.checkpoint.entrypoint = None;
-            }
+            let entrypoint = point.checkpoint.entrypoint;
 
             let defaults = point.settings;
             // Only a machine shows that another user or folder exists.
@@ -112,6 +109,11 @@ impl Environments {
                         released::ready::wait_in(&mut first, &ready, &settings);
                     }
                 }
+            }
+
+            if let Some(from) = &mut first.from {
+                // Older nodes take it for an ordinary `start` command.
+                from.entrypoint = entrypoint.filter(|_| rules >= RULES_ATTEMPTS);
             }
 
             settings.image = defaults.image;

@@ -168,6 +168,11 @@ impl Host {
     /// Receives the request for a machine, and replies to it.
     async fn carry_out(&self, hosted: Arc<Hosted>, mut channel: Channel) -> io::Result<()> {
         let done = match channel.receiver.receive().await? {
+            // Watching a session does not keep it live.
+            HostRequest::Warden(Call::Status) => {
+                let status = hosted.machine.status().await?;
+                return channel.sender.send(&Ok::<_, String>(status)).await;
+            }
             HostRequest::Warden(call) => {
                 let _place = match call {
                     Call::Connect(_) | Call::Start(_) => {
@@ -175,9 +180,7 @@ impl Host {
                     }
                     _ => None,
                 };
-                // Watching a session does not keep it live.
-                let _in_use =
-                    (!matches!(call, Call::Status)).then(|| InUse::new(Arc::clone(&hosted)));
+                let _in_use = InUse::new(Arc::clone(&hosted));
                 if matches!(call, Call::Connect(_)) {
                     hosted.machine.ready_for_connection().await?;
                 }

@@ -120,8 +120,8 @@ async fn any_other_entrypoint_is_repeated_and_named() {
     settled(client, &failing).await;
     let copy = fork(client, &failing).await;
     eventually("the repetition ends", async || {
-        let listed = client.get(&format!("{copy}/processes")).await.expect(200);
         let log = client.get(&format!("{copy}/root/tmp/log")).await.text();
+        let listed = client.get(&format!("{copy}/processes")).await.expect(200);
         (listed["processes"] == json!([]) && log.ends_with("seeded\n"))
             .then_some(())
             .ok_or(listed)
