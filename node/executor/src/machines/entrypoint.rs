@@ -70,12 +70,14 @@ impl EntrypointState {
     }
 
     /// Follows the process of the entrypoint to its end.
-    pub(super) fn watch(&mut self, mut process: Process) {
+    pub(super) fn watch(&mut self, process: Process) {
         let (sender, success) = watch::channel(None);
         let pid = process.pid;
         self.other_leaders.remove(&pid);
         self.watched = Some(Watched { pid, success });
         tokio::spawn(async move {
+            // The task must own all of it, or the process is killed.
+            let mut process = process;
             while let Ok(output) = process.output.receive().await {
                 if let Output::Ended(exit) = output {
                     sender.send_replace(Some(exit.code == Some(0)));
