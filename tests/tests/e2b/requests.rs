@@ -19,7 +19,7 @@ async fn parallel_writes_wait_their_turn() {
     let cluster = SharedCluster::join().await;
     let id = create(cluster.any(), &json!({ "timeout": 3600 })).await;
     let writes = (0..200).map(|n| {
-        let client = cluster.client(n % 3 + 1);
+        let client = cluster.client(1);
         client.send(to(client, &id, Method::POST, &format!("/files?path=up/{n}")).body("x"))
     });
     for answer in join_all(writes).await {

@@ -55,6 +55,31 @@ async fn runs_wait_in_every_new_machine() {
 }
 
 #[test]
+async fn run_waits_for_a_place_in_a_full_session() {
+    let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
+    cluster.last_rules().await;
+    let client = cluster.any();
+    let session = create(client, &json!({})).await;
+    let never = json!({ "ready": "sleep 1000", "ready_timeout_s": 240 });
+    change(client, &session, never, 200).await;
+    let submit = async |wait_s: u32, request: Value| {
+        let path = format!("{session}/runs?wait={wait_s}");
+        client.post_json(&path, &request).await
+    };
+    let held = (0..128).map(|_| submit(0, json!({ "command": ":" })));
+    let held = futures::future::join_all(held).await;
+
+    let freeing = async {
+        let impatient = submit(0, json!({ "command": ":" })).await;
+        impatient.problem(409, "session-busy");
+        let job = format!("/v1/jobs/{}", held[0].json()["id"].as_str().unwrap());
+        assert!(client.delete(&job).await.status.is_success());
+    };
+    let (patient, ()) = tokio::join!(submit(200, json!({ "files": [] })), freeing);
+    assert_eq!(patient.expect(200)["run"], 129);
+}
+
+#[test]
 async fn session_that_is_not_ready_can_be_repaired() {
     let cluster = SharedCluster::join().await;
     let client = cluster.any();

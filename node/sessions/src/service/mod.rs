@@ -43,6 +43,9 @@ const LABEL: &str = "session";
 pub const BUSY_TIMEOUT: Duration = Duration::from_secs(300);
 /// Time for which a machine without processes stays by default, in seconds.
 const IDLE_S: u32 = 600;
+/// Number of changes to a session's files that a node has under way at once. Each is a process, and
+/// must stand still for the checkpoints of the others.
+const MAX_WRITERS: u32 = 8;
 
 /// Returns when a request gives up waiting for a session.
 #[must_use]
@@ -89,6 +92,8 @@ pub struct Sessions {
     pub(crate) node: OpaqueArc<Parts>,
     /// Queues of the steps that have found no place, by their session and whether they are ordered.
     turns: Arc<KeyedSemaphore<(Uuid, bool)>>,
+    /// Places of the steps that change files, by their session.
+    writers: Arc<KeyedSemaphore<Uuid>>,
 }
 
 impl Sessions {
@@ -98,6 +103,7 @@ impl Sessions {
         Self {
             node: OpaqueArc::new(parts),
             turns: Arc::new(KeyedSemaphore::new(1)),
+            writers: Arc::new(KeyedSemaphore::new(MAX_WRITERS)),
         }
     }
 

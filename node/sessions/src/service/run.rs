@@ -134,7 +134,15 @@ impl Sessions {
         step: Step,
     ) -> BoxFuture<'a, Result<Run, Error>> {
         Box::pin(async move {
-            self.applied(self.run(user, id, step, deadline()).await?)
+            let deadline = deadline();
+            let _place = if step.run.calls.is_empty() {
+                None
+            } else {
+                let session = self.find(&user.principal, id).await?;
+                let place = timeout_at(deadline.into(), self.writers.acquire(session.id, 1)).await;
+                place.map_err(|_| Error::Busy(session.last_job))?
+            };
+            self.applied(self.run(user, id, step, deadline).await?)
                 .await
         })
     }
