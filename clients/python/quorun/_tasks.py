@@ -1,8 +1,10 @@
 """Sessions in which benchmarks run their tasks in place of containers."""
 
+import asyncio
 import os
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import aclosing
 
 from pydantic import ConfigDict, with_config
 from typing_extensions import TypedDict
@@ -15,6 +17,7 @@ from .results import Run
 LONGEST_S = 24 * 3600
 """Time limit of a command for which the framework names none."""
 SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+_SLEEPERS = {"sh -c sleep infinity", "sleep infinity", "tail -f /dev/null"}
 
 
 @with_config(ConfigDict(extra="forbid"))
@@ -46,6 +49,20 @@ def stderr_of(run: Run) -> str:
     return f"{run.stderr}\nquorun: {run.message}\n"
 
 
+def repeated_entrypoint(run: Run) -> JobError:
+    return JobError("the session was restored, and its entrypoint has run again over the agent's files; set `ready` to accept that", run)
+
+
+async def reject_lost_time(session: AsyncSession) -> None:
+    """Raises if the cluster has repeated a run or moved the session. It is for an agent whose time is up."""
+    nodes: set[int | None] = set()
+    async with aclosing(session._client.jobs(label=f"session:{session.id}")) as jobs:
+        async for job in jobs:
+            nodes.add(job.node)
+            if job.attempts > 1 or len(nodes - {None}) > 1:
+                raise JobError("the agent's time is up, but the cluster has used a part of it to restore the session", job)
+
+
 class Launcher:
     """Starts programs as `docker exec` does, although a session's command is a line for a shell.
 
@@ -71,17 +88,23 @@ class Launcher:
 
 
 class TaskSession:
-    """A session whose commands raise once it has lost something, so that this never becomes a score of 0."""
+    """A session whose commands raise once it has lost something, so that this never becomes a score of 0.
 
-    def __init__(self, session: AsyncSession) -> None:
+    Time that a failover has taken is a loss only if the agent's time is up. A cancelled command shows that, and so does `is_time_up`.
+    """
+
+    def __init__(self, session: AsyncSession, is_time_up: Callable[[], bool] = lambda: False) -> None:
         self.session = session
-        self._loss: ClusterError | None = None
+        self.loss: ClusterError | None = None
+        self._is_time_up = is_time_up
+        self._was_cancelled = False
+        self._is_time_checked = False
 
     @classmethod
-    async def create(cls, client: AsyncClient, options: SessionOptions) -> "TaskSession":
+    async def create(cls, client: AsyncClient, options: SessionOptions, is_time_up: Callable[[], bool] = lambda: False) -> "TaskSession":
         """Starts an environment with its entrypoint, and with the users' rights as the image has them."""
         options = {**options, "entrypoint": True, "permissions": "image"}
-        return cls(await client.session(**options))
+        return cls(await client.session(**options), is_time_up)
 
     async def register(self, servers: Servers) -> None:
         """Adds servers to the entrypoint. They start only after a restore."""
@@ -91,16 +114,24 @@ class TaskSession:
 
     async def command(self, command: str, options: RunOptions) -> Run:
         # The cluster reports a loss once, and frameworks go on to the tests after most errors.
-        if self._loss is not None:
-            raise self._loss
+        if self.loss is not None:
+            raise self.loss
         options = {**options, "on_output_limit": "truncate"}
         try:
             run = await self.session.command(command, **options)
             await self._reject_losses(run)
+        except asyncio.CancelledError:
+            self._was_cancelled = True
+            self._is_time_checked = False
+            raise
         except ClusterError as error:
-            self._loss = error
+            self.loss = error
             raise
         return run
+
+    async def check(self) -> None:
+        """Raises if the session has lost something. Calls about files do not report that."""
+        await self.command(":", {"cwd": "/", "env": {"PATH": SYSTEM_PATH, "BASH_ENV": ""}})
 
     async def _reject_losses(self, run: Run) -> None:
         for change in run.restored.changed if run.restored else []:
@@ -113,6 +144,17 @@ class TaskSession:
         if run.not_ready or (has_not_started(run) and "the session is not ready" in (run.message or "")):
             raise JobError(str(run.message), run)
         # With `ready`, the task itself says what must be back, and the run has waited for it.
-        if run.restored and run.restored.processes and not (await self.session.info()).ready:
-            lost = ", ".join(run.restored.processes)
-            raise JobError(f"the session was restored without its processes: {lost}; register servers with `start` and `ready`", run)
+        if run.restored and (run.restored.processes or run.restored.entrypoint_repeated) and not (info := await self.session.info()).ready:
+            if run.restored.entrypoint_repeated:
+                raise repeated_entrypoint(run)
+            # Nodes of version 0.3.0 count the sleeper as a process. Unless it is the whole entrypoint, it shows a repetition.
+            only_sleeps = any(command.replace("'", "").removeprefix("exec ") in _SLEEPERS for command in info.start)
+            if lost := ", ".join(name for name in run.restored.processes if not (only_sleeps and name in _SLEEPERS)):
+                raise JobError(f"the session was restored without its processes: {lost}; register servers with `start` and `ready`", run)
+
+        # This follows a run, because the cluster may not have noticed a dead node before.
+        is_time_up = self._is_time_up()
+        if not self._is_time_checked and (is_time_up or self._was_cancelled):
+            await reject_lost_time(self.session)
+            self._was_cancelled = False
+            self._is_time_checked = is_time_up

@@ -22,6 +22,7 @@ impl Machine {
     /// # Errors
     /// Returns an error if the machine does not answer.
     pub async fn stop_processes(&self, grace: Duration) -> io::Result<()> {
+        self.observe_entrypoint().await;
         self.state().is_stopping = true;
         let mut left = self.status().await?.processes;
         self.state().stopped_processes.extend(left.clone());

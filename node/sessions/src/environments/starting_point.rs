@@ -6,10 +6,10 @@ use futures::future::BoxFuture;
 use quorun_engine::caller::Principal;
 use quorun_engine::submission::Invalid;
 use quorun_ledger::action::Action;
-use quorun_ledger::checkpoint::Checkpoint;
+use quorun_ledger::checkpoint::{Checkpoint, Entrypoint};
 use quorun_ledger::environment::{Build, BuildState};
 use quorun_ledger::session::{Session, SessionSettings};
-use quorun_ledger::{RULES_HEALTH, StoredContent, View};
+use quorun_ledger::{RULES_ATTEMPTS, RULES_HEALTH, StoredContent, View};
 use serde::{Deserialize, Serialize};
 
 use super::records::{BuildId, Target, build_of, split_tag};
@@ -46,6 +46,7 @@ impl StartingPoint {
         let text = "entrypoint: the environment has no ENTRYPOINT and no CMD from a Dockerfile";
         let command = self.entrypoint.take();
         let command = command.ok_or_else(|| Invalid::new("entrypoint", text))?;
+        self.checkpoint.entrypoint = Some(Entrypoint::new(&command));
         if settings.start.is_empty() {
             self.settings.start.push(command);
         } else {
@@ -93,6 +94,9 @@ impl Environments {
                 );
             }
 
+            let rules = self.sessions.read(View::counters).await?.rules;
+            let entrypoint = point.checkpoint.entrypoint;
+
             let defaults = point.settings;
             // Only a machine shows that another user or folder exists.
             if settings.user.is_some() || settings.cwd.is_some() {
@@ -106,12 +110,17 @@ impl Environments {
                 settings.start = defaults.start;
                 settings.ready_timeout_s = settings.ready_timeout_s.or(defaults.ready_timeout_s);
                 if let (None, Some(ready)) = (&settings.ready, point.ready) {
-                    if self.sessions.read(View::counters).await?.rules >= RULES_HEALTH {
+                    if rules >= RULES_HEALTH {
                         settings.ready = Some(ready);
                     } else {
                         released::ready::wait_in(&mut first, &ready, &settings);
                     }
                 }
+            }
+
+            if let Some(from) = &mut first.from {
+                // Older nodes take it for an ordinary `start` command.
+                from.entrypoint = entrypoint.filter(|_| rules >= RULES_ATTEMPTS);
             }
 
             settings.image = defaults.image;

@@ -651,7 +651,11 @@ impl Tracker {
                 inode: if is_folder { 0 } else { found.st_ino },
                 changed_ns: changed_ns(&found),
                 bytes: paths::space(&found),
-                names: if is_folder { 1 } else { paths::link_count(&found) },
+                names: if is_folder {
+                    1
+                } else {
+                    paths::link_count(&found)
+                },
                 is_fresh: changed_ns(&found) >= fresh_ns,
                 is_of_layer: false,
             })),
