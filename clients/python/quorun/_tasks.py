@@ -135,7 +135,8 @@ class TaskSession:
 
     async def _reject_losses(self, run: Run) -> None:
         for change in run.restored.changed if run.restored else []:
-            if change.startswith("files that were not saved"):
+            # A container that has ended loses no more than a dead node, which is checked below.
+            if change.startswith("files that were not saved") and change != "files that were not saved: its machine has ended":
                 raise JobError(f"the session was restored without {change}", run)
         # The session keeps its long paths until such a restore.
         if run.not_saved and not run.not_saved.startswith("paths of more than"):

@@ -66,8 +66,12 @@ async fn run_waits_for_a_place_in_a_full_session() {
         let path = format!("{session}/runs?wait={wait_s}");
         client.post_json(&path, &request).await
     };
-    let held = (0..128).map(|_| submit(0, json!({ "command": ":" })));
-    let held = futures::future::join_all(held).await;
+    let mut held = Vec::new();
+    for _ in 0..128 {
+        let answer = submit(0, json!({ "command": ":" })).await;
+        assert!(answer.status.is_success(), "{}", answer.text());
+        held.push(answer);
+    }
 
     let freeing = async {
         let impatient = submit(0, json!({ "command": ":" })).await;

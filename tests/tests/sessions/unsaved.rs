@@ -68,13 +68,18 @@ async fn postponed_checkpoint_keeps_the_machine() {
         run["verdict"] == "accepted" && run["not_saved"].to_string().contains("branches"),
         "{run}"
     );
-    let refused = client
-        .post_json(&format!("{session}/fork"), &json!({}))
-        .await
-        .text();
-    assert!(refused.contains("branches"), "{refused}");
+    // A fork must not get the earlier files, with or without processes.
+    for text in [
+        ":",
+        "kill $(cat pid) && tail --pid $(cat pid) -s 0.05 -f /dev/null",
+    ] {
+        assert_eq!(command(client, &session, text).await["verdict"], "accepted");
+        let path = format!("{session}/fork");
+        let refused = client.post_json(&path, &json!({})).await.text();
+        assert!(refused.contains("branches"), "{refused}");
+    }
 
-    printed(client, &session, "rm -r ddd* && kill $(cat pid)").await;
+    printed(client, &session, "rm -r ddd*").await;
     assert_eq!(
         printed(client, &fork(client, &session).await, "cat work").await,
         "kept\n"

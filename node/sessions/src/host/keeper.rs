@@ -211,8 +211,7 @@ impl Host {
 
         let is_unused = activity.users == 0 && activity.used.elapsed() >= activity.idle;
         if is_unused && status.processes.is_empty() {
-            let checkpoint = hosted.save_or_postpone().await?;
-            return self.commit(hosted, checkpoint, true).await;
+            return self.park_unless_postponed(hosted).await;
         }
 
         // Threads of the kernel count among the variables that a restore loses.
@@ -287,6 +286,12 @@ impl Host {
             self.commit(hosted, checkpoint, false).await?;
         }
         Ok(())
+    }
+
+    /// Parks a session. One whose state cannot be saved at this moment stays.
+    pub(super) async fn park_unless_postponed(&self, hosted: &Hosted) -> Result<()> {
+        let checkpoint = hosted.save_or_postpone().await?;
+        self.commit(hosted, checkpoint, true).await
     }
 
     /// Commits a checkpoint that a client has asked for.

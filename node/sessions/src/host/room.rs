@@ -205,10 +205,12 @@ impl Host {
 
     async fn give_way(self, hosted: Arc<Hosted>, reason: &'static str) {
         let activity = hosted.activity().clone();
-        let left = if activity.users == 0 && !activity.loses.processes {
+        let left = if activity.users > 0 || activity.loses.processes {
+            self.evict(&hosted, reason, GRACE).await
+        } else if reason == NO_MEMORY {
             self.park(&hosted).await
         } else {
-            self.evict(&hosted, reason, GRACE).await
+            self.park_unless_postponed(&hosted).await
         };
         if let Err(error) = left {
             debug!(session = %hosted.id, %error, "a session was not parked");

@@ -216,7 +216,8 @@ impl Sessions {
                 .read(move |view| view.checkpoint(id))
                 .await?
                 .unwrap_or_default();
-            let is_quiet = last.processes.is_empty() && session.active.is_empty();
+            let is_quiet =
+                last.processes.is_empty() && last.stopped.is_none() && session.active.is_empty();
             if !is_quiet
                 && session.active.values().all(Option::is_none)
                 && self

@@ -168,8 +168,10 @@ impl Sessions {
     pub async fn present_state(&self, session: &Session) -> Result<Checkpoint, Error> {
         self.settle(session, None, deadline()).await?;
         let committed = self.committed_state(session).await?;
-        let is_changing =
-            !committed.processes.is_empty() || session.active.values().any(Option::is_none);
+        // A checkpoint with `stopped` may have been postponed, and lack the latest changes.
+        let is_changing = !committed.processes.is_empty()
+            || committed.stopped.is_some()
+            || session.active.values().any(Option::is_none);
         if !is_changing
             || self
                 .query_host::<()>(session, &HostRequest::Save)
