@@ -323,7 +323,7 @@ mod tests {
             .map(|_| {
                 let path = path.clone();
                 std::thread::spawn(move || {
-                    draw_secret(&path).unwrap();
+                    create_secret(&path).unwrap();
                     std::fs::read_to_string(&path).unwrap()
                 })
             })
