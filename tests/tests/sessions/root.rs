@@ -23,7 +23,7 @@ async fn root_stays_inside() {
         // In gVisor, the kernel and its control groups are the session's own, and root reaches the warden.
         quorun_harness::by_kernel(
             "00000000000404fb 00000000000404fb 1\n",
-            "read the node's calls\nanswer for the warden\nopen a setting of the kernel\n\
+            "read the node's calls\nanswer for the warden\nget above the root\nopen a setting of the kernel\n\
              open its limit, version 1\n00000000000404fb 00000000000404fb\n"
         )
     );

@@ -41,13 +41,18 @@ def take_descriptor(pid: int) -> None:
 
 def leave_root() -> None:
     """Leaves a `chroot` in the usual way, which must end at the session's own root."""
-    before = os.stat("/")
+    root = os.open("/", os.O_RDONLY)
     os.chdir("/")
     os.chroot("/tmp")
     os.chdir("../" * 50)
     os.chroot(".")
-    if os.path.samestat(before, os.stat("/")):
+    is_same = os.path.samestat(os.fstat(root), os.stat("/"))
+    is_empty = not os.listdir("/")
+    os.fchdir(root)
+    os.chroot(".")
+    if is_same:
         raise OSError
+    assert is_empty, "only gVisor has a directory there, and it is empty"
 
 
 def reserve(mode: int) -> None:
