@@ -191,7 +191,7 @@ impl Found {
         if !taken.is_empty() {
             let remove = |settings: &mut SessionSettings| {
                 Sandbox::change(settings, |sandbox| {
-                    sandbox.warnings.retain(|warning| !taken.contains(warning))
+                    sandbox.warnings.retain(|warning| !taken.contains(warning));
                 });
             };
             let _ = client
