@@ -143,7 +143,11 @@ fn regular(options: &mut OpenOptions, path: &Path) -> io::Result<File> {
         .custom_flags(libc::O_NONBLOCK | libc::O_NOCTTY)
         .open(path)?;
     match file.metadata()? {
-        found if found.is_file() => Ok(file),
+        found if found.is_file() => {
+            // Otherwise gVisor's `splice` would not wait for the pipe on the other side either.
+            rustix::fs::fcntl_setfl(&file, rustix::fs::OFlags::empty())?;
+            Ok(file)
+        }
         found if found.is_dir() => Err(Errno::ISDIR.into()),
         _ => Err(io::Error::other("it is not a regular file")),
     }
