@@ -23,7 +23,7 @@ const WRAPPERS: [&str; 6] = ["sh", "ash", "bash", "dash", "tini", "dumb-init"];
 /// Time in which the warden reports the end of a process that it no longer lists.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What a machine knows of the entrypoint.
+/// State of the entrypoint in one machine.
 #[derive(Default)]
 pub(super) struct EntrypointState {
     /// Its record, if the session has an entrypoint.

@@ -115,7 +115,7 @@ pub(super) struct State {
     connections: CancellationToken,
 }
 
-/// What the warden has saved.
+/// Result of a save, as the warden reports it.
 struct Received {
     /// All segments, or `None` if the files stay those of the last checkpoint.
     segments: Option<Vec<Segment>>,

@@ -1,4 +1,4 @@
-//! What saving and Quorun's additions leave of an image's files.
+//! Effects of saving and of Quorun's additions on an image's files.
 
 use quorun_harness::is_gvisor;
 use quorun_tests::{Client, SharedCluster};
