@@ -94,9 +94,12 @@ async fn session_over_a_limit_is_stopped_and_goes_on() {
             false,
         ),
         (
-nested("open(\"big\", \"wb\").write(bytes(30 << 20))\nwhile True: pass"),
-"file_size", false, ), (
-nested("f = open(\"gone\", \"wb\"); os.remove(\"gone\"); f.write(bytes(30 << 20))\nwhile True: pass"),
+            nested("open(\"big\", \"wb\").write(bytes(30 << 20))\nwhile True: pass"),
+            "file_size",
+            false,
+        ),
+        (
+            nested("f = open(\"gone\", \"wb\"); os.remove(\"gone\"); f.write(bytes(30 << 20))\nwhile True: pass"),
             "file_size",
             false,
         ),

@@ -171,11 +171,12 @@ async fn wildcard_reaches_allowed_loopback_unless_session_listens() {
     );
 
     let own = format!(
-        "import socket; server = socket.create_server(('127.0.0.1', {port}))
-socket.create_connection(server.getsockname()).send(b'x'); print(server.accept()[0].recv(1))"
+        "import socket, subprocess; server = socket.create_server(('127.0.0.1', {port})); server.settimeout(30)
+socket.create_connection(server.getsockname()).send(b'x'); print(server.accept()[0].recv(1))
+subprocess.Popen('curl -so /dev/null localhost:{port}/whole', shell=True); print(server.accept()[0].recv(3))"
     );
     assert_eq!(
         run(client, &session, json!({ "code": own })).await,
-        "b'x'\n"
+        "b'x'\nb'GET'\n"
     );
 }

@@ -30,6 +30,8 @@ struct OwnRequest {
     addresses: Vec<SocketAddr>,
     /// Its head for the server. `CONNECT` has none.
     head: Option<String>,
+    /// Whether the node's machine gets the request if the session has no such server.
+    is_implied: bool,
 }
 
 impl Network {
@@ -91,25 +93,39 @@ impl Network {
         let (head, rest) = first.split_at(end_of_head(&first).unwrap_or(0));
         let request = is_contained.then(|| OwnRequest::parse(head, &self.node_ports.borrow()));
         let Some(request) = request.flatten() else {
-            let mut node = ChannelStream::from(self.node.open(&Upcall::Proxy).await?);
-            node.write_all(&first).await?;
-            relay(&mut program, &mut node, Some(&place)).await;
-            return Ok(());
+            return self.pass_to_node(program, &first, &place).await;
         };
 
         let Some(own_place) = self.own_places.try_take().await else {
             return refuse(program, TOO_MANY).await;
         };
-        drop(place);
+        let place = request.is_implied.then_some(place);
         let Some(mut server) = connect_within(&request.addresses).await else {
-            return refuse(program, NOT_LISTENING).await;
+            drop(own_place);
+            return match place {
+                Some(place) => self.pass_to_node(program, &first, &place).await,
+                None => refuse(program, NOT_LISTENING).await,
+            };
         };
+        drop(place);
         match request.head {
             Some(head) => server.write_all(head.as_bytes()).await?,
             None => program.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?,
         }
         server.write_all(rest).await?;
         relay(&mut program, &mut server, Some(&own_place)).await;
+        Ok(())
+    }
+
+    async fn pass_to_node(
+        &self,
+        mut program: Socket,
+        first: &[u8],
+        place: &Place,
+    ) -> io::Result<()> {
+        let mut node = ChannelStream::from(self.node.open(&Upcall::Proxy).await?);
+        node.write_all(first).await?;
+        relay(&mut program, &mut node, Some(place)).await;
         Ok(())
     }
 }
@@ -134,9 +150,12 @@ impl OwnRequest {
         let (authority, path) = target.split_at(target.find(['/', '?']).unwrap_or(target.len()));
         let (host, port) = authority.rsplit_once(':').unwrap_or((authority, "80"));
         let port = port.parse().ok()?;
-        let addresses = own_addresses(&host.to_ascii_lowercase(), port, node_ports).into_iter();
+        let host = host.to_ascii_lowercase();
+        let fixed = loopback::addresses(&host).into_iter();
+        let of_node = Vec::from_iter(fixed.filter_map(|ip| node_ports.get(&(ip, port).into())));
+        let addresses = own_addresses(&host).into_iter();
         let addresses = Vec::from_iter(addresses.map(|ip| SocketAddr::new(ip, port)));
-        if addresses.is_empty() {
+        if addresses.is_empty() || of_node.iter().any(|found| !found.is_implied) {
             return None;
         }
         let has = |header: &str, prefix: &str| header.to_ascii_lowercase().starts_with(prefix);
@@ -153,19 +172,14 @@ impl OwnRequest {
         Some(Self {
             addresses,
             head: (!is_tunnel).then_some(head),
+            is_implied: !of_node.is_empty(),
         })
     }
 }
 
-/// Returns the addresses on loopback that a host has, unless this port of it is one of the node's machine.
-fn own_addresses(host: &str, port: u16, node_ports: &NodePorts) -> Vec<IpAddr> {
+/// Returns the addresses on loopback that a host has.
+fn own_addresses(host: &str) -> Vec<IpAddr> {
     let fixed = loopback::addresses(host);
-    if fixed
-        .iter()
-        .any(|ip| node_ports.contains_key(&(*ip, port).into()))
-    {
-        return Vec::new();
-    }
     if !fixed.is_empty() {
         return fixed;
     }
