@@ -109,7 +109,8 @@ module QuorunHarness
       # Ruby keeps its own handlers for the signals of a crash.
       Process.exec("/bin/sh", "-c", "kill -#{status.termsig} $$") if status.signaled?
       exit!(status.exitstatus) unless status.success?
-      ended.write(reader.read_nonblock(4096, exception: false)[/VmHWM:\s*(\d+)/, 1] || "0")
+      # Linux lists the peak first, and gVisor has none.
+      ended.write(reader.read_nonblock(4096, exception: false)[/Vm(?:HWM|RSS):\s*(\d+)/, 1] || "0")
       ended.flush
       # `sysread` would fail if the signal of the child's end came late.
       resume.readbyte

@@ -127,6 +127,15 @@ async fn each_case_has_its_own_limits_and_figures() {
 }
 
 #[test]
+async fn ruby_reports_memory_of_each_case() {
+    let cluster = SharedCluster::with_containers().await;
+    let job = job("ruby", &["look", "allocate", "look", "look"]);
+    let done = cluster.any().run(&job).await;
+    let memory = |case: usize| done["tests"][case]["memory_kb"].as_u64().unwrap();
+    assert!(memory(1) > memory(2) + 50_000, "{done}");
+}
+
+#[test]
 async fn wall_clock_starts_again_for_each_case() {
     let cluster = SharedCluster::with_containers().await;
     let mut actions = vec!["sleep"; 8];
