@@ -194,18 +194,19 @@ def programs(suite: Suite) -> None:
 
 def limits(suite: Suite) -> None:
     """Checks each limit and the reported measurements."""
-    suite.job("memory used", "python", "x = b'x' * (60 << 20)", verdict="accepted", memory_kb=Between(60 << 10, 90 << 10))
-    suite.job("too much memory", "python", "x = []\nwhile True: x.append(b'x' * (1 << 20))", verdict="memory_limit")
-    child = "python3 -c 'x = b\"x\" * (300 << 20)'; echo $?"
-    suite.job("too much memory in a child", "bash", child, verdict="memory_limit")
-    files = "head -c 60M /dev/zero > /box/a; head -c 30M /dev/zero > /tmp/b; python3 -c 'x = b\"x\" * (80 << 20)'"
-    suite.job("files count as memory", "bash", files, verdict="memory_limit")
+    # Times come first. After a lack of memory, the engine is busy with replacing sandboxes.
     cpu = {"limits": {"cpu_ms": 2000, "wall_ms": 280000}}
     suite.job("too much time", "python", "while True: pass", cpu, verdict="time_limit", cpu_ms=Between(2000, 2900))
     both = "for i in 1 2; do (while :; do :; done) & done; wait"
     suite.job("too much time in children", "bash", both, cpu, verdict="time_limit", cpu_ms=Between(2000, 2900))
     sleeps = {"limits": {"wall_ms": 3000}}
     suite.job("too long", "bash", "sleep 60", sleeps, verdict="time_limit", wall_ms=Between(3000, 3900))
+    suite.job("memory used", "python", "x = b'x' * (60 << 20)", verdict="accepted", memory_kb=Between(60 << 10, 90 << 10))
+    suite.job("too much memory", "python", "x = []\nwhile True: x.append(b'x' * (1 << 20))", verdict="memory_limit")
+    child = "python3 -c 'x = b\"x\" * (300 << 20)'; echo $?"
+    suite.job("too much memory in a child", "bash", child, verdict="memory_limit")
+    files = "head -c 60M /dev/zero > /box/a; head -c 30M /dev/zero > /tmp/b; python3 -c 'x = b\"x\" * (80 << 20)'"
+    suite.job("files count as memory", "bash", files, verdict="memory_limit")
     output = {"limits": {"output_kb": 4}}
     suite.job("too much output", "bash", "while :; do echo xxxxxxxxxxxxxxxx; done", output, verdict="output_limit")
     forks = "import os, time\ntry:\n  while os.fork(): pass\n  time.sleep(30)\nexcept OSError as error: print(error.errno)"
