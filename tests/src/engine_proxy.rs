@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::unix::{ReadHalf, WriteHalf};
@@ -16,6 +17,7 @@ use tokio::task::JoinSet;
 const ENGINE: &str = "/var/run/docker.sock";
 /// Body of the response to a creation that fails.
 const NO_SPACE: &str = r#"{"message": "no space left on device"}"#;
+const IMAGE_DELAY: Duration = Duration::from_secs(7);
 
 /// Behaviour of the engine, as the node sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +32,8 @@ pub enum EngineState {
     CreateHangs,
     /// Requests to create a container get an error. All others work.
     CreateFails,
+    /// Questions about images take longer than a ping may.
+    SlowImages,
 }
 
 #[derive(Debug)]
@@ -141,12 +145,18 @@ async fn pass(
     while let Ok(length @ 1..) = from.read(&mut buffer).await {
         let chunk = &buffer[..length];
         let passes = |state: &EngineState| match state {
-            EngineState::Works => true,
+            EngineState::Works | EngineState::SlowImages => true,
             EngineState::Hangs | EngineState::Refuses => false,
-            EngineState::CreateHangs | EngineState::CreateFails => !is_creation(chunk),
+            EngineState::CreateHangs | EngineState::CreateFails => {
+                !path_of("POST ", chunk).ends_with("/containers/create")
+            }
         };
 
         let now = *state.borrow();
+        if now == EngineState::SlowImages && path_of("GET ", chunk).contains("/images/") {
+            shared.hits.fetch_add(1, Ordering::Relaxed);
+            tokio::time::sleep(IMAGE_DELAY).await;
+        }
         if !passes(&now) {
             shared.hits.fetch_add(1, Ordering::Relaxed);
             if now == EngineState::CreateFails {
@@ -163,12 +173,10 @@ async fn pass(
     Ok(())
 }
 
-/// Returns whether a chunk begins a request to create a container. The client waits for each
-/// response, so a request begins with a chunk.
-fn is_creation(chunk: &[u8]) -> bool {
-    let Some(rest) = chunk.strip_prefix(b"POST ") else {
-        return false;
-    };
+/// Returns the path of a request with this method, or an empty text for any other chunk. The client
+/// waits for each response, so a request begins with a chunk.
+fn path_of<'a>(method: &str, chunk: &'a [u8]) -> &'a str {
+    let rest = chunk.strip_prefix(method.as_bytes()).unwrap_or_default();
     let path = rest.split(|byte| b" ?".contains(byte)).next();
-    path.is_some_and(|path| path.ends_with(b"/containers/create"))
+    str::from_utf8(path.unwrap_or_default()).unwrap_or_default()
 }

@@ -103,6 +103,28 @@ async fn hanging_engine_disables_only_its_node() {
 }
 
 #[test]
+async fn session_outlasts_an_engine_that_shows_images_slowly() {
+    Engine::find().await;
+    let folder = tempfile::tempdir().expect("a folder");
+    let socket = EngineProxy::new(&folder.path().join("engine.sock"));
+    let (name, value) = socket.env();
+    let mut cluster = Cluster::start(Plan::new(Executor::Docker).nodes(1).env(&name, &value)).await;
+    let client = cluster.any().clone();
+
+    socket.set(EngineState::SlowImages);
+    let session = client.post("/v1/sessions", "").await.expect(201);
+    let id = session["id"].as_str().unwrap();
+    let runs = format!("/v1/sessions/{id}/runs?wait=150");
+    let command = json!({ "command": "echo done" });
+    let run = client.post_json(&runs, &command).await.expect(200);
+    assert_eq!(run["stdout"], "done\n", "{run}");
+    assert!(socket.hits() > 0);
+
+    socket.set(EngineState::Works);
+    cluster.stop().await;
+}
+
+#[test]
 async fn cancelled_run_does_not_wait_for_a_hanging_engine() {
     Engine::find().await;
     let folder = tempfile::tempdir().expect("a folder");

@@ -12,7 +12,7 @@ use bollard::query_parameters::{
 use futures::StreamExt;
 
 use super::connection::config_folder;
-use super::{Build, Docker, PING_TIMEOUT, credentials, default_if_refused, describe};
+use super::{Build, Docker, credentials, default_if_refused, describe};
 use crate::backends::own_images;
 use crate::backends::types::{Image, Location, Presence};
 
@@ -93,7 +93,7 @@ impl Docker {
             let client = self.client().await?;
             client.inspect_image(name).await
         };
-        Err(match tokio::time::timeout(PING_TIMEOUT, asked).await {
+        Err(match self.ask(Box::pin(asked)).await {
             Ok(Ok(found)) => return Ok(found),
             // The image was not found, or its name is invalid.
             Ok(Err(DockerError::DockerResponseServerError {
@@ -107,7 +107,7 @@ impl Docker {
                 NotShown::Unknown(message)
             }
             Ok(Err(error)) => NotShown::Unknown(describe(&error)),
-            Err(_) => NotShown::Unknown(format!("no answer within {PING_TIMEOUT:?}")),
+            Err(reason) => NotShown::Unknown(reason),
         })
     }
 
@@ -153,10 +153,9 @@ impl Docker {
             let client = self.client().await?;
             default_if_refused(client.list_containers(Some(options.build())).await)
         };
-        match tokio::time::timeout(PING_TIMEOUT, asked).await {
-            Ok(Ok(running)) => Ok(!running.is_empty()),
-            Ok(Err(error)) => Err(describe(&error)),
-            Err(_) => Err(format!("no answer within {PING_TIMEOUT:?}")),
+        match self.ask(Box::pin(asked)).await? {
+            Ok(running) => Ok(!running.is_empty()),
+            Err(error) => Err(describe(&error)),
         }
     }
 

@@ -59,8 +59,10 @@ use crate::options::{Kind, Labels, Options};
 /// Timeout of a ping to the engine.
 pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Combined timeout of the requests for the engine's version and settings. They are only needed
-/// once per connection.
+/// Pause between the pings beside a slow request.
+const PING_PAUSE: Duration = Duration::from_secs(1);
+
+/// Timeout of a question to an engine that answers pings: for its version and settings, or about an image.
 const INFO_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Time until the warden of a started container must be ready. Engines are slow when many
@@ -141,12 +143,35 @@ impl Docker {
         })
     }
 
+    async fn ping(&self) -> Result<String, DockerError> {
+        self.current().map_or_else(connect, Ok)?.ping().await
+    }
+
+    /// Waits for an answer. A busy engine gets more time than one that does not even answer pings.
+    async fn ask<T>(&self, request: impl Future<Output = T>) -> Result<T, String> {
+        let silence = Box::pin(async {
+            tokio::time::sleep(PING_PAUSE).await;
+            while tokio::time::timeout(PING_TIMEOUT, self.ping())
+                .await
+                .is_ok()
+            {
+                tokio::time::sleep(PING_PAUSE).await;
+            }
+        });
+        let waited = tokio::select! {
+            biased;
+            answer = request => return Ok(answer),
+            () = silence => PING_TIMEOUT,
+            () = tokio::time::sleep(INFO_TIMEOUT) => INFO_TIMEOUT,
+        };
+        Err(format!("no answer within {waited:?}"))
+    }
+
     /// Checks that the engine answers and, once per connection, that it is suitable for sandboxes.
     pub(crate) async fn check(&self) -> Result<(), String> {
         // Only the ping is quick: Podman asks the package manager before it tells its version.
-        let there = async { self.current().map_or_else(connect, Ok)?.ping().await };
         let supported = async { self.check_support(&self.client().await?).await };
-        let asked = match tokio::time::timeout(PING_TIMEOUT, there).await {
+        let asked = match tokio::time::timeout(PING_TIMEOUT, self.ping()).await {
             Ok(Ok(_)) if self.is_suitable.load(Ordering::Relaxed) => return Ok(()),
             Ok(Ok(_)) => tokio::time::timeout(INFO_TIMEOUT, Box::pin(supported))
                 .await
