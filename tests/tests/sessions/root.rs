@@ -209,7 +209,8 @@ async fn session_without_sudo_hides_files_of_root() {
     let run = client
         .post_json(&format!("{session}/runs"), &of_owner)
         .await;
-    assert_eq!(run.expect(200)["stdout"], "hidden\nuser\n");
+    let expected = quorun_harness::by_kernel("hidden\nuser\n", "hidden\n");
+    assert_eq!(run.expect(200)["stdout"], expected);
 }
 
 #[test]

@@ -312,7 +312,9 @@ async fn intercept(
 async fn serve_sudo(listener: UnixListener, machine: Rc<Machine>) {
     loop {
         let started = listener.accept().await.and_then(|(stream, _)| {
-            let is_allowed = machine.has_sudo.get() || stream.peer_cred()?.uid() == 0;
+            // gVisor answers with the credentials of the process that asks, so everybody would be root.
+            let is_allowed =
+                machine.has_sudo.get() || (!gvisor::is_kernel() && stream.peer_cred()?.uid() == 0);
             let mut stream = stream.into_std()?;
             if !is_allowed {
                 return stream.write_all(b"this session has `sudo: false`\n");
