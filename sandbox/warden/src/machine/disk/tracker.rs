@@ -117,6 +117,8 @@ pub(super) struct Tracker {
     needs_walk: bool,
     /// True if the events are also those of a write through a hard link.
     may_be_linked: bool,
+    /// Names that appeared in the last events. They can have gone before they were examined.
+    created: BTreeSet<Vec<u8>>,
     lacks_watches: bool,
     has_layer: bool,
     /// True if overlayfs lets programs rename old folders.
@@ -250,6 +252,7 @@ impl Tracker {
             changed: BTreeSet::new(),
             needs_walk: false,
             may_be_linked: false,
+            created: BTreeSet::new(),
             lacks_watches: false,
             has_layer: false,
             has_redirects,
@@ -558,7 +561,7 @@ impl Tracker {
             let path = join(folder, name.to_bytes());
             self.budget.spend(path.len(), self.watches.len())?;
             self.may_be_linked |= kind.intersects(ReadFlags::DELETE | ReadFlags::MOVED_TO)
-                && created.contains(&path)
+                && (created.contains(&path) || self.created.contains(&path))
                 && !path.starts_with(STATE.as_bytes());
             if kind.intersects(ReadFlags::CREATE | ReadFlags::MOVED_TO) {
                 created.insert(path.clone());
@@ -576,6 +579,9 @@ impl Tracker {
                 distrust(&mut self.seen, &path);
             }
             self.suspects.insert(path);
+        }
+        if !self.links.are_observed() {
+            self.created = created;
         }
         replaced
             .iter()
@@ -779,5 +785,35 @@ impl Tracker {
         for path in Vec::from_iter(self.seen.range(below(path)).map(|(path, _)| path.clone())) {
             self.note(&path, None);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use quorun_warden::protocol::channels::{Connection, Side};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn link_that_goes_before_it_is_examined_is_noticed() -> io::Result<()> {
+        let root = tempfile::tempdir()?;
+        let [state, file, link] = [&STATE[1..], "file", "link"].map(|name| root.path().join(name));
+        fs::create_dir_all(&state)?;
+        let (connection, ..) = Connection::new(tokio::io::empty(), tokio::io::sink(), Side::Server);
+        let mut tracker = Tracker::new(root.path(), Node::new(connection), Links::default())?;
+        tracker.watch(b"", false)?;
+        fs::write(&file, "old")?;
+        tracker.refresh()?;
+        tracker.take_changed();
+
+        fs::hard_link(&file, &link)?;
+        tracker.read_events()?;
+        fs::write(&link, "new")?;
+        fs::remove_file(&link)?;
+        tracker.refresh()?;
+        assert!(tracker.take_changed().contains(b"/file".as_slice()));
+        Ok(())
     }
 }
