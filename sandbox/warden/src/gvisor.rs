@@ -17,7 +17,14 @@ const OWN_HEAP_KB: u64 = 64 << 10;
 /// Returns whether gVisor is the kernel. All its versions claim the same time of their build.
 pub(crate) fn is_kernel() -> bool {
     static FOUND: LazyLock<bool> = LazyLock::new(|| {
-        read_kernel_file("/proc/version").contains("#1 SMP Sun Jan 10 15:06:54 PST 2016")
+        // `sudo` asks too, and can be in a `chroot` without `/proc`.
+        // SAFETY: the structure consists of bytes, and the kernel ends each of its texts with a zero.
+        unsafe {
+            let mut names: libc::utsname = std::mem::zeroed();
+            libc::uname(&raw mut names);
+            std::ffi::CStr::from_ptr(names.version.as_ptr())
+                == c"#1 SMP Sun Jan 10 15:06:54 PST 2016"
+        }
     });
     *FOUND
 }

@@ -209,8 +209,7 @@ async fn session_without_sudo_hides_files_of_root() {
     let run = client
         .post_json(&format!("{session}/runs"), &of_owner)
         .await;
-    let expected = quorun_harness::by_kernel("hidden\nuser\n", "hidden\n");
-    assert_eq!(run.expect(200)["stdout"], expected);
+    assert_eq!(run.expect(200)["stdout"], "hidden\nuser\n");
 }
 
 #[test]

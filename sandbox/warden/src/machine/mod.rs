@@ -18,6 +18,7 @@
 mod accounts;
 mod attributes;
 mod build;
+mod caller;
 mod capabilities;
 mod descriptor;
 mod disk;

@@ -27,7 +27,7 @@ use super::network::{Network, PROXY_PORT, Wire, connect_within};
 use super::pause::{self, Programs};
 use super::reserve::Reservations;
 use super::state::Machine;
-use super::{capabilities, prepare, process, processors, size, sockets, sudo, table};
+use super::{caller, capabilities, prepare, process, processors, size, sockets, sudo, table};
 use crate::cgroup::Cgroup;
 use crate::filter::Filter;
 use crate::{gvisor, processes, supervision};
@@ -311,22 +311,22 @@ async fn intercept(
 /// because a program could otherwise pose as the warden to root.
 async fn serve_sudo(listener: UnixListener, machine: Rc<Machine>) {
     loop {
-        let started = listener.accept().await.and_then(|(stream, _)| {
-            // gVisor answers with the credentials of the process that asks, so everybody would be root.
-            let is_allowed =
-                machine.has_sudo.get() || (!gvisor::is_kernel() && stream.peer_cred()?.uid() == 0);
-            let mut stream = stream.into_std()?;
-            if !is_allowed {
-                return stream.write_all(b"this session has `sudo: false`\n");
-            }
-            stream.set_nonblocking(false)?;
-            machine.spawn(Mode::Sudo, stream.into()).map(drop)
-        });
         // The caller has lost its connection, and says so.
-        if started.is_err() {
+        if answer_sudo(&listener, &machine).await.is_err() {
             sleep(CHECK_EVERY[0]).await;
         }
     }
+}
+
+async fn answer_sudo(listener: &UnixListener, machine: &Machine) -> io::Result<()> {
+    let (stream, _) = listener.accept().await?;
+    let is_allowed = caller::is_root(&stream).await? || machine.has_sudo.get();
+    let mut stream = stream.into_std()?;
+    if !is_allowed {
+        return stream.write_all(b"this session has `sudo: false`\n");
+    }
+    stream.set_nonblocking(false)?;
+    machine.spawn(Mode::Sudo, stream.into()).map(drop)
 }
 
 /// Enforces the limits that control groups lack. If it cannot check them, the machine ends.

@@ -264,6 +264,7 @@ async fn run(launch: &Launch) -> io::Result<u8> {
     let mut socket = UnixStream::connect_addr(&address()?).map_err(|_| {
         failed("this session may not be root; its token or the operator can permit it, except with `permissions: \"image\"`")
     })?;
+    super::caller::introduce(&socket)?;
     let sent = [
         io::stdin().as_fd(),
         io::stdout().as_fd(),
