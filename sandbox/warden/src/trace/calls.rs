@@ -105,10 +105,19 @@ fn is_interrupted_wait(call: &Call) -> bool {
         #[cfg(target_arch = "x86_64")]
         libc::SYS_epoll_wait,
     ];
+    // gVisor lets these fail even if their socket has no timeout.
+    const SOCKET_WAITS: &[libc::c_long] = &[
+        libc::SYS_accept,
+        libc::SYS_accept4,
+        libc::SYS_recvfrom,
+        libc::SYS_recvmsg,
+        libc::SYS_recvmmsg,
+    ];
     if call.result != -i64::from(libc::EINTR) {
         false
     } else if gvisor::is_kernel() {
-        POLLS.contains(&call.number) && call.arguments[3] as i32 <= GVISOR_TIMEOUT_MS
+        SOCKET_WAITS.contains(&call.number)
+            || POLLS.contains(&call.number) && call.arguments[3] as i32 <= GVISOR_TIMEOUT_MS
     } else {
         call.number != libc::SYS_close
     }

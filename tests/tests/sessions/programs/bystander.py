@@ -65,6 +65,10 @@ def echo() -> None:
     time.sleep(0.002)
 
 
+def wait_for_nothing(name: str, call: Callable[[], int]) -> None:
+    threading.Thread(target=lambda: expect(name, call(), None), daemon=True).start()
+
+
 def start_child() -> int:
     pid = os.fork()
     while pid == 0:
@@ -85,6 +89,8 @@ listener = socket.create_server(("127.0.0.1", 0))
 client = socket.create_connection(listener.getsockname())
 server = listener.accept()[0]
 threading.Thread(target=drain, daemon=True).start()
+wait_for_nothing("accept", lambda: libc.accept(listener.fileno(), None, None))
+wait_for_nothing("recv", lambda: libc.recv(client.fileno(), ctypes.create_string_buffer(1), 1, 0))
 threads = [repeat(step) for step in (lambda: wait_for_events(3), lambda: wait_for_events(900), sleep, write, read, echo)]
 Path("bystander.ready").touch()
 for thread in threads:
