@@ -22,6 +22,8 @@ MAX_FRAMES = 1000
 MAX_SUMMARY = 1000
 CACHE_STACK_BYTES = 128 << 20
 """Stack for about 250,000 calls through the cache of functools."""
+GVISOR = "#1 SMP Sun Jan 10 15:06:54 PST 2016"
+"""The version that gVisor reports. There, the stack of a running program cannot grow."""
 native_cache = vars(functools)["_lru_cache_wrapper"]
 cases: list[bytes] = []
 """The cases of this process. They are read just before the program runs."""
@@ -73,7 +75,7 @@ def use_native_cache() -> None:
     import resource
 
     soft, hard = resource.getrlimit(resource.RLIMIT_STACK)
-    if hard == resource.RLIM_INFINITY:
+    if hard == resource.RLIM_INFINITY and os.uname().version != GVISOR:
         resource.setrlimit(resource.RLIMIT_STACK, (max(soft, CACHE_STACK_BYTES), hard))
         vars(functools)["_lru_cache_wrapper"] = native_cache
 

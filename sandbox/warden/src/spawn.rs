@@ -20,8 +20,8 @@ use crate::filter::native::Restriction;
 use crate::memory::{self, ForkExclusion};
 use crate::user::User;
 
-pub(crate) use child::rlimits;
 use child::{ChildSetup, FAILURE_LENGTH, IGNORED_SIGNALS, Stage, parse_failure};
+pub(crate) use child::{reused_cpu_us, rlimits};
 use streams::{Pipe, StandardStreams};
 pub(crate) use streams::{high, high_pipe};
 

@@ -13,7 +13,7 @@ use crate::largest_process::LargestProcess;
 use crate::output_reader::OutputReader;
 use crate::processes::{self, Reaped, Status};
 use crate::scheduling::Delay;
-use crate::spawn::Started;
+use crate::spawn::{self, Started};
 use crate::stdin_buffer::StdinBuffer;
 use crate::supervision::{self, Count};
 use crate::user::User;
@@ -37,10 +37,6 @@ const KILL_PATIENCE: Duration = Duration::from_secs(10);
 
 /// Delay of a step after which the node is told again that it lasts longer.
 const ANNOUNCE_EVERY: Duration = Duration::from_millis(500);
-
-/// CPU time after which a process serves no further case of a series, in microseconds. The kernel's
-/// limit is for its whole life, and exceeds that of a case by more than this.
-const REUSED_CPU_US: u64 = 900_000;
 
 /// A process serves no further case of a series once it keeps this fraction of the memory limit.
 const REUSED_MEMORY_DIVISOR: u64 = 4;
@@ -264,7 +260,7 @@ impl RunningStep {
 
         let is_fit = report.limit.is_none()
             && kept_kb < self.limits.memory_kb / REUSED_MEMORY_DIVISOR + self.inherited_kb
-            && processes::cpu_us_of(self.main) < REUSED_CPU_US
+            && processes::cpu_us_of(self.main) < spawn::reused_cpu_us()
             && meters.has_one_process();
         (report, is_fit)
     }

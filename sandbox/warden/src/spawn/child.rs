@@ -55,10 +55,20 @@ pub(super) fn parse_failure(message: &[u8]) -> Option<(Stage, i32)> {
 }
 
 /// Returns the kernel's CPU limit, in seconds, for a limit of the warden. It is only a backstop, at
-/// about twice the limit: the kernel applies it to each process separately, and counts in ticks. On
+/// over twice the limit: the kernel applies it to each process separately, and counts in ticks. On
 /// a busy machine these can run well ahead of the time that was really used.
 fn cpu_backstop(cpu_us: u64) -> u64 {
-    2 * cpu_us.div_ceil(1_000_000) + 1
+    2 * cpu_us.div_ceil(1_000_000) + reused_cpu_us().div_ceil(1_000_000)
+}
+
+/// Returns the CPU time after which a process serves no further case of a series, in microseconds. The
+/// kernel's limit is for its whole life. In gVisor, the mere start of a runtime can take seconds.
+pub(crate) fn reused_cpu_us() -> u64 {
+    if gvisor::is_kernel() {
+        4_900_000
+    } else {
+        900_000
+    }
 }
 
 /// Soft and hard limit on open files with which Linux starts.
