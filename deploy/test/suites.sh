@@ -128,6 +128,12 @@ run_rust_steps() {
     ! wants sandbox || step "sandbox: tests" run_rust_suite sandbox
 }
 
+# `cargo run` takes only one package, and would leave the shared build.
+validate_chaos() {
+    cargo build --locked --package=quorun-{features,tests} --bin chaos
+    "${CARGO_TARGET_DIR:-target}/debug/chaos" --validate
+}
+
 run_long_steps() { # PROGRAM
     ! wants clients || step "clients: adapters for agent benchmarks" clients/test_adapters.sh "$1"
     ! wants deploy || step "deploy: package and chart" deploy/check.sh "$1" package chart
@@ -139,7 +145,7 @@ run_long_steps() { # PROGRAM
     fi
     # both must find the bugs that a build with the feature `bugs` can switch on
     if wants cluster; then
-        step "cluster: chaos finds the planted bugs" cargo run --locked -p quorun-tests --bin chaos -- --validate
+        step "cluster: chaos finds the planted bugs" validate_chaos
         step "cluster: the simulation finds the planted bugs" \
             cargo test --locked --package=quorun-{features,sessions} --features quorun-sessions/bugs --test simulation planted::
     fi

@@ -157,20 +157,22 @@ fn broken(report: &Value) -> BTreeSet<String> {
 /// another build.
 fn build() -> Result<PathBuf, String> {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let target = workspace.join("target").join("bugs");
+    let target = workspace.join("target");
     let status = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
         .current_dir(&workspace)
-        .args(["build", "--package", "quorun", "--bin", "quorun"])
-        .args(["--features", "bugs", "--target-dir"])
+        .args(["build", "--locked", "--bin", "quorun"])
+        .args(["--features", "quorun/bugs", "--target-dir"])
         .arg(&target)
         .status()
         .map_err(|error| format!("start cargo: {error}"))?;
     if !status.success() {
         return Err(format!("building quorun with its bugs: {status}"));
     }
-    let program = target.join("debug").join("quorun");
-    program
-        .canonicalize()
+    // Nobody must take it for the ordinary program.
+    let program = target.join("debug/quorun-with-bugs");
+    std::fs::copy(target.join("debug/quorun"), &program)
+        .and_then(|_| std::fs::remove_file(target.join("debug/quorun")))
+        .and_then(|()| program.canonicalize())
         .map_err(|error| format!("{}: {error}", program.display()))
 }
 
