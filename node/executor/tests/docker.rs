@@ -342,7 +342,7 @@ fn retried_job_does_not_repeat_output() {
     );
 }
 
-#[test]
+#[test(needs = quorun_harness::linux("gVisor mounts a folder over a file"))]
 fn unusable_image_leaves_the_executor_ready() {
     with(|executor| async move {
         // Its `/box` is a file, so no container starts.

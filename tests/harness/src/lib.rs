@@ -113,6 +113,14 @@ pub fn by_kernel<T>(linux: T, gvisor: T) -> T {
     if is_gvisor() { gvisor } else { linux }
 }
 
+/// Requires something that sandboxes in gVisor lack.
+///
+/// # Errors
+/// Returns this reason in gVisor.
+pub fn linux(reason: &str) -> Result<(), String> {
+    by_kernel(Ok(()), Err(reason.to_owned()))
+}
+
 /// Variable with which the attacks run in native sandboxes. Set it only in a container or a virtual
 /// machine, because they aim at whatever is around them.
 pub const NATIVE_VARIABLE: &str = "QUORUN_TEST_NATIVE";

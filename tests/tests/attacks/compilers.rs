@@ -253,7 +253,7 @@ fn a_daemon_of_the_compile_step_does_not_reach_the_run_step() {
 fn the_compile_step_is_bounded_like_the_run_step() {
     large(|sandbox| {
         let fork_bomb = "perl -e 'fork() while 1'";
-        let loud = "while :; do echo xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx; done";
+        let loud = "yes";
         let deaf = "trap '' HUP INT TERM; while :; do :; done";
         for (build, message) in [
             (fork_bomb, "of CPU time"),

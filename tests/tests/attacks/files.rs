@@ -175,7 +175,7 @@ for top in os.listdir("/"):
                 pass
 print(found, looked > 1000)
 "#;
-        let printed = sandbox.attack_prints(After::Either, &Job::python(search));
+        let printed = sandbox.attack_prints(After::Either, &Job::python(search).with_many_calls());
         assert_eq!(printed, "[] True\n");
     });
 }

@@ -231,6 +231,12 @@ impl Job {
         self
     }
 
+    /// Gives it time for very many system calls, which are slow in gVisor: a fork takes about 20 ms.
+    pub(crate) fn with_many_calls(self) -> Self {
+        let cpu_ms = quorun_harness::by_kernel(20_000, 180_000);
+        self.cpu_ms(cpu_ms).wall_ms(3 * cpu_ms)
+    }
+
     pub(crate) fn wall_ms(mut self, wall_ms: u64) -> Self {
         self.times.wall_ms = wall_ms;
         self

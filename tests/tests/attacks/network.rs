@@ -122,7 +122,7 @@ for port in range(1, 65536):
         ends.add(errno.errorcode[error.errno])
 print("\n".join(sorted(ends)))
 "#;
-        assert_nobody(&sandbox.attack_prints(After::Kept, &python(attack)));
+        assert_nobody(&sandbox.attack_prints(After::Kept, &python(attack).with_many_calls()));
     });
 }
 

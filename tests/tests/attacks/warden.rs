@@ -346,9 +346,7 @@ fn orphans_by_the_hundred_do_not_keep_it_from_its_work() {
                 puts("done");
                 return 0;
             }"#;
-        // A fork takes gVisor about 20 ms.
-        let cpu_ms = quorun_harness::by_kernel(20_000, 180_000);
-        let job = Job::c(attack).cpu_ms(cpu_ms).wall_ms(3 * cpu_ms);
+        let job = Job::c(attack).with_many_calls();
         let printed = sandbox.attack_prints(After::Kept, &job);
         assert_eq!(printed, "done\n");
     });

@@ -196,7 +196,7 @@ async fn equal_content_with_another_id_is_the_same_build() {
     remove_image(image).await;
 }
 
-#[test]
+#[test(needs = quorun_harness::linux("sessions in gVisor have no layers"))]
 async fn layer_counts_without_its_image() {
     let mut cluster = containers().await;
     let client = cluster.any();

@@ -32,7 +32,7 @@ async fn layer_count(cluster: &str) -> usize {
     listed.iter().filter(|byte| **byte == b'\n').count()
 }
 
-#[test]
+#[test(needs = quorun_harness::linux("sessions in gVisor have no layers"))]
 async fn copies_share_a_layer_and_are_exact() {
     let mut cluster = containers().await;
     let client = &cluster.any().clone();

@@ -28,12 +28,7 @@ async fn cost_of_commands(client: &Client, session: &str) -> u64 {
 }
 
 fn linux() -> Result<(), String> {
-    match quorun_harness::is_gvisor() {
-        true => {
-            Err("gVisor does not report hard links, and gives the warden more memory".to_owned())
-        }
-        false => Ok(()),
-    }
+    quorun_harness::linux("gVisor does not report hard links, and gives the warden more memory")
 }
 
 #[test(needs = linux())]

@@ -1,6 +1,5 @@
 //! Effects of saving and of Quorun's additions on an image's files.
 
-use quorun_harness::is_gvisor;
 use quorun_tests::{Client, SharedCluster};
 use serde_json::json;
 
@@ -28,10 +27,7 @@ async fn compare(commands: &[&str]) {
 }
 
 fn linux() -> Result<(), String> {
-    match is_gvisor() {
-        true => Err("gVisor has its own rules for times of access and for /dev".to_owned()),
-        false => Ok(()),
-    }
+    quorun_harness::linux("gVisor has its own rules for times of access and for /dev")
 }
 
 #[test]
