@@ -11,13 +11,14 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::Ipv4Addr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
@@ -28,6 +29,11 @@ const CHUNK: usize = 16 * 1024;
 const UNDER_WAY: usize = 256;
 /// Delay caused by a lost packet: the time until TCP resends it.
 const RESEND: Duration = Duration::from_millis(200);
+
+/// Threads of the proxies. Behind thousands of a test's clients, they would wait so long that all links
+/// seem cut.
+static RUNTIME: LazyLock<Runtime> =
+    LazyLock::new(|| Runtime::new().expect("threads for the proxies"));
 
 /// Background faults of a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -91,8 +97,10 @@ impl Network {
         let mut ports = BTreeMap::new();
         let mut servers = Vec::new();
         for (from, to) in pairs() {
-            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
+            let listener = RUNTIME
+                .spawn(TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))
                 .await
+                .expect("the proxies' threads")
                 .expect("a port for a proxy");
             let port = listener.local_addr().expect("the proxy's address").port();
             ports.insert((from, to), port);
@@ -102,7 +110,7 @@ impl Network {
                 back: Arc::clone(&links[&(to, from)]),
                 firewall: Arc::clone(&firewalls[&to]),
             };
-            servers.push(tokio::spawn(serve(listener, route)));
+            servers.push(RUNTIME.spawn(serve(listener, route)));
         }
         Self {
             links,
@@ -356,6 +364,25 @@ mod tests {
         assert!(near.try_read(&mut buffer).is_err(), "nothing comes through");
         network.block(2, false);
         near.read_exact(&mut buffer).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn busy_test_holds_no_link_up() {
+        use std::io::{Read, Write};
+
+        let server = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let port = server.local_addr().unwrap().port();
+        std::thread::spawn(move || server.accept()?.0.write_all(b"open"));
+        let network = Network::between(&BTreeMap::from([(1, 1), (2, port)])).await;
+
+        // These calls block the test's only thread.
+        let proxy = (Ipv4Addr::LOCALHOST, network.ports[&(1, 2)]);
+        let mut near = std::net::TcpStream::connect(proxy).unwrap();
+        near.set_read_timeout(Some(Duration::from_secs(60)))
+            .unwrap();
+        let mut heard = [0; 4];
+        near.read_exact(&mut heard).unwrap();
+        assert_eq!(&heard, b"open");
     }
 
     #[tokio::test]
