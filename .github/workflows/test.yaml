@@ -25,7 +25,7 @@ jobs:
           # the strict run
           - rust: oldest
             containerd: false
-            command: .ci/run
+            command: .ci/run && ./deploy.sh test --install-engine --strict --suite clients,deploy
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     steps:

@@ -1,4 +1,4 @@
-# Runs the suites that .ci/run leaves out, when the log, the ledger or the peer protocol changes.
+# Runs the suites that test.yaml leaves out, when the log, the ledger or the peer protocol changes.
 name: upgrade
 on:
   pull_request:

@@ -62,4 +62,5 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/prepare-tests
       - run: .ci/run
+      - run: ./deploy.sh test --install-engine --strict --suite clients,deploy
       - run: tests/smoke/smoke.py target/release/quorun
