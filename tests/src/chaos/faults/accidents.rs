@@ -210,7 +210,10 @@ async fn settled(twins: &mut BTreeMap<u64, Twin>) -> Option<String> {
             continue;
         }
         let shown = twin.status().await?;
-        if shown["nodes"].to_string().contains("its ledger differs") {
+        // Another node can have reported the hash of its copy just before it refused.
+        let nodes = shown["nodes"].as_array()?;
+        let own = nodes.iter().find(|node| node["id"] == shown["node"])?;
+        if own.to_string().contains("its ledger differs") {
             // It should have been refused before it applied anything.
             return None;
         }
