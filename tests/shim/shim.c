@@ -228,24 +228,26 @@ static void write_all(int fd, const unsigned char *bytes, size_t length, off_t o
     }
 }
 
-/* Removes a folder with its content. */
-static void remove_tree(const char *path) {
-    DIR *dir = opendir(path);
-    if (dir) {
-        struct dirent *entry;
-        while ((entry = readdir(dir))) {
-            char below[PATH_MAX];
-            if (!strcmp(entry->d_name, ".") || !strcmp(entry->d_name, "..")) continue;
-            size_t length = strlen(path), rest = strlen(entry->d_name);
-            if (length + 1 + rest >= PATH_MAX) continue;
-            memcpy(below, path, length);
-            below[length] = '/';
-            memcpy(below + length + 1, entry->d_name, rest + 1);
-            if (RAW(unlinkat, AT_FDCWD, below, 0) < 0 && (errno == EISDIR || errno == EPERM)) remove_tree(below);
+/* Calls a function for each entry of a folder. opendir allocates, and a frozen thread can hold the allocator's lock. */
+static void each_entry(int parent, const char *path, void (*visit)(int folder, const char *name)) {
+    int folder = (int)RAW(openat, parent, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC, 0);
+    if (folder < 0) return;
+    _Alignas(struct dirent64) char entries[4096];
+    for (long length; (length = RAW(getdents64, folder, entries, sizeof entries)) > 0;) {
+        for (long at = 0; at < length;) {
+            const struct dirent64 *entry = (const void *)(entries + at);
+            if (strcmp(entry->d_name, ".") && strcmp(entry->d_name, "..")) visit(folder, entry->d_name);
+            at += entry->d_reclen;
         }
-        closedir(dir);
     }
-    RAW(unlinkat, AT_FDCWD, path, AT_REMOVEDIR);
+    RAW(close, folder);
+}
+
+/* Removes a file, or a folder with its content. */
+static void remove_tree(int parent, const char *path) {
+    if (RAW(unlinkat, parent, path, 0) == 0) return;
+    each_entry(parent, path, remove_tree);
+    RAW(unlinkat, parent, path, AT_REMOVEDIR);
 }
 
 /* Reverts the writes to one file: all of them, or a random part. */
@@ -288,16 +290,31 @@ static void undo_name(struct name *name) {
     case CREATED: RAW(unlinkat, AT_FDCWD, name->path, 0); break;
     case RENAMED: RAW(renameat, AT_FDCWD, name->path, AT_FDCWD, name->from); break;
     case UNLINKED: break;
-    case MADE: remove_tree(name->path); break;
+    case MADE: remove_tree(AT_FDCWD, name->path); break;
     case REMOVED: RAW(mkdirat, AT_FDCWD, name->path, 0755); break;
     }
     if (name->kept) RAW(renameat, AT_FDCWD, name->kept, AT_FDCWD, name->path);
     count(F_UNDONE, 1);
 }
 
+static void stay_frozen(int number) {
+    (void)number;
+    for (;;) pause();
+}
+
+static void freeze_other_thread(int folder, const char *name) {
+    (void)folder;
+    long thread = atol(name);
+    if (thread != syscall(SYS_gettid)) RAW(tgkill, getpid(), thread, SIGPWR);
+}
+
 /* The caller holds the lock, which is never released. */
 static void lose_power(void) __attribute__((noreturn));
 static void lose_power(void) {
+    /* Other threads would see their files vanish, and report it. */
+    signal(SIGPWR, stay_frozen);
+    each_entry(AT_FDCWD, "/proc/self/task", freeze_other_thread);
+
     uint64_t seed = (uint64_t)field(F_POWER_SEED);
     bool by_chance = seed != 0;
     random_state = seed;
@@ -467,7 +484,7 @@ static void forget_names(const char *folder, uint64_t number) {
 /* --- Start --- */
 
 static void empty_trash(void) {
-    remove_tree(trash);
+    remove_tree(AT_FDCWD, trash);
     RAW(mkdirat, AT_FDCWD, trash, 0700);
 }
 

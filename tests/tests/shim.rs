@@ -51,6 +51,21 @@ fn child(what: &str, dir: &Path) -> io::Result<String> {
             let length = fs::metadata(dir.join("new")).map_or(0, |is| is.len());
             return Ok(format!("{:?} {length}", written.map_err(|e| e.kind())));
         }
+        // The last of its 2,002 calls comes while another thread watches the newest file.
+        "watch" => {
+            for number in 0..=2000 {
+                File::create(dir.join(number.to_string()))?;
+            }
+            let newest = dir.join("2000");
+            let (started, start) = std::sync::mpsc::channel();
+            std::thread::spawn(move || {
+                started.send(()).unwrap();
+                while newest.exists() {}
+                println!("vanished");
+            });
+            start.recv().unwrap();
+            fs::remove_file(&old)?;
+        }
         "outside" => {
             let outside = dir.with_extension("outside");
             fs::write(&outside, "text")?;
@@ -221,6 +236,16 @@ fn power_loss_drops_unsynced_data() {
             "what was lost is not in the file"
         );
     }
+}
+
+#[test]
+fn no_thread_sees_the_loss() {
+    let case = Case::new();
+    case.shim.track(true);
+    case.shim.power_loss_at(2002, 0);
+    let (status, printed) = case.run("watch");
+    assert_eq!((status.code(), printed.as_str()), (Some(137), ""));
+    assert_eq!(case.shim.undone(), 2001);
 }
 
 #[test]
