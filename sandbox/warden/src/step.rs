@@ -234,10 +234,11 @@ impl RunningStep {
     /// whether the process is fit for another case, for which all further use counts.
     pub(crate) fn pause(&mut self, child_kb: u64, meters: &Meters) -> (Report, bool) {
         let status = Status::of(self.main.as_raw_pid());
-        // gVisor has only the figure `VmRSS`.
+        // gVisor has only the figure `VmRSS`, most of which can be mapped files.
         let resident_kb = status.number("VmRSS:");
         let own_peak_kb = status.number("VmHWM:").max(resident_kb);
-        let kept_kb = resident_kb.saturating_sub(status.number("RssFile:"));
+        let kept_kb = gvisor::memory_kb()
+            .unwrap_or_else(|| resident_kb.saturating_sub(status.number("RssFile:")));
         self.peak_kb = self.peak_kb.max(own_peak_kb).max(child_kb);
 
         let counters = StartCounters::now(meters);
