@@ -156,7 +156,7 @@ pub struct ProblemRequest {
     pub time_factors: BoundedMap<f64, MAX_LANGUAGES>,
     /// Maximum size of a submission, in KiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(minimum = 1)]
+    #[schema(minimum = 1, format = "uint64")]
     pub source_kb: Option<u64>,
     /// Languages in which the problem may be solved; all of them by default.
     #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]

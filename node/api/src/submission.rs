@@ -482,7 +482,7 @@ pub struct UnitTestsRequest {
     /// Time limit of each test, in milliseconds. If a test exceeds it, the remaining tests still
     /// run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(minimum = 1)]
+    #[schema(minimum = 1, format = "uint64")]
     pub test_ms: Option<u64>,
     /// List each subtest, with a share of its test's weight. Otherwise a test passes or fails as a whole.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

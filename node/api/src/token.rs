@@ -30,13 +30,13 @@ pub struct TokenRequest {
     #[schema(max_length = 256)]
     pub description: Option<String>,
     /// Rate limit, in requests per second per node.
-    #[schema(minimum = 1)]
+    #[schema(minimum = 1, format = Int64, maximum = 4_294_967_295_u32)]
     pub requests_per_s: Option<u32>,
     /// Burst size of the rate limit, in requests; `requests_per_s` by default.
-    #[schema(minimum = 1)]
+    #[schema(minimum = 1, format = Int64, maximum = 4_294_967_295_u32)]
     pub burst: Option<u32>,
     /// Maximum number of the owner's unfinished jobs.
-    #[schema(minimum = 1)]
+    #[schema(minimum = 1, format = "uint64")]
     pub max_jobs: Option<u64>,
     /// Share of the queue that the owner's jobs may fill.
     #[schema(minimum = 1, maximum = 100)]
@@ -58,22 +58,22 @@ pub struct TokenRequest {
 pub struct EndUserLimits {
     /// Burst size of the rate limit, in requests; `requests_per_s` by default.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(minimum = 1)]
+    #[schema(minimum = 1, format = Int64, maximum = 4_294_967_295_u32)]
     pub burst: Option<u32>,
     /// Maximum number of unfinished jobs.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(minimum = 1)]
+    #[schema(minimum = 1, format = Int64, maximum = 4_294_967_295_u32)]
     pub max_jobs: Option<u32>,
     /// Rate limit, in requests per second per node.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(minimum = 1)]
+    #[schema(minimum = 1, format = Int64, maximum = 4_294_967_295_u32)]
     pub requests_per_s: Option<u32>,
 }
 
 /// An API token (API key). Limits that are not set are null.
 #[derive(Debug, Deserialize, Serialize, ToSchema)]
 pub struct Token {
-    #[schema(required = true)]
+    #[schema(required = true, format = Int64, maximum = 4_294_967_295_u32)]
     pub burst: Option<u32>,
     /// Creation time; null for a token from the token file.
     #[schema(required = true, format = DateTime)]
@@ -89,7 +89,7 @@ pub struct Token {
     /// The first 12 hexadecimal digits of the secret's SHA-256.
     pub id: String,
     pub inherits: bool,
-    #[schema(required = true)]
+    #[schema(required = true, format = "uint64")]
     pub max_jobs: Option<u64>,
     pub max_priority: Priority,
     /// Owner (tenant) of the token.
@@ -99,7 +99,7 @@ pub struct Token {
     /// ID of its successor, if it was rotated.
     #[schema(required = true)]
     pub replaced_by: Option<String>,
-    #[schema(required = true)]
+    #[schema(required = true, format = Int64, maximum = 4_294_967_295_u32)]
     pub requests_per_s: Option<u32>,
     pub requires: Vec<String>,
     pub role: TokenRole,
@@ -163,13 +163,13 @@ pub struct TemporaryTokenRequest {
     #[schema(value_type = Option<Vec<String>>, max_items = 64)]
     pub environments: Option<BoundedVec<String, MAX_ITEMS>>,
     /// Maximum number of the end user's unfinished jobs.
-    #[schema(minimum = 1)]
+    #[schema(minimum = 1, format = Int64, maximum = 4_294_967_295_u32)]
     pub max_jobs: Option<u32>,
     /// Rate limit of the end user, in requests per second per node.
-    #[schema(minimum = 1)]
+    #[schema(minimum = 1, format = Int64, maximum = 4_294_967_295_u32)]
     pub requests_per_s: Option<u32>,
     /// Burst size of the rate limit, in requests; `requests_per_s` by default.
-    #[schema(minimum = 1)]
+    #[schema(minimum = 1, format = Int64, maximum = 4_294_967_295_u32)]
     pub burst: Option<u32>,
     /// Maximum resource limits that the token's jobs and sessions can request. Omitted limits
     /// cannot be raised.

@@ -55,7 +55,7 @@ pub async fn list_files(
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("path" = String, Path, description = "Path relative to the home directory"),
         ("user" = Option<String>, Query, description = "User whose permissions apply; by default that of the session"),
-        ("depth" = Option<u32>, Query, description = "Return metadata instead of content: 0 for the path itself, or the number of directory levels to list"),
+        ("depth" = Option<u32>, Query, format = Int64, maximum = 4_294_967_295_u32, description = "Return metadata instead of content: 0 for the path itself, or the number of directory levels to list"),
     ),
     responses((status = 200, description = "The file's content, or metadata with `depth`", content(
         (String = "application/octet-stream"),

@@ -21,7 +21,7 @@ use crate::request::query::RawQuery;
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("user" = Option<String>, Query, description = "User whose permissions apply; by default that of the session"),
-        ("depth" = Option<u32>, Query, description = "Number of levels, 1 by default; 0 for the directory itself"),
+        ("depth" = Option<u32>, Query, format = Int64, maximum = 4_294_967_295_u32, description = "Number of levels, 1 by default; 0 for the directory itself"),
     ),
     responses((status = 200, description = "The paths", body = PathEntries, example = json!(paths::example()))),
     extensions(("x-problems" = json!(["unknown-session", "unknown-session-file", "permission-denied", "wrong-path-type", "machine-failed", "older-nodes", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
@@ -43,7 +43,7 @@ pub async fn list(
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("path" = String, Path, description = "Path below `/`"),
         ("user" = Option<String>, Query, description = "User whose permissions apply; by default that of the session"),
-        ("depth" = Option<u32>, Query, description = "Return metadata instead of content: 0 for the path itself, or the number of directory levels to list"),
+        ("depth" = Option<u32>, Query, format = Int64, maximum = 4_294_967_295_u32, description = "Return metadata instead of content: 0 for the path itself, or the number of directory levels to list"),
     ),
     responses((status = 200, description = "The file's content, or metadata with `depth`", content(
         (String = "application/octet-stream"),
