@@ -206,6 +206,15 @@ fn deposed_leader_declares_nobody_lost() {
     }
 }
 
+/// In this seed, a node falls silent before all others have copied its last checkpoint.
+#[test]
+fn restore_does_not_wait_for_a_silent_source() {
+    if is_short() {
+        let deaf = Scenario::Sick(Role::Follower, Sickness::Port(PortFault::Deaf));
+        check(vec![deaf], 2..3, 1);
+    }
+}
+
 #[test]
 fn records_expire_on_time() {
     check(vec![Scenario::Retention], 0..1, 5);

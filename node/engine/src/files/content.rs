@@ -1,6 +1,8 @@
 //! Reading of a file. A node reads its own copy, which it makes first if necessary. Without room for
 //! one, it passes the file on from the object storage or from other nodes.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorun_files::{LARGEST_IN_MEMORY, Reader};
@@ -10,7 +12,7 @@ use quorun_proto::v1::ReadPieceRequest;
 use tokio::time::timeout;
 use tonic::Code;
 
-use super::copies::PIECE;
+use super::copies::PIECE_TIMEOUTS;
 use super::objects::not_read;
 use super::{Error, Files};
 
@@ -99,6 +101,20 @@ impl Files {
         hash: FileHash,
         offset: u64,
     ) -> Result<Bytes, Error> {
+        let [short, long] = PIECE_TIMEOUTS;
+        match self.ask_for_piece(nodes, hash, offset, short).await {
+            Err(Error::NotCopied { .. }) => self.ask_for_piece(nodes, hash, offset, long).await,
+            piece => piece,
+        }
+    }
+
+    async fn ask_for_piece(
+        &self,
+        nodes: &mut [NodeId],
+        hash: FileHash,
+        offset: u64,
+        patience: Duration,
+    ) -> Result<Bytes, Error> {
         let mut failed = Error::Unavailable(hash);
         for place in 0..nodes.len() {
             let node = nodes[place];
@@ -111,7 +127,7 @@ impl Files {
                 hash,
                 reason: format!("node {node}: {reason}"),
             };
-            match timeout(PIECE, piece).await {
+            match timeout(patience, piece).await {
                 Ok(Ok(piece)) => {
                     nodes[..=place].rotate_right(1);
                     return Ok(piece.into_inner().content);

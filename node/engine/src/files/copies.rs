@@ -25,8 +25,9 @@ use crate::ledger;
 const UNNAMED_IN_CACHE: Duration = Duration::from_secs(600);
 /// Interval at which changes that could not be completed are tried again.
 const AGAIN: Duration = Duration::from_secs(5);
-/// Maximum time between two pieces of a file from another node.
-pub(super) const PIECE: Duration = Duration::from_secs(30);
+/// Maximum time between two pieces of a file from another node, in each round through the nodes.
+/// The first round passes over a silent node, and the second allows for a slow link.
+pub(super) const PIECE_TIMEOUTS: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(30)];
 /// Maximum number of files that this node copies or removes at one time in the background.
 pub(super) const AT_ONCE: usize = 4;
 
@@ -184,13 +185,25 @@ impl Files {
     }
 
     /// Copies a file from the first of these nodes that has it, unless this node has it.
-    pub(super) async fn copy_from(
+    pub(super) async fn copy_from(&self, nodes: Vec<NodeId>, hash: FileHash) -> Result<(), Error> {
+        let [short, long] = PIECE_TIMEOUTS;
+        let alone = self.inner.copying.acquire(hash, 1).await;
+        match self.try_sources(nodes.clone(), hash, short).await {
+            Err(Error::NotCopied { .. }) => drop(alone),
+            copied => return copied,
+        }
+        // Other callers may know a node that answers, so they must not wait for this round.
+        let _alone = self.inner.copying_slowly.acquire(hash, 1).await;
+        self.try_sources(nodes, hash, long).await
+    }
+
+    async fn try_sources(
         &self,
         mut nodes: Vec<NodeId>,
         hash: FileHash,
+        patience: Duration,
     ) -> Result<(), Error> {
         let inner = &self.inner;
-        let _alone = inner.copying.acquire(hash, 1).await;
         if inner.store.renew(hash) {
             return Ok(());
         }
@@ -199,7 +212,7 @@ impl Files {
         nodes.sort_by_key(|node| *node != source);
         let mut failed = None;
         for node in nodes.into_iter().filter(|node| *node != inner.node) {
-            match self.receive(node, hash).await {
+            match self.receive(node, hash, patience).await {
                 Ok(()) => {
                     inner.source.store(node, Ordering::Relaxed);
                     inner.copied.fetch_add(1, Ordering::Relaxed);
@@ -221,7 +234,7 @@ impl Files {
 
     /// Copies a file from a node. Returns [`Error::Unavailable`] if the node answers that it has no
     /// undamaged copy.
-    async fn receive(&self, node: NodeId, hash: FileHash) -> Result<(), Error> {
+    async fn receive(&self, node: NodeId, hash: FileHash, patience: Duration) -> Result<(), Error> {
         let failed = |reason: &str| Error::NotCopied {
             hash,
             reason: format!("node {node}: {reason}"),
@@ -234,11 +247,11 @@ impl Files {
         let client = self.inner.consensus.files(node);
         let mut client = client.ok_or(Error::Unavailable(hash))?;
         let sha256 = hash.as_bytes().to_vec().into();
-        let called = timeout(PIECE, client.read(ReadFileRequest { sha256 })).await;
+        let called = timeout(patience, client.read(ReadFileRequest { sha256 })).await;
         let mut pieces = called.map_err(late)?.map_err(refused)?.into_inner();
         let mut upload = self.inner.store.upload().await?;
         loop {
-            let piece = timeout(PIECE, pieces.message()).await.map_err(late)?;
+            let piece = timeout(patience, pieces.message()).await.map_err(late)?;
             match piece.map_err(refused)? {
                 Some(piece) => upload.write(piece.content).await?,
                 None => break,

@@ -118,6 +118,8 @@ pub(crate) struct Inner {
     resets: AtomicU64,
     /// Allows one copy of a file at a time.
     copying: KeyedSemaphore<FileHash>,
+    /// The same for copies that no node has given promptly.
+    copying_slowly: KeyedSemaphore<FileHash>,
     /// Node from which the last file was copied. It is asked first for the next one.
     source: AtomicU64,
     copied: AtomicU64,
@@ -187,6 +189,7 @@ impl Files {
                 news: Notify::new(),
                 resets: AtomicU64::new(0),
                 copying: KeyedSemaphore::new(1),
+                copying_slowly: KeyedSemaphore::new(1),
                 source: AtomicU64::new(0),
                 copied: AtomicU64::new(0),
                 damaged: AtomicU64::new(0),
