@@ -59,6 +59,14 @@ impl History {
         self.0.lock().clone()
     }
 
+    /// Returns the index after the last entry whose checksum is known.
+    #[must_use]
+    pub fn checksums_end(&self) -> u64 {
+        let terms = self.0.lock();
+        let last = terms.iter().rfind(|term| term.batch_index > 0);
+        last.map_or(0, |term| term.batch_index + 1)
+    }
+
     /// Adds an entry that was appended to the log.
     pub(crate) fn push(&self, entry: &Entry) {
         push(&mut self.0.lock(), entry);
