@@ -185,6 +185,15 @@ impl Report {
             late,
         } = self.tally;
         let end = &self.settled;
+        // Summaries of failed tests show only the first lines.
+        line("violations", self.violations.len().to_string());
+        for violation in self.violations.iter().take(20) {
+            let at = violation.at.as_secs_f64();
+            line(
+                &format!("  {}", violation.invariant),
+                format!("at {at:.2}s: {}", violation.what),
+            );
+        }
         line("seed", self.settings.seed.to_string());
         line("nodes", self.settings.nodes.to_string());
         line("faults came for", format!("{:.0?}", self.harmed));
@@ -264,14 +273,6 @@ impl Report {
         );
         for (what, count) in &self.loud {
             line("  logged", format!("{count} x {what}"));
-        }
-        line("violations", self.violations.len().to_string());
-        for violation in self.violations.iter().take(20) {
-            let at = violation.at.as_secs_f64();
-            line(
-                &format!("  {}", violation.invariant),
-                format!("at {at:.2}s: {}", violation.what),
-            );
         }
 
         let recoveries = self.recoveries();

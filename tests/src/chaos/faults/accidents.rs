@@ -47,6 +47,15 @@ impl Twin {
         (answer.status == 200).then(|| answer.json())
     }
 
+    async fn describe(&self) -> String {
+        let state = self.status().await.map_or("is silent".to_owned(), |shown| {
+            let (leader, applied) = (&shown["leader"], &shown["applied_index"]);
+            format!("has leader {leader} at entry {applied}")
+        });
+        let log = self.node.log();
+        format!("{state}: {}", log.lines().last().unwrap_or_default())
+    }
+
     /// Returns whether the process has exited by itself with a message that names the cause.
     fn has_refused(&mut self) -> bool {
         const REASONS: [&str; 2] = ["has applied other entries", "has lost what was written"];
@@ -71,6 +80,8 @@ impl ActiveFault<'_> {
         for id in &order {
             cluster.node(*id).pause();
             copies.insert(*id, cluster.copy_of(*id));
+            // A slow copy lets the others elect, so that the copies differ in their terms too.
+            tokio::time::sleep(self.between(0, 2000)).await;
             cluster.resume(*id);
             let from = cluster.history.acknowledgements();
             let deadline = Instant::now() + TRIGGER_TIMEOUT;
@@ -96,10 +107,17 @@ impl ActiveFault<'_> {
         });
         start(&mut twins, *last);
         let settled = until!({ settled(&mut twins).await });
+        let mut states = Vec::new();
+        for id in &order {
+            states.push(format!("node {id} {}", twins[id].describe().await));
+        }
         drop(twins);
         self.back(&reserved).await?;
         settled.ok_or_else(|| {
-            let what = "nodes with copies of different moments neither agree nor stop".to_owned();
+            let what = format!(
+                "nodes with copies of different moments neither agree nor stop:\n{}",
+                states.join("\n")
+            );
             cluster.history.violated(Invariant::I7, what.clone());
             what
         })
