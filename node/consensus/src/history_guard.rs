@@ -53,12 +53,7 @@ impl HistoryGuard {
         if self.is_old(vote) {
             return true;
         }
-        let own = self.log.history();
-        let difference = own.difference(history, end.min(settled)).or_else(|| {
-            // Raft replaces an uncommitted entry only if its term differs.
-            own.difference(history, end)
-                .filter(|found| found.own_term == found.other_term)
-        });
+        let difference = self.log.history().conflict(history, end, settled);
         if let Some(difference) = difference {
             self.refuse(vote, difference);
         }

@@ -226,8 +226,8 @@ impl StartupCheck {
     fn compare_histories(&self, answers: &BTreeMap<NodeId, RecallReply>) -> Result<(), Error> {
         let (own, settled) = (self.guard.log.history(), self.guard.settled());
         let differ = answers.iter().filter_map(|(id, answer)| {
-            let end = settled.min(answer.settled);
-            Some((id, own.difference(&answer.history, end)?))
+            let settled = settled.min(answer.settled);
+            Some((id, own.conflict(&answer.history, u64::MAX, settled)?))
         });
         let differ: Vec<_> = differ.collect();
         let nodes = self.members.len() + 1;

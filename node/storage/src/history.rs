@@ -108,6 +108,16 @@ impl History {
     pub fn difference(&self, other: &[Term], end: u64) -> Option<Difference> {
         difference(&self.0.lock(), other, end)
     }
+
+    /// Returns a [`difference`](Self::difference) that Raft cannot mend. It replaces an entry only
+    /// from index `settled` on, and only if the terms differ.
+    #[must_use]
+    pub fn conflict(&self, other: &[Term], end: u64, settled: u64) -> Option<Difference> {
+        self.difference(other, end.min(settled)).or_else(|| {
+            self.difference(other, end)
+                .filter(|found| found.own_term == found.other_term)
+        })
+    }
 }
 
 /// Position at which two logs have different entries.
