@@ -222,6 +222,7 @@ fn start(twins: &mut BTreeMap<u64, Twin>, id: u64) {
 /// Returns a summary once each node has either refused to start or agrees with all others that run.
 async fn settled(twins: &mut BTreeMap<u64, Twin>) -> Option<String> {
     let (mut refused, mut states) = (Vec::new(), Vec::new());
+    let mut is_led = true;
     for (id, twin) in twins {
         if twin.has_refused() {
             refused.push(*id);
@@ -235,10 +236,12 @@ async fn settled(twins: &mut BTreeMap<u64, Twin>) -> Option<String> {
             // It should have been refused before it applied anything.
             return None;
         }
-        shown["leader"].as_u64()?;
+        is_led &= shown["leader"].is_u64();
         states.push((shown["applied_index"].clone(), shown["state_hash"].clone()));
     }
     let agree = states.windows(2).all(|pair| pair[0] == pair[1]);
-    (agree && !states.is_empty())
+    // If the last node wins an election, the others refuse it, and no majority is left.
+    let can_elect = states.len() > refused.len();
+    (agree && !states.is_empty() && (is_led || !can_elect))
         .then(|| format!("{} agree, {refused:?} have refused", states.len()))
 }
