@@ -153,8 +153,7 @@ fn broken(report: &Value) -> BTreeSet<String> {
         .collect()
 }
 
-/// Builds the program with the bugs, in its own target folder so that it cannot be mistaken for
-/// another build.
+/// Builds the program with the bugs, and returns its path.
 fn build() -> Result<PathBuf, String> {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let target = workspace.join("target");
