@@ -24,6 +24,7 @@
 //! Parts that the others share:
 //!
 //! - `ledger` reads this node's copy of the ledger, and proposes commands.
+//! - `ledger_cache` keeps a value from the ledger in memory.
 //! - `caller` says who makes a request, and what it may see.
 //! - `admission` limits what this node handles at one time.
 //! - `limits` has the bounds on requests and settings, and `hosts` the patterns of allowed hosts.
@@ -49,6 +50,7 @@ pub mod jobs;
 pub mod keyed_semaphore;
 pub mod languages;
 pub mod ledger;
+mod ledger_cache;
 pub mod limits;
 pub mod metrics;
 pub mod monitoring;

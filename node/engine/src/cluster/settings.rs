@@ -8,10 +8,10 @@ use futures::future::BoxFuture;
 use quorun_consensus::Handle;
 use quorun_ledger::Settings;
 use quorun_ledger::grades::Quota;
-use tokio::sync::watch;
 
 use crate::cluster::Error;
 use crate::ledger;
+use crate::ledger_cache::LedgerCache;
 use crate::limits::{KEPT_MB, LONGEST_S};
 
 /// Settings in effect.
@@ -67,7 +67,7 @@ impl NewSettings {
 #[derive(Clone, Debug)]
 pub struct ClusterSettings {
     own: Effective,
-    set: watch::Sender<Settings>,
+    set: LedgerCache<Settings>,
 }
 
 impl ClusterSettings {
@@ -76,7 +76,7 @@ impl ClusterSettings {
     pub fn new(own: Effective) -> Self {
         Self {
             own,
-            set: watch::Sender::new(Settings::default()),
+            set: LedgerCache::new(Settings::default()),
         }
     }
 
@@ -96,7 +96,7 @@ impl ClusterSettings {
     /// Returns the settings that are set in the ledger.
     #[must_use]
     pub fn set(&self) -> Settings {
-        *self.set.borrow()
+        self.set.current()
     }
 
     /// Reads the settings from the ledger again.
@@ -107,10 +107,7 @@ impl ClusterSettings {
         &'a self,
         consensus: &'a Handle,
     ) -> BoxFuture<'a, Result<(), ledger::ReadFailed>> {
-        Box::pin(async move {
-            let settings = ledger::read(consensus, quorun_ledger::View::settings).await?;
-            self.set.send_replace(settings);
-            Ok(())
-        })
+        let read = ledger::read(consensus, quorun_ledger::View::settings);
+        Box::pin(self.set.refresh(read))
     }
 }

@@ -18,6 +18,7 @@ use tokio::sync::watch;
 
 use crate::languages::executors::{Executors, has_label, without_versions};
 use crate::ledger;
+use crate::ledger_cache::LedgerCache;
 
 /// Addition to a language among those in a node's record. No job needs one, so the ledger and nodes
 /// of older versions ignore it.
@@ -299,7 +300,7 @@ pub struct LanguageRegistry {
     file: Arc<Vec<Language>>,
     extra: Arc<Vec<Language>>,
     is_native: bool,
-    now: watch::Sender<Arc<Snapshot>>,
+    now: LedgerCache<Arc<Snapshot>>,
 }
 
 impl LanguageRegistry {
@@ -311,7 +312,7 @@ impl LanguageRegistry {
             file: Arc::new(file),
             extra: Arc::default(),
             is_native: false,
-            now: watch::Sender::new(Arc::new(snapshot)),
+            now: LedgerCache::new(Arc::new(snapshot)),
         }
     }
 
@@ -328,7 +329,9 @@ impl LanguageRegistry {
     pub fn with_native(mut self, is_native: bool) -> Self {
         self.is_native = is_native;
         if is_native {
-            self.now.send_modify(|now| Arc::make_mut(now).note_native());
+            let mut now = self.current();
+            Arc::make_mut(&mut now).note_native();
+            self.now = LedgerCache::new(now);
         }
         self
     }
@@ -336,7 +339,7 @@ impl LanguageRegistry {
     /// Returns the current languages.
     #[must_use]
     pub fn current(&self) -> Arc<Snapshot> {
-        Arc::clone(&self.now.borrow())
+        self.now.current()
     }
 
     /// Returns a receiver for changes of the languages.
@@ -387,7 +390,7 @@ impl LanguageRegistry {
         &'a self,
         consensus: &'a Handle,
     ) -> BoxFuture<'a, Result<(), ledger::ReadFailed>> {
-        Box::pin(async move {
+        Box::pin(self.now.refresh(async move {
             let read = ledger::read(consensus, |view| Ok((view.languages()?, view.nodes()?)));
             let (entries, nodes) = read.await?;
             let entries = entries.into_iter().collect();
@@ -407,9 +410,8 @@ impl LanguageRegistry {
             if self.is_native || snapshot.executors.has_native {
                 snapshot.note_native();
             }
-            self.now.send_replace(Arc::new(snapshot));
-            Ok(())
-        })
+            Ok(Arc::new(snapshot))
+        }))
     }
 }
 
