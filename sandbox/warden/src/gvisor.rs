@@ -58,6 +58,16 @@ pub(crate) fn possible_cpu_us(counted_us: u64, passed: Duration) -> u64 {
     }
 }
 
+/// Returns whether the sandbox has more processes and threads than its control group allows. Many
+/// versions of gVisor count them all, but check the limit only at a random share of the forks.
+pub(crate) fn has_too_many_tasks() -> bool {
+    let number = |name| {
+        let text = read_kernel_file(&format!("/sys/fs/cgroup/pids/pids.{name}"));
+        text.trim().parse::<u64>().ok()
+    };
+    is_kernel() && number("max").is_some_and(|most| number("current") > Some(most))
+}
+
 /// Returns the number of TCP and UDP sockets. Returns `None` in Linux, which has counters for them.
 pub(crate) fn internet_sockets() -> Option<u64> {
     // Each list has a heading.

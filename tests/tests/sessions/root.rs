@@ -77,13 +77,6 @@ async fn session_over_a_limit_is_stopped_and_goes_on() {
             true,
         ),
         (
-            python(
-                "import subprocess as s\nx = [s.Popen(\"cat\", stdin=s.PIPE) for _ in range(50)]",
-            ),
-            "exit_code",
-            true,
-        ),
-        (
             "head -c 30M /dev/zero > /opt/big; sleep 150".to_owned(),
             "file_size",
             false,
@@ -119,6 +112,28 @@ async fn session_over_a_limit_is_stopped_and_goes_on() {
             "{text}: {marks}"
         );
     }
+}
+
+#[test]
+async fn session_cannot_keep_more_processes_than_its_limit() {
+    const INSISTING: &str = "touch mark; python3 -c '
+import contextlib, subprocess, time
+children = []
+for _ in range(80):
+    with contextlib.suppress(BlockingIOError):
+        children.append(subprocess.Popen(\"cat\", stdin=subprocess.PIPE))
+time.sleep(30) if len(children) > 43 else exit(3)'";
+
+    let cluster = SharedCluster::with_root().await;
+    let client = cluster.any();
+    let settings = json!({ "user": "root", "limits": { "processes": 40 } });
+    let session = create(client, &settings).await;
+    let run = command(client, &session, INSISTING).await;
+    // Depending on its version, gVisor refuses every further fork, or the warden has to step in.
+    let is_ended = quorun_harness::is_gvisor() && run["cause"]["reason"] == "processes";
+    assert!(run["exit_code"] == 3 || is_ended, "{run}");
+    assert!(run["not_saved"].is_null(), "{run}");
+    assert_eq!(printed(client, &session, "ls mark").await, "mark\n");
 }
 
 #[test]

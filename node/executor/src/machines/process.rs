@@ -306,7 +306,7 @@ impl Process {
                 _,
             ) => failed(Reason::FileSize, limit.to_string()),
             (Some(limit @ MachineLimit::Sockets), _) => failed(Reason::Sockets, limit.to_string()),
-            (Some(limit @ MachineLimit::Terminals), _) => {
+            (Some(limit @ (MachineLimit::Terminals | MachineLimit::Tasks)), _) => {
                 failed(Reason::Processes, limit.to_string())
             }
             (Some(limit @ MachineLimit::Memory), _) => failed(Reason::Memory, limit.to_string()),

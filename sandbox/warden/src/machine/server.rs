@@ -343,6 +343,8 @@ async fn guard(machine: &Machine, disk: &DiskThread) -> io::Result<()> {
                     machine.stop(MachineLimit::Sockets);
                 } else if std::fs::read_dir("/dev/pts")?.count() > MAX_TERMINALS + 1 {
                     machine.stop(MachineLimit::Terminals);
+                } else if gvisor::has_too_many_tasks() {
+                    machine.stop(MachineLimit::Tasks);
                 }
             }
             let used = machine

@@ -348,6 +348,8 @@ pub enum MachineLimit {
     Paths,
     /// Time for which a part of the disk cannot be measured.
     Unmeasured,
+    /// Number of processes and threads, in gVisor.
+    Tasks,
 }
 
 impl std::fmt::Display for MachineLimit {
@@ -362,6 +364,7 @@ impl std::fmt::Display for MachineLimit {
             Self::Memory => f.write_str("the list of its files did not fit into its memory"),
             Self::Paths => write!(f, "it had changed more than {MAX_PATHS} files and folders"),
             Self::Unmeasured => f.write_str("the size of its files could not be measured"),
+            Self::Tasks => f.write_str("it had more processes and threads than limits.processes"),
         }
     }
 }
