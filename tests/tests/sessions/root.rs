@@ -116,6 +116,7 @@ async fn session_over_a_limit_is_stopped_and_goes_on() {
 
 #[test]
 async fn session_cannot_keep_more_processes_than_its_limit() {
+    // The limit of 40 is raised by 3 for the warden's threads.
     const INSISTING: &str = "touch mark; python3 -c '
 import contextlib, subprocess, time
 children = []
