@@ -510,9 +510,9 @@ impl RunningStep {
             None => self.delay.after(cpu_us),
         };
         let delayed_us = microseconds(delayed).min(wall_us - worked_us);
-        // The final measurements can also show that a limit was exceeded.
-        let limit = match self.limit {
-            Some(LimitHit::Cancelled) => Some(LimitHit::Cancelled),
+        // The final measurements can also show that a limit was exceeded. A cancellation does not hide
+        // that: it may be an interactor's answer to the end of the program.
+        let limit = match self.limit.filter(|limit| *limit != LimitHit::Cancelled) {
             _ if self.killed_for_memory(meters) => Some(LimitHit::Memory),
             Some(limit) => Some(limit),
             None if signal == Some(libc::SIGKILL)
@@ -524,7 +524,7 @@ impl RunningStep {
             None if self.has_printed_too_much() => Some(LimitHit::Output),
             None if cpu_us > self.limits.cpu_us => Some(LimitHit::Cpu),
             None if wall_us - delayed_us > self.limits.wall_us => Some(LimitHit::Wall),
-            None => None,
+            None => self.limit,
         };
         Report {
             exit_code,

@@ -192,6 +192,47 @@ fn warden_runs_job() {
     assert!(status.success(), "{status}");
 }
 
+#[test(needs = no_runner())]
+fn cancellation_hides_no_exceeded_limit() {
+    use rustix::process::{Pid, Signal, kill_process};
+
+    let folder = tempfile::tempdir().unwrap();
+    let mut warden = Warden::start(folder.path());
+    assert!(matches!(warden.event(), Event::Ready(_)));
+    let fifo = folder.path().join("fifo");
+    assert!(
+        Command::new("mkfifo")
+            .arg(&fifo)
+            .status()
+            .unwrap()
+            .success()
+    );
+    let mut run = job();
+    let script = "cat $0; head -c 10001 /dev/zero; : > $0; sleep 600";
+    let argv = ["/bin/sh", "-c", script, fifo.to_str().unwrap()];
+    run.run.as_mut().unwrap().argv = argv.map(String::from).into();
+    warden.send(&Request::Run(Box::new(run)));
+    assert!(matches!(warden.event(), Event::Started { .. }));
+
+    // The warden finds the output and the cancellation at the same moment.
+    let pid = Pid::from_child(&warden.child);
+    kill_process(pid, Signal::STOP).unwrap();
+    std::fs::write(&fifo, "").unwrap();
+    std::fs::read(&fifo).unwrap();
+    warden.send(&Request::Kill);
+    kill_process(pid, Signal::CONT).unwrap();
+    let end = loop {
+        if let Event::Done(end) = warden.event() {
+            break end;
+        }
+    };
+    let limit = Some(protocol::LimitHit::Output);
+    assert!(
+        matches!(&end, End::Ran(report) if report.limit == limit),
+        "{end:?}"
+    );
+}
+
 #[test]
 fn output_limit_holds_for_program_that_ends_at_once() {
     let folder = tempfile::tempdir().unwrap();
