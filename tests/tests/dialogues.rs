@@ -84,14 +84,52 @@ async fn failure_after_the_interactor_has_ended_the_dialogue_is_not_reported() {
     assert!(done["exit_code"].is_null(), "{done}");
 }
 
-#[test]
-async fn crash_counts_although_the_interactor_notices_it_first() {
-    // The kernel frees the files of a process after its exit, some of them after its stdout.
-    let source = "import os\n\
+/// Returns a Python program whose stdout ends well before it can be reaped. The kernel frees the files
+/// of a process after its exit, some of them after its stdout.
+fn slow_to_end(last_line: &str) -> String {
+    format!(
+        "import os, time\n\
         for place in 0, 9:\n\
         \x20   file = os.memfd_create('slow'); os.posix_fallocate(file, 0, 200 << 20)\n\
         \x20   os.dup2(file, place); os.close(file)\n\
-        os._exit(3)";
+        {last_line}"
+    )
+}
+
+#[test]
+async fn interactor_decides_although_the_program_reaches_a_limit_during_its_exit() {
+    let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
+    for (code, verdict) in [(43, WA), (3, IE), (42, OL)] {
+        let job = json!({
+            "language": "bash", "source": Program::Floods.source(), "tests": [{}],
+            "limits": Program::Floods.limits(),
+            "interactor": {
+                "language": "python", "source": slow_to_end(&format!("os._exit({code})")),
+                "limits": { "memory_kb": 512 << 10, "cpu_ms": 20_000, "wall_ms": 60_000 },
+            },
+        });
+        let done = cluster.any().run(&job).await;
+        assert_eq!(done["verdict"], verdict, "{code}: {}", done["message"]);
+    }
+}
+
+#[test]
+async fn limit_counts_although_the_interactor_has_closed_its_stdout() {
+    let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
+    let job = json!({
+        "language": "python", "source": slow_to_end("time.sleep(600)"), "tests": [{}, { "hidden": true }],
+        "limits": { "memory_kb": 512 << 10, "cpu_ms": 20_000, "wall_ms": 1500 },
+        "interactor": { "language": "bash", "source": "exec >&-; read line; exit 43" },
+    });
+    let done = cluster.any().run(&job).await;
+    for case in done["tests"].as_array().expect("cases") {
+        assert_eq!(case["verdict"], TL, "{done}");
+    }
+}
+
+#[test]
+async fn crash_counts_although_the_interactor_notices_it_first() {
+    let source = slow_to_end("os._exit(3)");
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
     let job = json!({
         "language": "python", "source": source, "tests": [{}, {}, { "hidden": true }, { "hidden": true }],

@@ -13,8 +13,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use quorun_ledger::Content;
 use quorun_ledger::job::{Outcome, Party, Reason, Verdict};
-use quorun_warden::protocol::{End, LimitHit};
-use rustix::process::Signal;
+use quorun_warden::protocol::End;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -47,6 +46,8 @@ pub(crate) struct Dialogue {
     judged: Result<CheckResult, EarlyEnd>,
     /// The interactor or its output ended before the program and its output.
     interactor_first: bool,
+    /// The whole run was cancelled before the interactor ended.
+    is_cancelled: bool,
     /// The interactor has reached a limit while the program's output had none. The run must be
     /// repeated, and is relayed then.
     pub(crate) may_be_flood: bool,
@@ -62,10 +63,16 @@ impl Dialogue {
     /// `outcome`: it is chance whether it is stopped first, or fails at the end of its input.
     pub(crate) fn verdict(self, outcome: &mut Outcome) -> Result<Option<CheckResult>, EarlyEnd> {
         let judged = self.judged?;
-        let is_undecided = |verdict| matches!(verdict, Verdict::Accepted | Verdict::Cancelled);
-        let rejects = !is_undecided(judged.verdict);
-        let is_first = self.interactor_first || outcome.verdict == Verdict::Cancelled;
-        let decides = (rejects && is_first) || outcome.verdict == Verdict::Accepted;
+        // A cancellation ends one side first, and the other may fail only because of that.
+        let overrules = match judged.verdict {
+            Verdict::Cancelled => self.is_cancelled,
+            verdict => verdict != Verdict::Accepted,
+        };
+        let is_first = match outcome.verdict {
+            Verdict::Cancelled => !self.is_cancelled,
+            _ => self.interactor_first,
+        };
+        let decides = (overrules && is_first) || outcome.verdict == Verdict::Accepted;
         if decides && outcome.verdict != Verdict::Accepted {
             outcome.exit_code = None;
             outcome.signal = None;
@@ -79,10 +86,24 @@ impl Dialogue {
 struct Ends {
     program: CancellationToken,
     interactor: CancellationToken,
+    /// The program has ended in a way that leaves the verdict to the interactor.
+    verdict_awaited: CancellationToken,
     first: OnceLock<Party>,
 }
 
 impl Ends {
+    /// Notes the end of a stream, and waits until its reader may see that.
+    ///
+    /// An interactor that has closed its stdout counts as first. If it saw the end of a program that
+    /// is killed at a limit, its rejection would race with that verdict.
+    async fn note_closed(&self, from: Party) {
+        let first = *self.first.get_or_init(|| from);
+        if (first, from) == (Party::Interactor, Party::Program) {
+            let awaited = self.verdict_awaited.cancelled();
+            self.interactor.run_until_cancelled(awaited).await;
+        }
+    }
+
     /// Passes the end of a stream on when its writer has closed it or has ended, and reads it when
     /// its reader has ended.
     async fn attend(&self, Kept { reader, writer }: Kept, from: Party) {
@@ -92,7 +113,7 @@ impl Ends {
         };
         let close = async move {
             written.run_until_cancelled(writer.closed()).await;
-            self.first.get_or_init(|| from);
+            self.note_closed(from).await;
         };
         let discard = async {
             read.cancelled().await;
@@ -148,8 +169,13 @@ fn connect_by_relay<'a>(
         move |input: &mut Input, log: &'a OutputLog, ended: &CancellationToken, from, to| {
             let closed = input.stdout_closed.insert(ended.child_token()).clone();
             async move {
-                let order = closed.cancelled().map(|()| ends.first.get_or_init(|| from));
-                tokio::join!(order, forward(log, &closed, to));
+                let order = async {
+                    closed.cancelled().await;
+                    ends.note_closed(from).await;
+                };
+                tokio::join!(order, forward(log, &closed, &to));
+                // This ends the reader's input.
+                drop(to);
             }
         };
 
@@ -227,7 +253,9 @@ pub(crate) async fn run_dialogue(
             input.close_stdin();
         }
         let is_first = *ends.first.get_or_init(|| Party::Program) == Party::Program;
-        if !ran.as_ref().is_ok_and(|ran| awaits_verdict(ran, is_first)) {
+        if ran.as_ref().is_ok_and(|ran| awaits_verdict(ran, is_first)) {
+            ends.verdict_awaited.cancel();
+        } else {
             // The program has its verdict.
             stop_interactor.cancel();
         }
@@ -264,6 +292,7 @@ pub(crate) async fn run_dialogue(
             judged,
             may_be_flood: is_direct && is_exhausted,
             interactor_first,
+            is_cancelled: cancel.is_cancelled(),
             reason_to_retry: None,
         }
     };
@@ -283,18 +312,9 @@ pub(crate) async fn run_dialogue(
     let mut transcript = ran?;
     if let End::Ran(report) = &mut transcript.end {
         report.stdout_truncated |= is_direct && pass.case.hidden;
-        // A process that exits closes its stdout before it can be reaped. The interactor may have
-        // answered that in between, with a kill that has changed nothing.
-        if report.limit == Some(LimitHit::Cancelled)
-            && (report.exit_code.is_some()
-                || report
-                    .signal
-                    .is_some_and(|signal| signal != Signal::KILL.as_raw()))
-            && !dialogue.interactor_first
-            && !cancel.is_cancelled()
-        {
-            report.limit = None;
-        }
+    }
+    if !dialogue.interactor_first && !cancel.is_cancelled() {
+        transcript.disregard_late_kill();
     }
     dialogue.reason_to_retry = reason_to_retry(&transcript, &mut input);
     Ok((transcript, dialogue))
@@ -306,8 +326,8 @@ fn awaits_verdict(transcript: &Transcript, is_first: bool) -> bool {
     matches!(&transcript.end, End::Ran(report) if report.limit.is_none() && (report.exit_code == Some(0) || !is_first))
 }
 
-/// Passes the stdout of a program on until that stream has ended. Closes the channel then.
-async fn forward(output: &OutputLog, ended: &CancellationToken, to: mpsc::Sender<Bytes>) {
+/// Passes the stdout of a program on until that stream has ended.
+async fn forward(output: &OutputLog, ended: &CancellationToken, to: &mpsc::Sender<Bytes>) {
     let mut reader = output.read([0, u64::MAX], 0);
     loop {
         let chunk = tokio::select! {
@@ -321,6 +341,37 @@ async fn forward(output: &OutputLog, ended: &CancellationToken, to: mpsc::Sender
         if to.send(chunk.data).await.is_err() {
             // The other program has ended, and reads nothing any more.
             return;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reaction_to_a_cancelled_side_is_no_verdict() {
+        use Verdict::{Cancelled, RuntimeError, WrongAnswer};
+        for (program, interactor, otherwise) in [
+            (Cancelled, WrongAnswer, WrongAnswer),
+            (RuntimeError, Cancelled, RuntimeError),
+        ] {
+            for (is_cancelled, expected) in [(true, Cancelled), (false, otherwise)] {
+                let dialogue = Dialogue {
+                    judged: Ok(CheckResult {
+                        verdict: interactor,
+                        ..CheckResult::judged(false)
+                    }),
+                    interactor_first: interactor == Cancelled,
+                    is_cancelled,
+                    may_be_flood: false,
+                    reason_to_retry: None,
+                };
+                let judged = dialogue
+                    .verdict(&mut Outcome::without_run(program, ""))
+                    .unwrap();
+                assert_eq!(judged.map_or(program, |judged| judged.verdict), expected);
+            }
         }
     }
 }

@@ -150,6 +150,7 @@ macro_rules! contest {
             $with(|executor| async move {
                 use Verdict::{Accepted, InternalError, RuntimeError, TimeLimit, WrongAnswer};
                 let endless = "while :; do echo guess 1; done";
+                let listener = "import os, sys; os.close(1); os._exit(42 if sys.stdin.read() else 43)";
                 for (source, interactor, verdict) in [
                     // The program ends early, well or not.
                     ("exit 0", GAME, WrongAnswer),
@@ -164,6 +165,10 @@ macro_rules! contest {
                     ("sleep 600", "import sys; sys.exit(42)", TimeLimit),
                     ("cat > /dev/null; exit 4", "import sys; sys.exit(42)", RuntimeError),
                     ("cat", "import sys; sys.exit(42)", Accepted),
+                    // The interactor closes its stdout, and reads to the end.
+                    ("cat; echo answer", listener, Accepted),
+                    ("cat", listener, WrongAnswer),
+                    ("cat; exec >&-; sleep 600", listener, TimeLimit),
                     // The interactor fails.
                     ("cat", "import sys; sys.exit(0)", InternalError),
                     ("exit 0", "input()", InternalError),

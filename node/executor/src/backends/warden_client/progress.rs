@@ -1,7 +1,8 @@
 //! State of a run, as far as the warden has reported it.
 
 use quorun_ledger::job::OutputFile;
-use quorun_warden::protocol::{self, End, Event, Report, StepKind};
+use quorun_warden::protocol::{self, End, Event, LimitHit, Report, StepKind};
+use rustix::process::Signal;
 
 use super::output_files::OutputFiles;
 use super::{Pause, SandboxError, unexpected};
@@ -24,6 +25,20 @@ pub(crate) struct Transcript {
     pub(crate) files: Vec<OutputFile>,
     /// End of the run.
     pub(crate) end: End,
+}
+
+impl Transcript {
+    /// Takes back a cancellation whose kill has changed nothing. A process that exits closes its stdout
+    /// before it can be reaped, and the other side of a dialogue may answer that in between.
+    pub(crate) fn disregard_late_kill(&mut self) {
+        let is_own = |signal| signal != Signal::KILL.as_raw();
+        if let End::Ran(report) = &mut self.end
+            && report.limit == Some(LimitHit::Cancelled)
+            && (report.exit_code.is_some() || report.signal.is_some_and(is_own))
+        {
+            report.limit = None;
+        }
+    }
 }
 
 /// Report and output of a compile step.

@@ -287,7 +287,7 @@ impl<'a> Judge<'a> {
         let ran = program
             .run_in_sandbox(params, link, output, &mut input, cancel)
             .await;
-        let transcript = match ran {
+        let mut transcript = match ran {
             Ok(transcript) => transcript,
             Err(interrupted) => {
                 let ended = self
@@ -300,6 +300,9 @@ impl<'a> Judge<'a> {
         if let Some(reason) = reason_to_retry(&transcript, &mut input) {
             self.runner.release_without_archive(lease);
             return Err(EarlyEnd::Retry(reason));
+        }
+        if self.party == Party::Interactor {
+            transcript.disregard_late_kill();
         }
 
         let (stdout, stderr) = output.finish();
