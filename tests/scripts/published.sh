@@ -8,7 +8,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 unset "${!QUORUN_@}"
 export no_proxy=127.0.0.1${no_proxy:+,$no_proxy}
 WORK=$(mktemp -d)
-version=0.0.$$
+# Later than the program's: for the image of an earlier version, nodes wait only if that of their own is announced.
+version=999.0.$$
 servers=()
 mapfile -t ports < <(free_ports 5)
 registry=127.0.0.1:${ports[3]}/team/quorun
@@ -71,8 +72,6 @@ docker build -q --provenance=false -t "quorun/sandbox:$version" - > /dev/null <<
 FROM $PYTHON_IMAGE
 RUN printf '#!/bin/sh\\nprintf 42' > /usr/bin/ruby && chmod 755 /usr/bin/ruby
 END
-# Nodes would take this other version instead of waiting. On the second engine, it is only a name of `base`.
-[[ "$(docker images -q "$SANDBOX_IMAGE")" != "$(docker images -q "$PYTHON_IMAGE")" ]] || docker rmi "$SANDBOX_IMAGE" > /dev/null
 # The program's built-in languages name the images of its own version.
 export QUORUN_FILES=./sandbox/image QUORUN_LANGUAGES=/etc/quorun/languages.toml
 bash -c '. ./deploy.sh; WORK=$1; require_builder; QUORUN_NODE_IMAGE=$NODE_IMAGE prepare_node "$2"' deploy.sh "$WORK" "$program"
@@ -91,6 +90,7 @@ remove_images
 logged "$WORK/up.log" ./deploy.sh
 cat "$WORK/up.log"
 grep -q 'all standard languages work' "$WORK/up.log" || die "the start did not complete"
+expect 'an image is on its way' docker logs "$COMPOSE_PROJECT_NAME-node1-1"
 ! grep -q building "$WORK/up.log" || die "something was built"
 cmp "$program" target/release/quorun
 [[ -z $(docker ps -q --filter "label=quorun.coming=quorun/sandbox:$version") ]] || timeout 60 docker wait \
