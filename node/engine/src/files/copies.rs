@@ -17,6 +17,7 @@ use tokio::time::timeout;
 use tonic::{Code, Status};
 use tracing::{debug, info, warn};
 
+use super::read_fault::ReadFault;
 use super::{Error, Files};
 use crate::jobs::{self, DEADLINE};
 use crate::ledger;
@@ -265,21 +266,15 @@ impl Files {
 
     /// Records that this node's copy of a file could not be read, so that it is replaced.
     pub(crate) fn report_damage(&self, hash: FileHash, error: &io::Error) {
-        /// The disk cannot read a block.
-        const EIO: i32 = 5;
-        let lost = [
-            io::ErrorKind::InvalidData,
-            io::ErrorKind::UnexpectedEof,
-            io::ErrorKind::NotFound,
-        ];
-        if !lost.contains(&error.kind()) && error.raw_os_error() != Some(EIO) {
-            // The node may have had too many open files, for example.
-            warn!(%hash, %error, "a stored file could not be read");
-            return;
+        match ReadFault::of(error) {
+            ReadFault::Shutdown => {}
+            ReadFault::Other => warn!(%hash, %error, "a stored file could not be read"),
+            ReadFault::Damage => {
+                self.inner.store.report_damage(hash, error);
+                self.inner.damaged.fetch_add(1, Ordering::Relaxed);
+                self.changed(hash);
+            }
         }
-        self.inner.store.report_damage(hash, error);
-        self.inner.damaged.fetch_add(1, Ordering::Relaxed);
-        self.changed(hash);
     }
 
     /// Handles a change of a file's records.

@@ -44,6 +44,7 @@ mod objects;
 mod outage;
 mod outputs;
 mod owners;
+mod read_fault;
 mod removal;
 mod segments;
 mod service;

@@ -15,6 +15,7 @@ use quorun_proto::v1::{
 };
 use tonic::{Request, Response, Status};
 
+use super::read_fault::status_of;
 use super::{Error, Files};
 
 /// The service. The handle is not set while the node starts.
@@ -64,7 +65,7 @@ async fn open(files: &Files, hash: FileHash) -> Result<Reader, Status> {
     }
     opened
         .inspect_err(|error| files.report_damage(hash, error))
-        .map_err(|error| Status::data_loss(error.to_string()))?
+        .map_err(|error| status_of(&error))?
         .ok_or_else(|| Status::not_found("the file is not here"))
 }
 
@@ -76,7 +77,7 @@ async fn read(
 ) -> Result<Bytes, Status> {
     reader.read(offset).await.map_err(|error| {
         files.report_damage(hash, &error);
-        Status::data_loss(error.to_string())
+        status_of(&error)
     })
 }
 
