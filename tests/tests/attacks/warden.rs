@@ -118,16 +118,19 @@ for number in os.listdir("/proc/1/fd"):
 "#,
         ));
     }
-    assert_denied(&attempts(
+    let mut attempts = attempts(
         r#"
-attempt("list", lambda: os.listdir("/proc/1/fd"))
-attempt("list of its thread", lambda: os.listdir("/proc/1/task/1/fd"))
-attempt("list of their states", lambda: os.listdir("/proc/1/fdinfo"))
-for number in range(16):
-    attempt(f"fd {number}", lambda: opened(f"/proc/1/fd/{number}", os.O_RDONLY))
-    attempt(f"fdinfo {number}", lambda: opened(f"/proc/1/fdinfo/{number}", os.O_RDONLY))
+for pid, whose in {1: "node", os.getppid(): "warden"}.items():
+    for folder in "fd", f"task/{pid}/fd", "fdinfo":
+        attempt(f"list {folder} of the {whose}", lambda: os.listdir(f"/proc/{pid}/{folder}"))
+    for number in range(16):
+        for folder in "fd", "fdinfo":
+            attempt(f"{whose} {folder} {number}", lambda: opened(f"/proc/{pid}/{folder}/{number}", os.O_RDONLY))
 "#,
-    ));
+    );
+    // For a native sandbox, PID 1 is this program in the role of the node. It opens and closes files meanwhile.
+    attempts.retain(|(what, end)| !(what.starts_with("node ") && end == "ENOENT"));
+    assert_denied(&attempts);
 }
 
 #[test]
