@@ -128,8 +128,10 @@ for pid, whose in {1: "node", os.getppid(): "warden"}.items():
             attempt(f"{whose} {folder} {number}", lambda: opened(f"/proc/{pid}/{folder}/{number}", os.O_RDONLY))
 "#,
     );
-    // For a native sandbox, PID 1 is this program in the role of the node. It opens and closes files meanwhile.
-    attempts.retain(|(what, end)| !(what.starts_with("node ") && end == "ENOENT"));
+    // For a native sandbox, PID 1 is this program in the role of the node. Closed descriptors are absent there.
+    if quorun_harness::by_executor(false, true) {
+        attempts.retain(|(what, end)| what.starts_with("list ") || end != "ENOENT");
+    }
     assert_denied(&attempts);
 }
 
