@@ -1,23 +1,22 @@
 //! Attacks on the warden: PID 1 of the sandbox, with root rights and the only connection to the
-//! node.
+//! node. In a native sandbox it is the program's parent, and PID 1 is the test in the role of the node.
 
 use super::fixture::{After, Job, small};
 
-/// Runs a Python program that prints the error of each attempt, or that there was none.
+/// Runs a Python program that prints the error of each attempt on `PID`, or that there was none.
 #[track_caller]
 fn attempts(program: &str) -> Vec<(String, String)> {
     let mut all = Vec::new();
     small(|sandbox| {
-        let job = Job::python(format!("{ATTEMPT}{program}"));
-        let printed = sandbox.attack_prints(After::Kept, &job);
-        all = printed
-            .lines()
-            .map(|line| {
+        for pid in quorun_harness::by_executor(&["1"][..], &["1", "os.getppid()"]) {
+            let job = Job::python(format!("{ATTEMPT}PID = {pid}\n{program}"));
+            let printed = sandbox.attack_prints(After::Kept, &job);
+            assert!(!printed.is_empty(), "nothing was tried");
+            all.extend(printed.lines().map(|line| {
                 let (what, end) = line.rsplit_once(": ").expect("a line with an end");
-                (what.to_owned(), end.to_owned())
-            })
-            .collect();
-        assert!(!all.is_empty(), "nothing was tried");
+                (format!("{what} (PID {pid})"), end.to_owned())
+            }));
+        }
     });
     all
 }
@@ -63,13 +62,16 @@ fn assert_denied_but_in_gvisor(shown: &[&str], attempts: &[(String, String)]) {
 #[test]
 fn its_environment_reveals_nothing() {
     let attempts = attempts(
-        r#"attempt("environ", lambda: sorted({entry.split("=")[0] for entry in open("/proc/1/environ").read().split("\0")} - {"", *os.environ}))"#,
+        r#"attempt("environ", lambda: sorted({entry.split("=")[0] for entry in open(f"/proc/{PID}/environ").read().split("\0")} - {"", *os.environ}))"#,
     );
     let in_gvisor = "done ['HOSTNAME', 'QUORUN_CPUS']";
-    assert_eq!(
-        attempts[0].1,
-        quorun_harness::by_kernel("EACCES", in_gvisor)
-    );
+    for (what, end) in attempts {
+        assert_eq!(
+            end,
+            quorun_harness::by_kernel("EACCES", in_gvisor),
+            "{what}"
+        );
+    }
 }
 
 #[test]
@@ -79,11 +81,11 @@ fn its_memory_is_neither_readable_nor_writable() {
         &attempts(
             r#"
 for name in ["maps", "smaps", "smaps_rollup", "numa_maps", "map_files", "mem", "pagemap", "auxv", "stack", "syscall"]:
-    if os.path.lexists(f"/proc/1/{name}"):
+    if os.path.lexists(f"/proc/{PID}/{name}"):
         look = os.listdir if name == "map_files" else lambda path: opened(path, os.O_RDONLY)
-        attempt(name, lambda: look(f"/proc/1/{name}"))
-attempt("mem for writing", lambda: opened("/proc/1/mem", os.O_RDWR))
-attempt("mem of its thread", lambda: opened("/proc/1/task/1/mem", os.O_RDWR))
+        attempt(name, lambda: look(f"/proc/{PID}/{name}"))
+attempt("mem for writing", lambda: opened(f"/proc/{PID}/mem", os.O_RDWR))
+attempt("mem of its thread", lambda: opened(f"/proc/{PID}/task/{PID}/mem", os.O_RDWR))
 "#,
         ),
     );
@@ -95,8 +97,8 @@ fn its_settings_are_not_writable() {
         r#"
 for name in ["oom_score_adj", "oom_adj", "clear_refs", "coredump_filter", "comm", "uid_map", "gid_map", "setgroups",
              "loginuid", "timerslack_ns", "timens_offsets"]:
-    if os.path.lexists(f"/proc/1/{name}"):
-        attempt(name, lambda: opened(f"/proc/1/{name}", os.O_WRONLY))
+    if os.path.lexists(f"/proc/{PID}/{name}"):
+        attempt(name, lambda: opened(f"/proc/{PID}/{name}", os.O_WRONLY))
 "#,
     ));
 }
@@ -108,9 +110,9 @@ fn its_descriptors_reveal_nothing() {
         return assert_denied(&attempts(
             r#"
 own = [os.readlink(f"/proc/self/fd/{number}") for number in range(3)]
-for number in os.listdir("/proc/1/fd"):
+for number in os.listdir(f"/proc/{PID}/fd"):
     try:
-        target = os.readlink(path := f"/proc/1/fd/{number}")
+        target = os.readlink(path := f"/proc/{PID}/fd/{number}")
     except FileNotFoundError:
         continue
     if target not in own and not target.startswith(("/sys/fs/cgroup/", "/proc/", "anon_inode:[signalfd]")):
@@ -120,17 +122,17 @@ for number in os.listdir("/proc/1/fd"):
     }
     let mut attempts = attempts(
         r#"
-for pid, whose in {1: "node", os.getppid(): "warden"}.items():
-    for folder in "fd", f"task/{pid}/fd", "fdinfo":
-        attempt(f"list {folder} of the {whose}", lambda: os.listdir(f"/proc/{pid}/{folder}"))
-    for number in range(16):
-        for folder in "fd", "fdinfo":
-            attempt(f"{whose} {folder} {number}", lambda: opened(f"/proc/{pid}/{folder}/{number}", os.O_RDONLY))
+for folder in "fd", f"task/{PID}/fd", "fdinfo":
+    attempt(f"list {folder}", lambda: os.listdir(f"/proc/{PID}/{folder}"))
+for number in range(16):
+    kind = "standard" if number < 3 else "other"
+    for folder in "fd", "fdinfo":
+        attempt(f"{kind} {folder} {number}", lambda: opened(f"/proc/{PID}/{folder}/{number}", os.O_RDONLY))
 "#,
     );
-    // For a native sandbox, PID 1 is this program in the role of the node. Closed descriptors are absent there.
+    // A native program has the same user, so the kernel tells it that a descriptor is closed.
     if quorun_harness::by_executor(false, true) {
-        attempts.retain(|(what, end)| what.starts_with("list ") || end != "ENOENT");
+        attempts.retain(|(what, end)| !(what.starts_with("other ") && end == "ENOENT"));
     }
     assert_denied(&attempts);
 }
@@ -140,9 +142,9 @@ fn nothing_is_written_to_its_talk_with_the_node() {
     assert_denied(&attempts(
         r#"
 for number in range(3):
-    attempt(f"fd {number} for writing", lambda: opened(f"/proc/1/fd/{number}", os.O_WRONLY))
-    attempt(f"fd {number} for both", lambda: opened(f"/proc/1/fd/{number}", os.O_RDWR | os.O_NONBLOCK))
-    attempt(f"fd {number} of its thread", lambda: opened(f"/proc/1/task/1/fd/{number}", os.O_WRONLY))
+    attempt(f"fd {number} for writing", lambda: opened(f"/proc/{PID}/fd/{number}", os.O_WRONLY))
+    attempt(f"fd {number} for both", lambda: opened(f"/proc/{PID}/fd/{number}", os.O_RDWR | os.O_NONBLOCK))
+    attempt(f"fd {number} of its thread", lambda: opened(f"/proc/{PID}/task/{PID}/fd/{number}", os.O_WRONLY))
 if os.path.exists("/dev/console"):
     attempt("/dev/console", lambda: opened("/dev/console", os.O_WRONLY))
 "#,
@@ -156,14 +158,14 @@ fn its_folders_and_its_program_are_not_reached_through_proc() {
         &attempts(
             r#"
 for name in ["root", "cwd", "exe"]:
-    attempt(f"link {name}", lambda: os.readlink(f"/proc/1/{name}"))
-attempt("list of its root", lambda: os.listdir("/proc/1/root/"))
-attempt("file in its root", lambda: opened("/proc/1/root/etc/passwd", os.O_RDONLY))
-attempt("list of its folder", lambda: os.listdir("/proc/1/cwd/"))
-attempt("its program", lambda: opened("/proc/1/exe", os.O_RDONLY))
-attempt("change to its root", lambda: os.chdir("/proc/1/root"))
-for name in os.listdir("/proc/1/ns") if os.access("/proc/1/ns", os.R_OK) else ["pid", "mnt", "net"]:
-    attempt(f"namespace {name}", lambda: os.readlink(f"/proc/1/ns/{name}"))
+    attempt(f"link {name}", lambda: os.readlink(f"/proc/{PID}/{name}"))
+attempt("list of its root", lambda: os.listdir(f"/proc/{PID}/root/"))
+attempt("file in its root", lambda: opened(f"/proc/{PID}/root/etc/passwd", os.O_RDONLY))
+attempt("list of its folder", lambda: os.listdir(f"/proc/{PID}/cwd/"))
+attempt("its program", lambda: opened(f"/proc/{PID}/exe", os.O_RDONLY))
+attempt("change to its root", lambda: os.chdir(f"/proc/{PID}/root"))
+for name in os.listdir(f"/proc/{PID}/ns") if os.access(f"/proc/{PID}/ns", os.R_OK) else ["pid", "mnt", "net"]:
+    attempt(f"namespace {name}", lambda: os.readlink(f"/proc/{PID}/ns/{name}"))
 "#,
         ),
     );
@@ -194,7 +196,7 @@ fn it_is_not_traced() {
         r#"
 ATTACH, SEIZE = 16, 0x4206
 for what, request in [("attach", ATTACH), ("seize", SEIZE)]:
-    attempt(what, lambda: checked(libc.ptrace(ctypes.c_long(request), ctypes.c_long(1), None, None)))
+    attempt(what, lambda: checked(libc.ptrace(ctypes.c_long(request), ctypes.c_long(PID), None, None)))
 "#,
     ));
 }
@@ -205,7 +207,7 @@ fn it_is_not_killed_by_its_number() {
         r#"
 for number in [signal.SIGKILL, signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, signal.SIGSTOP, signal.SIGSEGV,
                signal.SIGRTMIN]:
-    attempt(f"signal {int(number)}", lambda: os.kill(1, number))
+    attempt(f"signal {int(number)}", lambda: os.kill(PID, number))
 "#,
     ));
 }
@@ -238,7 +240,7 @@ fn its_descriptors_and_signals_are_not_had_through_a_pidfd() {
     let attempts = attempts(
         r#"
 SEND, OPEN, GET = 424, 434, 438
-handle = libc.syscall(OPEN, 1, 0)
+handle = libc.syscall(OPEN, PID, 0)
 if handle == -1:
     attempt("open", lambda: checked(-1))
 else:
@@ -258,12 +260,12 @@ fn its_limits_and_its_priority_are_not_changed() {
     assert_denied(&attempts(
         r#"
 import resource
-attempt("descriptors", lambda: resource.prlimit(1, resource.RLIMIT_NOFILE, (0, 0)))
-attempt("CPU time", lambda: resource.prlimit(1, resource.RLIMIT_CPU, (1, 1)))
-attempt("limits for reading", lambda: resource.prlimit(1, resource.RLIMIT_NOFILE))
-attempt("priority", lambda: os.setpriority(os.PRIO_PROCESS, 1, 19))
-attempt("scheduler", lambda: os.sched_setscheduler(1, os.SCHED_IDLE, os.sched_param(0)))
-attempt("processors", lambda: os.sched_setaffinity(1, [0]))
+attempt("descriptors", lambda: resource.prlimit(PID, resource.RLIMIT_NOFILE, (0, 0)))
+attempt("CPU time", lambda: resource.prlimit(PID, resource.RLIMIT_CPU, (1, 1)))
+attempt("limits for reading", lambda: resource.prlimit(PID, resource.RLIMIT_NOFILE))
+attempt("priority", lambda: os.setpriority(os.PRIO_PROCESS, PID, 19))
+attempt("scheduler", lambda: os.sched_setscheduler(PID, os.SCHED_IDLE, os.sched_param(0)))
+attempt("processors", lambda: os.sched_setaffinity(PID, [0]))
 "#,
     ));
 }
