@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorun_tests::{
-    Answer, Client, Cluster, Engine, ExecutionRecorder, Executor, Plan, eventually, program,
+    Answer, Client, Cluster, Engine, ExecutionRecorder, Executor, Plan, eventually, program, slots,
 };
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -580,6 +580,19 @@ async fn image_becomes_language_on_every_node() {
         } else {
             Err(shown.to_string())
         }
+    })
+    .await;
+
+    // A sandbox that is in use at the removal would count as demand, and stay for minutes.
+    eventually("every node has ended its version command", async || {
+        let shown = client.get("/v1/languages/shell2").await.expect(200);
+        if !(0..3).all(|index| shown["nodes"][index]["version"].is_string()) {
+            return Err(shown.to_string());
+        }
+        for client in cluster.clients() {
+            slots::are_free(client).await?;
+        }
+        Ok(())
     })
     .await;
 
