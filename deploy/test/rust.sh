@@ -7,7 +7,7 @@ TEST_PROFILE=default
 TEST_TARGETS=(--workspace --lib --bin=quorun{,-warden} --test='*')
 TEST_SELECTION=()
 # the version from which a cluster can be upgraded while it runs
-readonly LAST_RELEASE=81a9b2ecd1794a034623863e9f48ce34b760ae78
+readonly LAST_RELEASE=b82c84add1561ae1053b986ac29fa07c4751df71
 
 # Runs a command of cargo, and treats its warnings as findings.
 build_without_warnings() { # COMMAND [OPTION]...

@@ -22,7 +22,7 @@ from contest import Cluster
 
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("url")
-parser.add_argument("--image", default="quorun/sandbox:1.0.0")
+parser.add_argument("--image", default="quorun/sandbox:1.1.0")
 parser.add_argument("--live", type=int, default=0)
 parser.add_argument("--kill", type=int, nargs=2, metavar=("NODE", "PID"))
 options = parser.parse_args()
