@@ -77,7 +77,7 @@ async fn job_that_kills_its_node_is_given_up() {
         assert!(!cluster.node(1).ends().await.success());
         cluster.node(1).start();
     }
-    cluster.ready().await;
+    cluster.settle().await;
     let done = cluster.client(1).finished(&id).await;
     assert_eq!(done["verdict"], "internal_error", "{done}");
     assert_eq!(done["attempts"], 3, "{done}");

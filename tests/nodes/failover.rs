@@ -119,12 +119,12 @@ async fn killed_leader_loses_no_jobs_in_flight() {
         jobs.iter().any(|job| attempts(job) > 1),
         "the leader was executing when it was killed"
     );
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.all_show(&jobs).await;
     assert_ne!(cluster.leader().await, leader);
 
     cluster.node(leader).restart().await;
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.all_show(&jobs).await;
     for client in cluster.clients() {
         let status = client.cluster().await;
@@ -154,7 +154,7 @@ async fn leader_killed_twice_under_mixed_load() {
     for (n, name) in names.iter().enumerate() {
         mix::check(n, name, &all[name]).unwrap_or_else(|error| panic!("{error}"));
     }
-    cluster.agree().await;
+    cluster.settle().await;
     let jobs: Vec<Value> = all.into_values().collect();
     cluster.all_show(&jobs).await;
     assert_eq!(
@@ -187,7 +187,7 @@ async fn job_of_killed_worker_runs_again() {
     let last = executions.last().expect("an execution");
     assert_eq!(done["stdout"], format!("{name} by {}\n", last.pid));
     assert!(attempts(&done) >= 2, "{done}");
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.all_show(&[done]).await;
 }
 
@@ -239,7 +239,7 @@ async fn jobs_survive_kill_of_all_nodes() {
         assert!(attempts(&done) > 1 || !running.contains(name), "{done}");
         ends.push(done);
     }
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.all_show(&ends).await;
     cluster.all_show(&finished).await;
 }
@@ -286,7 +286,7 @@ async fn acknowledged_jobs_finish_after_kill_of_all_nodes() {
         assert_eq!(done["stdout"], format!("{name}\n"), "{done}");
         ends.push(done);
     }
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.all_show(&ends).await;
 }
 
@@ -326,8 +326,7 @@ async fn late_result_of_paused_worker_is_fenced() {
         }
     })
     .await;
-    cluster.ready().await;
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.all_show(&[done]).await;
 
     // The node works again.
@@ -389,8 +388,7 @@ async fn repeatedly_lost_node_always_rejoins() {
         cluster.node(paused).resume();
         says_lost(&client, paused, false).await;
     }
-    cluster.ready().await;
-    cluster.agree().await;
+    cluster.settle().await;
 }
 
 #[test]
@@ -422,9 +420,9 @@ async fn paused_leader_returns_as_follower() {
         ends.push(done);
     }
     cluster.node(old).resume();
-    cluster.ready().await;
+    cluster.settle().await;
     cluster.leader().await;
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.all_show(&ends).await;
     let done = cluster
         .client(old)
@@ -443,7 +441,7 @@ async fn suspended_machine_loses_no_node() {
     // Longer than the two seconds after which a silent node counts as lost.
     tokio::time::sleep(Duration::from_secs(3)).await;
     cluster.nodes().for_each(|node| node.resume());
-    cluster.ready().await;
+    cluster.settle().await;
     recorder.open_gate();
     let done = cluster.any().finished(&id).await;
     assert_eq!((attempts(&done), &done["verdict"]), (1, &json!("accepted")));
@@ -461,7 +459,7 @@ async fn alone(cluster: &mut Cluster, survivor: u64) {
         .client(survivor)
         .submit(&recorder.gated(&format!("before-{survivor}")))
         .await;
-    cluster.agree().await;
+    cluster.settle().await;
     for id in cluster.ids() {
         if id != survivor {
             cluster.node(id).kill();
@@ -518,7 +516,7 @@ async fn alone(cluster: &mut Cluster, survivor: u64) {
     cluster.restart_all().await;
     let done = client.finished(&waiting).await;
     assert_eq!(done["verdict"], "accepted", "{done}");
-    cluster.agree().await;
+    cluster.settle().await;
     for client in cluster.clients() {
         let list = client.get("/v1/jobs?label=refused").await.expect(200);
         assert_eq!(list["jobs"], json!([]), "it said that nothing was changed");
@@ -578,7 +576,7 @@ async fn stopping_node_finishes_running_jobs() {
         assert_eq!(recorder.executions().len(), 6);
         cluster.node(id).restart().await;
     }
-    cluster.agree().await;
+    cluster.settle().await;
 }
 
 /// Returns a metric of a node.
@@ -639,5 +637,5 @@ async fn one_wrong_clock_does_not_change_ledger_time() {
     for shim in shims.values() {
         shim.clear();
     }
-    cluster.agree().await;
+    cluster.settle().await;
 }

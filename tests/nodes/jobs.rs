@@ -24,7 +24,6 @@ async fn every_node_takes_jobs_and_has_all_results() {
 #[test]
 async fn least_busy_node_runs_the_job() {
     let cluster = Cluster::start(Plan::new(Executor::Process).slots(4)).await;
-    cluster.all_work().await;
     let client = cluster.any();
     let recorder = ExecutionRecorder::new();
     let start = async |name: String| {

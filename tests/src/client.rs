@@ -6,7 +6,7 @@ use reqwest::header::HeaderMap;
 use reqwest::{Method, RequestBuilder, StatusCode};
 use serde_json::Value;
 
-use crate::{Figures, LONG, eventually};
+use crate::{Figures, LONG};
 
 /// Content type of every error.
 const PROBLEM: &str = "application/problem+json";
@@ -278,17 +278,6 @@ impl Client {
         let kind = answer.header("content-type");
         assert!(kind.starts_with("text/plain; version=0.0.4"), "{kind}");
         Figures::parse(&answer.text()).unwrap_or_else(|error| panic!("{error}"))
-    }
-
-    /// Waits until this node applies the newest rules that it knows.
-    pub async fn known_rules_apply(&self) {
-        eventually("the newest rules apply", async || {
-            let figures = self.figures().await;
-            let rules = figures.sum("quorun_ledger_rules", &[]);
-            let known = figures.sum("quorun_known_rules", &[]);
-            (rules >= known).then_some(()).ok_or(rules)
-        })
-        .await;
     }
 
     /// Returns the cluster status as this node reports it.

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use reqwest::Method;
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -12,7 +11,7 @@ use tempfile::TempDir;
 use crate::client::Client;
 use crate::engine::Sweep;
 use crate::node::{Executor, Join, Node, Settings};
-use crate::{LONG, eventually, ports};
+use crate::{LONG, eventually, ports, settle};
 
 /// Number of attempts to start a cluster when other processes take its ports.
 const STARTS: u32 = 5;
@@ -149,19 +148,18 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts three nodes with the process executor and waits until they are ready.
+    /// Starts three nodes with the process executor, and lets them settle.
     pub async fn of_processes() -> Self {
         Self::start(Plan::new(Executor::Process)).await
     }
 
-    /// Starts a cluster and waits until all nodes are ready. If the harness may read the cluster's
-    /// state, it also waits until the leader knows that, and until the newest rules apply.
+    /// Starts a cluster and lets it [settle](Self::settle). If the harness may not read the
+    /// cluster's state, it waits only until all nodes are ready.
     pub async fn start(plan: Plan) -> Self {
         let mut cluster = Self::start_unready(plan).await;
-        cluster.ready().await;
+        cluster.restart_all().await;
         if cluster.any().get("/v1/cluster").await.status == 200 {
-            cluster.known_to_be_ready().await;
-            cluster.known_rules_apply().await;
+            cluster.settle().await;
         }
         cluster
     }
@@ -181,24 +179,6 @@ impl Cluster {
         cluster.node(2).restart().await;
         eventually("node 1 is ready", async || cluster.node(1).ready().await).await;
         cluster
-    }
-
-    /// Waits until the leader has heard from every node that it is ready, and so gives it jobs.
-    async fn known_to_be_ready(&self) {
-        eventually("the leader knows that all nodes are ready", async || {
-            let status = self.client(self.leader().await).cluster().await;
-            let nodes = status["nodes"].as_array().expect("nodes");
-            let all = nodes.iter().all(|node| node["ready"] == true);
-            all.then_some(()).ok_or_else(|| status.to_string())
-        })
-        .await;
-    }
-
-    /// Waits until every running node applies the newest rules that it knows.
-    pub async fn known_rules_apply(&self) {
-        for client in self.clients() {
-            client.known_rules_apply().await;
-        }
     }
 
     /// Starts the processes and waits until they listen on their ports, but not until they are
@@ -321,17 +301,21 @@ impl Cluster {
         self.nodes.remove(&id);
     }
 
-    /// Waits until every running node is ready.
-    pub async fn ready(&mut self) {
-        for node in self.nodes.values_mut().filter(|node| node.runs()) {
-            let what = format!("node {} is ready", node.id());
-            eventually(&what, async || node.ready().await).await;
-        }
+    /// Waits until the running nodes have finished their work in the background, as
+    /// [`settle::check`] defines it. Jobs may still be queued or running.
+    ///
+    /// # Panics
+    /// Panics if a node has exited, or if the ledgers have diverged.
+    pub async fn settle(&self) {
+        eventually("the cluster settles", async || {
+            self.nodes.values().for_each(Node::assert_not_exited);
+            settle::check(&self.clients()).await
+        })
+        .await;
     }
 
-    /// Waits until every running node has executed something. A node may be ready a moment before
-    /// the leader knows it.
-    pub async fn all_work(&self) {
+    /// Submits small jobs until every running node has executed one.
+    pub async fn run_job_on_each_node(&self) {
         let mut idle: BTreeSet<u64> = self
             .nodes
             .values()
@@ -351,26 +335,6 @@ impl Cluster {
             }
         })
         .await;
-    }
-
-    /// Waits until the cluster uses the newest rules of the ledger. It does so some seconds after
-    /// all nodes support them. Files can be stored only then.
-    pub async fn last_rules(&self) {
-        let path = format!("/v1/files/{:064}", 0);
-        eventually("files can be stored", async || {
-            let client = self.any();
-            // No content has this hash, so nothing is stored.
-            let answer = client.send(client.request(Method::PUT, &path)).await;
-            match answer.status.as_u16() {
-                422 => Ok(()),
-                _ => Err(answer.text()),
-            }
-        })
-        .await;
-        let is_new = |node: &Node| node.runs() && !node.has_other_program();
-        if self.nodes.values().all(is_new) {
-            self.known_rules_apply().await;
-        }
     }
 
     /// Returns the ids of all nodes.
@@ -451,40 +415,6 @@ impl Cluster {
             .as_str()
             .expect("the cluster's id")
             .to_owned()
-    }
-
-    /// Waits until all running nodes have applied the same entries, and checks that their states
-    /// are equal.
-    ///
-    /// # Panics
-    /// Panics if nodes that have applied the same entries differ in their state.
-    pub async fn agree(&self) {
-        eventually("all nodes have applied the same", async || {
-            let mut states = Vec::new();
-            for client in self.clients() {
-                let cluster = client.cluster().await;
-                let index = cluster["applied_index"].as_u64().expect("applied_index");
-                let hash = cluster["state_hash"]
-                    .as_str()
-                    .expect("state_hash")
-                    .to_owned();
-                states.push((index, hash));
-            }
-            for (index, hash) in &states {
-                for (other_index, other_hash) in &states {
-                    assert!(
-                        index != other_index || hash == other_hash,
-                        "same index, other state: {states:?}"
-                    );
-                }
-            }
-            if states.windows(2).all(|pair| pair[0] == pair[1]) {
-                Ok(())
-            } else {
-                Err(format!("{states:?}"))
-            }
-        })
-        .await;
     }
 
     /// Asserts that every running node reports exactly these jobs.

@@ -27,6 +27,7 @@ pub mod program;
 pub mod proxy;
 pub mod python;
 pub mod raw;
+mod settle;
 pub mod shared;
 pub mod shim;
 pub mod sick_cluster;

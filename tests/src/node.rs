@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use crate::client::Client;
 use crate::{eventually, program, say};
@@ -177,10 +177,21 @@ impl Node {
         self.child.is_some()
     }
 
-    /// Returns whether the node runs another program than the one under test.
-    #[must_use]
-    pub const fn has_other_program(&self) -> bool {
-        self.settings.program.is_some()
+    /// Asserts that the process has not exited by itself.
+    ///
+    /// # Panics
+    /// Panics with the last line of the log if it has.
+    pub fn assert_not_exited(&self) {
+        let Some(child) = &self.child else { return };
+        // `NOWAIT` leaves the status for `ended`.
+        let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        let status = waitid(WaitId::Pid(Pid::from_child(child)), options);
+        assert!(
+            status.expect("look at a node").is_none(),
+            "node {} has ended: {}",
+            self.id(),
+            self.log().lines().last().unwrap_or_default()
+        );
     }
 
     /// Returns the process id.

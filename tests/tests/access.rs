@@ -375,7 +375,7 @@ async fn owner_or_admin_removes_finished_job() {
     assert_eq!(problem["job"], running);
     recorder.open_gate();
     a.finished(&running).await;
-    cluster.agree().await;
+    cluster.settle().await;
     let before = cluster.any().cluster().await["finished"].clone();
 
     let _ = b.delete(&purge(&running)).await.problem(404, "unknown-job");
@@ -391,7 +391,7 @@ async fn owner_or_admin_removes_finished_job() {
     let _ = still.problem(409, "already-finished");
     assert_eq!(a.delete(&purge(&running)).await.status, 204);
     // Other nodes may show a finished job until they have applied its removal.
-    cluster.agree().await;
+    cluster.settle().await;
     for client in cluster.clients() {
         let path = format!("/v1/jobs/{running}");
         let _ = client.get(&path).await.problem(404, "unknown-job");
@@ -408,7 +408,7 @@ async fn owner_or_admin_removes_finished_job() {
         .delete(&purge(&running))
         .await
         .problem(404, "unknown-job");
-    cluster.agree().await;
+    cluster.settle().await;
     let after = cluster.any().cluster().await["finished"].clone();
     let figure = |finished: &Value, name: &str| finished[name].as_u64().expect("a figure");
     assert_eq!(figure(&after, "jobs") + 1, figure(&before, "jobs"));
@@ -425,7 +425,7 @@ async fn owner_or_admin_removes_finished_job() {
     assert_eq!(keyed().await, job);
     assert_eq!(cluster.any().delete(&purge(&job)).await.status, 204);
     assert_ne!(keyed().await, job);
-    cluster.agree().await;
+    cluster.settle().await;
 }
 
 #[test]
@@ -646,7 +646,7 @@ async fn peers_need_secret_and_certificate() {
         .arg(option("cluster-secret-file", &secret))
         .arg("--cluster-secret-create");
     let mut cluster = Cluster::start(plan).await;
-    cluster.all_work().await;
+    cluster.run_job_on_each_node().await;
     let joined = cluster.join().await;
     assert_eq!(joined, 4);
     // A node with another secret but a certificate of the CA. It is assigned a place, but no node
@@ -678,7 +678,7 @@ async fn peers_need_secret_and_certificate() {
     .await;
     node.kill();
     // The other nodes continue without it.
-    cluster.all_work().await;
+    cluster.run_job_on_each_node().await;
     let secret = std::fs::read_to_string(&secret).expect("the secret");
     for node in cluster.nodes() {
         assert!(!node.log().contains(secret.trim()), "a secret was logged");
@@ -771,7 +771,7 @@ async fn expired_certificate_is_logged_and_renewed_without_restart() {
     all_log(&mut cluster, "does not reach itself").await;
 
     ca.issue("node", "quorun-node");
-    cluster.ready().await;
+    cluster.settle().await;
 }
 
 /// Makes a TLS handshake with a node, as a client that trusts the CA. Returns the negotiated

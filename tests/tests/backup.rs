@@ -176,7 +176,7 @@ async fn backup_under_load_begins_a_new_cluster() {
     let id = cluster.id().await;
 
     restore(&mut cluster, &backup, files.path()).await;
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.all_show(&finished).await;
     let client = cluster.any();
     assert_eq!(keyed(client, "key").await, key);
@@ -195,7 +195,7 @@ async fn backup_under_load_begins_a_new_cluster() {
     let running = client.finished(&running).await;
     assert_eq!(running["verdict"], "accepted", "{running}");
     assert_eq!(running["attempts"], 1, "{running}");
-    cluster.all_work().await;
+    cluster.run_job_on_each_node().await;
 }
 
 #[test]
@@ -207,7 +207,7 @@ async fn cluster_recovers_from_one_folder() {
         let job = json!({ "language": "bash", "source": "echo kept" });
         finished.push(cluster.any().run(&job).await);
     }
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.kill_all();
 
     let (survivor, cut_off) = (files.path().join("survivor"), files.path().join("cut-off"));
@@ -221,9 +221,9 @@ async fn cluster_recovers_from_one_folder() {
     let before = contents(&survivor);
     restore(&mut cluster, &survivor, files.path()).await;
     assert!(contents(&survivor) == before, "the old folder has changed");
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.all_show(&finished).await;
-    cluster.all_work().await;
+    cluster.run_job_on_each_node().await;
 
     // A node of the old cluster that returns is rejected, although its id, address and options are
     // the same.

@@ -189,7 +189,7 @@ async fn wrong_answers_fail_the_run() {
         (0, 0)
     );
     // A follower confirms the end of a drain before it has applied it.
-    cluster.agree().await;
+    cluster.settle().await;
     let shown = cluster.any().cluster().await;
     assert_eq!(count(&shown["queue"]["jobs"]), 0, "{shown}");
     let nodes = shown["nodes"].as_array().expect("nodes");

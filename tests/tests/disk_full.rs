@@ -131,7 +131,7 @@ async fn full_disk_stops_node_without_loss() {
     let jobs: Vec<Value> = ends.into_values().collect();
     let ids: BTreeSet<_> = jobs.iter().map(|job| job["id"].to_string()).collect();
     assert_eq!(ids.len(), jobs.len(), "a job of its own for each");
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.all_show(&jobs).await;
 }
 
@@ -147,7 +147,7 @@ async fn node_with_low_disk_takes_no_jobs() {
     let args = ["--free-mb-file".to_owned(), path];
     cluster.node(id).settings().args.extend(args);
     cluster.node(id).restart().await;
-    cluster.all_work().await;
+    cluster.settle().await;
 
     say(100);
     let reason = "the disk of the data folder has only 100 MiB left";
@@ -180,8 +180,8 @@ async fn node_with_low_disk_takes_no_jobs() {
     .await;
 
     say(256);
-    cluster.ready().await;
-    cluster.all_work().await;
+    cluster.settle().await;
+    cluster.run_job_on_each_node().await;
     let done = cluster.client(id).run(&job).await;
     assert_eq!(done["verdict"], "accepted", "{done}");
 }
@@ -200,7 +200,7 @@ async fn leader_with_low_disk_hands_over() {
         cluster.node(*id).restart().await;
         files.insert(*id, free);
     }
-    cluster.all_work().await;
+    cluster.settle().await;
     let say = |id: u64, mib: &str| std::fs::write(&files[&id], mib).expect("say what is free");
 
     // The disks fill up one after another, and each time another node takes over the leadership,
@@ -245,8 +245,8 @@ async fn leader_with_low_disk_hands_over() {
     for id in &ids {
         say(*id, "300");
     }
-    cluster.ready().await;
-    cluster.all_work().await;
+    cluster.settle().await;
+    cluster.run_job_on_each_node().await;
     let now = cluster.any().cluster().await;
     assert_eq!(now["leader"], last, "{now}");
     assert_eq!(now["term"], term, "nobody else was elected: {now}");

@@ -78,7 +78,7 @@ async fn with_copies(plan: Plan) -> Cluster {
     let mut copies = Vec::new();
     for id in 1..=3 {
         run_jobs(&cluster, 10).await;
-        cluster.agree().await;
+        cluster.settle().await;
         copies.push((id, copy_of(&mut cluster, id)));
     }
     cluster.stop().await;
@@ -114,7 +114,7 @@ async fn copies_of_different_moments_agree_or_stop() {
             "{last}"
         );
     }
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.all_show(&new).await;
 }
 
@@ -125,7 +125,7 @@ async fn applied_entries_are_never_replaced() {
         let plan = Plan::new(Executor::Noop).arg(format!("--snapshot-after={snapshot_after}"));
         let mut cluster = with_copies(plan).await;
         go_on_without_3(&mut cluster, jobs).await;
-        cluster.agree().await;
+        cluster.settle().await;
         // Only node 1 can tell node 3 at its start, and one of three is not enough to decide which
         // is wrong.
         cluster.node(2).kill();
@@ -141,7 +141,7 @@ async fn applied_entries_are_never_replaced() {
 async fn empty_nodes_wait_for_node_with_data() {
     let mut cluster = three_nodes().await;
     let kept = run_jobs(&cluster, 5).await;
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.stop().await;
     for id in [2, 3] {
         let data = cluster.node(id).data().to_owned();
@@ -182,14 +182,14 @@ async fn empty_nodes_wait_for_node_with_data() {
         .push("--form-incomplete".to_owned());
     cluster.node(2).start();
     cluster.node(3).start();
-    cluster.ready().await;
+    cluster.settle().await;
     let new = run_jobs(&cluster, 5).await;
     let last = refuses(&mut cluster, 1).await;
     assert!(
         last.contains("has applied other entries than node"),
         "{last}"
     );
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.all_show(&new).await;
 }
 
@@ -236,7 +236,7 @@ async fn report_another_state(
 async fn diverged_node_stops_serving() {
     let mut cluster = three_nodes().await;
     run_jobs(&cluster, 3).await;
-    cluster.agree().await;
+    cluster.settle().await;
     let odd = cluster.leader().await;
     let shown = cluster.client(odd).cluster().await;
     let index = shown["applied_index"].as_u64().expect("an index");

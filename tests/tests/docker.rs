@@ -52,7 +52,6 @@ async fn leaves_nothing(engine: &Engine, mut cluster: Cluster) {
 #[test]
 async fn jobs_go_to_the_least_busy_node() {
     let (engine, cluster) = cluster(docker()).await;
-    cluster.all_work().await;
     // All jobs go through one node, which must distribute them.
     let client = cluster.client(1);
     let mut jobs = Vec::new();
@@ -377,7 +376,7 @@ async fn peers_remove_sandboxes_of_lost_node() {
     let (engine, mut cluster) = cluster(docker()).await;
     let id = cluster.id().await;
     let victim = 2;
-    cluster.all_work().await;
+    cluster.run_job_on_each_node().await;
     let orphan = engine.orphan(&id, victim, 1).await;
     // Containers of a newer incarnation and the node's own containers are kept.
     let newer = engine.orphan(&id, victim, 2).await;
@@ -412,7 +411,7 @@ async fn paused_node_recovers_with_new_sandboxes() {
     let id = cluster.id().await;
     let leader = cluster.leader().await;
     let slow = if leader == 3 { 2 } else { 3 };
-    cluster.all_work().await;
+    cluster.run_job_on_each_node().await;
     cluster.node(slow).pause();
     eventually("it is taken for lost, and its sandboxes go", async || {
         let left = sandboxes_of(&engine, &id, slow, 1).await;
@@ -506,7 +505,7 @@ async fn container_jobs_survive_killed_node() {
         ends.push(done);
     }
     cluster.node(leader).restart().await;
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.all_show(&ends).await;
     leaves_nothing(&engine, cluster).await;
 }

@@ -18,14 +18,14 @@ async fn an_engine_fails(how: EngineState) {
         .map(|n| EngineProxy::new(&folder.path().join(format!("engine{n}.sock"))))
         .collect();
     let mut cluster = Cluster::start_unready(Plan::new(Executor::Docker)).await;
-    cluster.ready().await;
+    cluster.settle().await;
     // Restart each node with its own socket to the engine.
     for (id, socket) in (1..).zip(&sockets) {
         cluster.node(id).settings().env.push(socket.env());
         cluster.node(id).stop().await;
         cluster.node(id).restart().await;
     }
-    cluster.all_work().await;
+    cluster.settle().await;
 
     let leader = cluster.leader().await;
     let victim = if leader == 1 { 2 } else { 1 };
@@ -78,7 +78,7 @@ async fn an_engine_fails(how: EngineState) {
         assert_ne!(done["node"], victim, "{done}");
     }
     socket.set(EngineState::Works);
-    cluster.ready().await;
+    cluster.settle().await;
     eventually("the node works again", async || {
         let done = client.run(&job("true")).await;
         if done["node"] == victim && done["verdict"] == "accepted" {
@@ -88,7 +88,7 @@ async fn an_engine_fails(how: EngineState) {
         }
     })
     .await;
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.stop().await;
 }
 
@@ -156,7 +156,7 @@ async fn cancelled_run_does_not_wait_for_a_hanging_engine() {
     assert!(!log.contains("attempt aborted"), "{log}");
 
     socket.set(EngineState::Works);
-    cluster.ready().await;
+    cluster.settle().await;
     let later = client
         .post_json(&runs, &json!({ "command": "ls" }))
         .await

@@ -224,7 +224,7 @@ impl Engines {
             cluster.node(id).stop().await;
             cluster.node(id).restart().await;
         }
-        cluster.ready().await;
+        cluster.settle().await;
         Self {
             cluster,
             engines,
@@ -274,7 +274,7 @@ async fn readiness_can_include_the_image() {
     lock(&all.engines[1].images).clear();
     all.cluster.node(2).stop().await;
     all.cluster.node(2).restart().await;
-    all.cluster.ready().await;
+    all.cluster.settle().await;
     let client = all.cluster.client(2);
     let answer = client.get("/readyz?image=true").await.expect(503);
     assert_eq!(
@@ -301,7 +301,7 @@ async fn jobs_leave_a_node_that_has_lost_its_image() {
         .push(("DOCKER_HOST".to_owned(), url));
     cluster.node(2).stop().await;
     cluster.node(2).restart().await;
-    cluster.ready().await;
+    cluster.settle().await;
     has_image(cluster.client(2)).await;
 
     lock(&engine.images).clear();
@@ -341,7 +341,7 @@ async fn locally_built_images_are_not_pinned() {
     all.engines[0].build("my/lua:5", 'd');
     all.cluster.node(1).stop().await;
     all.cluster.node(1).restart().await;
-    all.cluster.ready().await;
+    all.cluster.settle().await;
     have(all.cluster.client(1), ['d', 'b', 'c']).await;
     all.cluster.stop().await;
 }
@@ -408,7 +408,7 @@ async fn engine_without_memory_limits_takes_no_jobs() {
     .await;
     // The kernel now supports it. CPU time is limited only by the limits of the jobs.
     engine.set("MemoryLimit", true);
-    cluster.ready().await;
+    cluster.settle().await;
     let log = cluster.node(1).log();
     assert!(log.contains("cannot limit processors"), "{log}");
     let sandbox = eventually("a sandbox is wanted", async || {

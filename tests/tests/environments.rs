@@ -345,7 +345,6 @@ async fn dockerfile_is_built_in_a_container() {
             .arg("--pull=never"),
     )
     .await;
-    cluster.last_rules().await;
     let client = cluster.any();
     let dockerfile = r#"
         ARG IMAGE

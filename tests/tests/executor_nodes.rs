@@ -92,7 +92,7 @@ async fn executor_runs_jobs_and_answers_clients_without_a_ledger() {
     for part in ["log", "ledger"] {
         assert!(!cluster.node(first).data().join(part).exists(), "{part}");
     }
-    cluster.agree().await;
+    cluster.settle().await;
 }
 
 #[test]
@@ -137,7 +137,7 @@ async fn running_job_outlives_the_member_that_its_executor_follows() {
     assert_eq!(client.run(&bash("echo one")).await["stdout"], "one\n");
     assert_ne!(upstream(&mut cluster, node), paused);
     cluster.node(paused).resume();
-    cluster.ready().await;
+    cluster.settle().await;
     let killed = upstream(&mut cluster, node);
     cluster.node(killed).kill();
     assert_eq!(client.run(&bash("echo two")).await["stdout"], "two\n");

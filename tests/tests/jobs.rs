@@ -272,7 +272,7 @@ async fn acknowledged_job_is_visible_on_every_node() {
         }
         clients[(round + 1) % clients.len()].finished(&id).await;
     }
-    cluster.agree().await;
+    cluster.settle().await;
 }
 
 #[test]

@@ -185,7 +185,6 @@ async fn requirement_of_token_holds_for_all_its_programs() {
     let bound = tokens.draw("ann", "submit", &["--require", "Walled"]);
     let free = tokens.draw("ann", "submit", &[]);
     let mut cluster = Cluster::start(tokens.plan().nodes(1).bearing(&admin)).await;
-    cluster.last_rules().await;
     let [bound, free] =
         [bound, free].map(|token| Client::new(cluster.client(1).url()).bearing(&token));
     let unmet = "a node with walled, which no node has";

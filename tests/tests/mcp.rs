@@ -258,6 +258,6 @@ async fn call_survives_loss_of_its_node() {
         assert_eq!(tools.next().await["result"]["content"][0]["text"], "1");
         assert!(tools.end().await.status.success());
         cluster.node(2).restart().await;
-        cluster.ready().await;
+        cluster.settle().await;
     }
 }

@@ -79,7 +79,7 @@ async fn nodes_join_and_five_of_them_vote() {
     assert_eq!(cluster.join().await, 6);
     members(&cluster, &[1, 2, 3, 4, 5], &[6]).await;
     works(&cluster, 6).await;
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.all_show(&[before]).await;
 
     // Their folders contain the cluster's members, so the nodes that they joined through need not
@@ -103,7 +103,7 @@ async fn nodes_join_and_five_of_them_vote() {
     let after = cluster.client(rest[0]).run(&job).await;
     assert_eq!(after["stdout"], "after\n");
     cluster.restart_all().await;
-    cluster.agree().await;
+    cluster.settle().await;
 }
 
 #[test]
@@ -161,7 +161,7 @@ async fn removed_node_hands_over_and_stays_out() {
     assert_eq!(cluster.join().await, 5);
     voters.push(5);
     members(&cluster, &voters, &[]).await;
-    cluster.agree().await;
+    cluster.settle().await;
 }
 
 #[test]
@@ -244,7 +244,7 @@ async fn node_that_never_joined_holds_no_rules_back() {
     })
     .await;
     cluster.node(3).restart().await;
-    cluster.known_rules_apply().await;
+    cluster.settle().await;
 }
 
 #[test]
@@ -271,7 +271,7 @@ async fn node_that_never_joined_can_be_removed() {
     members(&cluster, &[1, 2, 3], &[]).await;
     let path = format!("/v1/cluster/nodes/{last}");
     assert_eq!(cluster.any().delete(&path).await.status, 404);
-    cluster.agree().await;
+    cluster.settle().await;
 }
 
 #[test]
@@ -281,7 +281,7 @@ async fn node_without_data_rejoins_as_new() {
     let broken = follower(&cluster, leader);
     let job = json!({ "language": "bash", "source": "echo kept" });
     let kept = cluster.client(leader).run(&job).await;
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.node(broken).kill();
     let data = cluster.node(broken).data().to_owned();
     let database = data.join("log/db");
@@ -314,7 +314,7 @@ async fn node_without_data_rejoins_as_new() {
     let voters: Vec<u64> = [1, 2, 3, 4].into_iter().filter(|v| *v != broken).collect();
     members(&cluster, &voters, &[]).await;
     works(&cluster, id).await;
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.all_show(&[kept]).await;
 
     // The address of a live node cannot be taken over.
@@ -355,7 +355,7 @@ async fn outdated_data_folder_is_refused() {
     copy(&data, &old);
     cluster.node(node).restart().await;
     // A copy from this start that lacks the latest changes.
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.node(node).pause();
     copy(&data, &backup);
     cluster.node(node).resume();
@@ -363,7 +363,7 @@ async fn outdated_data_folder_is_refused() {
     for _ in 0..10 {
         jobs.push(cluster.client(leader).run(&job).await);
     }
-    cluster.agree().await;
+    cluster.settle().await;
     let client = cluster.client(leader).clone();
     eventually("the leader knows how far the node is", async || {
         let status = client.cluster().await;
@@ -398,7 +398,7 @@ async fn outdated_data_folder_is_refused() {
     );
     std::fs::rename(&right, &data).expect("put the folder back");
     cluster.node(node).restart().await;
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.all_show(&jobs).await;
 }
 
@@ -425,7 +425,7 @@ async fn learner_replaces_dead_voter() {
     cluster.node(dead).restart().await;
     members(&cluster, &voters, &[dead]).await;
     works(&cluster, dead).await;
-    cluster.agree().await;
+    cluster.settle().await;
 }
 
 #[test]
@@ -588,7 +588,6 @@ async fn restart_one_by_one(plan: impl FnOnce(Plan) -> Plan) {
     let admin = tokens.draw("root", "admin", &[]);
     let plan = plan(tokens.plan().bearing(&admin));
     let mut cluster = Cluster::start(plan.slots(4)).await;
-    cluster.all_work().await;
     let load = Arc::new(Load::default());
     let clients: Vec<_> = (0..4)
         .map(|n| {
@@ -601,7 +600,7 @@ async fn restart_one_by_one(plan: impl FnOnce(Plan) -> Plan) {
         load.goes_on().await;
         // Nodes of both versions have the same state.
         let paused = load.pause.write().await;
-        cluster.agree().await;
+        cluster.settle().await;
         drop(paused);
         load.goes_on().await;
         if cluster.node(id).settings().program.take().is_some() {
@@ -616,7 +615,7 @@ async fn restart_one_by_one(plan: impl FnOnce(Plan) -> Plan) {
         cluster.node(id).restart().await;
     }
     // Also covers the switch to the newest rules.
-    cluster.last_rules().await;
+    cluster.settle().await;
     load.goes_on().await;
     load.stop.store(true, Ordering::Relaxed);
     for client in clients {
@@ -635,7 +634,7 @@ async fn restart_one_by_one(plan: impl FnOnce(Plan) -> Plan) {
         }
     })
     .await;
-    cluster.agree().await;
+    cluster.settle().await;
     say(&format!(
         "{} requests while all nodes were restarted, {} broken by an older node",
         load.done.load(Ordering::Relaxed),

@@ -10,7 +10,7 @@ const EVERYWHERE: [&str; 2] = ["append", "apply"];
 #[test]
 async fn metrics_are_valid_and_change_with_jobs() {
     let cluster = Cluster::of_processes().await;
-    cluster.all_work().await;
+    cluster.run_job_on_each_node().await;
     let leader = cluster.leader().await;
     let follower = cluster
         .ids()
@@ -64,7 +64,7 @@ async fn metrics_are_valid_and_change_with_jobs() {
     .await;
 
     // The node that has neither taken nor run the job may not have applied its end yet.
-    cluster.agree().await;
+    cluster.settle().await;
     let now = all().await;
     let (seen, was) = (of(&now, follower), of(&before, follower));
     let more = |name: &str, labels: &[(&str, &str)]| seen.sum(name, labels) - was.sum(name, labels);

@@ -332,7 +332,6 @@ async fn dockerfile_adds_from_allowed_hosts() {
     let other = Packages::start(&[]);
     let options = [format!("--session-images={image}")];
     let mut cluster = node(Executor::Docker, &[&packages, &other], &options).await;
-    cluster.last_rules().await;
     let client = cluster.any();
     let build = async |steps: String| {
         let dockerfile = format!("FROM {image}\n{steps}");
@@ -468,7 +467,6 @@ async fn network_that_is_added_later_keeps_the_contract_of_connect() {
         .arg(format!("--network-allow={}", hosts.join(",")))
         .arg("--network-allow-private=127.0.0.1");
     let cluster = Cluster::start(plan).await;
-    cluster.last_rules().await;
     let client = cluster.any();
     let session = client
         .post_json("/v1/sessions", &json!({}))
@@ -535,7 +533,6 @@ async fn packages_are_fetched_once_for_all_nodes() {
             "--package-cache=pip=https://{host}/simple,npm=https://{host}"
         ));
     let cluster = Cluster::start(plan).await;
-    cluster.all_work().await;
     let client = cluster.any();
     for _ in 0..2 {
         let session = json!({ "network": [host], "limits": job("", "", &[])["limits"] });

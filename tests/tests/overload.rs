@@ -42,7 +42,6 @@ async fn queue_limit_is_exact_under_burst() {
     const SLOTS: usize = 3;
     let plan = Plan::new(Executor::Process).slots(1);
     let cluster = Cluster::start(plan.arg(format!("--max-queue={QUEUE}"))).await;
-    cluster.all_work().await;
     let recorder = ExecutionRecorder::new();
     let clients: Vec<Client> = cluster.clients().into_iter().cloned().collect();
     let mut accepted = BTreeSet::new();
@@ -68,7 +67,7 @@ async fn queue_limit_is_exact_under_burst() {
     }
     // The slots are in use, and the other jobs wait.
     assert_eq!(accepted.len(), SLOTS + QUEUE);
-    cluster.agree().await;
+    cluster.settle().await;
     for client in &clients {
         assert_eq!(client.cluster().await["queue"]["jobs"], QUEUE);
     }
@@ -78,7 +77,7 @@ async fn queue_limit_is_exact_under_burst() {
         assert_eq!(job["verdict"], "accepted", "{job}");
     }
     assert_eq!(recorder.executions().len(), accepted.len());
-    cluster.agree().await;
+    cluster.settle().await;
 }
 
 #[test]
@@ -340,7 +339,6 @@ async fn tenfold_load_keeps_leader_and_accepted_jobs() {
         .arg("--election-ms=3000")
         .arg("--node-timeout-ms=20000");
     let cluster = Cluster::start(plan.arg(format!("--max-queue={QUEUE}"))).await;
-    cluster.all_work().await;
     let leader = cluster.leader().await;
     let term = cluster.any().cluster().await["term"].clone();
     let clients: Vec<Client> = cluster.clients().into_iter().cloned().collect();
@@ -399,5 +397,5 @@ async fn tenfold_load_keeps_leader_and_accepted_jobs() {
         assert!(figures.memory() < MEMORY, "{}", figures.memory());
         assert!(figures.sum("quorun_body_bytes", &[]) < 1.0);
     }
-    cluster.agree().await;
+    cluster.settle().await;
 }

@@ -521,7 +521,7 @@ async fn sessions_survive_death_of_their_nodes() {
             assert_eq!(answer["verdict"], "accepted", "{answer}");
         }
         cluster.node(victim).restart().await;
-        cluster.ready().await;
+        cluster.settle().await;
     }
     for session in &sessions {
         let shown = run(cluster.any(), session, "n, open('f').read()").await;

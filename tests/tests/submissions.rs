@@ -208,7 +208,6 @@ async fn scores_of_a_year_equal_the_model() {
     let token = tokens.draw("site", "admin", &[]);
     let plan = tokens.plan().nodes(3).arg("--retention-s=1");
     let mut cluster = Cluster::start(plan.bearing(&token)).await;
-    cluster.last_rules().await;
     let folder = tempfile::tempdir().expect("a folder");
     let mut site = Site {
         client: cluster.any().clone(),
@@ -309,7 +308,6 @@ async fn submitter_reads_the_job_that_counts() {
     let token = tokens.draw("site", "submit", &[]);
     let student = tokens.draw("student", "submit", &[]);
     let cluster = Cluster::start(tokens.plan().nodes(1).bearing(&token)).await;
-    cluster.last_rules().await;
     let site = cluster.any();
     put_problem(site, "p", &json!({ "shared_with": ["*"], "tests": [{}] })).await;
     let ada = as_end_user(site, "ada").await;
@@ -358,7 +356,6 @@ async fn submitter_reads_the_job_that_counts() {
 async fn reached_quota_is_reported() {
     let plan = Plan::new(Executor::Process).nodes(1);
     let mut cluster = Cluster::start(plan.arg("--programs-per-owner-mb=1")).await;
-    cluster.last_rules().await;
     let client = cluster.any();
     put_problem(client, "p", &json!({ "tests": [{}] })).await;
     for user in ["modest", "greedy", "greedy", "greedy"] {
@@ -388,7 +385,6 @@ async fn streamed_results_equal_the_pages() {
     /// More than a stream reads at a time.
     const ROWS: usize = 1002;
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
-    cluster.last_rules().await;
     let client = cluster.any();
     for (problem, users) in [("p", 0..1000), ("late", 1000..ROWS)] {
         // No node has this label, so nothing runs.
@@ -425,7 +421,6 @@ async fn purge_of_an_expired_job_removes_the_program() {
         ["site", "student", "stranger"].map(|name| tokens.draw(name, "submit", &[]));
     let plan = tokens.plan().nodes(1).arg("--retention-s=1");
     let cluster = Cluster::start(plan.bearing(&site)).await;
-    cluster.last_rules().await;
     let site = cluster.any();
     let student = site.bearing(&student);
     put_problem(site, "p", &json!({ "shared_with": ["*"], "tests": [{}] })).await;

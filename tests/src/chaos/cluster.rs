@@ -22,7 +22,7 @@ use crate::engine_proxy::EngineProxy;
 use crate::node::{Executor, Join, Node, Settings};
 use crate::proxy::Network;
 use crate::shim::Shim;
-use crate::{LONG, ports, say};
+use crate::{LONG, eventually, ports, say, settle};
 
 /// Part of the folder's name of a node that was restored from a backup. It is another cluster, so its
 /// executions do not count.
@@ -191,9 +191,11 @@ impl ChaosCluster {
         if let Some(sweep) = cluster.sweep_of(&cluster.clients[&1]).await {
             cluster.sweep.get_or_init(|| sweep);
         }
-        for client in cluster.clients.values() {
-            client.known_rules_apply().await;
-        }
+        let clients: Vec<_> = cluster.clients.values().collect();
+        eventually("the cluster settles", async || {
+            settle::check(&clients).await
+        })
+        .await;
 
         let power_loss = match shape.power_loss {
             PowerLossTargets::None => Vec::new(),

@@ -166,7 +166,6 @@ async fn start_cluster(tokens: &Tokens, is_docker: bool) -> Cluster {
         plan.slots(32)
     };
     let cluster = Cluster::start(plan).await;
-    cluster.last_rules().await;
     cluster
 }
 

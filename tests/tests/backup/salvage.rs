@@ -50,7 +50,7 @@ async fn salvage(cluster: &mut Cluster, source: &Path, jobs: Vec<Value>) -> (usi
     let is_named = |job: &Value| printed.contains(job["id"].as_str().unwrap());
     let (lost, mut kept): (Vec<_>, Vec<_>) = jobs.into_iter().partition(is_named);
     kept.extend(run_jobs(cluster.any(), 1).await);
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.all_show(&kept).await;
     (lost.len(), printed)
 }

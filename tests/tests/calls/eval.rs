@@ -130,7 +130,6 @@ fn examples(list: &str) -> Vec<(Value, Value)> {
 #[test]
 async fn shared_examples_get_their_results() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
-    cluster.last_rules().await;
     check_examples(cluster.any(), "examples").await;
 }
 
@@ -186,7 +185,6 @@ async fn check_examples(client: &Client, list: &str) {
 #[test]
 async fn check_lists_the_untrusted_examples() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
-    cluster.last_rules().await;
     let folder = tempfile::tempdir().unwrap();
     let mut examples = examples("examples");
     examples.retain(|(example, _)| {

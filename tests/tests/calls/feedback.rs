@@ -12,7 +12,6 @@ async fn only_first_failure_is_revealed() {
     let admin = tokens.draw("admin", "admin", &[]);
     let own = ["author", "learner"].map(|name| tokens.draw(name, "submit", &[]));
     let cluster = Cluster::start(tokens.plan().nodes(1).bearing(&admin)).await;
-    cluster.last_rules().await;
     let [author, learner] = own.map(|token| cluster.any().bearing(&token));
 
     let long = json!("bad".repeat(1000)).to_string();

@@ -260,7 +260,6 @@ async fn kept_solution_stays_secret() {
     let admin = tokens.draw("admin", "admin", &[]);
     let own = ["author", "learner"].map(|name| tokens.draw(name, "submit", &[]));
     let cluster = Cluster::start(tokens.plan().nodes(1).bearing(&admin)).await;
-    cluster.last_rules().await;
     let [author, learner] = own.map(|token| cluster.any().bearing(&token));
 
     let checker = "import sys\nfound, wanted = (open(name).read() for name in sys.argv[2:])\n\

@@ -23,7 +23,6 @@ impl Class {
         let teacher = tokens.draw("teacher", "admin", &[]);
         let student = tokens.draw("student", "submit", &[]);
         let cluster = Cluster::start(adapt(tokens.plan().nodes(1).bearing(&teacher))).await;
-        cluster.last_rules().await;
         let teacher = cluster.any().clone();
         for (path, body) in [
             (

@@ -12,7 +12,6 @@ async fn class() -> ((Cluster, Tokens), [Client; 3]) {
         ["teacher", "first", "second"].map(|name| tokens.draw(name, "submit", &[])),
     );
     let cluster = Cluster::start(tokens.plan().nodes(1).bearing(&admin)).await;
-    cluster.last_rules().await;
     let clients = own.map(|token| cluster.any().bearing(&token));
     ((cluster, tokens), clients)
 }

@@ -147,7 +147,6 @@ async fn tests_that_cannot_compile_are_refused_without_a_solution() {
 #[test]
 async fn failure_of_the_cluster_is_no_mistake_of_the_problem() {
     let cluster = Cluster::of_processes().await;
-    cluster.last_rules().await;
     let client = cluster.any();
     let problem = json!({
         "tests": [{ "expected": "1" }], "limits": { "wall_ms": 60_000 },

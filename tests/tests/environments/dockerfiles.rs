@@ -61,7 +61,6 @@ impl Site {
             .slots(1)
             .arg("--pull=never");
         let cluster = Cluster::start(plan.arg(format!("--session-images={base}"))).await;
-        cluster.last_rules().await;
         Self {
             cluster,
             folder,

@@ -109,7 +109,6 @@ async fn owners_share_only_through_problems() {
     let own = ["teacher", "student"].map(|name| tokens.draw(name, "submit", &[]));
     let plan = tokens.plan().executor(Executor::Docker).nodes(1).slots(1);
     let cluster = Cluster::start(plan.bearing(&admin)).await;
-    cluster.last_rules().await;
     let [teacher, student] = own.map(|token| cluster.any().bearing(&token));
     let first_build = build_number(&teacher, 1).await;
 
@@ -217,7 +216,6 @@ async fn owners_share_only_through_problems() {
 #[test]
 async fn job_outlives_its_node_and_its_environment() {
     let mut cluster = Cluster::start(Plan::new(Executor::Docker).slots(1)).await;
-    cluster.last_rules().await;
     let client = cluster.any();
     build_number(client, 7).await;
     let source = "import number, time; print(f'number-{number.N}', end=''); time.sleep(600)";

@@ -149,7 +149,6 @@ async fn programs_at_a_prompt_hold_no_slot() {
         .slots(1)
         .arg(format!("--max-prompts={PROMPTS}"));
     let cluster = Cluster::start(plan).await;
-    cluster.last_rules().await;
     let (client, mut waiting) = (cluster.any(), Vec::new());
     for n in 0..=PROMPTS {
         if n == PROMPTS {

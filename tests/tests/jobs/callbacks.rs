@@ -325,7 +325,7 @@ async fn callback_is_delivered_once_and_signed() {
     assert!(!verifies(SECRET, &changed));
 
     // Neither appears anywhere.
-    cluster.agree().await;
+    cluster.settle().await;
     let mut seen = vec![client.get("/v1/jobs").await.text()];
     for other in cluster.clients() {
         seen.push(other.get(&format!("/v1/jobs/{id}")).await.text());
@@ -538,7 +538,7 @@ async fn callback_survives_leader_failure() {
         );
     }
     cluster.node(leader).restart().await;
-    cluster.agree().await;
+    cluster.settle().await;
     for id in &ids {
         let shown: Vec<Value> = {
             let mut shown = Vec::new();

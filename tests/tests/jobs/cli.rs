@@ -324,7 +324,6 @@ async fn ctrl_c_cancels_the_job() {
 #[test]
 async fn ctrl_c_cancels_a_queued_command_of_a_session() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
-    cluster.last_rules().await;
     let (client, folder) = (cluster.any(), tempfile::tempdir().expect("a folder"));
     let session = client
         .post_json("/v1/sessions", &json!({}))

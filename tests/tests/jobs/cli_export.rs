@@ -60,7 +60,6 @@ async fn another_owner_imports_the_same_problems() {
     let tokens = Tokens::new();
     let admin = tokens.draw("root", "admin", &[]);
     let cluster = Cluster::start(tokens.plan().nodes(1).bearing(&admin)).await;
-    cluster.known_rules_apply().await;
     let (author, _) = &create(cluster.any(), json!({ "name": "author" })).await;
     let (other, _) = &create(cluster.any(), json!({ "name": "other" })).await;
     let folder = tempfile::tempdir().expect("a folder");

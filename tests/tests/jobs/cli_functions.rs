@@ -23,7 +23,6 @@ impl Workspace {
             cluster: Cluster::start(Plan::new(Executor::Process).nodes(1)).await,
             folder: tempfile::tempdir().expect("a folder"),
         };
-        workspace.cluster.last_rules().await;
         workspace.write_solution("right.py", RIGHT);
         workspace.write_solution("wrong.py", WRONG);
         workspace

@@ -443,7 +443,7 @@ async fn checker_runs_on_node_with_its_language() {
         .args
         .push(format!("--languages={}", file.display()));
     let able = cluster.start_joining(settings).await;
-    cluster.all_work().await;
+    cluster.settle().await;
     let client = cluster.client(able);
     let mut elsewhere = 0;
     for _ in 0..6 {

@@ -137,7 +137,6 @@ async fn atomic_batch_is_all_or_nothing() {
     let recorder = ExecutionRecorder::new();
     let plan = Plan::new(Executor::Process).slots(1).arg("--max-queue=4");
     let cluster = Cluster::start(plan).await;
-    cluster.all_work().await;
     let client = cluster.any();
     let before = ids(&client.get("/v1/jobs").await.expect(200));
     let wrong = json!({ "atomic": true, "jobs": [
@@ -218,7 +217,7 @@ async fn atomic_batch_is_all_or_nothing() {
         .expect(200);
     assert_eq!(again["jobs"][1]["job"]["id"], *accepted[1], "{again}");
     assert_eq!(again["jobs"][1]["status"], 200);
-    cluster.agree().await;
+    cluster.settle().await;
 }
 
 #[test]

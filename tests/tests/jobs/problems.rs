@@ -80,7 +80,6 @@ impl Workbench {
 
     /// Pushes the package, and returns the job of a submission in Bash.
     async fn judge(&self, source: &str) -> Value {
-        self.cluster.last_rules().await;
         self.expect("push --time-limit 1", 0, &[]).await;
         let job = json!({ "problem": "p", "language": "bash", "source": source });
         self.cluster.any().run(&job).await
@@ -292,7 +291,6 @@ async fn packages_use_pypy_and_cpp23() {
         "submissions/accepted/a.cc",
         "static_assert(__cplusplus > 202002);",
     );
-    bench.cluster.last_rules().await;
     bench.expect("push --time-limit 2", 0, &[]).await;
     bench.expect("verify", 0, &["2 of 2 solutions"]).await;
     bench

@@ -391,7 +391,6 @@ async fn guides_lead_to_their_results() {
         if guide.contains("install-packages") {
             let plan = quorun_tests::Plan::new(quorun_tests::Executor::Docker);
             let cluster = Cluster::start(plan.nodes(1).slots(1)).await;
-            cluster.last_rules().await;
             check(&examples, &cluster).await;
             continue;
         }
@@ -416,7 +415,6 @@ async fn guides_lead_to_their_results() {
             .nodes(1)
             .slots(1);
         let cluster = Cluster::start(plan.arg(format!("--tokens={file}")).bearing(&token)).await;
-        cluster.last_rules().await;
         examples[0].command.insert_str(
             0,
             &format!("mkdir conf; ln -s {file} conf/tokens.toml; export QUORUN_TOKEN={token}\n"),

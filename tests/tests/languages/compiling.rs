@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 #[test]
 async fn source_is_compiled_once_in_the_cluster() {
     let cluster = Cluster::start(super::with_containers().await).await;
-    cluster.all_work().await;
     let clients = cluster.clients();
     for (source, verdict, count) in [
         ("int main(void) { return 0; }", "accepted", 50),

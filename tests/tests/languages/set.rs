@@ -190,7 +190,7 @@ async fn language_lifecycle() {
     }
     let again = cluster.client(2).delete("/v1/languages/shell2").await;
     again.problem(404, "unknown-language");
-    cluster.agree().await;
+    cluster.settle().await;
 }
 
 #[test]

@@ -112,7 +112,6 @@ async fn time_of_the_interactor_is_not_the_programs() {
 #[test]
 async fn near_miss_runs_again_and_shows_its_time() {
     let cluster = Cluster::start(super::with_containers().await.nodes(1)).await;
-    cluster.last_rules().await;
     let client = cluster.any();
     let tests = json!([{ "stdin": "0" }, { "stdin": "1.2" }, { "stdin": "99" }]);
     let problem = json!({ "tests": tests, "stop_on_failure": false, "limits": { "cpu_ms": 1000, "wall_ms": 60_000 } });

@@ -172,7 +172,7 @@ async fn rolling_upgrade_keeps_the_storage() {
         cluster.node(id).stop().await;
         cluster.node(id).settings().program = None;
         cluster.node(id).restart().await;
-        cluster.agree().await;
+        cluster.settle().await;
     }
     storage.knows(&cluster).await;
     assert_eq!(cluster.any().delete(&path(&files[0])).await.status, 204);

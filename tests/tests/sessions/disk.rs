@@ -8,7 +8,6 @@ use super::restores::fork;
 
 pub async fn containers() -> Cluster {
     let cluster = Cluster::start(Plan::new(Executor::Docker).nodes(1).slots(1)).await;
-    cluster.last_rules().await;
     cluster
 }
 
@@ -80,7 +79,6 @@ async fn restored_tree_equals_live_tree() {
 #[test]
 async fn stored_bytes_follow_the_change() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
-    cluster.last_rules().await;
     let (client, session) = (cluster.any(), create(cluster.any(), &json!({})).await);
     printed(
         client,
@@ -138,7 +136,6 @@ async fn stored_bytes_follow_the_change() {
 #[test]
 async fn writes_in_the_background_survive_the_node() {
     let mut cluster = Cluster::of_processes().await;
-    cluster.last_rules().await;
     let session = create(
         cluster.any(),
         &json!({ "start": ["echo started >> starts"] }),

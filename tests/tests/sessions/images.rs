@@ -53,7 +53,6 @@ async fn build(image: &str, instructions: &str) -> String {
 async fn start(images: &str) -> Cluster {
     let plan = Plan::new(Executor::Docker).nodes(1).slots(1);
     let cluster = Cluster::start(plan.arg(format!("--session-images={images}"))).await;
-    cluster.last_rules().await;
     cluster
 }
 

@@ -19,7 +19,6 @@ pub(super) const SERVER: &str =
 
 async fn start(plan: Plan) -> Cluster {
     let cluster = Cluster::start(plan).await;
-    cluster.last_rules().await;
     cluster
 }
 

@@ -22,7 +22,6 @@ async fn change(client: &Client, session: &str, request: Value, status: u16) -> 
 #[test]
 async fn runs_wait_in_every_new_machine() {
     let mut cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
-    cluster.last_rules().await;
     let client = &cluster.any().clone();
     let session = create(client, &json!({})).await;
     printed(client, &session, "true").await;
@@ -57,7 +56,6 @@ async fn runs_wait_in_every_new_machine() {
 #[test]
 async fn run_waits_for_a_place_in_a_full_session() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
-    cluster.last_rules().await;
     let client = cluster.any();
     let session = create(client, &json!({})).await;
     let never = json!({ "ready": "sleep 1000", "ready_timeout_s": 240 });
@@ -156,7 +154,6 @@ async fn port_waits_for_its_server() {
 #[test]
 async fn containers_stand_by_for_another_node() {
     let mut cluster = Cluster::start(Plan::new(Executor::Docker).nodes(2).slots(1)).await;
-    cluster.last_rules().await;
     let client = &cluster.any().clone();
     for _ in 0..6 {
         printed(client, &create(client, &json!({})).await, "true").await;

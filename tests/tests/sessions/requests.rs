@@ -83,7 +83,6 @@ async fn lost_attempts_are_no_fault_of_the_client() {
     let plan = Plan::new(Executor::Process).nodes(1).env("PATH", &path);
     let cluster = Cluster::start(plan).await;
     let client = cluster.any();
-    cluster.last_rules().await;
     let session = create(client, &json!({})).await;
     let create = || {
         let request = client

@@ -338,7 +338,6 @@ async fn root_needs_permission() {
             .arg("--session-root=none"),
     )
     .await;
-    cluster.last_rules().await;
     let (client, session) = (cluster.any(), create(cluster.any(), &json!({})).await);
     for user in ["root", "0", "user:root"] {
         let refused = client
@@ -370,7 +369,6 @@ async fn image_needs_only_a_shell() {
             .arg(format!("--session-images={name}:*,127.0.0.1:1/*")),
     )
     .await;
-    cluster.last_rules().await;
     let shell = |script: String| {
         assert!(
             Command::new("sh")

@@ -142,7 +142,7 @@ impl InUse {
 
     /// Checks that the sessions have records, with all their runs.
     async fn check_records(mut self, cluster: &Cluster) {
-        cluster.last_rules().await;
+        cluster.settle().await;
         for client in cluster.clients() {
             self.go_on(client).await;
         }
@@ -171,7 +171,7 @@ impl InUse {
         assert_eq!(client.delete(&self.session).await.status, 204);
         let job = format!("/v1/jobs/{}", self.first["id"].as_str().unwrap());
         client.get(&job).await.problem(404, "unknown-job");
-        cluster.agree().await;
+        cluster.settle().await;
     }
 }
 
@@ -275,13 +275,12 @@ async fn transfers(client: &Client, session: &str) -> u64 {
 async fn sessions_are_used_throughout_a_rolling_upgrade() {
     let old = program::last_release().expect("the last release");
     let mut cluster = Cluster::start(Plan::new(Executor::Process).program(old)).await;
-    cluster.last_rules().await;
     let mut sessions = InUse::create(cluster.any()).await;
     for id in cluster.ids() {
         for client in cluster.clients() {
             sessions.go_on(client).await;
         }
-        cluster.agree().await;
+        cluster.settle().await;
         cluster.node(id).settings().program = None;
         cluster.node(id).stop().await;
         cluster.node(id).restart().await;
@@ -311,7 +310,6 @@ async fn check_beside_old_nodes(client: &Client) {
 async fn database_runs_throughout_a_rolling_upgrade() {
     let old = program::last_release().expect("the last release");
     let mut cluster = Cluster::start(Plan::new(Executor::Process).program(old)).await;
-    cluster.last_rules().await;
     let files = [json!({ "name": "bank.py", "content": BANK })];
     let request = json!({ "files": files, "start": ["exec python3 bank.py"] });
     let session = create(cluster.any(), &request).await;
@@ -329,7 +327,7 @@ async fn database_runs_throughout_a_rolling_upgrade() {
             check_beside_old_nodes(cluster.client(1)).await;
         }
     }
-    cluster.last_rules().await;
+    cluster.settle().await;
     transfers(cluster.any(), &session).await;
-    cluster.agree().await;
+    cluster.settle().await;
 }

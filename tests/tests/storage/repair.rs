@@ -34,7 +34,7 @@ async fn with_jobs(plan: Plan) -> (Cluster, Vec<Value>) {
     for _ in 0..15 {
         jobs.push(run_job(cluster.any(), 6_000).await);
     }
-    cluster.agree().await;
+    cluster.settle().await;
     for node in cluster.nodes() {
         eventually("the node has a snapshot", async || {
             let log = node.log();
@@ -133,10 +133,10 @@ async fn leader_and_follower_repair_themselves_under_load() {
             () = repair => {}
         }
 
-        cluster.ready().await;
+        cluster.settle().await;
         assert!(can_back_up(cluster.client(id)).await);
     }
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.all_show(&jobs).await;
 }
 
@@ -150,9 +150,9 @@ async fn repair_waits_for_a_member_and_needs_only_one() {
 
     cluster.node(2).start();
     is_repaired(cluster.client(1)).await;
-    cluster.ready().await;
+    cluster.settle().await;
     jobs.push(run_job(cluster.client(1), 10).await);
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.all_show(&jobs).await;
 }
 
@@ -198,9 +198,9 @@ async fn returns_when_damage_has_passed(nodes: u16) {
     for client in cluster.clients() {
         is_repaired(client).await;
     }
-    cluster.ready().await;
+    cluster.settle().await;
     jobs.push(run_job(&client, 10).await);
-    cluster.agree().await;
+    cluster.settle().await;
     cluster.all_show(&jobs).await;
     assert!(can_back_up(&client).await);
 }
@@ -235,8 +235,7 @@ async fn damage_at_start_is_repaired() {
 
         cluster.node(3).restart().await;
         is_repaired(cluster.client(3)).await;
-        cluster.ready().await;
-        cluster.agree().await;
+        cluster.settle().await;
         cluster.all_show(&jobs).await;
     }
 

@@ -18,7 +18,6 @@ async fn start(file: &Tokens, nodes: u16, args: &[&str]) -> Cluster {
         plan = plan.arg(*arg);
     }
     let cluster = Cluster::start(plan).await;
-    cluster.known_rules_apply().await;
     cluster
 }
 

@@ -71,7 +71,6 @@ async fn park(client: &Client, session: &str) {
 async fn entrypoint_that_leaves_only_files_runs_once() {
     let expected = in_docker("root", &format!("{SEED}; {WORK}; {SHOW}")).await;
     let mut cluster = Cluster::start(Plan::new(Executor::Docker).nodes(1).slots(1)).await;
-    cluster.last_rules().await;
     let client = &cluster.any().clone();
     let check = async |session: &str| {
         let first = command(client, session, ":").await;

@@ -43,7 +43,6 @@ impl Host {
             .arg(format!("--network-allow=*:{}", self.port))
             .arg("--network-allow-private=127.0.0.1");
         let cluster = Cluster::start(plan).await;
-        cluster.last_rules().await;
         cluster
     }
 
