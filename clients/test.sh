@@ -9,6 +9,9 @@ Usage: clients/test.sh PROGRAM [OPTION OF PYTEST]...
 Builds both packages, installs them outside the checkout from these files and from a git URL, and tests them against
 three nodes of PROGRAM. It needs Python 3.11 or newer with venv, npm, git and curl. Some examples of the guides also need
 Docker and the standard image. PORTS can name nine free ports.
+
+Without options, the client tests of the last release follow, against the same packages and PROGRAM. They come from the
+history of git. One may fail only if clients/corrected.toml names the wrong result that it expects.
 END
     exit
 fi
@@ -16,6 +19,7 @@ PROGRAM=$(realpath -e "$1")
 shift
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . deploy/lib/common.sh
+. deploy/test/last_release.sh
 
 readonly REQUIREMENTS=clients/python/tests/requirements.txt
 TOOLS=$PWD/target/clients-$(sha256sum < "$REQUIREMENTS" | cut -c 1-16)
@@ -54,8 +58,35 @@ deploy/release.sh clients "$WORK"
 install_both "$WORK/release" "$WORK"/quorun-*.whl "$WORK"/quorun-*.tgz typescript@5.9.3 @types/node@20.19.25 undici-types@6.21.0
 wait "$!"
 
+export PROGRAM PORTS=${PORTS:-$(free_ports 9)} TMPDIR=$WORK
+
+# Runs the tests of a tree in a new folder, beside copies of the installed packages.
+run_tests() ( # TREE FOLDER [OPTION]...
+    local tests=$1/clients/python/tests
+    mkdir "$2"
+    cp -R "$WORK"/{git,release} "$2"
+    cd "$2"
+    PYTHONPATH=$2/release/python MSWEA_GLOBAL_CONFIG_DIR=$2 \
+        timeout --foreground 900 pytest -q -W error -p no:cacheprovider --ignore "$tests/adapters" "$tests" "${@:3}"
+)
+
+run_released_tests() {
+    local code=0
+    unpack_last_release "$WORK/tree"
+    # An example may build on the standard image, which is here only under today's name.
+    sed -i -E "s#quorun/sandbox:[0-9.]*[0-9]#$SANDBOX_IMAGE#" "$WORK"/tree/docs/guides/*.md
+    NODE_OPTIONS=--test-reporter=tap run_tests "$WORK/tree" "$WORK/old" --junit-xml "$WORK/junit.xml" || code=$?
+    # 1 means that the tests have run, and some have failed
+    ((code <= 1)) || die "the tests of the last release have not run to their end"
+    tests/scripts/corrected.py "$WORK/junit.xml" clients/corrected.toml
+}
+
 say "testing"
-tests=$PWD/clients/python/tests
-cd "$WORK"
-export PROGRAM PORTS=${PORTS:-$(free_ports 9)} TMPDIR=$WORK PYTHONPATH=$WORK/release/python MSWEA_GLOBAL_CONFIG_DIR=$WORK
-timeout --foreground 600 pytest -q -W error -p no:cacheprovider --ignore "$tests/adapters" "$tests" "$@"
+run_tests "$PWD" "$WORK/new" "$@"
+(($# == 0)) || exit 0
+if has_last_release; then
+    say "testing with the tests of the last release"
+    run_released_tests
+else
+    say "NOT CHECKED: $NO_LAST_RELEASE"
+fi

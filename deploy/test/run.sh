@@ -3,6 +3,7 @@
 . deploy/test/steps.sh
 . deploy/test/tools.sh
 . deploy/test/lints.sh
+. deploy/test/last_release.sh
 . deploy/test/rust.sh
 . deploy/test/deployment.sh
 . deploy/test/leftovers.sh

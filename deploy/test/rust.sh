@@ -6,8 +6,6 @@ TEST_PROFILE=default
 # options with which cargo builds the test programs, and with which nextest selects tests from them
 TEST_TARGETS=(--workspace --lib --bin=quorun{,-warden} --test='*')
 TEST_SELECTION=()
-# the version from which a cluster can be upgraded while it runs
-readonly LAST_RELEASE=b82c84add1561ae1053b986ac29fa07c4751df71
 
 # Runs a command of cargo, and treats its warnings as findings.
 build_without_warnings() { # COMMAND [OPTION]...
@@ -43,10 +41,8 @@ build_last_release() {
     local folder=${QUORUN_OLD_BIN%/*}
     [[ ! -x $QUORUN_OLD_BIN ]] || return 0
     [[ $folder == "$PWD/target/release-$LAST_RELEASE" ]] || die "QUORUN_OLD_BIN names $QUORUN_OLD_BIN, which is not a program"
-    git cat-file -e "$LAST_RELEASE^{commit}" 2> /dev/null \
-        || die "the history of this tree lacks the last release, $LAST_RELEASE; run git fetch --unshallow, or name its program in QUORUN_OLD_BIN"
-    mkdir -p "$folder/tree"
-    git archive "$LAST_RELEASE" | tar -x -C "$folder/tree"
+    has_last_release || die "$NO_LAST_RELEASE, or name its program in QUORUN_OLD_BIN"
+    unpack_last_release "$folder/tree"
     (cd "$folder/tree" && CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo build --locked -p quorun --target-dir target)
     mv "$folder/tree/target/debug/quorun" "$QUORUN_OLD_BIN"
     rm -rf "$folder/tree"

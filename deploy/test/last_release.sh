@@ -1,0 +1,13 @@
+# The sources of the last release, from the history of git.
+
+# A cluster of this commit can be upgraded while it runs, and its client tests must still pass.
+readonly LAST_RELEASE=b82c84add1561ae1053b986ac29fa07c4751df71
+# shellcheck disable=SC2034 # the scripts that source this file use it
+readonly NO_LAST_RELEASE="the history of this tree lacks the last release, $LAST_RELEASE; run git fetch --unshallow"
+
+has_last_release() { git cat-file -e "$LAST_RELEASE^{commit}" 2> /dev/null; }
+
+unpack_last_release() { # FOLDER
+    mkdir -p "$1"
+    git archive "$LAST_RELEASE" | tar -x -C "$1"
+}
