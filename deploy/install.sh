@@ -43,7 +43,11 @@ main() {
     cd "$work"
     name=quorun-$version-$(uname -sm | sed 's/Linux /linux-/; s/Darwin /macos-/; s/x86_64/amd64/; s/aarch64/arm64/')
     program=$name/quorun
-    if ! download SHA256SUMS || ! download "$name.tar.gz"; then
+    if ! download SHA256SUMS; then
+        build "the checksums of this release could not be downloaded"
+    elif ! grep -qF "  $name.tar.gz" SHA256SUMS; then
+        build "this release has no $name.tar.gz"
+    elif ! download "$name.tar.gz"; then
         build "$name.tar.gz could not be downloaded"
     elif ! grep -qxF -e "$(checksum "$name.tar.gz")" SHA256SUMS; then
         build "$name.tar.gz does not match its checksum"

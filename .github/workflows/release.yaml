@@ -35,7 +35,7 @@ jobs:
       contents: read
       packages: write
     steps:
-      - uses: actions/checkout@v7
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
       - run: deploy/release.sh version ${TAG:+"$TAG"}
@@ -56,45 +56,51 @@ jobs:
           deploy/release.sh push
         env:
           TOKEN: ${{ github.token }}
-      - uses: actions/upload-artifact@v7
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: ${{ matrix.runner }}
           path: target/assets
 
   client:
     strategy:
+      fail-fast: false
       matrix:
         runner: [macos-15, macos-15-intel, windows-2025]
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v7
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
       - uses: ./.github/actions/rust
       - run: deploy/release.sh client
-      - uses: actions/upload-artifact@v7
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: ${{ matrix.runner }}
           path: target/assets
 
+  # Waits for the command lines of macOS and Windows, but also runs if they have failed.
   publish:
-    needs: [test, linux, client]
+    needs: [linux, client]
+    if: ${{ !cancelled() && needs.linux.result == 'success' }}
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
+      attestations: write
       contents: write
+      id-token: write
       packages: write
     steps:
-      - uses: actions/checkout@v7
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v8
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
           path: target/assets
           merge-multiple: true
-      - run: tests/scripts/notices.sh target/assets/*.{tar.gz,deb}
-      - run: deploy/release.sh notes | tee target/notes.md
+      - run: tests/scripts/notices.sh target/assets/{*-linux-*.tar.gz,*.deb}
+      - run: .github/check-clients.sh | tee target/notes.md
+      - run: deploy/release.sh notes | tee -a target/notes.md
       - run: deploy/release.sh chart
       - run: deploy/release.sh clients
       - run: deploy/release.sh installer
@@ -105,6 +111,11 @@ jobs:
         env:
           TOKEN: ${{ github.token }}
       - run: deploy/release.sh checksums
+      # This covers the images too, because release.txt has their digests. Most plans of GitHub attest only for public repositories.
+      - if: env.IS_TAG == 'true' && !github.event.repository.private
+        uses: actions/attest@1e69f48acb82d1966a394da916b4c1698aa569d6 # v4.2.2
+        with:
+          subject-path: target/assets/*
       - if: env.IS_TAG == 'true'
         run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file target/notes.md target/assets/*
         env:

@@ -25,11 +25,11 @@ jobs:
           # the strict run
           - rust: oldest
             containerd: false
-            command: .ci/run && ./deploy.sh test --install-engine --strict --suite clients,deploy
+            command: .ci/run
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     steps:
-      - uses: actions/checkout@v7
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           fetch-depth: 0
           persist-credentials: false
@@ -47,6 +47,18 @@ jobs:
       - run: ${{ matrix.command }}
       - run: tests/smoke/smoke.py target/release/quorun
 
+  # The suites that .ci/run leaves out. Code for mixed versions is in most crates, so no filter of paths applies.
+  upgrade:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: ./.github/actions/prepare-tests
+      - run: ./deploy.sh test --install-engine --suite containerd,upgrade
+
   # The types of the C library differ between the architectures, and with them the warnings.
   lint-arm64:
     runs-on: ubuntu-24.04-arm
@@ -54,7 +66,7 @@ jobs:
     env:
       RUSTFLAGS: --deny=warnings
     steps:
-      - uses: actions/checkout@v7
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
       - uses: ./.github/actions/prepare-tests

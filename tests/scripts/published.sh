@@ -112,6 +112,8 @@ rm "$WORK/bin/quorun"
 echo >> "$files/$name.tar.gz"
 expect "does not match its checksum" installer
 [[ ! -e $WORK/bin/quorun ]] || die "a program with a wrong checksum was installed"
+sed -i "/$name.tar.gz/d" "$files/SHA256SUMS"
+expect "this release has no $name.tar.gz" installer
 
 echo >> deploy.sh
 expect "this checkout has changes, so it is built" decide

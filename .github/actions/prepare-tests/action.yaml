@@ -20,7 +20,7 @@ runs:
       shell: bash
       run: echo "name=$GITHUB_JOB-$RUNNER_ARCH-$(rustc --version | cut -d ' ' -f 2)" >> "$GITHUB_OUTPUT"
     # Only dependencies: cargo compiles the workspace again in each fresh checkout.
-    - uses: actions/cache@v6
+    - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
       with:
         key: ${{ steps.cache.outputs.name }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/config.toml', 'deploy/test/rust.sh') }}
         path: |
