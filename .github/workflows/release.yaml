@@ -41,6 +41,8 @@ jobs:
       - run: deploy/release.sh version ${TAG:+"$TAG"}
         env:
           TAG: ${{ github.ref_type == 'tag' && github.ref_name || '' }}
+      - if: env.IS_TAG == 'true'
+        run: deploy/release.sh figures
       - run: .github/free-disk.sh
       # The notices are those of this toolchain, which has the version of the one in the container.
       - uses: ./.github/actions/rust
