@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use quorun_tests::{
     Client, Cluster, ExecutionRecorder, Node, Plan, Tokens, eventually, program, say,
@@ -531,11 +531,6 @@ struct Load {
     /// Pauses the clients while it is locked for writing.
     pause: RwLock<()>,
     done: AtomicUsize,
-    /// Node of an older version that is being stopped, or 0. It closes its idle connections
-    /// within 100 ms, even if a request is on its way.
-    old_and_ending: AtomicU64,
-    /// Requests that have met such a connection.
-    broken: AtomicUsize,
 }
 
 impl Load {
@@ -555,12 +550,6 @@ impl Load {
                 }
                 Ok(answer) => failed.push(format!("{} {}", answer.status, answer.text())),
                 Err(error) if error.is_connect() => {}
-                Err(error)
-                    if !error.is_timeout()
-                        && self.old_and_ending.load(Ordering::Relaxed) == node =>
-                {
-                    self.broken.fetch_add(1, Ordering::Relaxed);
-                }
                 Err(error) => failed.push(format!("node {node}: {error:?}")),
             }
         }
@@ -604,15 +593,8 @@ async fn restart_one_by_one(plan: impl FnOnce(Plan) -> Plan) {
         cluster.agree().await;
         drop(paused);
         load.goes_on().await;
-        if cluster.node(id).settings().program.take().is_some() {
-            load.old_and_ending.store(id, Ordering::Relaxed);
-        }
+        cluster.node(id).settings().program = None;
         cluster.node(id).stop().await;
-        if load.old_and_ending.load(Ordering::Relaxed) == id {
-            // Every request to the old program has ended before the new one starts.
-            let _paused = load.pause.write().await;
-            load.old_and_ending.store(0, Ordering::Relaxed);
-        }
         cluster.node(id).restart().await;
     }
     // Also covers the switch to the newest rules.
@@ -637,9 +619,8 @@ async fn restart_one_by_one(plan: impl FnOnce(Plan) -> Plan) {
     .await;
     cluster.agree().await;
     say(&format!(
-        "{} requests while all nodes were restarted, {} broken by an older node",
-        load.done.load(Ordering::Relaxed),
-        load.broken.load(Ordering::Relaxed)
+        "{} requests while all nodes were restarted",
+        load.done.load(Ordering::Relaxed)
     ));
 }
 
@@ -652,4 +633,54 @@ async fn rolling_restart_fails_no_request() {
 async fn rolling_upgrade_fails_no_request() {
     let old = program::last_release().expect("the last release");
     restart_one_by_one(|plan| plan.program(old)).await;
+}
+
+#[test(needs = program::last_release())]
+async fn rolling_upgrade_holds_work_and_requests_until_old_rules_end() {
+    // Without its third node, the last release keeps to the rules that it begins with.
+    let old = program::last_release().expect("the last release");
+    let plan = Plan::new(quorun_tests::Executor::Process).program(old);
+    let mut cluster = Cluster::start_without_third(plan.arg("--node-timeout-ms=120000")).await;
+    let mut executor = cluster.joining();
+    executor.args.push("--executor-only".into());
+    let executor = cluster.start_joining(executor).await;
+
+    // The executor node is not lost for a long time, and may be of any version until it reports.
+    cluster.kill_all();
+    for id in [1, 2] {
+        cluster.node(id).settings().program = None;
+        cluster.node(id).start();
+    }
+    for id in [1, 2] {
+        eventually("the node names the old rules", async || {
+            match cluster.node(id).ready().await {
+                Err(reasons) if reasons.contains("the ledger has older rules") => Ok(()),
+                other => Err(format!("{other:?}")),
+            }
+        })
+        .await;
+    }
+    let client = cluster.client(1).clone();
+    let job = json!({ "language": "bash", "source": "echo done" });
+    let job = client.submit(&job).await;
+    client.get("/v1/results").await.problem(409, "older-nodes");
+    assert_eq!(client.job(&job).await["state"], "queued");
+
+    let restart = cluster.node(executor).restart();
+    let (results, ()) = tokio::join!(client.get("/v1/results"), restart);
+    results.expect(200);
+    let done = client.finished(&job).await;
+    assert_eq!(done["stdout"], "done\n", "{done}");
+    assert_eq!(done["attempts"], 1, "{done}");
+    cluster.ready().await;
+}
+
+#[test(needs = program::last_release())]
+async fn rolling_upgrade_admits_the_last_release_to_a_new_cluster() {
+    let mut cluster =
+        Cluster::start_without_third(Plan::new(quorun_tests::Executor::Process)).await;
+    cluster.node(3).settings().program = program::last_release().ok();
+    cluster.node(3).restart().await;
+    cluster.all_work().await;
+    cluster.agree().await;
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorun_consensus::{Error, LedgerChange, ProposeError, ReadError, Secrets};
-use quorun_ledger::{Command, Event, JobState, RULES, RULES_HEALTH, Reply};
+use quorun_ledger::{Command, Event, JobState, KNOWN_TO_ALL, RULES, Reply};
 use quorun_proto::v1;
 use quorun_storage::Error as StorageError;
 use tokio::time::{Instant, timeout};
@@ -80,7 +80,7 @@ async fn command_waits_for_its_rules() {
     cluster.propose(1, submit(1, 100)).await;
     waiting.await.unwrap();
 
-    let refused = handle.wait_for_rules(RULES, shortly()).await;
+    let refused = handle.wait_for_rules(RULES + 1, shortly()).await;
     assert_eq!(refused, Err(ProposeError::OlderNodes));
     cluster.propose(1, Command::Begin { rules: RULES }).await;
     handle.wait_for_rules(RULES, soon()).await.unwrap();
@@ -93,7 +93,7 @@ async fn first_job_follows_newest_rules() {
     cluster.propose(1, submit(1, 100)).await;
     let view = cluster.nodes[&1].handle.view();
     let counters = view.counters().unwrap();
-    assert_eq!(counters.rules, RULES_HEALTH);
+    assert_eq!(counters.rules, KNOWN_TO_ALL);
     // A job that was queued under older rules has no round.
     let job = view.job(job(1)).unwrap().unwrap();
     let queue = counters.fair_queue(job.priority);

@@ -47,7 +47,6 @@ fn run_of_a_session_names_the_shutdown_that_ends_it() {
         let machine_spec = MachineSpec {
             environment_files: std::collections::BTreeSet::new(),
             image: task.language.image.clone(),
-            uses_content_id: true,
             may_pull: false,
             limits: task.spec.limits,
             millicpus: 1000,

@@ -174,21 +174,19 @@ impl Gated for Saved {
 
 impl Command {
     /// Returns the command that vacates the slot of an attempt and records the resource for which it
-    /// waits, or that it waits no longer. Older `rules` get the resource as text.
+    /// waits, or that it waits no longer.
     #[must_use]
-    pub fn await_resource(
+    pub const fn await_resource(
         job: JobId,
         attempt: u32,
         node: NodeId,
-        mut awaited: Option<Resource>,
-        rules: u32,
+        awaited: Option<Resource>,
     ) -> Self {
-        let too_new = awaited.take_if(|resource| resource.rules() > rules);
         Self::Vacate {
             job,
             attempt,
             node,
-            reason: too_new.map(|resource| resource.to_string()),
+            reason: None,
             awaited,
         }
     }

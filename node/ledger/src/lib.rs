@@ -117,8 +117,8 @@ pub use problem::{JobProblem, Manifest, Problem, ProblemContent, ProblemLimits};
 pub use program::{Commands, Limits, SourceFile, StepLimits};
 pub use requirement::{Labels, Requirement};
 pub use rules::{
-    MAX_DIFFERENT_NEEDS, MAX_LANGUAGES, MAX_PROBLEMS, MAX_REJUDGINGS, MAX_REJUDGINGS_OF_OWNER,
-    PURGED_MS, first_commands, next_rules, salvage,
+    KNOWN_TO_ALL, MAX_DIFFERENT_NEEDS, MAX_LANGUAGES, MAX_PROBLEMS, MAX_REJUDGINGS,
+    MAX_REJUDGINGS_OF_OWNER, PURGED_MS, first_commands, next_rules, salvage,
 };
 pub use settings::Settings;
 pub use store::{MemoryStore, Store, StoreError, Writes};

@@ -9,7 +9,7 @@ use crate::backup::restore;
 /// Time for which jobs are kept, in seconds. It must be enough for an upgrade.
 const RETENTION_S: u64 = 15;
 
-/// A node with a teacher who is its admin, and a student who has solved a problem.
+/// A cluster with a teacher who is its admin, and a student who has solved a problem.
 struct Class {
     cluster: Cluster,
     teacher: Client,
@@ -18,12 +18,11 @@ struct Class {
 }
 
 impl Class {
-    async fn begin(adapt: impl FnOnce(Plan) -> Plan, retention_s: u64) -> Self {
+    async fn begin(start: impl AsyncFnOnce(Plan) -> Cluster, retention_s: u64) -> Self {
         let tokens = Tokens::new();
         let teacher = tokens.draw("teacher", "admin", &[]);
         let student = tokens.draw("student", "submit", &[]);
-        let cluster = Cluster::start(adapt(tokens.plan().nodes(1).bearing(&teacher))).await;
-        cluster.last_rules().await;
+        let cluster = start(tokens.plan().bearing(&teacher)).await;
         let teacher = cluster.any().clone();
         for (path, body) in [
             (
@@ -65,7 +64,7 @@ impl Class {
 
 #[test]
 async fn grades_survive_a_backup() {
-    let mut class = Class::begin(|plan| plan, 2).await;
+    let mut class = Class::begin(async |plan| Cluster::start(plan.nodes(1)).await, 2).await;
     let before = class.grades_without_job().await;
     let folder = tempfile::tempdir().expect("a folder");
     let backup = folder.path().join("backup");
@@ -90,16 +89,23 @@ async fn grades_survive_a_backup() {
 #[test(needs = program::last_release())]
 async fn rolling_upgrade_gives_existing_submissions_their_grades() {
     let old = program::last_release().expect("the last release");
-    let mut class = Class::begin(|plan| plan.program(old), RETENTION_S).await;
+    // Without its third node, the last release keeps to rules that have no grades.
+    let start = async |plan: Plan| Cluster::start_without_third(plan.program(old)).await;
+    let mut class = Class::begin(start, RETENTION_S).await;
+    let before = class.teacher.get("/v1/results").await.expect(200);
+    let figures = class.teacher.figures().await;
+    assert!(figures.sum("quorun_ledger_rules", &[]) < figures.sum("quorun_known_rules", &[]));
+
+    // The new node begins the rules, although node 2 stays as it is.
     let node = class.cluster.node(1);
     node.settings().program = None;
     node.stop().await;
     node.restart().await;
-    let before = class.grades_without_job().await;
     // This waits until the grades are converted.
-    class.teacher.get("/v1/submissions").await.expect(200);
+    assert_eq!(class.teacher.get("/v1/results").await.expect(200), before);
+    assert_eq!(class.grades_without_job().await, before);
 
-    // The old version knew only the hash of the whole problem.
+    // The old rules knew only the hash of the whole problem.
     let teacher = &class.teacher;
     let problem = json!({ "shared_with": ["*"], "tests": [{}], "statement": "new" });
     let put = teacher.request(Method::PUT, "/v1/problems/p");

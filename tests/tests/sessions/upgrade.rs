@@ -289,7 +289,7 @@ async fn sessions_are_used_throughout_a_rolling_upgrade() {
     sessions.check_records(&cluster).await;
 }
 
-/// Checks that environments with `ready` and MCP work without the fields that old members lack.
+/// Checks that environments with `ready` and MCP work beside members of the last release.
 async fn check_beside_old_nodes(client: &Client) {
     let build = client.request(Method::PUT, "/v1/environments/server");
     let build = build.json(&json!({ "ready": "echo up > state" }));

@@ -125,7 +125,7 @@ pub async fn execute(
     let step = Step::from(RunSpec {
         env: cell.env_vars.unwrap_or_default(),
         cwd: Some(absolute(&context.cwd)).filter(|cwd| cwd != HOME),
-        truncates_output: client.sessions.can_truncate_output().await?,
+        truncates_output: true,
         ..Action::Code(code).into()
     });
     let waits = client.requester.waiting_slot()?;

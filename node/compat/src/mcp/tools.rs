@@ -496,7 +496,7 @@ impl Call {
                     }),
                 };
                 let run = RunSpec {
-                    truncates_output: sessions.can_truncate_output().await?,
+                    truncates_output: true,
                     ..action.into()
                 };
                 let step = Step {

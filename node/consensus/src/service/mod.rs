@@ -148,9 +148,7 @@ impl v1::consensus_server::Consensus for Service {
             message.last_log_id.map(conversions::log_id_from_proto),
         );
         if message.leadership_transfer {
-            // An older node does not name the leader, and means the one that this node follows.
-            let from = message.transfer_from.or_else(|| self.guard.log.vote());
-            request.leadership_transfer_from = from.map(conversions::vote_of);
+            request.leadership_transfer_from = message.transfer_from.map(conversions::vote_of);
         }
         let response = if message.pre_vote {
             self.raft.pre_vote(request).await

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use quorun_consensus::{Handle, Records};
-use quorun_ledger::{Command, RULES_ATTEMPTS, Reply, Store, StoreError, View};
+use quorun_ledger::{Command, Reply, Store, StoreError, View};
 use tokio::time::Instant;
 use tracing::{debug, info};
 
@@ -159,36 +159,12 @@ fn over_size<S: Store>(
     if counters.finished_bytes <= keep_bytes && counters.uncounted_below.is_none() {
         return Ok(None);
     }
-    if counters.rules >= RULES_ATTEMPTS {
-        // The jobs of the largest holder can be anywhere in the order of age.
-        let least_ms = u64::try_from(MIN_RETENTION.as_millis()).unwrap_or(u64::MAX);
-        return Ok(Some(Command::ExpireOldest {
-            limit: u32::try_from(EXPIRE_AT_ONCE).unwrap_or(u32::MAX),
-            finished_ms: now.saturating_sub(least_ms),
-            keep_bytes,
-        }));
-    }
 
-    // Jobs with an undelivered callback have an order of their own, and the ledger's rule decides
-    // when to remove from it. `limit` ensures that only jobs read here are removed. `finished_ms`
-    // excludes jobs that are too young: if one job of an order is too young, all jobs behind it
-    // are.
-    let orders = [
-        view.oldest(EXPIRE_AT_ONCE)?,
-        view.oldest_undelivered(EXPIRE_AT_ONCE)?,
-    ];
-    let (mut old, mut last, mut young) = (0_u32, None, None);
-    for finished in &orders {
-        let count = old_enough(finished, now);
-        let (before, behind) = finished.split_at(usize::try_from(count).unwrap_or(usize::MAX));
-        old += count;
-        last = last.max(before.last().copied());
-        young = [young, behind.first().copied()].into_iter().flatten().min();
-    }
-    let Some(last) = last else { return Ok(None) };
+    // The jobs of the largest holder can be anywhere in the order of age.
+    let least_ms = u64::try_from(MIN_RETENTION.as_millis()).unwrap_or(u64::MAX);
     Ok(Some(Command::ExpireOldest {
-        limit: old.min(u32::try_from(EXPIRE_AT_ONCE).unwrap_or(u32::MAX)),
-        finished_ms: young.map_or(last, |young| last.min(young.saturating_sub(1))),
+        limit: u32::try_from(EXPIRE_AT_ONCE).unwrap_or(u32::MAX),
+        finished_ms: now.saturating_sub(least_ms),
         keep_bytes,
     }))
 }
@@ -207,7 +183,8 @@ mod tests {
     use std::collections::BTreeSet;
 
     use quorun_ledger::{
-        Batch, Callback, JobId, JobSpec, MemoryStore, Transaction, first_commands,
+        Batch, Callback, JobId, JobSpec, KNOWN_TO_ALL, MemoryStore, RULES_ATTEMPTS, RULES_HEALTH,
+        Transaction, first_commands,
     };
 
     use super::*;
@@ -236,12 +213,16 @@ mod tests {
 
     impl Kept {
         fn new() -> Self {
+            Self::under(KNOWN_TO_ALL)
+        }
+
+        fn under(rules: u32) -> Self {
             let mut kept = Self {
                 store: MemoryStore::default(),
                 now: BEGUN,
                 next: 0,
             };
-            kept.run(first_commands().collect());
+            kept.run(first_commands().take(rules as usize).collect());
             kept
         }
 
@@ -309,7 +290,10 @@ mod tests {
                 self.remove(command);
             }
             while let Some(command) = over_size(&self.view(), keep_bytes, self.now).unwrap() {
-                self.remove(command);
+                // Only the ledger finds out that the remaining jobs are too young.
+                if self.run(vec![command]) == [Reply::Expired { jobs: 0 }] {
+                    break;
+                }
             }
         }
 
@@ -358,7 +342,7 @@ mod tests {
 
     #[test]
     fn jobs_of_older_version_are_counted_without_excess() {
-        let mut kept = Kept::new();
+        let mut kept = Kept::under(RULES_HEALTH);
         for _ in 0..1_100 {
             kept.job(3_600, 1);
         }

@@ -24,8 +24,8 @@ use crate::ledger;
 
 /// Time limit of a proposal by the scheduler.
 const DEADLINE: Duration = Duration::from_secs(2);
-/// Interval between two tries to switch to later rules. It is short, because a new cluster refuses
-/// some requests until then.
+/// Interval between two tries to switch to later rules. It is short, because nodes with old data
+/// take no work until then.
 const RULES_EVERY: Duration = Duration::from_millis(20);
 /// Maximum number of commands proposed in one pass to switch to later rules.
 const RULES_AT_ONCE: usize = 20;
@@ -134,6 +134,7 @@ impl Scheduler {
         let mut losses = Vec::new();
         for (node, incarnation) in judgement.silent {
             let command = Command::NodeSilent { node, incarnation };
+            // Old rules end only once the silent nodes are lost, so this cannot wait for later ones.
             match command.needed_rules() <= rules {
                 true => losses.push((node, command)),
                 false => losses.push((node, Command::NodeLost { node, incarnation })),

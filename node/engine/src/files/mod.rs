@@ -60,8 +60,7 @@ use futures::future::BoxFuture;
 use quorun_consensus::{Handle, ProposeError, ReadError};
 use quorun_files::{FileStore, Reader, Upload};
 use quorun_ledger::{
-    Command, FileFilter, FileHash, FilePage, NodeId, RULES_ATTEMPTS, Rejection, Reply,
-    StoredContent, StoredFile,
+    Command, FileFilter, FileHash, FilePage, NodeId, Rejection, Reply, StoredContent, StoredFile,
 };
 use quorun_opaque::OpaqueArc;
 use tokio::sync::Notify;
@@ -279,8 +278,7 @@ impl Files {
         size: u64,
     ) -> BoxFuture<'a, Result<(StoredFile, bool), Error>> {
         let owner = caller.owner_name();
-        let has_shares = self.inner.consensus.rules() >= RULES_ATTEMPTS;
-        let Some(end_user) = caller.end_user().filter(|_| has_shares) else {
+        let Some(end_user) = caller.end_user() else {
             return self.add(owner, hash, size);
         };
         let command = Command::StoreEndUserFile {

@@ -106,7 +106,7 @@ pub async fn get(jobs: &Jobs, caller: &Principal, id: JobId) -> Result<WholeGrad
 }
 
 /// Waits until this node's ledger has the grades of all submissions so far.
-async fn catch_up(jobs: &Jobs) -> Result<(), Error> {
+pub(super) async fn catch_up(jobs: &Jobs) -> Result<(), Error> {
     let consensus = jobs.consensus();
     wait_for_rules(consensus, RULES_ATTEMPTS).await?;
     jobs.linearize().await?;

@@ -4,7 +4,6 @@
 pub mod grades;
 mod inherited;
 mod list;
-mod released_results;
 pub mod results;
 mod shared;
 
@@ -142,10 +141,6 @@ impl Problems {
             Err(Error::NoProblem(_)) => None,
             Err(error) => return Err(error),
         };
-        let counters = ledger::read_few(&self.files.inner.consensus, |view| view.counters());
-        if counters.await?.rules < quorun_ledger::RULES_ATTEMPTS {
-            return Ok(None);
-        }
 
         let hash = self.manifest(manifest).await?.judging_hash();
         // An earlier release may have given the same content another hash. A problem whose manifest is

@@ -4,8 +4,8 @@ use quorun_ledger::JobFilter;
 pub use quorun_ledger::grades::has_score;
 use quorun_ledger::view::{ResultPage, Submitter};
 
-use super::released_results;
-use crate::jobs::{Error, Jobs};
+use super::grades::{self, Error};
+use crate::jobs::Jobs;
 use crate::ledger;
 
 /// Number of records after which a page begins no further row.
@@ -15,22 +15,15 @@ const SCANNED: usize = 20_000;
 /// is linearizable.
 ///
 /// # Errors
-/// Returns an error if the cluster cannot be reached.
+/// Returns an error if the cluster cannot be reached, or its upgrade has not ended.
 pub async fn page(
     jobs: &Jobs,
     filter: JobFilter,
     behind: Option<Submitter>,
     limit: usize,
 ) -> Result<ResultPage, Error> {
-    jobs.linearize().await?;
+    grades::catch_up(jobs).await?;
     let page = ledger::read(jobs.consensus(), move |view| {
-        if !view.has_grades()? {
-            let page = released_results::page(view, &filter, behind.as_ref(), limit)?;
-            // Otherwise the migration may have removed released grades during the read.
-            if !view.has_grades()? {
-                return Ok(page);
-            }
-        }
         view.results(&filter, behind.as_ref(), limit, SCANNED)
     });
     Ok(page.await?)

@@ -2,7 +2,7 @@
 //!
 //! In a cluster with native nodes, such work requires the label of Docker nodes, or is refused if all
 //! nodes are native. Work without that requirement can still reach a native node: it was queued
-//! before the node joined, or nodes of version 0.3 are involved. The node then declines it.
+//! before the node joined. The node then declines it.
 
 use quorun_api::cluster::{DOCKER_LABEL, NATIVE_LABEL};
 use quorun_executor::own_images;

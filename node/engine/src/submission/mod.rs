@@ -79,7 +79,6 @@ mod judging;
 mod limits;
 mod network;
 mod problem;
-pub(crate) mod released;
 mod requirements;
 mod restricted;
 mod rules;

@@ -12,7 +12,6 @@ use quorun_opaque::OpaqueArc;
 use super::draft::{Data, Draft};
 use super::end_user::end_user_of;
 use super::error::{Error, Invalid, InvalidKind};
-use super::released;
 use super::rules::{NamedProblems, Rules, SOURCE_SETTING};
 use super::spill;
 use crate::caller::Principal;
@@ -211,7 +210,6 @@ impl Submissions {
             .await?
             .check_for(caller, draft)?;
 
-        released::write_flags(&mut spec, self.inner.consensus.rules());
         self.resolve(caller, &mut spec, key).await?;
         Ok(spec)
     }

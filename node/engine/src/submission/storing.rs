@@ -67,9 +67,6 @@ impl Submissions {
                 return Err(Invalid::new("shared_with", "shared_with needs a cluster with tokens; without authentication, every client can already use all problems").into());
             }
             check_labels("labels", &draft.labels)?;
-            if !draft.labels.is_empty() {
-                wait_for_rules(&self.inner.consensus, RULES_ATTEMPTS).await?;
-            }
             let labels = draft.labels.iter().cloned().collect();
             // Clients send an empty title for none.
             draft.title.take_if(|title| title.is_empty());
@@ -81,11 +78,9 @@ impl Submissions {
             draft.requires.extend_from_slice(caller.requires());
             let warnings = self.rules().warn_of_languages(&draft);
             let mut manifest = self.rules().problem(draft)?;
-            if manifest.limits.case_ceilings_ms.is_some() && !self.has_no_older_nodes().await? {
-                manifest.limits.case_ceilings_ms = None;
-            }
-            // An older node could not read the manifest, or would ignore a part of it.
-            let rules = manifest.needed_rules();
+            // An older node could not read the manifest, or would ignore a part of it. The
+            // record needs rules too, and the trial must not run in vain.
+            let rules = manifest.needed_rules().max(RULES_ATTEMPTS);
             wait_for_rules(&self.inner.consensus, rules).await?;
             self.find_files(caller, manifest.stored_files_mut()).await?;
             self.check_stored_cases(&manifest.judging).await?;

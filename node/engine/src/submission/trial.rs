@@ -14,7 +14,7 @@ use quorun_languages::frameworks::{Runner, check_language, replaces};
 use quorun_ledger::job::Yardstick;
 use quorun_ledger::{
     Checker, JobId, JobSpec, Language, Manifest, Outcome, Output, Party, Problem, ProblemContent,
-    RULES_ATTEMPTS, UnitTests, Verdict,
+    UnitTests, Verdict,
 };
 use quorun_text::report::{is_named, is_test_file};
 
@@ -25,8 +25,7 @@ use super::rules::Rules;
 use super::service::Submissions;
 use super::yardstick;
 use crate::caller::Principal;
-use crate::jobs::rules::wait_for_rules;
-use crate::jobs::{self, SubmissionPermit};
+use crate::jobs::SubmissionPermit;
 
 /// Time for which a trial is awaited.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(600);
@@ -115,7 +114,6 @@ impl Submissions {
         let mut solution_files = None;
         if let Some(solution) = specs.get_mut(1)
             && let Checker::UnitTests(tests) = &mut solution.checker
-            && self.has_no_older_nodes().await?
         {
             tests.list_tests = true;
             specs.extend_from_within(1..);
@@ -129,15 +127,6 @@ impl Submissions {
             specs,
             solution_files,
         })
-    }
-
-    /// Returns false while the cluster has nodes that would ignore a yardstick, or scale fewer limits.
-    pub(super) async fn has_no_older_nodes(&self) -> Result<bool, Error> {
-        match wait_for_rules(&self.inner.consensus, RULES_ATTEMPTS).await {
-            Ok(()) => Ok(true),
-            Err(jobs::Error::OlderNodes) => Ok(false),
-            Err(error) => Err(error.into()),
-        }
     }
 
     /// Runs jobs at the same time, and waits for their ends.

@@ -116,7 +116,7 @@ impl Rules<'_> {
         }
 
         if has_further_time_limits(manifest) && manifest.limits.case_ceilings_ms.is_none() {
-            let warning = "time_factors apply only to the problem's own limits, because its cases would take too long, or the cluster has older nodes";
+            let warning = "time_factors apply only to the problem's own limits, because its cases would take too long";
             warnings.push(warning.to_owned());
             return warnings;
         }

@@ -20,7 +20,7 @@ use quorun_consensus::{Handle, ProposeError};
 use quorun_ledger::token::{
     MAX_TOKENS, Rotation, StoredToken, TokenHash, TokenKey, TokenTotals, id_of,
 };
-use quorun_ledger::{Command, RULES_ATTEMPTS, Rejection, Reply};
+use quorun_ledger::{Command, Rejection, Reply};
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep};
 use tracing::debug;
@@ -203,16 +203,6 @@ impl ClusterTokens {
                 debug!(%error, "the tokens of the cluster were not confirmed");
             }
         }
-    }
-
-    /// Returns whether tokens can have an origin, which older nodes do not know.
-    ///
-    /// # Errors
-    /// Returns an error if the cluster cannot be reached.
-    pub async fn keeps_origins(&self) -> Result<bool, Unavailable> {
-        ledger::catch_up(&self.consensus).await?;
-        let counters = ledger::read_few(&self.consensus, |view| view.counters()).await?;
-        Ok(counters.rules >= RULES_ATTEMPTS)
     }
 
     /// Stores a token. If the cluster has too many, those that have expired make room. Returns it, or

@@ -210,8 +210,7 @@ impl<'a> ImageSearch<'a> {
     async fn vacate_slot(&self, awaited: Option<Resource>) {
         let (job, attempt) = self.attempt;
         let node = self.worker.node;
-        let rules = self.worker.read_rules().await;
-        let command = Command::await_resource(job, attempt, node, awaited, rules);
+        let command = Command::await_resource(job, attempt, node, awaited);
         self.worker.commit_command(command).await;
     }
 

@@ -27,7 +27,7 @@ mod storing;
 mod supervision;
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, AtomicU32};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -151,8 +151,6 @@ struct Inner {
     tasks: TaskTracker,
     /// Set while the node shuts down. Cancelled attempts are then released instead of reported.
     handing_back: AtomicBool,
-    /// Newest rules that this worker has seen in the ledger. Rules never end.
-    known_rules: AtomicU32,
 }
 
 /// Outcome of an attempt, as it is reported to the ledger.
@@ -264,7 +262,6 @@ impl Worker {
                 prompts: tokio::sync::Semaphore::new(parts.max_prompts.into()),
                 tasks: TaskTracker::new(),
                 handing_back: AtomicBool::new(false),
-                known_rules: AtomicU32::new(0),
             }),
         }
     }

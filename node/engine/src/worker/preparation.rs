@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use super::image::ImageSearch;
 use super::{Assignment, Inner, NotRun, Report};
 use crate::files;
-use crate::submission::{ContainerNeed, released};
+use crate::submission::ContainerNeed;
 
 /// A submission that has the tests of its problem, so that its kind is known.
 pub(super) struct ResolvedJob {
@@ -67,7 +67,7 @@ impl Inner {
     ) -> Result<Task, Report> {
         let ResolvedJob {
             work,
-            mut spec,
+            spec,
             language,
         } = job;
 
@@ -88,7 +88,6 @@ impl Inner {
         }
         search.end_wait().await;
 
-        released::read_flags(&mut spec, self.consensus.rules());
         let (job, attempt) = assignment.attempt;
         Ok(Task {
             job,

@@ -1,12 +1,9 @@
 //! Reports: how the end of an attempt reaches the ledger, the metrics and the trace.
 
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use quorun_consensus::ProposeError;
-use quorun_ledger::{
-    Command, Completion, JobResult, RULES, RULES_HEALTH, RULES_RECORDS, Reply, Verdict, View,
-};
+use quorun_ledger::{Command, Completion, JobResult, KNOWN_TO_ALL, Reply, Verdict};
 use tracing::{info, warn};
 
 use super::{Assignment, Attempt, Inner, REPORT_DEADLINE, Report};
@@ -47,7 +44,7 @@ impl Inner {
                 };
                 self.commit_command(command).await
             }
-            Report::Decline(reason) if self.read_rules().await >= RULES_HEALTH => {
+            Report::Decline(reason) => {
                 warn!(reason, "attempt given back");
                 let command = Command::Decline {
                     job,
@@ -57,7 +54,7 @@ impl Inner {
                 };
                 self.give_back_attempt(assignment.attempt, command).await
             }
-            Report::Release(reason) | Report::Decline(reason) => {
+            Report::Release(reason) => {
                 warn!(reason, "attempt given back");
                 let command = Command::Release {
                     job,
@@ -81,8 +78,8 @@ impl Inner {
         mut result: Box<JobResult>,
     ) -> Option<Completion> {
         result.outcome.seal_notices();
-        // A leader of an earlier release refuses a command with a field that it does not know.
-        result.restrict_to(self.read_rules().await.max(RULES_RECORDS));
+        // A leader of the previous release refuses a command with a field that it does not know.
+        result.restrict_to(self.consensus.rules().max(KNOWN_TO_ALL));
 
         let ended_at = Instant::now();
         let verdict = result.outcome.verdict;
@@ -130,17 +127,6 @@ impl Inner {
         let last = record.ok().flatten().filter(|job| job.attempt == attempt);
         last.and_then(|job| job.outcome)
             .is_some_and(|outcome| outcome.verdict == Verdict::InternalError)
-    }
-
-    /// Returns the rules that have begun in the ledger.
-    pub(super) async fn read_rules(&self) -> u32 {
-        if self.known_rules.load(Ordering::Relaxed) < RULES
-            && let Ok(counters) = ledger::read_few(&self.consensus, View::counters).await
-        {
-            self.known_rules
-                .fetch_max(counters.rules, Ordering::Relaxed);
-        }
-        self.known_rules.load(Ordering::Relaxed)
     }
 
     /// Proposes a report until it is committed or fenced. Returns `None` if the node shuts down

@@ -59,8 +59,6 @@ pub struct MachineSpec {
     pub image: String,
     /// True if the node may pull that image.
     pub may_pull: bool,
-    /// True if all nodes understand checkpoints that name an image by its content.
-    pub uses_content_id: bool,
     /// Limits of its first run.
     pub limits: Limits,
     /// Its processors, in thousandths.
@@ -94,10 +92,8 @@ impl MachineSpec {
     fn reference_to<'a>(&'a self, build: &'a Build) -> &'a str {
         if build.is(&self.checkpoint.image) {
             &self.checkpoint.image
-        } else if self.uses_content_id {
-            &build.content_id
         } else {
-            &build.id
+            &build.content_id
         }
     }
 }

@@ -2,9 +2,9 @@
 //!
 //! All nodes must apply an entry in the same way, so new rules begin with an entry of the log. The
 //! log of a new cluster begins with the [`first_commands`]: no job exists yet, so nothing has to be
-//! converted. They stop short of the newest rules, because a founding node may run the previous
-//! release. From then on, the leader proposes the command that [`next_rules`] returns, as soon as all
-//! nodes know the rules.
+//! converted. They end with the rules of the previous release, because a founding node may run it.
+//! From then on, the leader proposes the command that [`next_rules`] returns, as soon as all nodes
+//! know the rules.
 
 use crate::command::{Command, Reply};
 use crate::counters::{
@@ -22,9 +22,9 @@ use super::{grades, holdings, released};
 /// apply.
 const AT_ONCE: u32 = 500;
 
-/// Rules with which a new cluster begins. The previous release must know them, because it can form a
-/// cluster with this one.
-const KNOWN_TO_ALL: u32 = RULES_HEALTH;
+/// Rules with which a new cluster begins, and the oldest under which a node takes work. The previous
+/// release must know them, because it can form a cluster with this one.
+pub const KNOWN_TO_ALL: u32 = RULES_ATTEMPTS;
 
 /// Returns the rules in their order, each with the command that begins them.
 const fn steps() -> [(u32, Command); 9] {
@@ -46,7 +46,7 @@ const fn steps() -> [(u32, Command); 9] {
 }
 
 /// Returns the commands with which the log of a new cluster begins. Any node may have to apply them,
-/// now or later, so they activate only rules that all versions know.
+/// now or later, so they activate only rules that the previous release knows.
 pub fn first_commands() -> impl Iterator<Item = Command> {
     let known = steps()
         .into_iter()

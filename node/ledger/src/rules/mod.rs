@@ -49,7 +49,7 @@ use crate::node::Admission;
 use crate::store::{Store, StoreError};
 use crate::transaction::{Applied, Transaction};
 
-pub use begin::{first_commands, next_rules};
+pub use begin::{KNOWN_TO_ALL, first_commands, next_rules};
 pub use languages::MAX_ENTRIES as MAX_LANGUAGES;
 pub use problems::MAX_PROBLEMS;
 pub use purge::PURGED_MS;

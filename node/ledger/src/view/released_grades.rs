@@ -8,15 +8,6 @@ use crate::keys;
 use crate::store::{Store, StoreError};
 
 impl<S: Store> View<S> {
-    /// Returns the records of an owner's problems, by problem and submitter.
-    pub fn released_grades(
-        &self,
-        sharer: &str,
-    ) -> impl Iterator<Item = Result<ReleasedGrades, StoreError>> {
-        self.pairs(keys::grades_of(sharer, None))
-            .map(|pair| pair.and_then(|(key, value)| decode(&key, &value)))
-    }
-
     /// Returns the records of an owner's end users, or of one of them. Problems of other owners are
     /// named `OWNER/NAME`.
     pub fn released_grades_of_end_users(

@@ -36,11 +36,11 @@ pub struct Ledger {
     pub queue: Option<QueueBound>,
 }
 
-/// The ledger of a new cluster.
+/// The ledger of a cluster that version 1.0.0 has just formed. It has the rules [`RULES_HEALTH`].
 impl Default for Ledger {
     fn default() -> Self {
         let mut ledger = Self::released();
-        ledger.batch(first_commands().collect());
+        ledger.batch(first_commands().take(RULES_HEALTH as usize).collect());
         ledger
     }
 }

@@ -104,7 +104,17 @@ fn awaited_resource_is_alike_under_both_rules() {
         let mut ledger = running_under(rules);
         let image = Resource::Image("a:1".to_owned());
         for awaited in [Some(image), Some(Resource::SessionMemory(12)), None] {
-            let command = Command::await_resource(id(1), 1, 1, awaited.clone(), rules);
+            let command = match rules {
+                RULES_ATTEMPTS => Command::await_resource(id(1), 1, 1, awaited.clone()),
+                // The logs of older rules have the resource as text.
+                _ => Command::Vacate {
+                    job: id(1),
+                    attempt: 1,
+                    node: 1,
+                    reason: awaited.as_ref().map(Resource::to_string),
+                    awaited: None,
+                },
+            };
             assert!(command.needed_rules() <= rules);
             ledger.run(command);
 
@@ -123,7 +133,7 @@ fn wait_ends_with_its_attempt() {
     for end in [complete(1, 1, 1, ""), node_up(1, 2, 1)] {
         let mut ledger = running_under(RULES_ATTEMPTS);
         let memory = Some(Resource::SessionMemory(1));
-        ledger.run(Command::await_resource(id(1), 1, 1, memory, RULES_ATTEMPTS));
+        ledger.run(Command::await_resource(id(1), 1, 1, memory));
         ledger.run(end);
         assert_eq!(job(&ledger).awaited(), None);
     }

@@ -125,7 +125,15 @@ fn begin_rejects_unknown_rules() {
 }
 
 #[test]
-fn new_ledger_has_the_newest_rules_that_all_versions_know() {
+fn new_ledger_has_the_rules_of_the_previous_release() {
+    let mut ledger = Ledger::released();
+    ledger.batch(quorun_ledger::first_commands().collect());
+    assert_eq!(ledger.view().counters().unwrap().rules, RULES_ATTEMPTS);
+    assert_eq!(ledger.store, Ledger::newest().store);
+}
+
+#[test]
+fn ledger_formed_by_the_previous_release_gets_the_newest_rules() {
     let mut ledger = Ledger::default();
     assert_eq!(ledger.view().counters().unwrap().rules, RULES_HEALTH);
     let (rules, command) = next_rules(&ledger.view().counters().unwrap()).unwrap();

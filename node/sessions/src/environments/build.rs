@@ -5,10 +5,11 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use quorun_engine::jobs;
+use quorun_engine::jobs::rules::wait_for_rules;
 use quorun_engine::submission::Invalid;
+use quorun_ledger::RULES_ATTEMPTS;
 use quorun_ledger::environment::BuildState;
 use quorun_ledger::session::SessionSettings;
-use quorun_ledger::{RULES_HEALTH, View};
 use tracing::debug;
 use uuid::Uuid;
 
@@ -91,6 +92,9 @@ impl Environments {
     ) -> Result<(StartingPoint, SessionSettings), Error> {
         recipe.check()?;
         let sessions = &self.sessions;
+        // An older node lacks operations of a build.
+        wait_for_rules(&sessions.node.consensus, RULES_ATTEMPTS).await?;
+
         let mut point = StartingPoint::default();
         let mut images = BTreeSet::new();
         match &recipe.base {
@@ -114,10 +118,6 @@ impl Environments {
         }
         point.settings.start = recipe.start.clone().unwrap_or(point.settings.start);
         point.settings.ready_timeout_s = recipe.ready_timeout_s.or(point.settings.ready_timeout_s);
-        let rules = sessions.read(View::counters).await?.rules;
-        if recipe.ready_timeout_s.is_some() && rules < RULES_HEALTH {
-            return Err(jobs::Error::OlderNodes.into());
-        }
         sessions.check_settings(&point.settings, usize::MAX)?;
 
         let settings = SessionSettings {
@@ -128,8 +128,7 @@ impl Environments {
                 .clone()
                 .unwrap_or_else(|| sessions.policy().network.clone()),
             labels: vec![BUILD_LABEL.to_owned()],
-            // Older nodes lack this field, and builds must go on during an upgrade.
-            is_build: rules >= RULES_HEALTH,
+            is_build: true,
             retention_ms: RETENTION_MS.min(sessions.longest_retention_s() * 1000),
             ..sessions.default_settings()
         };

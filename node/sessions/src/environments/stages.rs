@@ -7,7 +7,6 @@ use quorun_engine::submission;
 use quorun_executor::machines::build::{DESCRIBE_IMAGE, Destination, Operation, TOOL};
 use quorun_executor::machines::protocol::{HOME, USER};
 use quorun_ledger::action::{Action, Command, RunSpec};
-use quorun_ledger::{RULES_ATTEMPTS, View};
 use serde::Deserialize;
 
 use super::builder::{Builder, failed};
@@ -115,10 +114,7 @@ pub(super) async fn build(
     stages.state = stages.done.pop().unwrap_or_default();
     let mut folders = Vec::from_iter(std::mem::take(&mut stages.state.volumes));
     folders.extend(stages.state.point.settings.cwd.clone());
-    // Older nodes lack this operation.
-    let sessions = &stages.builder.environments.sessions;
-    if stages.builder.can_be_root() && sessions.read(View::counters).await?.rules >= RULES_ATTEMPTS
-    {
+    if stages.builder.can_be_root() {
         let finish = Operation::FinishPlain(std::mem::take(&mut folders));
         stages.operate(&finish).await?;
         point.plain = Some(Box::new(stages.state.point.checkpoint.clone()));

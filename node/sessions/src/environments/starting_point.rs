@@ -5,17 +5,16 @@ use std::collections::BTreeSet;
 use futures::future::BoxFuture;
 use quorun_engine::caller::Principal;
 use quorun_engine::submission::Invalid;
+use quorun_ledger::StoredContent;
 use quorun_ledger::action::Action;
 use quorun_ledger::checkpoint::{Checkpoint, Entrypoint};
 use quorun_ledger::environment::{Build, BuildState};
 use quorun_ledger::session::{Session, SessionSettings};
-use quorun_ledger::{RULES_ATTEMPTS, RULES_HEALTH, StoredContent, View};
 use serde::{Deserialize, Serialize};
 
 use super::records::{BuildId, Target, build_of, split_tag};
 use super::store::Environments;
 use crate::error::Error;
-use crate::released;
 use crate::service::User;
 use crate::step::Step;
 
@@ -94,7 +93,6 @@ impl Environments {
                 );
             }
 
-            let rules = self.sessions.read(View::counters).await?.rules;
             let entrypoint = point.checkpoint.entrypoint;
 
             let defaults = point.settings;
@@ -109,18 +107,11 @@ impl Environments {
             if settings.start.is_empty() {
                 settings.start = defaults.start;
                 settings.ready_timeout_s = settings.ready_timeout_s.or(defaults.ready_timeout_s);
-                if let (None, Some(ready)) = (&settings.ready, point.ready) {
-                    if rules >= RULES_HEALTH {
-                        settings.ready = Some(ready);
-                    } else {
-                        released::ready::wait_in(&mut first, &ready, &settings);
-                    }
-                }
+                settings.ready = settings.ready.or(point.ready);
             }
 
             if let Some(from) = &mut first.from {
-                // Older nodes take it for an ordinary `start` command.
-                from.entrypoint = entrypoint.filter(|_| rules >= RULES_ATTEMPTS);
+                from.entrypoint = entrypoint;
             }
 
             settings.image = defaults.image;

@@ -12,10 +12,10 @@ use quorun_engine::worker::NotRun;
 use quorun_executor::machines::MachineSpec;
 use quorun_executor::machines::protocol::USER;
 use quorun_executor::{JobFiles, Task, own_images};
+use quorun_ledger::FileHash;
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::node::Hosting;
 use quorun_ledger::session::{Session, SessionSettings};
-use quorun_ledger::{FileHash, RULES_ATTEMPTS, RULES_HEALTH, View};
 use tokio::sync::{Notify, RwLock, Semaphore};
 use tokio::time::Instant;
 
@@ -140,24 +140,19 @@ impl Host {
         let segments = node
             .files
             .segments(session.owner.clone().unwrap_or_default());
-        let counters = ledger::read_few(&node.consensus, View::counters).await;
-        let rules = counters.map_err(not_run)?.rules;
         // Other sessions can get `sudo: false`, which must also bind the processes that run by then.
-        let wants_set_id =
+        let allows_set_id =
             settings.image_permissions || settings.runs_as_root() || settings.is_build;
         let spec = MachineSpec {
             image: image.clone(),
             may_pull: node.may_pull,
-            uses_content_id: rules >= RULES_HEALTH,
             limits: task.spec.limits,
             millicpus: settings.limits.given_millicpus(),
             disk_bytes: settings.limits.disk_mb.unwrap_or(node.disk_mb) << 20,
             may_be_root: settings.root && node.allows_root,
-            // Older nodes cannot restore file capabilities.
-            allows_set_id: wants_set_id && rules >= RULES_HEALTH,
+            allows_set_id,
             has_image_permissions: settings.image_permissions,
-            // Older nodes do not add the account when a run asks for it.
-            begins_plain: begins_plain(settings, &checkpoint) && rules >= RULES_ATTEMPTS,
+            begins_plain: begins_plain(settings, &checkpoint),
             is_starting_point: self.is_starting_point(session, &checkpoint).await,
             environment_files: self.environment_files(session).await,
             owner: session.owner.clone(),

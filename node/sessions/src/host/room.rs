@@ -253,8 +253,7 @@ impl Host {
 
     async fn announce(&self, task: &Task, awaited: Option<Resource>) {
         let node = self.0.node.node;
-        let rules = self.0.node.consensus.rules();
-        let command = Command::await_resource(task.job, task.attempt, node, awaited, rules);
+        let command = Command::await_resource(task.job, task.attempt, node, awaited);
         if let Err(error) = self.propose(command).await {
             debug!(%error, "the reason why a run waits was not recorded");
         }

@@ -9,8 +9,8 @@ use std::time::Duration;
 use quorun_engine::ledger;
 use quorun_engine::worker::NotRun;
 use quorun_executor::machines::Machine;
+use quorun_ledger::Node;
 use quorun_ledger::session::Session;
-use quorun_ledger::{Node, RULES_HEALTH};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
@@ -39,10 +39,9 @@ impl Host {
         let node = &self.0.node;
         let last_job = session.last_job;
         let read = ledger::read(&node.consensus, move |view| {
-            Ok((view.job(last_job)?, view.nodes()?, view.counters()?.rules))
+            Ok((view.job(last_job)?, view.nodes()?))
         });
-        // Under older rules, giving a run back would cost it an attempt.
-        let Ok((Some(job), nodes, RULES_HEALTH..)) = read.await else {
+        let Ok((Some(job), nodes)) = read.await else {
             return false;
         };
 

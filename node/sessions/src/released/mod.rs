@@ -1,13 +1,11 @@
 //! Readers of the forms in which released versions have stored sessions.
 //!
 //! - `calls`: nodes pass calls for a warden to each other in the form of the last release.
-//! - `ready`: nodes before the rules 8 know no `ready` command, so run 0 repeats it.
 //! - `request`: a run is a job whose files describe it. Data from before the rules 7 has such runs.
 //! - `state`: the second release has saved the home folder and the variables in files of a run.
 //!
 //! Sessions of the second release also have no record. `service::chains` gives them one.
 
 pub(crate) mod calls;
-pub(crate) mod ready;
 pub(crate) mod request;
 pub(crate) mod state;

@@ -5,7 +5,7 @@
 //! chain gets its record when it is first used, and the leader converts the others.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
 use quorun_engine::caller::Principal;
@@ -28,8 +28,6 @@ use crate::released::request;
 const CONVERT_EVERY: Duration = Duration::from_secs(5);
 /// Pause after a conversion has failed. A chain whose settings are lost stays until it is removed.
 const RETRY_AFTER: Duration = Duration::from_secs(300);
-/// Time after which rules that have not begun mean that a node of an earlier release holds them back.
-const UPGRADED_WITHIN: Duration = Duration::from_secs(60);
 /// Maximum number of runs that one command converts, so that no batch takes long to apply.
 const RUNS_AT_ONCE: u32 = 500;
 /// Number of chains that are converted at the same time.
@@ -81,22 +79,10 @@ impl Sessions {
     /// none is left.
     pub fn convert_chains(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let mut warn_at = Some(Instant::now() + UPGRADED_WITHIN);
             loop {
                 tokio::time::sleep(CONVERT_EVERY).await;
-                let rules = self.read(View::counters).await.map(|read| read.rules);
-                if rules
-                    .as_ref()
-                    .is_ok_and(|rules| (1..RULES_KEEPING).contains(rules))
-                    && warn_at.take_if(|at| *at <= Instant::now()).is_some()
-                {
-                    warn!(
-                        "sessions do not work, because a node is older than the previous release or has not started; upgrade one release at a time, or all nodes at once"
-                    );
-                }
-
                 let is_leading = self.node.consensus.status().borrow().leading;
-                if !is_leading || !rules.is_ok_and(|rules| rules >= RULES_KEEPING) {
+                if !is_leading || self.node.consensus.rules() < RULES_KEEPING {
                     continue;
                 }
                 match self.convert_all().await {

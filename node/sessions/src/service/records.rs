@@ -5,13 +5,14 @@ use std::time::Instant;
 
 use futures::future::BoxFuture;
 use quorun_engine::caller::Principal;
+use quorun_engine::jobs::rules::wait_for_rules;
 use quorun_engine::limits::RUNS_REMOVED_AT_ONCE;
 use quorun_engine::submission::end_user_of;
 use quorun_engine::{jobs, ledger};
 use quorun_ledger::action::{self, Action};
 use quorun_ledger::session::{Session, SessionSettings};
 use quorun_ledger::{
-    Command, IdempotencyKey, Job, JobId, JobState, RULES_HEALTH, Rejection, Reply, View,
+    Command, IdempotencyKey, Job, JobId, JobState, RULES_HEALTH, Rejection, Reply,
 };
 use uuid::Uuid;
 
@@ -356,6 +357,8 @@ impl Sessions {
     ) -> BoxFuture<'a, Result<(), Error>> {
         Box::pin(async move {
             let jobs = &self.node.jobs;
+            // Under older rules, nobody would finish a removal that breaks off.
+            wait_for_rules(&self.node.consensus, RULES_HEALTH).await?;
             let session = match self.get(principal, id).await {
                 // The settings of a chain are in a file, which may be lost.
                 Err(Error::Files(_) | Error::Damaged(_)) => {
@@ -380,12 +383,12 @@ impl Sessions {
                 id,
                 limit: RUNS_REMOVED_AT_ONCE,
             };
-            let leader_goes_on = self.read(View::counters).await?.rules >= RULES_HEALTH;
             let mut reply = jobs.propose(command.clone(), last).await?;
             while reply == (Reply::Session { more: true }) {
                 reply = match jobs.propose(command.clone(), last).await {
-                    // The session is gone, so the client could not repeat its request.
-                    Err(_) if leader_goes_on => return Ok(()),
+                    // The session is gone, so the client could not repeat its request. The leader
+                    // removes the rest.
+                    Err(_) => return Ok(()),
                     reply => reply?,
                 };
             }

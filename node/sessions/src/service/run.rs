@@ -16,9 +16,7 @@ use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::{
     InMachine, InSession, MAX_ACTIVE, Recorded, RunId, Session, SessionSettings,
 };
-use quorun_ledger::{
-    IdempotencyKey, JobId, JobSpec, JobState, RULES_HEALTH, Verdict, View, requirement,
-};
+use quorun_ledger::{IdempotencyKey, JobId, JobSpec, JobState, Verdict, requirement};
 use tokio::time::timeout_at;
 use uuid::Uuid;
 
@@ -112,15 +110,6 @@ impl Sessions {
                 }
             }
         })
-    }
-
-    /// Returns whether all nodes know [`RunSpec::truncates_output`]. APIs whose clients cannot ask for it
-    /// go without it until then.
-    ///
-    /// # Errors
-    /// Returns an error if the ledger cannot be read.
-    pub async fn can_truncate_output(&self) -> Result<bool, Error> {
-        Ok(self.read(View::counters).await?.rules >= RULES_HEALTH)
     }
 
     /// Carries out a step that only changes files or variables.

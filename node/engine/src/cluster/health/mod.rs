@@ -123,18 +123,10 @@ impl Health {
     /// Returns the health that a node has reported.
     #[must_use]
     pub fn of(report: &NodeReport) -> Self {
-        let reason = &report.not_ready_reason;
-        let ailments = match &report.health {
-            Some(health) => health
-                .ailments
-                .iter()
-                .map(|one| Cause::named(&one.cause).because(&one.message))
-                .collect(),
-            // The report is from a node of the last release.
-            None if report.diverged => vec![Cause::Diverged.because(reason)],
-            None if report.disk_low => vec![Cause::DiskFull.because(reason)],
-            None => Vec::new(),
-        };
+        let reported = report.health.iter().flat_map(|health| &health.ailments);
+        let ailments = reported
+            .map(|one| Cause::named(&one.cause).because(&one.message))
+            .collect();
         Self { ailments }
     }
 

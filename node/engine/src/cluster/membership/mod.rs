@@ -1,6 +1,7 @@
 //! Membership of this node in the cluster. The node announces itself, reports to the leader, and
 //! checks at its start that its configuration matches that of its peers.
 
+mod old_rules;
 mod report;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -142,8 +143,8 @@ struct Inner {
 }
 
 impl Inner {
-    /// Returns the labels that this node announces under these rules. Older rules have no labels:
-    /// once the newer ones begin, the record of every node counts as changed.
+    /// Returns the labels that this node announces under these rules. Older rules have no labels,
+    /// and end only after the announcement. The record of every node then counts as changed.
     fn labels(&self, rules: u32) -> Labels {
         if rules < RULES_FILES {
             return Labels::new();

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use quorun_consensus::{EXECUTOR_REPORTS_EVERY, Status};
-use quorun_ledger::{FileTotals, NodeId};
+use quorun_ledger::{FileTotals, KNOWN_TO_ALL, NodeId};
 use quorun_proto::v1::{HeartbeatRequest, NodeReport, PeerReport, StoredFiles};
 use tonic::Code;
 use tonic::metadata::AsciiMetadataValue;
@@ -31,7 +31,7 @@ impl Membership {
             let _monitor = self.inner.monitor.start();
             tokio::select! {
                 () = self.keep_reporting() => {}
-                () = self.probe_slow_disk() => {}
+                _ = async { tokio::join!(self.probe_slow_disk(), self.leave_old_rules()) } => {}
             }
         })
     }
@@ -64,7 +64,10 @@ impl Membership {
         let mut tick = tokio::time::interval(every);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut leader = None;
+        let mut has_old_rules = self.has_old_rules();
         loop {
+            let until = tokio::time::Instant::now() + every;
+            let rules_begin = self.inner.consensus.wait_for_rules(KNOWN_TO_ALL, until);
             tokio::select! {
                 _ = tick.tick() => {}
                 changed = status.changed() => {
@@ -81,6 +84,7 @@ impl Membership {
                 Ok(()) = draining.changed() => {}
                 Ok(()) = causes.changed() => {}
                 () = disk.changed() => {}
+                Ok(()) = rules_begin, if has_old_rules => has_old_rules = false,
             }
             let time_limit = PEER_DEADLINE.min(self.inner.options.node_timeout / 2);
             self.report_now(time_limit).await;
@@ -105,7 +109,10 @@ impl Membership {
                 .reason()
                 .map(str::to_owned)
         };
-        health.reason().or_else(starting)
+        health
+            .reason()
+            .or_else(starting)
+            .or_else(|| self.refusal_for_rules())
     }
 
     /// Returns this node's report about itself.

@@ -3,7 +3,7 @@
 //! The engine's ID does not identify what an image contains. The two image stores of Docker compute it
 //! differently, and in that of containerd it covers attestations, which differ in every `docker build`.
 //! So Quorun compares a *content ID*, the hash of the layers and settings. A *reference* is either of
-//! the two IDs, because checkpoints that older nodes must understand have the engine's.
+//! the two IDs, because checkpoints of earlier releases have the engine's.
 //!
 //! The containerd store also drops a build when BuildKit gives its last name to another one. So a build
 //! that sessions need gets a *hold*, a further tag. The nodes of a cluster on one engine share their holds.

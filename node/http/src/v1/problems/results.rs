@@ -8,7 +8,8 @@ use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use http::header::CONTENT_TYPE;
 use quorun_api::problems::{BestSubmission, OwnerResults, ResultColumns, Results};
-use quorun_engine::jobs::{Error, Jobs};
+use quorun_engine::jobs::Jobs;
+use quorun_engine::problems::grades::Error;
 use quorun_engine::problems::results;
 use quorun_engine::submission::Submissions;
 use quorun_ledger::view::{Best, Submitter};
@@ -46,7 +47,7 @@ const MAX_PAGE: usize = 1000;
     responses((status = 200, description = "The table", content(
         (Results = "application/json", example = json!({ "owners": [], "problems": [] })), (String = "text/csv", example = "owner,sum,total,sum submitted at\nada,0.5,0.5,2026-01-01T00:00:00.000Z\n"),
     ))),
-    extensions(("x-problems" = json!(["no-quorum", "node-failing"]))),
+    extensions(("x-problems" = json!(["older-nodes", "no-quorum", "node-failing"]))),
 )]
 pub async fn results(
     State(jobs): State<Jobs>,

@@ -258,16 +258,8 @@ struct NewToken {
 async fn issue(
     tokens: &Authenticator,
     new: NewToken,
-    mut repeatable: Option<RepeatableRequest>,
+    repeatable: Option<RepeatableRequest>,
 ) -> Result<Response, ApiError> {
-    // The clients send a key with every request, so an upgrade must not make it an error.
-    if repeatable.is_some() && !tokens.cluster.keeps_origins().await.map_err(Error::from)? {
-        tracing::warn!(
-            "a token is created without its Idempotency-Key, because some nodes are older"
-        );
-        repeatable = None;
-    }
-
     let mut origin = None;
     let mut secret = match &repeatable {
         Some(request) => request.derive_secret(origin.insert(request.draw_origin()?)),
