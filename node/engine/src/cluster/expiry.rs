@@ -435,6 +435,9 @@ mod tests {
         kept.now += 30_000;
         kept.expire(0);
         assert!(!young.iter().any(|job| kept.has(*job)));
+        assert!(kept.has(ahead), "young by its own stamp");
+        kept.now += 3_600_000;
+        kept.expire(0);
         assert!(!kept.has(ahead));
     }
 }

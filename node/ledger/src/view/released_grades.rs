@@ -1,6 +1,6 @@
 //! Queries on the grades of version 0.3.0.
 
-use super::{View, decode, malformed};
+use super::{View, malformed};
 use crate::file::FileHash;
 use crate::grades::released::ReleasedGrades;
 use crate::job::Job;
