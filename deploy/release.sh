@@ -8,6 +8,7 @@ Usage: deploy/release.sh STEP [ARGUMENT]...
 
 Before the tag:
   set-version VERSION   write this version into all manifests, names of images and pages
+  figures               check that every figure was measured on this version (tests/figures/run measure); a tag needs it too
 
 On Linux of each architecture:
   version [TAG]         check that the tag, the program, the images, the chart and the clients have one version
@@ -84,6 +85,9 @@ release_set_version() { # VERSION
     cargo update --quiet --workspace
     say "the version is $1; CHANGELOG.md needs a section for it"
 }
+
+# Not a part of `version`, which must pass between set-version and the measurement.
+release_figures() { tests/figures/run check-release; }
 
 release_program() {
     local glibc

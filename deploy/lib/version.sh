@@ -5,8 +5,8 @@ readonly VERSION_PATTERN='[0-9]+\.[0-9]+\.[0-9]+'
 # Runs a command for each kind of place, with a pattern of the text before the version and with the files.
 for_version_places() { # COMMAND...
     local files names='quorun(\.invalid)?/(node|native|base|sandbox(-[a-z]+)?):|sandbox&tag=|quorun[-_](npm-)?'
-    # The changelog and the tests in Rust name old versions on purpose.
-    mapfile -t files < <(grep -rlIE "($names)$VERSION_PATTERN" --exclude='*.rs' --exclude-dir={node_modules,target} \
+    # The changelog, the measured figures and the tests in Rust name old versions on purpose.
+    mapfile -t files < <(grep -rlIE "($names)$VERSION_PATTERN" --exclude={'*.rs',figures.json} --exclude-dir={node_modules,target} \
         README.md docker-compose.yaml clients deploy docs examples node sandbox tests)
     "$@" "$names" "${files[@]}"
     "$@" '^version = "' Cargo.toml clients/python/pyproject.toml
