@@ -39,6 +39,8 @@ class Cluster:
         self.executor = executor
         self.options = options
         self.name = f"figures-{uuid.uuid4().hex[:8]}"
+        # Derived from the name, and known once the nodes answer.
+        self.id = ""
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
 
         ports = free_ports()
@@ -56,7 +58,7 @@ class Cluster:
     @property
     def label(self) -> str:
         """Label of the containers that are removed with the cluster."""
-        return f"quorun.cluster={self.name}"
+        return f"quorun.cluster={self.id}"
 
     def start(self, node: int) -> None:
         data = self.context.work / self.name
@@ -135,20 +137,20 @@ class Cluster:
 
         self.wait_until("the nodes have tried their toolchains", has_tried_all)
 
-    def containers(self) -> list[str]:
-        return docker("ps", "--all", "--quiet", f"--filter=label={self.label}").split()
-
     def remove_from_engine(self) -> None:
-        """Removes what the nodes keep for their next start: containers, and the tags of their sessions' images."""
-        if containers := self.containers():
+        """Removes what the nodes keep for their next start: containers, layers, and the tags that hold their sessions' images."""
+        if containers := docker("ps", "--all", "--quiet", f"--filter=label={self.label}").split():
             docker("rm", "--force", "--volumes", *containers)
-        tags = [tag for tag in docker("images", "--format={{.Repository}}:{{.Tag}}").split() if self.name in tag]
-        if tags:
-            docker("rmi", *tags)
+
+        names = ["images", "--format={{.Repository}}:{{.Tag}}"]
+        layers = docker(*names, f"--filter=label={self.label}", "quorun.invalid/layer").split()
+        holds = [name for name in docker(*names, "quorun.invalid/kept").split() if f":{self.id}" in name]
+        if layers or holds:
+            docker("rmi", *layers, *holds)
 
     def stop(self) -> None:
         with ExitStack() as steps:
-            if self.executor == "docker":
+            if self.executor == "docker" and self.id:
                 steps.callback(self.remove_from_engine)
             for process in self.processes.values():
                 steps.callback(stop, process, grace_s=10)
@@ -172,6 +174,7 @@ def running(context: Context, executor: Executor, *options: str) -> Iterator[Clu
         for node in NODES:
             cluster.start(node)
         cluster.wait_until_ready()
+        cluster.id = cluster.request("GET", "/v1/cluster")["cluster_id"]
         if executor == "native":
             cluster.wait_for_toolchains()
         yield cluster

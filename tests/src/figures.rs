@@ -133,15 +133,6 @@ impl Figures {
         self.sum("quorun_job_phase_seconds_count", &[("phase", phase)])
     }
 
-    /// Returns the mean duration of a phase since `before`, in milliseconds.
-    #[must_use]
-    pub fn phase_ms(&self, before: &Self, phase: &str) -> f64 {
-        let labels = [("phase", phase)];
-        let since = |name: &str| self.sum(name, &labels) - before.sum(name, &labels);
-        let count = since("quorun_job_phase_seconds_count");
-        1000.0 * since("quorun_job_phase_seconds_sum") / count.max(1.0)
-    }
-
     /// Returns the memory usage of the process, in bytes.
     #[must_use]
     pub fn memory(&self) -> f64 {
