@@ -19,7 +19,7 @@ struct Report {
 /// Checks that the nodes of these clients have settled:
 ///
 /// - Each is ready, and all have the same leader, which knows that and so gives them jobs.
-/// - They apply the newest rules that all of them know.
+/// - They apply the newest rules that all of them know, unless a voter has never started.
 /// - They have applied the same entries.
 /// - No sandbox is starting, or busy with anything but a job.
 ///
@@ -96,6 +96,13 @@ fn check_leader(reports: &[Report]) -> Result<(), String> {
 }
 
 fn check_rules(reports: &[Report]) -> Result<(), String> {
+    // A voter without a record in the ledger may be of any version, so it holds the rules back.
+    let members = reports[0].cluster["nodes"].as_array().expect("nodes");
+    let is_unknown_voter = |member: &Value| member["role"] == "voter" && member["slots"].is_null();
+    if members.iter().any(is_unknown_voter) {
+        return Ok(());
+    }
+
     let lowest = |name| {
         let values = reports.iter().map(|report| report.figures.sum(name, &[]));
         values.fold(f64::INFINITY, f64::min)

@@ -596,8 +596,14 @@ async fn restart_one_by_one(plan: impl FnOnce(Plan) -> Plan) {
         cluster.node(id).stop().await;
         cluster.node(id).restart().await;
     }
-    // Also covers the switch to the newest rules.
-    cluster.settle().await;
+    // The load also covers the switch to the newest rules, so the ledgers do not settle here.
+    eventually("the newest rules apply", async || {
+        let figures = cluster.any().figures().await;
+        let rules = figures.sum("quorun_ledger_rules", &[]);
+        let known = figures.sum("quorun_known_rules", &[]);
+        (rules == known).then_some(()).ok_or(rules)
+    })
+    .await;
     load.goes_on().await;
     load.stop.store(true, Ordering::Relaxed);
     for client in clients {

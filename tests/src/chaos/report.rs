@@ -125,7 +125,7 @@ impl Report {
         kinds
     }
 
-    /// Returns the command that repeats the run.
+    /// Returns the command with the seed and options of the run.
     #[must_use]
     pub fn reproduce(&self) -> String {
         let Settings {

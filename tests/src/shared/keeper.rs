@@ -165,8 +165,7 @@ async fn start_cluster(tokens: &Tokens, is_docker: bool) -> Cluster {
         // Some jobs wait for their test, and must not keep others from running.
         plan.slots(32)
     };
-    let cluster = Cluster::start(plan).await;
-    cluster
+    Cluster::start(plan).await
 }
 
 /// Writes the standard languages with long time limits for their compilers, because the machine may

@@ -7,8 +7,7 @@ use super::create;
 use super::restores::fork;
 
 pub async fn containers() -> Cluster {
-    let cluster = Cluster::start(Plan::new(Executor::Docker).nodes(1).slots(1)).await;
-    cluster
+    Cluster::start(Plan::new(Executor::Docker).nodes(1).slots(1)).await
 }
 
 pub async fn command(client: &Client, session: &str, command: &str) -> Value {

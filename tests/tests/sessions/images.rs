@@ -52,8 +52,7 @@ async fn build(image: &str, instructions: &str) -> String {
 
 async fn start(images: &str) -> Cluster {
     let plan = Plan::new(Executor::Docker).nodes(1).slots(1);
-    let cluster = Cluster::start(plan.arg(format!("--session-images={images}"))).await;
-    cluster
+    Cluster::start(plan.arg(format!("--session-images={images}"))).await
 }
 
 pub async fn has_holds(cluster: &Cluster, count: usize) {

@@ -18,8 +18,7 @@ pub(super) const SERVER: &str =
     "sleep 1000 > /dev/null 2>&1 & until grep -qzx 1000 /proc/$!/cmdline; do sleep 0.01; done";
 
 async fn start(plan: Plan) -> Cluster {
-    let cluster = Cluster::start(plan).await;
-    cluster
+    Cluster::start(plan).await
 }
 
 async fn is_parked(client: &Client, session: &str) -> bool {

@@ -17,8 +17,7 @@ async fn start(file: &Tokens, nodes: u16, args: &[&str]) -> Cluster {
     for arg in args {
         plan = plan.arg(*arg);
     }
-    let cluster = Cluster::start(plan).await;
-    cluster
+    Cluster::start(plan).await
 }
 
 fn text(value: &Value) -> &str {

@@ -42,8 +42,7 @@ impl Host {
             .arg(format!("--max-network-mb={max_mb}"))
             .arg(format!("--network-allow=*:{}", self.port))
             .arg("--network-allow-private=127.0.0.1");
-        let cluster = Cluster::start(plan).await;
-        cluster
+        Cluster::start(plan).await
     }
 
     fn network(&self) -> Value {
