@@ -75,6 +75,8 @@ impl Membership {
                 if !leader_waits
                     || !all_know(&nodes, &peers)
                     || ledger::propose(consensus, command).await.is_err()
+                    // The leader's reply can come before this node has applied the command.
+                    || ledger::catch_up(consensus).await.is_err()
                 {
                     break;
                 }

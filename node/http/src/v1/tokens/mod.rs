@@ -81,7 +81,7 @@ pub async fn create(
     request_body(content = Option<RotationRequest>, example = json!({ "grace_s": 3600 })),
     responses((status = 201, description = "The new token", body = Token, example = json!(example(Some("quorun_c_…"))))),
     extensions(("x-problems" = json!([
-        "no-such-token", "token-of-file", "token-rotated", "idempotency-conflict", "tokens-disabled", "too-many-tokens", "no-quorum", "unconfirmed", "node-failing",
+        "no-such-token", "token-of-file", "token-rotated", "idempotency-conflict", "tokens-disabled", "too-many-tokens", "older-nodes", "no-quorum", "unconfirmed", "node-failing",
     ]))),
 )]
 pub async fn rotate(
