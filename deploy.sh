@@ -34,14 +34,15 @@ Options:
                      lint, cluster, sandbox, clients, deploy, containerd, upgrade; quick adds the quick tests
   --long             with test: all tests, or the named ones, at their full size; adds the extra images, packaging, publishing
                      and a machine with cgroup v2
-  --strict           with test: fail on warnings even if Rust is newer than the version in Cargo.toml
+  --strict           with test: compile with Clippy, and fail on warnings even if Rust is newer than the version in Cargo.toml
   --upgrade          with test: the suite upgrade, a rolling upgrade from the last release, which it builds
   --volumes          with down: remove the nodes' data as well
   --help             show this help
 
-Requires a Docker engine with compose (or --install-engine) on Linux or macOS, or else Linux 5.13 with Landlock. The program is
-compiled by cargo with a C compiler, or else in a container. test needs Linux, and names the missing tools at its start; CHROMIUM can
-name its browser. Debian's image is pulled from the registry; if none is reachable, it is built from Debian's packages.
+Requires Linux, and a Docker engine with compose (or --install-engine) or else kernel 5.13 with Landlock. The script is also
+written for macOS with an engine, but has never run there. Quorun is compiled by cargo with a C compiler, or else in a container.
+test needs Linux, and names the missing tools at its start; CHROMIUM can name its browser. Debian's image is pulled from the
+registry; if none is reachable, it is built from Debian's packages.
 
 Optional settings, from the environment or a .env file in this directory (defaults in parentheses):
   QUORUN_EXECUTOR              docker or native (the one that has this cluster's data; else docker, if an engine answers or is named)

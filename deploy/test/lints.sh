@@ -38,6 +38,8 @@ check_scripts() {
         --types node --typeRoots "$tools/node_modules/@types" {} +
     tests/scripts/links.py
     deploy/manual.py --check
+    tests/figures/run selftest
+    tests/figures/run check
     tests/scripts/import_cycles.py
     deploy/release.sh version
     tests/scripts/release_notes.sh
@@ -55,11 +57,13 @@ check_shared_build() {
 }
 
 check_rust() {
+    local command=clippy
+    ((! TEST_STRICT)) || command=build
     check_formatting
     check_shared_build
-    build_without_warnings clippy --workspace --all-targets
+    build_without_warnings "$command" --workspace --all-targets
     # --all-targets leaves this one out
-    build_without_warnings clippy --workspace --test integration
+    build_without_warnings "$command" --workspace --test integration
 }
 
 begin_lints() {

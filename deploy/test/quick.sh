@@ -9,7 +9,7 @@ run_cargo_test() {
     export_test_settings
     # Not through a pipe, which a test that hangs would keep open.
     : > "$log"
-    timeout --foreground "$QUICK_SECONDS" cargo test --locked --no-fail-fast -- --color never >> "$log" 2>&1 &
+    timeout --foreground "$QUICK_SECONDS" "${TEST_CARGO[@]}" test --locked --no-fail-fast -- --color never >> "$log" 2>&1 &
     tail -n +1 -f -s 0.1 --pid "$!" "$log"
     wait "$!" || code=$?
 

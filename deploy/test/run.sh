@@ -9,6 +9,7 @@
 . deploy/test/leftovers.sh
 . deploy/test/quick.sh
 . deploy/test/suites.sh
+. deploy/test/short_forms.sh
 
 TEST_SUITES=()
 
@@ -58,6 +59,7 @@ report() {
     summarize
     printf '\n%d s in all\n' "$SECONDS"
     [[ ! -s $WORK/test-report ]] || cat "$WORK/test-report"
+    name_long_parts
     name_omitted_suites
     RESULT="steps: $PASSED passed, $FAILED failed"
 }
@@ -87,6 +89,7 @@ choose_suites() { # [NAME]...
 
 run_tests() {
     require_tools
+    choose_compiler
     create_test_folder
     if ((${#TEST_FILTERS[@]} > 0)); then
         run_selected_tests

@@ -6,21 +6,26 @@ TEST_PROFILE=default
 # options with which cargo builds the test programs, and with which nextest selects tests from them
 TEST_TARGETS=(--workspace --lib --bin=quorun{,-warden} --test='*')
 TEST_SELECTION=()
+# cargo, for the build that the quick tests and the suites share
+TEST_CARGO=(cargo)
+
+# With --strict, Clippy compiles that build. The suite `lint` then has no build of its own.
+choose_compiler() { ((! TEST_STRICT)) || TEST_CARGO=(env RUSTC_WORKSPACE_WRAPPER=clippy-driver cargo); }
 
 # Runs a command of cargo, and treats its warnings as findings.
 build_without_warnings() { # COMMAND [OPTION]...
-    cargo "$@" --locked --color never 2>&1 | tee "$WORK/cargo-$1.log"
+    "${TEST_CARGO[@]}" "$@" --locked --color never 2>&1 | tee "$WORK/cargo-$1.log"
     ! grep -qE '^warning: .* generated [0-9]+ warning' "$WORK/cargo-$1.log" || reject_findings warnings
 }
 
 # Builds the test programs, and writes nextest's list of them, with which it builds nothing again.
 build_test_programs() {
-    cargo nextest list "${TEST_TARGETS[@]}" --locked --list-type binaries-only --message-format json > "$WORK/test-programs"
+    "${TEST_CARGO[@]}" nextest list "${TEST_TARGETS[@]}" --locked --list-type binaries-only --message-format json > "$WORK/test-programs"
 }
 
 # Builds the nodes' program without optimization.
 build_test_nodes() {
-    cargo build --bin quorun --locked --message-format json-render-diagnostics \
+    "${TEST_CARGO[@]}" build --bin quorun --locked --message-format json-render-diagnostics \
         | jq -r 'select(.target.name == "quorun").executable // empty' > "$WORK/program"
 }
 

@@ -71,6 +71,7 @@ run_rust_suite() { # SUITE|quick
     local TEST_SELECTION=(-E "$(filter_of "$1")")
     # a test that needs an engine must fail here even on a machine that has one
     [[ $1 != cluster ]] || export DOCKER_HOST=unix://$WORK/no-engine
+    list_long_tests "$1"
     run_nextest "$1"
 }
 
@@ -106,6 +107,9 @@ run_scripted_steps() { # PROGRAM
     ! wants clients || beside "clients: console" test_console
     ! wants deploy || beside "deploy: one machine" try_deployment
     ! wants clients || step "clients: Python and TypeScript" clients/test.sh "$1"
+    if wants clients && ! has_last_release; then
+        echo "client tests of the last release: $NO_LAST_RELEASE" >> "$WORK/skipped-tests"
+    fi
     if wants deploy; then
         step "deploy: settings" tests/scripts/deploy_settings.sh
         step "deploy: refusals" tests/scripts/first_start.sh
@@ -151,23 +155,21 @@ run_long_steps() { # PROGRAM
     fi
 }
 
-# Most steps with nodes wait much of the time, so the compiler and the linters run beside them.
+# The optimized build often uses one core, and steps with nodes wait. The tests are compiled in that spare time.
 run_suites_with_nodes() {
     local program
+    wants quick || TEST_TARGETS=("${SUITE_TARGETS[@]}")
+    beside "tests are built" in_spare_time build_test_programs
     prepare_nodes
     if ((FAILED > 0)); then
+        finish "tests are built"
         skipped "all tests with nodes"
-        begin_lints
         return
     fi
     program=$(cat "$WORK/program")
 
-    wants quick || TEST_TARGETS=("${SUITE_TARGETS[@]}")
-    beside "tests are built" in_spare_time build_test_programs
     run_scripted_steps "$program"
     finish "tests are built"
-
-    begin_lints
     if ((STEP_OK)); then
         run_rust_steps
     else
@@ -177,10 +179,7 @@ run_suites_with_nodes() {
 }
 
 run_suites() {
-    if wants_nodes; then
-        run_suites_with_nodes
-    else
-        begin_lints
-    fi
+    begin_lints
+    ! wants_nodes || run_suites_with_nodes
     finish_lints
 }

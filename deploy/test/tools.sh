@@ -127,6 +127,8 @@ note_missing_browser() {
 note_missing_for_suites() {
     if wants lint; then
         cargo fmt --version > /dev/null 2>&1 || lacks "rustfmt (rustup component add rustfmt)"
+    fi
+    if wants lint || ((TEST_STRICT)); then
         clippy-driver --version > /dev/null 2>&1 || lacks "clippy (rustup component add clippy)"
     fi
     ! wants lint clients deploy || note_missing_python

@@ -22,7 +22,7 @@ runs:
     # Only dependencies: cargo compiles the workspace again in each fresh checkout.
     - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
       with:
-        key: ${{ steps.cache.outputs.name }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/config.toml', 'deploy/test/rust.sh') }}
+        key: ${{ steps.cache.outputs.name }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/config.toml', 'deploy/test/last_release.sh') }}
         path: |
           ~/.cache/pip
           ~/.cargo/registry

@@ -1,0 +1,28 @@
+# Says what a run without --long has left out.
+
+declare -grA LEFT_TO_LONG=(
+    [cluster]='the proof that chaos and simulation find planted bugs; most rounds of chaos, overload, damage and random input'
+    [sandbox]='repetitions with zygotes, without containers, and in further languages and frameworks; the extra images; cgroup v2'
+    [clients]='the adapters for agent benchmarks; slow comparisons with other systems; most generated requests'
+    [deploy]='the Debian package, the archive and the Helm chart'
+    [containerd]='the rehearsal of publishing'
+)
+
+# Writes the selected tests of a suite that the short form leaves out into a file that outlasts the run.
+list_long_tests() { # SUITE
+    mkdir -p target/nextest
+    comm -13 <(selected_tests | sort) <(selected_tests --ignore-default-filter | sort) > "$(long_tests_file "$1")"
+}
+
+long_tests_file() { echo "target/nextest/left-out-of-$1.txt"; } # SUITE
+
+name_long_parts() {
+    local suite file
+    [[ $TEST_PROFILE != long ]] || return 0
+    for suite in "${TEST_SUITES[@]}"; do
+        [[ ${LEFT_TO_LONG[$suite]-} ]] || continue
+        printf '\n%s leaves to --long: %s\n' "$suite" "${LEFT_TO_LONG[$suite]}"
+        file=$(long_tests_file "$suite")
+        [[ ! -s $file ]] || printf '%s names its %d tests in Rust that have not run\n' "$file" "$(wc -l < "$file")"
+    done
+}
