@@ -77,7 +77,8 @@ run_released_tests() {
     sed -i -E "s#quorun/sandbox:[0-9.]*[0-9]#$SANDBOX_IMAGE#" "$WORK"/tree/docs/guides/*.md
     NODE_OPTIONS=--test-reporter=tap run_tests "$WORK/tree" "$WORK/old" --junit-xml "$WORK/junit.xml" || code=$?
     # 1 means that the tests have run, and some have failed
-    ((code <= 1)) || die "the tests of the last release have not run to their end"
+    ((code == 0)) || { ((code == 1)) && grep -qE '<(failure|error)[ >]' "$WORK/junit.xml"; } \
+        || die "the tests of the last release have not run to their end"
     tests/scripts/corrected.py "$WORK/junit.xml" clients/corrected.toml
 }
 

@@ -90,7 +90,7 @@ export_test_settings() {
         QUORUN_TEST_WARDEN=$(cat "$WORK/warden")
         export QUORUN_TEST_WARDEN
     fi
-    # the result of the short run depends on the tree alone; the long one searches with new cases
+    # the short run has fixed seeds; the long one searches with new cases
     if [[ $TEST_PROFILE == long ]]; then
         export SEEDS=${SEEDS:-30}
     else

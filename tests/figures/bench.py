@@ -91,7 +91,7 @@ def short_jobs(context: Context, executor: Executor) -> Results:
 
 
 def languages(context: Context) -> Results:
-    command = context.size("languages --rounds 1 --seconds 1", trial="languages --rounds 1 --only bash,c")
+    command = context.size("languages --rounds 3 --seconds 1", trial="languages --rounds 1 --only bash,c")
     with running(context, "docker") as cluster:
         rows = parse_table(run(context, command, *isolate_options(context), cluster=cluster))
 
@@ -100,7 +100,7 @@ def languages(context: Context) -> Results:
 
 
 def small_cases(context: Context) -> Results:
-    command = context.size("practice --rounds 1", trial="practice --rounds 1 --only python")
+    command = context.size("practice --rounds 3", trial="practice --rounds 1 --only python")
     with running(context, "docker") as cluster:
         output = run(context, command, *isolate_options(context), cluster=cluster)
 

@@ -2,7 +2,6 @@
 
 import json
 import os
-import re
 import shutil
 import signal
 import subprocess
@@ -87,9 +86,9 @@ def build(profile: str) -> Path:
 
 
 def provide_image() -> None:
-    image = re.findall(r'^image = "(.*)"', (ROOT / "sandbox/image/languages.toml").read_text(), re.MULTILINE)[0]
-    if not docker("images", "--quiet", image) and subprocess.call([ROOT / "deploy.sh", "images"]) != 0:
-        raise Failure(f"deploy.sh could not provide the image {image}")
+    """Builds the standard image unless it is up to date."""
+    if subprocess.call([ROOT / "deploy.sh", "images"]) != 0:
+        raise Failure("deploy.sh could not provide the standard image")
 
 
 def describe(binary: Path, profile: str) -> Origin:

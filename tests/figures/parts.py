@@ -34,6 +34,6 @@ PARTS = {
     "complete": Part(bench.completion, 360),
     "idle": Part(memory.idle, 120, needs_docker=True),
     "queued": Part(memory.queued, 240),
-    "small-cases": Part(bench.small_cases, 360, needs_docker=True),
-    "languages": Part(bench.languages, 600, needs_docker=True),
+    "small-cases": Part(bench.small_cases, 720, needs_docker=True),
+    "languages": Part(bench.languages, 1500, needs_docker=True),
 }

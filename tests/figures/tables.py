@@ -165,9 +165,11 @@ def acceptance(measurement: Measurement) -> str:
     for key, name in names.items():
         ours = results[key]
         theirs = results[f"etcd_{key}"]
-        rows.append([name, number(ours), number(theirs), ratio(ours / theirs)])
+        # The machine's speed drifts, so the rates are compared within each round.
+        factor = results["p3_ratio"] if key == "per_second" else ours / theirs
+        rows.append([name, number(ours), number(theirs), ratio(factor)])
     header = ["submissions or puts of 1 KB", "Quorun", f"etcd {results['etcd']}", "Quorun ÷ etcd"]
-    return join(table(header, rows), method(measurement, "medians"))
+    return join(table(header, rows), method(measurement, "medians, and for the rate that of the rounds' ratios"))
 
 
 def completion(measurement: Measurement) -> str:
@@ -180,7 +182,7 @@ def memory(figures: Figures) -> str:
         ("idle", "idle after its first job", "{node_mib:.0f} MiB"),
         ("idle", "… its share of a core", "{core_percent:.1f}%"),
         ("queued", "with {jobs:,} queued jobs of one line", "{node_mib:.0f} MiB"),
-        ("complete", "after {jobs:,} jobs, which it still keeps", "{node_mib:.0f} MiB"),
+        ("complete", "after {jobs:,} jobs, with retention raised to keep them", "{node_mib:.0f} MiB"),
         ("complete", "… at its peak", "{peak_mib:.0f} MiB"),
     ]
     rows = []

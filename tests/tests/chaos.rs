@@ -43,7 +43,7 @@ async fn passes(settings: &Settings, checks: &[&str]) -> Report {
     let table = report.table();
     assert!(
         report.passed(),
-        "{table}\nREPRODUCE: {}",
+        "{table}\nSAME SEED: {}",
         report.reproduce()
     );
     for kind in checks {

@@ -596,7 +596,7 @@ async fn restart_one_by_one(plan: impl FnOnce(Plan) -> Plan) {
         cluster.node(id).stop().await;
         cluster.node(id).restart().await;
     }
-    // The load also covers the switch to the newest rules, so the ledgers do not settle here.
+    // If this version has newer rules, the load covers their beginning. The ledgers do not settle.
     eventually("the newest rules apply", async || {
         let figures = cluster.any().figures().await;
         let rules = figures.sum("quorun_ledger_rules", &[]);

@@ -138,7 +138,7 @@ async fn main() -> ExitCode {
         println!("PASSED");
         ExitCode::SUCCESS
     } else {
-        println!("FAILED\nREPRODUCE: {}", report.reproduce());
+        println!("FAILED\nSAME SEED: {}", report.reproduce());
         ExitCode::FAILURE
     }
 }
