@@ -10,11 +10,7 @@ use serde_json::json;
 use super::one_node;
 
 /// Types that unit tests of the server provoke, or that cannot be provoked.
-const ELSEWHERE: [(&str, &str); 10] = [
-    (
-        "older-nodes",
-        "http/error/languages.rs: it takes a release before the last one",
-    ),
+const ELSEWHERE: [(&str, &str); 9] = [
     (
         "machine-failed",
         "http/error/mod.rs: a machine must end within a call",
