@@ -10,19 +10,18 @@ reject_findings() { # WHAT
 
 check_formatting() { cargo fmt --all --check || reject_findings "differences in formatting"; }
 
-# Formatters, linters and type checkers for everything that is not Rust, and the links of the documentation. The tools are put
-# below target/.
-check_scripts() {
-    local tools shell python
-    tools=target/lint-$(cat tests/lint/* | sha256sum | cut -c 1-16)
-    if [[ ! -e $tools/complete ]]; then
-        mkdir -p "$tools"
-        cp tests/lint/* "$tools"
-        python3 -m venv "$tools"
-        "$tools/bin/pip" install -q -r "$tools/requirements.txt"
-        (cd "$tools" && npm ci --silent)
-        : > "$tools/complete"
-    fi
+install_linters() { # FOLDER
+    mkdir -p "$1"
+    cp tests/lint/* "$1"
+    python3 -m venv "$1"
+    "$1/bin/pip" install -q --no-compile -r "$1/requirements.txt"
+    (cd "$1" && install_npm_packages)
+    : > "$1/complete"
+}
+
+# Formatters, linters and type checkers for everything that is not Rust, and the links of the documentation.
+run_linters() { # FOLDER_OF_TOOLS
+    local tools=$1 shell python
     mapfile -t shell < <(find .ci .github clients deploy.sh deploy node/compat sandbox tests \( -name target -o -name node_modules \) -prune -o -type f -exec sed -nsE '1{/^#!.*sh$/F}' {} +)
     mapfile -t python < <(find deploy node/bench/src node/compat node/http sandbox tests \( -name target -o -name node_modules \) -prune -o -name '*.py' -print)
     "$tools/bin/shfmt" -d -i 4 -bn -ci -sr "${shell[@]}" deploy/{lib,test}/*.sh tests/platforms/images.sh
@@ -43,6 +42,14 @@ check_scripts() {
     tests/scripts/import_cycles.py
     deploy/release.sh version
     tests/scripts/release_notes.sh
+}
+
+# The downloads have timeouts, so only the linters wait for spare time.
+check_scripts() {
+    local tools
+    tools=target/lint-$(cat tests/lint/* | sha256sum | cut -c 1-16)
+    [[ -e $tools/complete ]] || install_linters "$tools"
+    in_spare_time run_linters "$tools"
 }
 
 # Prints the dependencies of some packages with their features, without the program itself.
@@ -68,7 +75,7 @@ check_rust() {
 
 begin_lints() {
     wants lint || return 0
-    beside "lint: scripts and links" in_spare_time check_scripts
+    beside "lint: scripts and links" check_scripts
     beside "lint: Rust" in_spare_time check_rust
 }
 

@@ -80,10 +80,10 @@ test_console() {
     export PLAYWRIGHT_SKIP_BROWSER_DOWNLOAD=1 QUORUN_BIN CHROMIUM
     CHROMIUM=$(find_browser)
     QUORUN_BIN=$(cat "$WORK/program")
-    (cd node/console/web && npm ci --silent --ignore-scripts && npm run --silent check)
-    (cd examples/practice-site && npm ci --silent --ignore-scripts && npm run --silent check && npm run --silent build)
+    (cd node/console/web && install_npm_packages && npm run --silent check)
+    (cd examples/practice-site && install_npm_packages && npm run --silent check && npm run --silent build)
     cd tests/console
-    npm ci --silent --ignore-scripts
+    install_npm_packages
     npx tsc
     npx playwright test
 }

@@ -63,6 +63,9 @@ find_browser() {
     return 1
 }
 
+# Installs what the lock file of the current folder names. With --silent, npm would hide its errors too.
+install_npm_packages() { npm ci --loglevel error --ignore-scripts --no-audit --no-fund; }
+
 install_browser() {
     apt_update
     if packaged chromium; then
@@ -71,7 +74,7 @@ install_browser() {
     fi
     say "installing Playwright's browser"
     local -x PLAYWRIGHT_BROWSERS_PATH=$PWD/target/browser
-    (cd tests/console && npm ci --silent --ignore-scripts && logged "$WORK/browser.log" npx playwright install --with-deps --only-shell chromium) \
+    (cd tests/console && install_npm_packages && logged "$WORK/browser.log" npx playwright install --with-deps --only-shell chromium) \
         || die "no browser could be installed; let CHROMIUM name Chromium or Chrome"
 }
 
