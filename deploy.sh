@@ -161,7 +161,6 @@ native_upgrade() {
 
 native_up() {
     native_prepare_settings
-    check_kernel
     say "$WHY_NATIVE: the nodes will be native"
     provide_native_program
     [[ -d $NATIVE ]] || create_native_cluster

@@ -17,13 +17,25 @@ NATIVE_PROGRAM=
 # Set until a new cluster is ready. One that never was must not keep the next start from using an engine.
 UNFORMED=
 
-# Refuses a kernel before anything is compiled. The nodes prove each guard themselves.
+# Ends the script on a machine that cannot have native nodes, and names what it can have.
+refuse_native() { # REASON
+    local quorun='cargo run --release --' containers=$TO_CONTAINERS
+    [[ ! -x $NATIVE_PROGRAM ]] || printf -v quorun %q "$NATIVE_PROGRAM"
+    if [[ ! -d $NATIVE || $UNFORMED ]]; then
+        containers="$DEPLOY up --install-engine"
+        ! is_named QUORUN_EXECUTOR || containers="QUORUN_EXECUTOR=docker $containers"
+    fi
+    die "$WHY_NATIVE. $1.
+For nodes in containers instead: $containers
+For trusted programs only, without any sandbox: $quorun dev --executor process"
+}
+
+# Refuses a kernel before anything is compiled. The nodes prove each guard themselves, so a check that cannot run refuses nothing.
 check_kernel() {
-    local modules remedy="or use containers: $DEPLOY up --install-engine"
-    at_most 5.13 "$(uname -r)" || die "$WHY_NATIVE. Native nodes need Linux 5.13, and this is $(uname -r); upgrade it, $remedy"
-    modules=$(cat /sys/kernel/security/lsm 2> /dev/null) || return 0
-    [[ $modules == *landlock* ]] \
-        || die "$WHY_NATIVE. Native nodes need Landlock; add lsm=landlock,$modules to the kernel's command line, $remedy"
+    local missing
+    cc -o "$WORK/kernel" deploy/lib/kernel.c 2> /dev/null || return 0
+    missing=$("$WORK/kernel" 2> /dev/null) || return 0
+    [[ -z $missing ]] || refuse_native "Native nodes need $missing"
 }
 
 # Keeps other commands out until this script ends. Two that start the same node would lose track of one process.
@@ -66,6 +78,7 @@ provide_native_program() {
         say "the release has no intact program for this machine, so it is built"
     fi
 
+    check_kernel
     reason=$(why_not_compile)
     [[ -z $reason ]] || die "$WHY_NATIVE. The program cannot be compiled without a container: $reason." \
         "Install what is missing (Rust: https://rustup.rs), or use containers: $DEPLOY up --install-engine"

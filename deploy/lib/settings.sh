@@ -188,6 +188,15 @@ check_ports() {
     done
 }
 
+# Prints which settings stand for the options that a node's message names.
+name_settings() { # FILE
+    local option name
+    while read -r option; do
+        name=QUORUN_$(tr a-z- A-Z_ <<< "${option#--}")
+        ! grep -qxF "$name" <(passed_settings) || printf '; %s is %s here' "$option" "$name"
+    done < <(grep -oE -e '--[a-z][a-z0-9-]+' "$1" | sort -u)
+}
+
 # Has the new program check its settings, files and data folder, as each node will find them.
 check_nodes() {
     local node
@@ -197,7 +206,9 @@ check_nodes() {
             grep -v -e '^Creating ' -e '^$' "$WORK/check.log" >&2
             [[ $EXECUTOR == native ]] || ! grep -q 'GLIBC_.*not found' "$WORK/check.log" \
                 || die "the program needs a newer C library than $BASE has; use that of a release, or run nodes without containers: QUORUN_EXECUTOR=native"
-            die "$node would not start with these settings, so nothing was changed; --max-queue, for example, is QUORUN_MAX_QUEUE here"
+            ! grep -q 'cannot be guarded' "$WORK/check.log" \
+                || refuse_native "Native nodes cannot run here, for the reason above, so nothing was changed"
+            die "$node would not start with these settings, so nothing was changed$(name_settings "$WORK/check.log")"
         fi
     done
 }

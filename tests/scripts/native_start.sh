@@ -18,11 +18,15 @@ install /dev/stdin "$WORK/bin/docker" << 'END'
 #!/bin/sh
 [ "$ENGINE" = answers ] && [ "$*" = version ]
 END
+# a Rust without a version, so that nothing is ever compiled
+install /bin/false "$WORK/bin/cargo"
+install /bin/false "$WORK/bin/rustc"
 # a node that cannot prove its guards
 install /dev/stdin "$WORK/bin/unguarded" << 'END'
 #!/bin/sh
 [ "$*" = 'serve --check' ] || { echo 'the remedy of the node' >&2 && exit 1; }
 END
+cc -o "$WORK/bin/poor_kernel" tests/scripts/poor_kernel.c
 cd "$clone"
 
 user=(env)
@@ -80,6 +84,21 @@ say "a start that fails shows why, and leaves no cluster"
 QUORUN_PROGRAM=$WORK/bin/unguarded expect 1 'the remedy of the node*has exited' deploy
 expect 1 'there is no cluster yet' deploy kill 1
 
+say "a kernel that lacks something is refused before cargo builds, and by a finished program"
+ways='containers instead: ./deploy.sh up --install-engine*without any sandbox: '
+while read -r kind remedy; do
+    start=(timeout 300 poor_kernel "$kind" "${user[@]}" ./deploy.sh)
+    QUORUN_PROGRAM='' expect 1 "Native nodes need*$remedy*${ways}cargo run --release -- dev --executor process" "${start[@]}"
+    expect 1 "cannot be guarded*$ways$QUORUN_PROGRAM dev --executor process" "${start[@]}"
+    [[ ! -e $state ]] || die "the refusal of $kind has left a cluster"
+done << 'END'
+no-landlock Linux 5.13
+landlock-off lsm=
+listener networkingMode=nat
+no-tracing ptrace_scope
+END
+QUORUN_PROGRAM='' expect 1 'cannot be compiled without a container: Rust' deploy
+
 say "the README works"
 expect 0 'posted to node1: 45*The nodes are native*--install-engine' deploy
 expect 0 '45*hello world*"stdout":"hello' run_readme 'A first job' "${user[@]}"
@@ -94,7 +113,7 @@ say "neither an engine, a wrong setting nor another cluster's command changes th
 processes=$(cat "$state"/*.process)
 ENGINE=answers expect 0 'created without containers*node3 is up to date' deploy
 ENGINE=answers expect 1 'native nodes have the data' deploy --install-engine
-QUORUN_SLOTS=0 expect 1 'nothing was changed' deploy
+QUORUN_SLOTS=0 expect 1 'nothing was changed; --slots is QUORUN_SLOTS here' deploy
 COMPOSE_PROJECT_NAME=other expect 1 'no native nodes to stop' deploy down --volumes
 expect 1 'another command is changing' flock "$state/lock" "${user[@]}" ./deploy.sh down
 [[ $(cat "$state"/*.process) == "$processes" ]] || die "nodes were restarted"
