@@ -10,7 +10,8 @@ Usage: ./deploy.sh [COMMAND] [OPTION]...
 Commands:
   up          (the default) start three nodes, run a first job, print the URLs, and wait until all standard languages work.
               Downloads missing parts from this version's release, or builds them if there is none.
-              Without a container engine, the nodes are native: they confine programs themselves, and use this machine's toolchains
+              Without a container engine, the nodes are native: they confine programs themselves, and use this machine's toolchains.
+              They are restarted if a toolchain has changed
   rebuild     like up, but rebuild the program and all images; data is kept
   upgrade     update a running cluster to this version and these settings: drain and replace one node at a time,
               the leader last, and stop at the first problem
@@ -46,6 +47,7 @@ registry; if none is reachable, it is built from Debian's packages.
 
 Optional settings, from the environment or a .env file in this directory (defaults in parentheses):
   QUORUN_EXECUTOR              docker or native (the one that has this cluster's data; else docker, if an engine answers or is named)
+  QUORUN_NATIVE_PATH           PATH on which native nodes find toolchains (the one that they last had; at first, this shell's)
   QUORUN_HTTP_PORT_1, _2, _3   ports of the nodes (8080, 8081, 8082)
   QUORUN_PUBLISH               listen address: 127.0.0.1, or 0.0.0.0 to allow other machines, which requires tokens
   QUORUN_CLUSTER               name of the cluster (quorun); must be unique on the container engine
@@ -77,6 +79,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")"
 . deploy/lib/executor.sh
 . deploy/lib/compose.sh
 . deploy/lib/native.sh
+. deploy/lib/toolchains.sh
 . deploy/lib/cluster.sh
 . deploy/lib/upgrade.sh
 
@@ -157,6 +160,7 @@ native_upgrade() {
     start_cluster --rolling
     first_job node1
     say "all nodes run $NATIVE_PROGRAM"
+    name_unused_toolchains
 }
 
 native_up() {
@@ -174,6 +178,8 @@ Data and logs are in $NATIVE.
 The nodes are native: the kernel confines programs, which use this machine's toolchains and get no network, images or root.
 For a new cluster in containers, with all languages: $TO_CONTAINERS
 END
+    show_languages
+    name_unused_toolchains
 }
 
 show_cluster() {

@@ -3,14 +3,12 @@
 # The folder NATIVE has the program, the list of peers and the cluster secret, and for each node:
 #
 #   node1/          its data
-#   node1.env       the settings that it was started with
+#   node1.env       the settings and toolchains that it was started with
 #   node1.log       its log, and node1.log.1 that of the start before
 #   node1.process   the identity of its process
 
 # Time in which a node finishes or hands back its jobs, as in docker-compose.yaml.
 readonly STOP_SECONDS=30
-# Nodes find their toolchains here. This script adds temporary folders to its own PATH.
-readonly TOOLCHAIN_PATH=$PATH
 
 # the program that new nodes get
 NATIVE_PROGRAM=
@@ -53,9 +51,10 @@ native_prepare_settings() {
     check_files
     check_ports
     find_token
+    find_toolchains
     NATIVE_PROGRAM=$NATIVE/quorun
     # shellcheck disable=SC2016
-    have python3 || FIRST_LANGUAGE=bash FIRST_SOURCE='echo $((5 * 9))'
+    PATH=$TOOLCHAIN_PATH have python3 || FIRST_LANGUAGE=bash FIRST_SOURCE='echo $((5 * 9))'
 }
 
 # Sets NATIVE_PROGRAM to the program that is named or installed, or else downloads or compiles it.
@@ -106,6 +105,7 @@ node_settings() { # SERVICE
     [[ $host != *:* || $host == \[* ]] || host=[$host]
 
     echo "# program $(cksum < "$NATIVE_PROGRAM")"
+    echo "$TOOLCHAINS"
     for name in $(passed_settings) QUORUN_CLUSTER; do
         value=${!name:-$(setting "$name")}
         [[ -z $files || $value != /etc/quorun/* ]] || value=$files/${value#/etc/quorun/}
@@ -113,6 +113,7 @@ node_settings() { # SERVICE
     done
     printf 'export %s=%q\n' \
         PATH "$TOOLCHAIN_PATH" \
+        LD_LIBRARY_PATH "$TOOLCHAIN_LIBRARY_PATH" \
         TMPDIR "${TMPDIR:-/tmp}" \
         QUORUN_EXECUTOR native \
         QUORUN_ID "${1#node}" \

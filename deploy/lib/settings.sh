@@ -50,7 +50,7 @@ passed_settings() { sed -nE 's/^ *([A-Z][A-Z0-9_]+): *$/\1/p' ./*.y*ml; }
 known_settings() {
     passed_settings
     grep -ohE '\$\{QUORUN_[A-Z0-9_]+' ./*.y*ml | cut -c 3-
-    printf '%s\n' QUORUN_TOKEN QUORUN_TOKEN_FILE QUORUN_REGISTRY QUORUN_RELEASES QUORUN_PROGRAM QUORUN_EXECUTOR
+    printf '%s\n' QUORUN_TOKEN QUORUN_TOKEN_FILE QUORUN_REGISTRY QUORUN_RELEASES QUORUN_PROGRAM QUORUN_EXECUTOR QUORUN_NATIVE_PATH
 }
 
 # Compose ignores a variable that no compose file mentions.

@@ -11,7 +11,7 @@ unset "${!QUORUN_@}" "${!DOCKER_@}" "${!COMPOSE_@}" CONTAINER_HOST
 umask 022
 WORK=$(mktemp -d /tmp/qn.XXXX)
 clone="$WORK/a clone"
-mkdir "$WORK"/{bin,home}
+mkdir "$WORK"/{bin,home,tmp}
 copy_checkout "$clone"
 install "$program" "$WORK/bin/quorun"
 install /dev/stdin "$WORK/bin/docker" << 'END'
@@ -30,14 +30,16 @@ cc -o "$WORK/bin/poor_kernel" tests/scripts/poor_kernel.c
 cd "$clone"
 
 user=(env)
+user_path=$WORK/bin:$PATH
 if ((EUID == 0)); then
     chown -R 65534:65534 "$clone" "$WORK/home"
-    chmod 1777 "$WORK"
-    user=(setpriv --reuid 65534 --regid 65534 --clear-groups env "HOME=$WORK/home" "PATH=$WORK/bin:/usr/local/bin:/usr/bin:/bin")
+    chmod 1777 "$WORK" "$WORK/tmp"
+    user_path=$WORK/bin:/usr/local/bin:/usr/bin:/bin
+    user=(setpriv --reuid 65534 --regid 65534 --clear-groups env "HOME=$WORK/home" "PATH=$user_path")
 fi
 
 mapfile -t ports < <(free_ports 3)
-export PATH=$WORK/bin:$PATH TMPDIR=$WORK XDG_DATA_HOME=$WORK/installed no_proxy=127.0.0.1 QUORUN_PROGRAM=$WORK/bin/quorun
+export PATH=$WORK/bin:$PATH TMPDIR=$WORK/tmp XDG_DATA_HOME=$WORK/installed no_proxy=127.0.0.1 QUORUN_PROGRAM=$WORK/bin/quorun
 export QUORUN_HTTP_PORT_1=${ports[0]} QUORUN_HTTP_PORT_2=${ports[1]} QUORUN_HTTP_PORT_3=${ports[2]}
 # timeouts that suit a busy machine
 export QUORUN_ELECTION_MS=500 QUORUN_NODE_TIMEOUT_MS=4000
@@ -45,6 +47,24 @@ state=.clusters/default
 bystander=
 
 deploy() { timeout 300 "${user[@]}" ./deploy.sh "$@"; }
+
+# Runs a command as in a shell that has activated the toolchains of a folder.
+with_tools() { timeout 300 "${user[@]}" "PATH=$WORK/$1/bin:$user_path" "${@:2}"; } # FOLDER COMMAND...
+
+# Installs what a node takes for a toolchain. It prints "hello" whatever the program is.
+install_tool() { # FOLDER COMMAND VERSION FILE_OF_AN_INSTALLATION
+    install -D /dev/null "$WORK/$1/$4"
+    install -D /dev/stdin "$WORK/$1/bin/$2" << END
+#!/bin/sh
+if [ "\$1" = --version ]; then echo $3; else echo hello; fi
+END
+}
+
+# Prints whether a start would leave the first node running. That is quicker than a restart of all nodes.
+plan() {
+    "${user[@]}" bash -c '. ./deploy.sh; choose_executor; native_prepare_settings
+        if native_is_current node1; then echo keeps; else echo restarts; fi' plan
+}
 
 clean_up() {
     set +e
@@ -100,7 +120,11 @@ END
 QUORUN_PROGRAM='' expect 1 'cannot be compiled without a container: Rust' deploy
 
 say "the README works"
-expect 0 'posted to node1: 45*The nodes are native*--install-engine' deploy
+install_tool first php 8.1 include/php/main
+# a command that exists, but runs no program
+install /bin/false "$WORK/first/bin/tsc"
+expect 0 'posted to node1: 45*The nodes are native*--install-engine*Languages that work: python*Not available:*typescript' \
+    with_tools first ./deploy.sh
 expect 0 '45*hello world*"stdout":"hello' run_readme 'A first job' "${user[@]}"
 expect 0 'accepted*{"text/plain":"42"}' run_readme 'A first session' "${user[@]}"
 expect 0 "$LOST_NODE_OUTPUT" run_readme 'Lose a node' "${user[@]}"
@@ -109,14 +133,27 @@ for node in 1 2 3; do
 done
 job=$(get 1 '/v1/jobs?wait=50' -d '{"language": "bash", "source": "echo kept"}' | jq -r .id)
 
-say "neither an engine, a wrong setting nor another cluster's command changes the nodes"
+say "neither an engine, another shell, a wrong setting nor another cluster's command changes the nodes"
 processes=$(cat "$state"/*.process)
-ENGINE=answers expect 0 'created without containers*node3 is up to date' deploy
+install_tool second ruby 3.3 lib/ruby/3.3.0/rubygems.rb
+# shellcheck disable=SC2016
+ENGINE=answers expect 0 'created without containers*node3 is up to date*not use this shell?s ruby.*QUORUN_NATIVE_PATH=$PATH' \
+    with_tools second ./deploy.sh
+QUORUN_NATIVE_PATH=$WORK/second/bin expect 1 'give a whole PATH' deploy
 ENGINE=answers expect 1 'native nodes have the data' deploy --install-engine
 QUORUN_SLOTS=0 expect 1 'nothing was changed; --slots is QUORUN_SLOTS here' deploy
 COMPOSE_PROJECT_NAME=other expect 1 'no native nodes to stop' deploy down --volumes
 expect 1 'another command is changing' flock "$state/lock" "${user[@]}" ./deploy.sh down
 [[ $(cat "$state"/*.process) == "$processes" ]] || die "nodes were restarted"
+
+say "a new PATH, a new version and a new toolchain each restart the nodes"
+QUORUN_NATIVE_PATH=$WORK/second/bin:$user_path expect 0 restarts plan
+install_tool first php 8.2 include/php/main
+expect 0 restarts plan
+install_tool first php 8.1 include/php/main
+LD_LIBRARY_PATH=$WORK/second/lib expect 0 keeps plan
+install_tool first ruby 3.3 lib/ruby/3.3.0/rubygems.rb
+expect 0 restarts plan
 
 say "a process with the id of a dead node gets no signal"
 expect 0 'is killed' deploy kill 2
@@ -129,13 +166,16 @@ kill -0 "$bystander" || die "down has ended another process"
 ! compgen -G "$TMPDIR/quorun-native-*" || die "down has left the sandboxes of the killed node"
 expect_stopped 1 2 3
 
-say "data is kept, and a restarted node keeps its tokens"
+say "data and toolchains are kept, and a restarted node keeps its tokens"
 "${user[@]}" mkdir conf
 token=$("${user[@]}" quorun token new --name me --role admin --file conf/tokens.toml 2> /dev/null)
 printf 'QUORUN_FILES=./conf # tokens\nQUORUN_TOKEN="%s"\n' "$token" | "${user[@]}" tee .env > /dev/null
 tokens=/etc/quorun/tokens.toml
-QUORUN_TOKENS=$tokens expect 0 'posted to node1: 45' deploy
+QUORUN_TOKENS=$tokens expect 0 'posted to node1: 45*Languages that work: python' deploy
 expect 0 '"stdout":"kept' get 2 "/v1/jobs/$job" -H "Authorization: Bearer $token"
+for language in php ruby; do
+    expect 0 hello get 2 "/lang/$language" -d anything --fail -H "Authorization: Bearer $token"
+done
 expect 0 'is killed' deploy kill 3
 expect 0 'runs at' deploy start 3
 expect 0 '"status":401' get 3 "/v1/jobs/$job"
