@@ -140,6 +140,7 @@ validate_chaos() {
 
 run_long_steps() { # PROGRAM
     ! wants clients || step "clients: adapters for agent benchmarks" clients/test_adapters.sh "$1"
+    ! wants clients || step "clients: guides on native nodes" env EXECUTOR=native clients/test.sh "$1" -k test_guides
     ! wants deploy || step "deploy: package and chart" deploy/check.sh "$1" package chart
     ! wants containerd || step "containerd: published version" tests/platforms/with_engine.sh tests/scripts/published.sh "$1"
     if wants sandbox && [[ $(architecture) == amd64 ]]; then

@@ -6,14 +6,14 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from servers import Cluster
+from servers import EXECUTOR, Cluster
 
 from quorun import Client
 
 
 @pytest.fixture(scope="session")
 def nodes() -> Iterator[Cluster]:
-    cluster = Cluster(os.environ.get("EXECUTOR", "process"))
+    cluster = Cluster(EXECUTOR)
     os.environ.update(QUORUN_URL=",".join(cluster.urls), QUORUN_TOKEN=cluster.token)
     yield cluster
     cluster.stop()

@@ -5,6 +5,8 @@
 - `LANGUAGE file=NAME`: a file that the reader saves.
 - `LANGUAGE from=PATH`: lines of a file in the repository, which has its own tests.
 
+A paragraph that begins with `**Needs Docker:**` marks the rest of its section, or before the first section the whole guide.
+
 The `console` blocks are run by tests/tests/jobs/walk.rs.
 """
 
@@ -14,6 +16,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[3]
 OUTPUT = "text output"
+NEEDS_DOCKER = "**Needs Docker:**"
 # Printed in the place of each output block, so that each is compared with its own example.
 SEPARATOR = "--- end of example ---"
 PRINT = {"python": "print", "ts": "console.log"}
@@ -24,6 +27,7 @@ class Block:
     section: str
     fence: str
     text: str
+    needs_docker: bool
 
 
 def read(page: Path, ports: dict[str, str]) -> list[Block]:
@@ -31,11 +35,15 @@ def read(page: Path, ports: dict[str, str]) -> list[Block]:
     content = re.sub(r'(127\.0\.0\.1(?::|", )|listen\()(\d+)', lambda match: match[1] + ports.get(match[2], match[2]), page.read_text())
     blocks = []
     section = ""
-    for heading, fence, text in re.findall(r"^## ([^\n]+)|^```([^\n]*)\n(.*?)^```$", content, re.MULTILINE | re.DOTALL):
+    marked_sections = set()
+    parts = rf"^## ([^\n]+)|^({re.escape(NEEDS_DOCKER)})|^```([^\n]*)\n(.*?)^```$"
+    for heading, mark, fence, text in re.findall(parts, content, re.MULTILINE | re.DOTALL):
         if heading:
             section = heading
+        elif mark:
+            marked_sections.add(section)
         else:
-            blocks.append(Block(section, fence, text))
+            blocks.append(Block(section, fence, text, needs_docker="" in marked_sections or section in marked_sections))
     return blocks
 
 

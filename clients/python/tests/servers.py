@@ -10,6 +10,9 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 from quorun import Client
 
+# Executor of the cluster that all tests share.
+EXECUTOR = os.environ.get("EXECUTOR", "process")
+
 
 def eventually(holds: Callable[[], object]) -> None:
     deadline = time.monotonic() + 60
@@ -85,12 +88,12 @@ def release_images(cluster_name: str) -> None:
 
 
 @contextmanager
-def docker_node(port: str, peer_port: str) -> Iterator[str]:
-    """Runs a single node without authentication, whose jobs run in containers. Yields its address."""
+def sandboxed_node(executor: str, port: str, peer_port: str) -> Iterator[str]:
+    """Runs a single node without authentication, with the executor `docker` or `native`. Yields its address."""
     name = f"clients-{port}"
     url = f"http://127.0.0.1:{port}"
-    options = f"""--id=1 --cluster={name} --peers=1=127.0.0.1:{peer_port} --http=127.0.0.1:{port} --data=docker-node
-        --executor=docker --callback-allow-private --slots=1 --log=error --until-stdin-closes"""
+    options = f"""--id=1 --cluster={name} --peers=1=127.0.0.1:{peer_port} --http=127.0.0.1:{port} --data=single-node
+        --executor={executor} --callback-allow-private --slots=1 --log=error --until-stdin-closes"""
     with serve(options, subprocess.PIPE) as node:
         try:
             Client(url).request("GET", "/readyz")
@@ -102,7 +105,8 @@ def docker_node(port: str, peer_port: str) -> Iterator[str]:
                 node.wait(120)
             finally:
                 node.kill()
-                release_images(name)
+                if executor == "docker":
+                    release_images(name)
 
 
 @contextmanager

@@ -1,4 +1,7 @@
-"""Runs the Python and TypeScript examples of the guides, and compares their output with the page."""
+"""Runs the Python and TypeScript examples of the guides, and compares their output with the page.
+
+With `EXECUTOR=native`, they run on native nodes, which must refuse those that are marked as needing Docker.
+"""
 
 import os
 import subprocess
@@ -9,8 +12,8 @@ from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
-from guides import OUTPUT, ROOT, SEPARATOR, Block, matches, read, save
-from servers import docker_node, eventually
+from guides import NEEDS_DOCKER, OUTPUT, ROOT, SEPARATOR, Block, matches, read, save
+from servers import EXECUTOR, eventually, sandboxed_node
 
 from quorun import Client
 
@@ -18,6 +21,9 @@ PORTS = os.environ["PORTS"].split()
 NODE_PORT, PEER_PORT, RECEIVER_PORT = PORTS[6:]
 REPLACED_PORTS = {"8080": PORTS[0], "8081": PORTS[1], "8082": PORTS[2], "8090": NODE_PORT, "9000": RECEIVER_PORT}
 PAGES = {page.stem: read(page, REPLACED_PORTS) for page in sorted(ROOT.glob("docs/guides/*.md"))}
+REFUSAL = "needs a node with --executor docker"
+# Time limit of a program whose first request is refused. Most of it is for the interpreter's start on a busy machine.
+REFUSAL_TIMEOUT_S = 20
 
 # The output of this section comes from a second process, so it has its own test.
 WEBHOOK = [block for block in PAGES["run-code"] if block.section == "Receive a webhook"]
@@ -40,6 +46,13 @@ def run(arguments: list[str], folder: Path) -> str:
     return done.stdout
 
 
+def assert_refused(arguments: list[str], folder: Path) -> None:
+    done = subprocess.run(arguments, cwd=folder, capture_output=True, text=True, timeout=REFUSAL_TIMEOUT_S, check=False)
+    assert done.returncode != 0
+    assert REFUSAL in done.stderr
+    assert done.stdout == ""
+
+
 def texts(blocks: list[Block], fence: str) -> list[str]:
     return [block.text for block in blocks if block.fence == fence]
 
@@ -57,7 +70,7 @@ def examples() -> Path:
 
 @pytest.fixture(scope="module")
 def single_node() -> Iterator[str]:
-    with docker_node(NODE_PORT, PEER_PORT) as url:
+    with sandboxed_node("native" if EXECUTOR == "native" else "docker", NODE_PORT, PEER_PORT) as url:
         yield url
 
 
@@ -66,6 +79,10 @@ def single_node() -> Iterator[str]:
 def test_examples_print_the_shown_output(
     guide: str, language: str, examples: Path, admin: Client, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest
 ) -> None:
+    if EXECUTOR == "native" and any(block.needs_docker for block in GUIDES[guide] if block.fence == language):
+        assert_refused(command(language, "main"), examples / guide)
+        return
+
     if guide == "install-packages":
         # Jobs in an environment need containers.
         monkeypatch.setenv("QUORUN_URL", request.getfixturevalue("single_node"))
@@ -104,6 +121,13 @@ def test_receiver_accepts_only_signed_webhooks(language: str, examples: Path, mo
         finally:
             receiver.kill()
     assert log.read_text() == "listening\n" + shown * 2
+
+
+@pytest.mark.parametrize("guide", PAGES)
+def test_introduction_says_what_a_guide_needs(guide: str) -> None:
+    introduction = (ROOT / f"docs/guides/{guide}.md").read_text().partition("\n## ")[0]
+    assert "You need" in introduction or NEEDS_DOCKER in introduction
+    assert "[native nodes]" in introduction
 
 
 def test_excerpts_agree_with_their_files() -> None:
