@@ -10,8 +10,8 @@ Builds both packages, installs them outside the checkout from these files and fr
 three nodes of PROGRAM. It needs Python 3.11 or newer with venv, npm, git and curl. Some examples of the guides also need
 Docker and the standard image. PORTS can name nine free ports.
 
-Without options, the Python examples of the guides then run on native nodes, which need sqlite3. For all examples there, set
-EXECUTOR=native and pass -k test_guides.
+Without options, the Python examples of two guides then run on native nodes. For all examples there, set EXECUTOR=native and
+pass -k test_guides; that needs sqlite3.
 
 Without options, the client tests of the last release follow, against the same packages and PROGRAM. They come from the
 history of git. One may fail only if clients/corrected.toml names the wrong result that it expects.
@@ -88,8 +88,8 @@ run_released_tests() {
 say "testing"
 run_tests "$PWD" "$WORK/new" "$@"
 (($# == 0)) || exit 0
-say "testing the guides' Python on native nodes; their TypeScript and the webhook are left to --long"
-EXECUTOR=native run_tests "$PWD" "$WORK/native" -k 'test_examples_print_the_shown_output and -python]'
+say "testing the Python of the two guides for agents on native nodes; TypeScript and the other guides are left to --long"
+EXECUTOR=native run_tests "$PWD" "$WORK/native" -k 'test_examples_print_the_shown_output[agent and -python]'
 if has_last_release; then
     say "testing with the tests of the last release"
     run_released_tests
