@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use quorun_tests::events::Events;
-use quorun_tests::{Client, Cluster, Executor, Plan, SharedCluster};
+use quorun_tests::{Client, Cluster, Executor, Plan, SharedCluster, eventually};
 use serde_json::{Value, json};
 
 use super::patient;
@@ -458,4 +458,52 @@ async fn checker_runs_on_node_with_its_language() {
         elsewhere += u64::from(done["attempts"] != 1);
     }
     assert!(elsewhere > 0, "none was given to the other node first");
+}
+
+/// The node that lacks the checker's language must not use up the job's attempts meanwhile.
+#[test]
+async fn job_waits_for_the_restart_of_the_node_with_its_checker() {
+    let folder = tempfile::tempdir().expect("a folder");
+    std::os::unix::fs::symlink("/bin/sh", folder.path().join("judge")).expect("a link");
+    let languages = r#"image = "quorun/sandbox"
+        language = [
+            { name = "bash", source = "a", run = ["bash", "a"] },
+            { name = "judge", source = "a", run = ["judge", "a"] },
+        ]"#;
+    let file = folder.path().join("languages.toml");
+    std::fs::write(&file, languages).expect("write");
+    let plan = Plan::new(Executor::Process).arg(format!("--languages={}", file.display()));
+    let mut cluster = Cluster::start(plan).await;
+    let mut settings = cluster.joining();
+    let path = format!("{}:{}", folder.path().display(), quorun_tests::node::PATH);
+    settings.env.push(("PATH".to_owned(), path));
+    let able = cluster.start_joining(settings).await;
+    cluster.settle().await;
+    cluster.node(able).stop().await;
+
+    let job = json!({
+        "language": "bash", "source": "echo 1", "tests": [{ "expected": "2" }],
+        "checker": { "type": "program", "language": "judge", "source": "exit 0" },
+    });
+    let submitted = cluster
+        .client(1)
+        .post_json("/v1/jobs", &job)
+        .await
+        .expect(202);
+    let path = format!("/v1/jobs/{}", submitted["id"].as_str().expect("an id"));
+    eventually("each other node has declined the job", async || {
+        let job = cluster.client(1).get(&path).await.json();
+        (job["attempts"].as_u64() > Some(3))
+            .then_some(())
+            .ok_or(job)
+    })
+    .await;
+
+    cluster.node(able).start();
+    let done = cluster
+        .client(1)
+        .get(&format!("{path}?wait=60"))
+        .await
+        .json();
+    assert_eq!(done["verdict"], "accepted", "{done}");
 }

@@ -3,12 +3,16 @@
 use std::time::{Duration, Instant};
 
 use quorun_consensus::ProposeError;
-use quorun_ledger::{Command, Completion, JobResult, KNOWN_TO_ALL, Reply, Verdict};
+use quorun_ledger::{Command, Completion, JobId, JobResult, KNOWN_TO_ALL, Reply, Verdict};
 use tracing::{info, warn};
 
 use super::{Assignment, Attempt, Inner, REPORT_DEADLINE, Report};
 use crate::ledger;
 use crate::traces::Span;
+
+/// Pause before a repeated refusal, for each earlier one, and its maximum.
+const DECLINE_PAUSE: Duration = Duration::from_millis(200);
+const LONGEST_DECLINE_PAUSE: Duration = Duration::from_secs(2);
 
 /// Records the end of an attempt in its span.
 pub(super) fn record_span(span: &mut Span, report: &Report) {
@@ -46,6 +50,10 @@ impl Inner {
             }
             Report::Decline(reason) => {
                 warn!(reason, "attempt given back");
+                assignment
+                    .cancel
+                    .run_until_cancelled(self.pause_if_declined_before(job))
+                    .await;
                 let command = Command::Decline {
                     job,
                     attempt,
@@ -68,6 +76,18 @@ impl Inner {
 
         if completion == Some(Completion::Fenced) {
             info!("the report was fenced: the job has another attempt or has ended");
+        }
+    }
+
+    /// Waits before this node declines a job again. The ledger has returned the job because no other
+    /// node can take it now, and gives it up after some refusals. Those must not pass within the
+    /// moment that another node needs to join or to restart.
+    async fn pause_if_declined_before(&self, job: JobId) {
+        let record = ledger::read_few(&self.consensus, move |view| view.job(job)).await;
+        if let Ok(Some(job)) = record
+            && job.declined_by.contains(&self.node)
+        {
+            tokio::time::sleep((DECLINE_PAUSE * job.declines).min(LONGEST_DECLINE_PAUSE)).await;
         }
     }
 
