@@ -45,7 +45,7 @@ function plain(code) {
   if (!mayHaveTypes && (parses(code) || parses(awaiting(code)))) return code;
   const options = ["--loader=ts", "--log-level=error", ...(/^\s*(import|export)\b/m.test(code) ? ["--format=cjs"] : [])];
   const { status, stdout, stderr } = require("child_process").spawnSync("esbuild", options, { input: code, maxBuffer: Infinity });
-  if (status !== 0) throw new SyntaxError(/\[ERROR\] (.*)/.exec(stderr)?.[1] ?? "it is no JavaScript, and esbuild cannot be run");
+  if (status !== 0) throw new SyntaxError(/\[ERROR\] (.*)/.exec(stderr)?.[1] ?? "it is no JavaScript, and esbuild cannot be run; install that for imports and types");
   return String(stdout);
 }
 

@@ -321,7 +321,7 @@ def require(modules: set[str]) -> None:
     """Blames the tests for a module that is missing, before the program can hide one."""
     for name in {module.partition(".")[0] for module in modules} - {"solution", *sys.modules}:
         if not any(finder.find_spec(name, None) for finder in sys.meta_path):
-            raise Broken(f"there is no module {name}")
+            raise Broken(f"there is no module {name}; install it where the tests run")
 
 
 def is_plain(*values: object) -> bool:

@@ -44,7 +44,7 @@ def assumed(used: set[str]) -> dict[str, Any]:
     return found | {name: sys.modules[name] for name in used.intersection(names)}
 
 
-def deep_cache(function: Any, size: int | None, typed: bool, info: Any) -> Any:
+def deep_cache(function: Any, size: "int | None", typed: bool, info: Any) -> Any:
     """Replaces the unbounded cache of functools, through which Python 3.13 recurses only 3,331 deep."""
     if size is not None or typed:
         return native_cache(function, size, typed, info)
@@ -177,7 +177,7 @@ def load(path: str, classes: Callable[[set[str]], dict[str, Any]]) -> dict[str, 
     return {name: value for name, value in vars(program).items() if value is not imports.get(name) or name in code.co_names}
 
 
-def hide_harness(error: BaseException | None, seen: set[int]) -> None:
+def hide_harness(error: "BaseException | None", seen: set[int]) -> None:
     """Removes the frames of the harness from an exception, and from those that led to it."""
     if error is None or id(error) in seen:
         return
@@ -218,7 +218,8 @@ def run_cases(start: Callable[[str], Callable[[Any], str]], max_recursion: int) 
     del sys.argv[0]
     streams = sys.stdout, sys.stderr
     sys.setrecursionlimit(recursion_limit(max_recursion))
-    sys.set_int_max_str_digits(0)
+    if hasattr(sys, "set_int_max_str_digits"):
+        sys.set_int_max_str_digits(0)
     vars(functools)["_lru_cache_wrapper"] = deep_cache
 
     def write(record: str) -> None:

@@ -15,6 +15,8 @@ let count = 0;
 let running, inner;
 /** Lines with the results of its own subtests so far. */
 let subtests = [];
+/** Names of the test that has left the queue last, and of the suites around it. */
+const dequeued = [];
 
 const print = (line) => writeFileSync(3, `${line}\n`);
 const quoted = (error, most) => String(error.message ?? error).slice(0, most).replace(/^/gm, "# | ");
@@ -30,9 +32,11 @@ async function load(files) {
     }
 }
 
-async function begin({ fullName }) {
+async function begin(context) {
     // The reporter gets the results before this test.
     for (let turn = 0; turn < 2; turn++) await setImmediate();
+    // Node 18 has no full names.
+    const fullName = context.fullName ?? dequeued.join(" > ");
     if (running !== undefined && fullName.startsWith(`${running} > `)) return;
     running = fullName;
     if (count < earlier) throw new Error("it has run already");
@@ -77,6 +81,7 @@ function report(names, data) {
 module.exports = async function* (events) {
     const names = [];
     for await (const { type, data } of events) {
+        if (type === "test:dequeue") dequeued.splice(data.nesting, Infinity, data.name);
         if (type === "test:start") names.splice(data.nesting, Infinity, data.name);
         if (type === "test:pass" || type === "test:fail") report([...names.slice(0, data.nesting), data.name], data);
     }

@@ -1,7 +1,7 @@
 // Runs the test files that are its arguments with Mocha, and writes TAP to descriptor 3.
 const { writeFileSync } = require("node:fs");
-const { matchesGlob, resolve } = require("node:path");
-const { Mocha } = require("mocha");
+const { matchesGlob = minimatch, resolve } = require("node:path");
+const { Mocha = require("mocha") } = require("mocha");
 const { find, isPresent, select } = require("./unit_settings.cjs");
 
 const begun = Number(process.env.QUORUN_BEGUN);
@@ -17,6 +17,12 @@ const print = (line) => writeFileSync(3, `${line}\n`);
 const list = (value) => [value ?? []].flat();
 const title = (test) => test.titlePath().join(".").replace(/[\\#]/g, "\\$&").replaceAll("\n", " ");
 const isWithin = (own, suite) => Boolean(own) && (own === suite || isWithin(own.parent, suite));
+
+/** Stands in for the function that Node has from version 22 on, with the library that Mocha uses. */
+function minimatch(path, pattern) {
+    const library = require("node:module").createRequire(require.resolve("mocha"))("minimatch");
+    return (library.minimatch ?? library)(path, pattern);
+}
 
 /** Reports the tests before the first wanted one, which then begins. A test's hooks are a part of it. */
 function advance(isWanted) {

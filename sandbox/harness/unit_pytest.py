@@ -174,7 +174,7 @@ class Configuration:
         early_config.known_args_namespace.strict_config = False
         for word in parser.parse_known_and_unknown_args(args)[1]:
             if word.startswith("-") and word in args:
-                unit_python.note(f"pytest runs without {word}, whose plugin is turned off or not installed (--environment)")
+                unit_python.note(f"pytest runs without {word}, whose plugin is turned off or not installed")
                 args.remove(word)
 
     @pytest.hookimpl(tryfirst=True)

@@ -24,7 +24,7 @@ exports.isPresent = (...names) => {
             if (error.code !== "MODULE_NOT_FOUND") return true;
         }
     }
-    exports.note(`the tests run without ${names[0]}; send it among the test files, or install it in an environment (--environment)`);
+    exports.note(`the tests run without ${names[0]}; send it among the test files, or install it where they run`);
     return false;
 };
 

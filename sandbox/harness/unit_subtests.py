@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from xml.etree import ElementTree
 
 # The name of each subtest, with its message if it has failed.
-Subtests = list[tuple[str, str | None]]
+Subtests = list[tuple[str, "str | None"]]
 
 
 def go(command: list[str]) -> tuple[int, Subtests]:

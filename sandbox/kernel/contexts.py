@@ -9,7 +9,6 @@ format had. The second has the rest.
 
 import importlib.util
 import io
-import operator
 import os
 import pickle
 import sys
@@ -35,7 +34,7 @@ MOST_BUFFERS = 50
 class Writer:
     """File of a pickler. It leaves parts in `folder`, or discards everything if there is none."""
 
-    def __init__(self, folder: Folder | None) -> None:
+    def __init__(self, folder: "Folder | None") -> None:
         self.folder = folder
         self.buffers: list[str] = []
         self.chunks: list[str] = []
@@ -101,7 +100,7 @@ def joined(buffers: int, chunks: int) -> bytes:
     """
     parts = [pickle.PickleBuffer(bytearray()) for _ in range(buffers + chunks)]
     salvage = Call(getattr, Call(importlib.import_module, variables.__name__), "salvaged")
-    load = Call(operator.call, salvage, Call(b"".join, parts[:chunks]), parts[chunks:])
+    load = Call(next, Call(map, salvage, [Call(b"".join, parts[:chunks])], [parts[chunks:]]))
     return pickle.dumps(load, 5, buffer_callback=lambda _: False)
 
 
@@ -165,7 +164,7 @@ class Context(Notebook):  # type: ignore[misc]
     def learn(self, pickler: Pickler, values: dict[str, Any]) -> bool:
         """Notes which variables are large and which arrays share memory. Returns whether there is more of either than was assumed."""
         ends = [*list(pickler.starts.values())[1:], pickler.file.size]
-        large = [name for (name, start), end in zip(pickler.starts.items(), ends, strict=False) if end - start >= 2 * len(CUT)]
+        large = [name for (name, start), end in zip(pickler.starts.items(), ends) if end - start >= 2 * len(CUT)]
         # pandas shares memory until a frame is changed, and forgets that it does when frames are pickled.
         own = {id(value) for value in values.values()}
         is_own = (lambda users: any(id(array) in own for _, array in users)) if "pandas" in sys.modules else bool
@@ -218,7 +217,7 @@ class Context(Notebook):  # type: ignore[misc]
         self.count, self.large, self.sources = rest.get("count", 0), rest.get("large", []), rest.get("sources", {})
         self.imports, self.flags = set(imports), rest.get("flags", self.flags)
         self.enter()
-        modules.set_states({"sys": (folders, sys.getrecursionlimit(), sys.get_int_max_str_digits())})
+        modules.set_states({"sys": (folders, sys.getrecursionlimit(), modules.max_digits())})
         variables.is_code_readable = rest.get("magic", importlib.util.MAGIC_NUMBER) == importlib.util.MAGIC_NUMBER
         variables.run_again.clear()
         # Modules may have been imported in the working folder as well as in that of the session.

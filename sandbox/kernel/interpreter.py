@@ -12,6 +12,7 @@ import shlex
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -27,6 +28,7 @@ LOOP = (
 )
 GRACE_S = 0.5
 """Seconds in which an interpreter must end its code at a time limit, or is ended itself."""
+OWN_GROUP: dict[str, Any] = {"process_group": 0} if sys.version_info >= (3, 11) else {"preexec_fn": os.setpgrp}
 
 
 def source(name: str) -> bytes:
@@ -79,10 +81,13 @@ class Interpreter:
         self.done, writer = os.pipe()
         command += [str(reader), str(writer), self.folder]
         # In a group of its own, it gets no interrupt that is meant for other code.
-        self.process = subprocess.Popen(command, env=env, cwd=cwd, pass_fds=(reader, writer), process_group=0)
+        self.process = subprocess.Popen(command, env=env, cwd=cwd, pass_fds=(reader, writer), **OWN_GROUP)
         os.close(reader)
         os.close(writer)
-        self.reaches_next()
+        # With variables, their restore can have ended it.
+        if not self.reaches_next() and not variables:
+            self.close()
+            raise OSError("its interpreter has ended at once")
 
     def write(self, name: str, content: bytes) -> None:
         """Writes a file for the interpreter."""
@@ -133,7 +138,7 @@ class Interpreter:
         """Returns whether the interpreter cannot run more code."""
         return self.process.poll() is not None
 
-    def run(self, code: str, env: dict[str, str], cwd: str | None) -> dict[str, Any]:
+    def run(self, code: str, env: dict[str, str], cwd: "str | None") -> dict[str, Any]:
         """Runs code. `env` and `cwd` apply only to it. The result has `lost` and `changed` if the interpreter has saved its variables."""
         self.write("code", code.encode("utf-8", "surrogateescape"))
         if self.language == "bash":

@@ -66,7 +66,7 @@ def renew_streams() -> None:
     sys.stdin = os.fdopen(0, encoding="utf-8", errors="surrogateescape", closefd=False)
 
 
-def set_environment(changes: dict[str, str | None]) -> dict[str, str | None]:
+def set_environment(changes: "dict[str, str | None]") -> "dict[str, str | None]":
     """Sets or removes environment variables. Returns the changes that undo this."""
     before = {name: os.environ.get(name) for name in changes}
     for name, value in changes.items():
@@ -153,7 +153,7 @@ class Session:
             runner = context or self.interpreter(request)
         except OSError as error:
             print(f"{request['language']} cannot start: {error}", file=sys.stderr)
-            return {"code": 127}
+            return {"code": 127, "unstarted": True}
         warden.end_upkeep()
         if self.is_interrupted:
             return {"code": 128 + signal.SIGINT}
@@ -170,7 +170,7 @@ class Session:
                     cwd = os.getcwd()
                     self.folders[name] = os.path.relpath(cwd, HOME) if f"{cwd}/".startswith(f"{HOME}/") else cwd
 
-    def news(self, name: str, unrestored: list[str]) -> Report | None:
+    def news(self, name: str, unrestored: list[str]) -> "Report | None":
         """Returns what a context has got back, if it was restored."""
         if name not in self.restored:
             return None
@@ -218,7 +218,7 @@ class Session:
             os.chdir(HOME)
         warden.begin_upkeep()
         report: Report = {"display": [], "error": [], "value": None}
-        report |= {key: result[key] for key in ("display", "error", "value", "code") if result.get(key) is not None}
+        report |= {key: result[key] for key in ("display", "error", "value", "code", "unstarted") if result.get(key) is not None}
         report["restored"] = self.news(name, result.get("unrestored", []))
         self.run = request["run"]
         try:

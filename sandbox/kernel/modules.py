@@ -7,6 +7,7 @@ reported as changed.
 
 import importlib
 import sys
+import types
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from types import ModuleType
@@ -29,7 +30,13 @@ def set_sys(_: Any, state: Any) -> None:
         if folder not in sys.path:
             sys.path.insert(place, folder)
     sys.setrecursionlimit(depth)
-    sys.set_int_max_str_digits(digits)
+    if hasattr(sys, "set_int_max_str_digits"):
+        sys.set_int_max_str_digits(digits)
+
+
+def max_digits() -> int:
+    """Returns the maximum length of an integer's text, or 0 in a Python without that limit."""
+    return sys.get_int_max_str_digits() if hasattr(sys, "get_int_max_str_digits") else 0
 
 
 def set_numpy(numpy: Any, state: Any) -> None:
@@ -59,7 +66,7 @@ STATES: dict[str, tuple[Callable[[Any], object], Callable[[Any, Any], object]]] 
         lambda module, state: [module.set_option(*option) for option in state.items()],
     ),
     "random": (lambda module: module.getstate(), lambda module, state: module.setstate(state)),
-    "sys": (lambda _: (list(map(str, sys.path)), sys.getrecursionlimit(), sys.get_int_max_str_digits()), set_sys),
+    "sys": (lambda _: (list(map(str, sys.path)), sys.getrecursionlimit(), max_digits()), set_sys),
     "warnings": (lambda module: [item for item in module.filters if item[2].__module__ == "builtins"], set_filters),
 }
 """Functions that get and set the state of a module."""
@@ -134,7 +141,9 @@ def is_patched(owner: object, before: dict[str, Any]) -> bool:
         value = now.get(name, VOLATILE)
         # Modules keep their caches under private names, and packages get their modules as attributes.
         is_own = isinstance(owner, ModuleType) and (name.startswith("_") or (name not in before and isinstance(value, ModuleType)))
-        if not is_own and value is not before.get(name, VOLATILE):
+        # From Python 3.15 on, the first use of a lazy import replaces it.
+        was_lazy = type(before.get(name)) is getattr(types, "LazyImportType", None)
+        if not is_own and not was_lazy and value is not before.get(name, VOLATILE):
             return True
     return False
 

@@ -156,10 +156,17 @@ def adapt_pyplot(pyplot: Any) -> None:
     pyplot.savefig = save_figure
 
 
+def offer_ipython() -> None:
+    """Defines `get_ipython` if IPython exists. Otherwise libraries expect a NameError from it."""
+    if not hasattr(builtins, "get_ipython") and ("IPython" in sys.modules or importlib.util.find_spec("IPython")):
+        vars(builtins).update(get_ipython=get_ipython)
+
+
 def prepare() -> None:
     """Prepares this process for cells."""
-    vars(builtins).update(display=display, get_ipython=get_ipython, __shell__=magics.system)
-    modules.after_import.update({"matplotlib.pyplot": adapt_pyplot, "IPython": lambda _: get_ipython()})
+    vars(builtins).update(display=display, __shell__=magics.system)
+    offer_ipython()
+    modules.after_import.update({"matplotlib.pyplot": adapt_pyplot, "IPython": lambda _: (offer_ipython(), get_ipython())})
     modules.watch_imports()
 
 
@@ -177,7 +184,7 @@ def without_ipython(source: str, name: str) -> str:
                 lines[at] = magic[1] + (f"__shell__({magic[2]!r})\n" if magic[2] else "pass\n")
                 continue
             if line.lstrip().startswith("%"):
-                error.msg = "this magic needs IPython, which the image of the session does not have"
+                error.msg = "this magic needs IPython, which is not installed in the session"
             raise
 
 
@@ -190,6 +197,8 @@ def parsed(source: str, name: str, notebook: Notebook) -> tuple[ast.Module, str]
             pass
     if MAGIC.search(text):
         if shell or importlib.util.find_spec("IPython"):
+            # The session can have installed it since its start.
+            offer_ipython()
             text = get_ipython().transform_cell(text)
             notebook.imports.update(["IPython"] if SETTINGS.search(text) else [])
         else:
@@ -197,7 +206,7 @@ def parsed(source: str, name: str, notebook: Notebook) -> tuple[ast.Module, str]
     return ast.parse(text, name), text
 
 
-def compiled(source: str, notebook: Notebook) -> tuple[CodeType, CodeType | None]:
+def compiled(source: str, notebook: Notebook) -> "tuple[CodeType, CodeType | None]":
     """Returns the statements of a cell, and its last expression. Notes its lines and its imports."""
     notebook.count += 1
     name = f"<cell {notebook.count}>"
@@ -256,7 +265,7 @@ def end_at_time_limit(*_: object) -> None:
         raise warden.TimeLimit
 
 
-def run_cell(source: str, notebook: Notebook) -> int | None:
+def run_cell(source: str, notebook: Notebook) -> "int | None":
     """Runs a cell. Returns the place of its value among the results."""
     statements, expression = compiled(source, notebook)
     execute(statements, vars(notebook.main))

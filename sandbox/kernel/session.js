@@ -61,12 +61,26 @@ function withoutTypes(input) {
     ["--loader=ts", `--target=node${process.versions.node}`, `--tsconfig-raw=${config}`],
     { input, encoding: "utf8", maxBuffer: Infinity },
   );
-  if (error) throw new Error(`TypeScript needs esbuild in the session: ${error.message}`);
+  if (error) {
+    const { stripTypeScriptTypes } = require("module");
+    isUnstarted = !stripTypeScriptTypes;
+    if (isUnstarted) throw new Error(`TypeScript needs esbuild or Node 22.13: ${error.message}`);
+    // Node would warn that the function is new.
+    const { emitWarning } = process;
+    process.emitWarning = () => {};
+    try {
+      return stripTypeScriptTypes(input);
+    } finally {
+      process.emitWarning = emitWarning;
+    }
+  }
   if (status !== 0) throw new SyntaxError(stderr.trim());
   return stdout;
 }
 
 let value, failure;
+/** True if a tool is missing without which the code cannot begin. */
+let isUnstarted = false;
 let unrestored = [];
 /** Undoes the settings that apply only to the current run. */
 let leave = () => {};
@@ -111,6 +125,7 @@ function save(code, ended) {
   leave();
   const { lost, changed } = variables.save(`${folder}/state`);
   const about = { code, ended, lost, changed, shown, error: failure, unrestored };
+  if (isUnstarted) about.unstarted = true;
   writeFileSync(`${folder}/about`, JSON.stringify(about));
   unrestored = [];
   writeSync(Number(done), "\n");
@@ -119,6 +134,7 @@ function save(code, ended) {
 function run() {
   if (readSync(Number(go), Buffer.alloc(1)) === 0) process.reallyExit(0);
   [value, failure, process.exitCode] = [undefined, undefined, undefined];
+  isUnstarted = false;
   const settings = JSON.parse(readFileSync(`${folder}/run`, "utf8"));
   enter(settings);
   const code = readFileSync(`${folder}/code`, "utf8");

@@ -8,6 +8,8 @@ Saved states call the functions `make_*` and `fill_*`, so these keep their names
 """
 
 import abc
+import contextlib
+import copyreg
 import functools
 import gc
 import importlib
@@ -60,12 +62,12 @@ def make_function(code: bytes, name: str, cells: int) -> FunctionType:
     return make_closure(code, name, vars(sys.modules["__main__"]), tuple(CellType() for _ in range(cells)))
 
 
-def make_closure(code: bytes, name: str, namespace: dict[str, Any], cells: tuple[CellType, ...] | None) -> FunctionType:
+def make_closure(code: bytes, name: str, namespace: dict[str, Any], cells: "tuple[CellType, ...] | None") -> FunctionType:
     return FunctionType(make_code(code), namespace, name, None, cells)
 
 
 def fill_function(function: FunctionType, state: dict[str, Any]) -> None:
-    for cell, content in zip(function.__closure__ or (), state.pop("cells"), strict=False):
+    for cell, content in zip(function.__closure__ or (), state.pop("cells")):
         cell.cell_contents = content
     function.__globals__.update(state.pop("globals", {}))
     for name, value in state.items():
@@ -111,7 +113,7 @@ def make_cached(function: Callable[..., object], parameters: dict[str, Any]) -> 
     return functools.lru_cache(**parameters)(function)
 
 
-def make_closed_file(name: str, mode: str, buffering: int, encoding: str | None) -> object:
+def make_closed_file(name: str, mode: str, buffering: int, encoding: "str | None") -> object:
     """Makes a closed file, without touching the file of this name."""
     with open(name, mode, buffering, encoding, opener=lambda *_: os.open(os.devnull, os.O_RDWR)) as file:
         return file
@@ -179,6 +181,15 @@ def registered(base: object) -> list[type]:
     return [kind for reference in references if (kind := reference())]
 
 
+def slots_of(value: object) -> "dict[str, Any] | None":
+    """Returns the slots of an object that are set, without any method of its class."""
+    slots = {}
+    for name in vars(copyreg)["_slotnames"](type(value)):
+        with contextlib.suppress(AttributeError):
+            slots[name] = object.__getattribute__(value, name)
+    return slots or None
+
+
 def of_cell(cell: CellType) -> Any:
     try:
         return CellType, (), (cell.cell_contents,), None, None, fill_cell
@@ -198,10 +209,14 @@ def of_file(file: Any) -> Any:
     return make_closed_file, (file.name, file.mode, 0 if type(file) is io.FileIO else -1, getattr(file, "encoding", None))
 
 
+TYPE_VARIABLES = {"TypeVar": ("bound", "covariant", "contravariant"), "ParamSpec": ("bound",), "TypeVarTuple": ()}
+"""Classes of `typing` with the attributes that make an object. Python 3.9 has only the first."""
+
+
 def of_type_variable(value: Any) -> Any:
     if is_importable(value):
         return NotImplemented
-    names = {typing.TypeVar: ("bound", "covariant", "contravariant"), typing.ParamSpec: ("bound",)}.get(type(value), ())
+    names = TYPE_VARIABLES[type(value).__name__]
     kind: Any = type(value)
     make = functools.partial(kind, **{name: getattr(value, f"__{name}__") for name in names})
     return make, (value.__name__, *getattr(value, "__constraints__", ()))
@@ -219,7 +234,7 @@ REDUCERS: dict[type, Callable[[Any], Any]] = {
     weakref.WeakKeyDictionary: lambda value: (type(value), (dict(value),)),
     weakref.WeakValueDictionary: lambda value: (type(value), (dict(value),)),
     weakref.WeakSet: lambda value: (type(value), (list(value),)),
-    **dict.fromkeys([typing.TypeVar, typing.ParamSpec, typing.TypeVarTuple], of_type_variable),
+    **dict.fromkeys([getattr(typing, name) for name in TYPE_VARIABLES if hasattr(typing, name)], of_type_variable),
     **dict.fromkeys(VIEWS, lambda view: (VIEWS[type(view)], tuple(gc.get_referents(view)))),
     **dict.fromkeys(FILES, of_file),
 }
@@ -360,10 +375,11 @@ class Pickler(pickle.Pickler):
             **{name: own.pop(name) for name in ("__module__", "__slots__") if name in own},
         }
         made = (types.GetSetDescriptorType, types.MemberDescriptorType)
+        # Newer versions of Python share these two descriptors among all classes.
         items = [
             (name, item)
             for name, item in own.items()
-            if not (isinstance(item, made) and (item.__objclass__ is kind or name == "__weakref__"))
+            if not (isinstance(item, made) and (item.__objclass__ is kind or name in ("__dict__", "__weakref__")))
         ]
         # Methods come first, because an attribute may have objects of the class in a set.
         ordered = sorted(items, key=lambda item: not isinstance(item[1], FunctionType))
@@ -394,9 +410,8 @@ class Pickler(pickle.Pickler):
 
         def reduce(value: Any) -> Any:
             arguments = base.__getnewargs__(value) if base in IMMUTABLE else (list(base.__iter__(value)),) if base is frozenset else ()
-            state = object.__getstate__(value)
             attributes = object.__getattribute__(value, "__dict__") if kind.__dictoffset__ else None
-            parts = attributes, state[1] if isinstance(state, tuple) else None, container[0](value) if container else None
+            parts = attributes, slots_of(value), container[0](value) if container else None
             return base.__new__, (kind, *arguments), parts, None, None, fill_instance
 
         return reduce

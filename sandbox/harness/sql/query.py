@@ -102,7 +102,7 @@ def error_offset(database: sqlite3.Connection, statement: str) -> int:
     return len(statement.encode()[: max(offset, 0)].decode(errors="ignore"))
 
 
-def run(database: Database, statements: list[tuple[int, str]], changed: str | None) -> tuple[str, str] | None:
+def run(database: Database, statements: list[tuple[int, str]], changed: "str | None") -> "tuple[str, str] | None":
     """Returns the result, if there is one. The rows of all other queries are printed."""
     result = None
     for start, statement in statements:

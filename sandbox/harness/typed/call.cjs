@@ -21,7 +21,15 @@ function misplaced(value, place) {
 /** Parses a case. An integer that a number would round becomes a BigInt. */
 function parse(text) {
   if (!/[[,:]-?\d{16}/.test(text)) return JSON.parse(text);
-  return JSON.parse(text, (_key, value, context) => (!Number.isSafeInteger(value) && /^-?\d+$/.test(context?.source) ? BigInt(context.source) : value));
+  // Before version 21, Node does not show the text of a number. So each string and long integer gets a mark of its type.
+  const marked = text.replace(/"(?:[^"\\]+|\\.)*":?|[-+.\deE]+/g, (token) => {
+    if (token[0] === '"') return token.endsWith(":") ? token : `"s${token.slice(1)}`;
+    return /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token)) ? `"n${token}"` : token;
+  });
+  return JSON.parse(marked, (_key, value) => {
+    if (typeof value !== "string") return value;
+    return value[0] === "n" ? BigInt(value.slice(1)) : value.slice(1);
+  });
 }
 
 const spellings = (nodeClass) => (nodeClass === "Node" ? ["_Node", "Node"] : [nodeClass]);

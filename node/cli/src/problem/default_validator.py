@@ -11,7 +11,7 @@ NUMBER = re.compile(rb"[+-]?(\d*\.\d+|\d+\.?)([Ee][+-]?\d+)?")
 def main() -> bool:
     args = sys.argv[4:]
 
-    def tolerance(kind: str) -> float | None:
+    def tolerance(kind: str) -> "float | None":
         names = [name for name in (f"float_{kind}_tolerance", "float_tolerance") if name in args]
         return float(args[args.index(names[0]) + 1]) if names else None
 

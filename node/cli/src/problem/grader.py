@@ -32,7 +32,7 @@ def counts(part: Group, group: Group) -> bool:
 
 
 def default_grader(flags: list[str], results: list[Result]) -> Result:
-    codes, scores = zip(*results, strict=True)
+    codes, scores = zip(*results)
     verdict, score = min(codes, key=list(CODES.values()).index), sum(scores)
     first = next((code for code in codes if code != "AC"), "AC")
     verdicts = {"worst_error": verdict, "no_errors": verdict, "first_error": first}
@@ -57,13 +57,13 @@ def custom_grader(flags: list[str], results: list[Result]) -> Result:
     return found[1], float(found[2])
 
 
-def grade_case(case: dict[str, Any], group: Group) -> Result | None:
+def grade_case(case: dict[str, Any], group: Group) -> "Result | None":
     if case["verdict"] != "accepted":
         return (CODES[case["verdict"]], group["reject_score"]) if case["verdict"] in CODES else None
     return "AC", group["accept_score"] * case["score"] if case["points"] is None else case["points"]
 
 
-def grade(group: Group) -> Result | None:
+def grade(group: Group) -> "Result | None":
     """Returns the result of a group, unless none of its cases has run. Notes the score in it."""
     results = []
     for part in group["parts"]:

@@ -33,7 +33,7 @@ def current_figure() -> Any:
     return original_gcf()
 
 
-def show(*, block: bool | None = None) -> None:
+def show(*, block: "bool | None" = None) -> None:
     # Animations show each of their frames this way.
     if block is False:
         return

@@ -171,7 +171,7 @@ def load(name: str) -> None:
     turtle.TurtleScreenBase._resize = resize
 
 
-def resize(screen: Any, width: int | None = None, height: int | None = None, color: str | None = None) -> Any:
+def resize(screen: Any, width: "int | None" = None, height: "int | None" = None, color: "str | None" = None) -> Any:
     """Implements `turtle.screensize`."""
     screen.canvwidth, screen.canvheight = width or screen.canvwidth, height or screen.canvheight
     screen._bgcolor(color)
