@@ -159,6 +159,7 @@ class Notice(_Answer):
     image: str | None = None
     wanted_image: str | None = None
     count: int | None = None
+    library: str | None = None
 
 
 class Waiting(_Answer):

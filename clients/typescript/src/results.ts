@@ -117,6 +117,7 @@ export interface Notice {
   image?: string;
   wanted_image?: string;
   count?: number;
+  library?: string;
 }
 
 /** Reason why a job waits. Newer nodes can send further kinds. */
@@ -372,6 +373,7 @@ export interface Language {
   nodes: {
     node: number;
     state: "present" | "pulling" | "failed" | "unknown";
+    features?: Record<string, { state: "present" | "failed" | "unknown"; reason: string | null }>;
     image_id?: string | null;
     reason?: string | null;
     version?: string | null;

@@ -245,6 +245,10 @@ pub struct Notice {
     /// True if the job's `message` contains the text too.
     pub in_message: bool,
     pub kind: NoticeKind,
+    /// With `library_missing`: the name that the program has failed to import.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub library: Option<String>,
     /// Explanation for people. Its wording can change.
     pub text: String,
     /// With `image_replaced`: the image that the node lacks.

@@ -92,6 +92,9 @@ pub struct CompileLimits {
 /// State of a language on a node.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
 pub struct LanguageNode {
+    /// The features of the language, by name. Left out while the node lacks the language.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub features: BTreeMap<String, FeatureState>,
     /// Identifier of the image's content.
     #[serde(
         default,
@@ -112,6 +115,15 @@ pub struct LanguageNode {
     )]
     #[schema(value_type = Option<String>)]
     pub version: Option<Nullable<String>>,
+}
+
+/// State of a language's feature on a node. It is `unknown` until a job has failed with it, and its
+/// trial has run.
+#[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
+pub struct FeatureState {
+    /// Cause and remedy of the failure.
+    pub reason: Option<String>,
+    pub state: ImageState,
 }
 
 /// All languages of the cluster.

@@ -16,6 +16,7 @@
 //! | `running` | compiles and runs one program |
 //! | `sandboxes` | the pool of warm sandboxes, and its health |
 //! | `backends` | creates a sandbox, and talks to the warden in it |
+//! | `abilities` | what the sandboxes of each executor give |
 //! | `attempt`, `options` | deadline, files and streams of an attempt; settings |
 //!
 //! # Terms
@@ -25,6 +26,7 @@
 //! - A *try* takes a task from its source to its result. A broken sandbox causes a second try.
 //! - A *run* is one start of a program. A try with test cases has many.
 
+mod abilities;
 mod attempt;
 mod backends;
 mod executor;
@@ -34,6 +36,7 @@ mod options;
 mod running;
 mod sandboxes;
 
+pub use abilities::Ability;
 pub use attempt::deadline::PULL_TIMEOUT;
 pub use attempt::files::{JobFiles, NewFile, OutputStore, StoredFile, StoredFiles};
 pub use attempt::input::Interaction;

@@ -33,6 +33,7 @@ mod case_format;
 pub mod exceptions;
 mod families;
 mod family;
+pub mod features;
 pub mod frameworks;
 mod functions;
 mod harness;

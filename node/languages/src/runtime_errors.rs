@@ -10,6 +10,7 @@ use std::path::Path;
 
 use quorun_ledger::job::{JobSpec, Outcome};
 use quorun_ledger::language::{Language, SOURCE_PLACEHOLDER};
+use quorun_text::pattern::fixed;
 
 pub use crate::families::csharp::stack_overflow;
 use crate::families::{RUNTIMES, python};
@@ -52,10 +53,25 @@ pub fn is_uncaught(entrypoint: &str, exit_code: i32, stderr: &[u8]) -> bool {
     })
 }
 
-/// Returns a message that names the image with the library that a program failed to import.
+/// Returns the library that a program has failed to import. It can also be a file of the program.
 #[must_use]
 pub fn missing_library(stderr: &[u8]) -> Option<String> {
-    python::missing_library(&tail(stderr))
+    const MESSAGES: &str = concat!(
+        r"ModuleNotFoundError: No module named '(\w{1,100})['.]",
+        r"|Cannot find (?:module|package) '([\w@][\w@/.-]{0,99})'",
+        r"|cannot load such file -- (\w[\w/.-]{0,99})",
+        r"|Can't locate (\w[\w/]{0,99})\.pm in @INC",
+    );
+    let stderr = tail(stderr);
+    let found = fixed(MESSAGES).captures_iter(&stderr).last()?;
+    let name = found.iter().skip(1).flatten().next()?;
+    Some(name.as_str().to_owned())
+}
+
+/// Returns a message that names the extra image with such a library.
+#[must_use]
+pub fn image_with_library(stderr: &[u8]) -> Option<String> {
+    python::image_with_library(&tail(stderr))
 }
 
 /// Returns a command that determines whether a program that ended like this has a syntax error, or
@@ -129,10 +145,37 @@ mod tests {
 
     #[test]
     fn missing_library_names_its_image() {
-        let message = missing_library(b"ModuleNotFoundError: No module named 'sklearn'\n");
+        let message = image_with_library(b"ModuleNotFoundError: No module named 'sklearn'\n");
         assert!(message.unwrap().contains("python-data"));
         let own = b"ModuleNotFoundError: No module named 'calc'\n";
-        assert_eq!(missing_library(own), None);
+        assert_eq!(image_with_library(own), None);
+    }
+
+    #[test]
+    fn missing_library_is_named() {
+        for (stderr, name) in [
+            (
+                "ModuleNotFoundError: No module named 'numpy'",
+                Some("numpy"),
+            ),
+            (
+                "Error: Cannot find module '@scope/name'",
+                Some("@scope/name"),
+            ),
+            ("Error: Cannot find module './own'", None),
+            (
+                "cannot load such file -- nokogiri (LoadError)",
+                Some("nokogiri"),
+            ),
+            ("Can't locate JSON/XS.pm in @INC", Some("JSON/XS")),
+            ("ModuleNotFoundError: No module named '<b>'", None),
+        ] {
+            assert_eq!(
+                missing_library(stderr.as_bytes()).as_deref(),
+                name,
+                "{stderr}"
+            );
+        }
     }
 
     #[test]

@@ -44,7 +44,8 @@ enum Command {
     /// its nodes are updated to this version and these settings, one at a time.
     ///
     /// The nodes run in containers. On Linux without a container engine, or with
-    /// QUORUN_EXECUTOR=native, they are processes that use this machine's toolchains.
+    /// QUORUN_EXECUTOR=native, they are processes that use this machine's toolchains. They keep
+    /// the PATH of their first start, until QUORUN_NATIVE_PATH names another one.
     ///
     /// To configure the cluster, set variables in the environment or in
     /// ~/.local/share/quorun-local/.env. You can use the variables of `quorun serve`,

@@ -118,6 +118,8 @@ pub(crate) fn open_root(root: &Path) -> Result<OwnedFd, WriteError> {
 pub(crate) fn write_error(name: &str, error: &io::Error) -> WriteError {
     let message = format!("file {name:?}: {error}");
     match Errno::from_io_error(error) {
+        // Native sandboxes share the node's file system.
+        Some(Errno::NOSPC) if crate::supervision::is_on() => WriteError::Sandbox(message),
         Some(Errno::EXIST | Errno::NOTDIR | Errno::NAMETOOLONG | Errno::NOSPC | Errno::FBIG) => {
             WriteError::Submission(message)
         }

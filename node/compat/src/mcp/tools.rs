@@ -9,6 +9,8 @@ use axum::extract::FromRef;
 use quorun_api::bounded::BoundedVec;
 use quorun_api::submission::LimitsRequest;
 use quorun_engine::jobs::{Details, Jobs};
+use quorun_engine::languages::Catalogue;
+use quorun_engine::languages::executors::Ability;
 use quorun_engine::languages::registry::LanguageRegistry;
 use quorun_engine::submission::{Data, Draft, DraftFile, Submissions};
 use quorun_ledger::action::{Action, Code, Command, Context, Mode, RunSpec};
@@ -33,6 +35,7 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 /// Services that the tools use.
 #[derive(Clone)]
 pub struct Services {
+    pub catalogue: Catalogue,
     pub jobs: Jobs,
     pub languages: LanguageRegistry,
     pub submissions: Submissions,
@@ -43,6 +46,7 @@ pub struct Services {
 impl FromRef<App> for Services {
     fn from_ref(app: &App) -> Self {
         Self {
+            catalogue: app.catalogue.clone(),
             jobs: app.jobs.clone(),
             languages: app.languages.clone(),
             submissions: app.submissions.clone(),
@@ -143,6 +147,9 @@ const TOOLS: [(Tool, &str, &str); 14] = [
         "List the languages that programs can be written in, with versions.",
     ),
 ];
+
+/// Addition to the descriptions that speak of servers, where sandboxes have no loopback.
+const WITHOUT_PORTS: &str = "Here a program cannot open a TCP or UDP port, not even on localhost; a server can only listen on a Unix socket.";
 
 impl Tool {
     /// Returns the tool with this name.
@@ -246,10 +253,10 @@ impl Tool {
 pub fn list(services: &Services) -> Vec<Value> {
     let current = services.languages.current();
     let languages: Vec<&str> = current
-        .all()
-        .filter(|known| !known.disabled)
+        .advertised()
         .map(|known| known.language.name.as_str())
         .collect();
+    let has_ports = current.executors().give(Ability::Loopback);
     let tools = TOOLS.iter().map(|(tool, name, about)| {
         let reads = matches!(
             tool,
@@ -265,6 +272,9 @@ pub fn list(services: &Services) -> Vec<Value> {
             Tool::CreateSession if hosts.is_empty() => format!("{about} It has no network."),
             Tool::CreateSession => {
                 format!("{about} It reaches only these hosts: {}.", hosts.join(", "))
+            }
+            Tool::RunCommand | Tool::StartProcess | Tool::SetStartCommands if !has_ports => {
+                format!("{about} {WITHOUT_PORTS}")
             }
             _ => (*about).to_owned(),
         };
@@ -550,10 +560,17 @@ impl Call {
                 Ok(text("the session is closed", false))
             }
             Tool::ListLanguages | Tool::RunCode => {
-                let current = self.services.languages.current();
-                let known = current.all().filter(|known| !known.disabled);
-                let lines =
-                    known.map(|known| format!("{}: {}", known.language.name, known.language.title));
+                let listing = self.services.catalogue.list().await;
+                let has_images = listing.languages.executors().give(Ability::Images);
+                let lines = listing.languages.advertised().map(|known| {
+                    let line = format!("{}: {}", known.language.name, known.language.title);
+                    // Only the titles of an image's languages have versions.
+                    let mut reports = listing.status(known).nodes.into_values().flatten();
+                    match reports.find(|report| !has_images && !report.version.is_empty()) {
+                        Some(report) => format!("{line}, {}", report.version),
+                        None => line,
+                    }
+                });
                 Ok(text(&lines.collect::<Vec<_>>().join("\n"), false))
             }
         }

@@ -95,13 +95,7 @@ impl Runtime {
 /// Returns the languages of the cluster. A language that the table does not have keeps its name.
 async fn runtimes(catalogue: &Catalogue) -> Vec<Runtime> {
     let listing = catalogue.list().await;
-    let current = &listing.languages;
-    // An image may still arrive, but a machine's toolchain does not.
-    let has_images = !current.executors().are_all_native();
-    let known = current
-        .all()
-        .filter(|known| !known.disabled && (has_images || current.is_offered(known)));
-    let runtimes = known.map(|known| {
+    let runtimes = listing.languages.advertised().map(|known| {
         let language = render(listing.status(known));
         let names = LANGUAGES.iter();
         let mut names = names.filter(|names| names.language == language.name);

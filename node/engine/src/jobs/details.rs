@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorun_executor::Stream as Std;
+use quorun_languages::runtime_errors::missing_library;
 use quorun_ledger::{Delivery, Job, JobSpec, Notice, Outcome, Output, Resource, Verdict};
 
 /// A job with its output.
@@ -34,7 +35,20 @@ impl Details {
         }
     }
 
-    /// Returns all notices of the job.
+    /// Returns the library for whose lack the program has failed. The output of hidden test cases is
+    /// not searched, because a program can put their data into that name.
+    #[must_use]
+    pub fn missing_library(&self) -> Option<String> {
+        let has_crashed = |outcome: &Outcome| outcome.verdict == Verdict::RuntimeError;
+        if self.output.tests.is_empty() && self.job.outcome.as_ref().is_some_and(has_crashed) {
+            return missing_library(&self.output.stderr);
+        }
+        let mut cases = self.output.tests.iter();
+        let crashed = cases.find(|case| !case.hidden && has_crashed(&case.outcome))?;
+        missing_library(&crashed.stderr)
+    }
+
+    /// Returns the notices that the job's records have.
     #[must_use]
     pub fn notices(&self) -> Vec<Notice> {
         let of_outcome = self.job.outcome.iter().flat_map(Outcome::notices);

@@ -1,6 +1,8 @@
 //! The executors of the cluster's nodes.
 
 use quorun_api::cluster::{DOCKER_LABEL, NATIVE_LABEL};
+pub use quorun_executor::Ability;
+use quorun_executor::Kind;
 use quorun_ledger::{Node, Requirement};
 
 /// Mark of a native node among the languages in its record. Its label is not enough: a new cluster
@@ -34,17 +36,31 @@ impl Executors {
         executors
     }
 
-    /// Returns whether the cluster has native nodes and no others.
+    /// Returns the executor of the nodes that can do most.
     #[must_use]
-    pub const fn are_all_native(self) -> bool {
-        self.has_native && !self.has_docker && !self.has_unlabelled
+    pub const fn best(self) -> Kind {
+        if self.has_native && !self.has_docker && !self.has_unlabelled {
+            Kind::Native
+        } else {
+            Kind::Docker
+        }
+    }
+
+    /// Returns whether a node of the cluster gives an ability.
+    #[must_use]
+    pub fn give(self, ability: Ability) -> bool {
+        self.best().gives(ability)
     }
 }
 
-/// Returns whether requirements admit only native nodes.
+/// Returns the executor that can do most among those that requirements admit.
 #[must_use]
-pub fn requires_native(requires: &[String]) -> bool {
-    requires.iter().any(|label| label == NATIVE_LABEL)
+pub fn admitted_by(requires: &[String]) -> Kind {
+    if requires.iter().any(|label| label == NATIVE_LABEL) {
+        Kind::Native
+    } else {
+        Kind::Docker
+    }
 }
 
 pub(super) fn has_label(node: &Node, label: &str) -> bool {

@@ -11,7 +11,8 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use quorun_api::cluster::DOCKER_LABEL;
 use quorun_consensus::Handle;
-use quorun_executor::own_images;
+use quorun_executor::{Ability, Kind, own_images};
+use quorun_languages::features::Feature;
 use quorun_ledger::language::{Definition, LanguageEntry, needed};
 use quorun_ledger::{JobSpec, Language, Node, NodeId, Pinned, Resource};
 use tokio::sync::watch;
@@ -28,6 +29,8 @@ pub(crate) enum Mark {
     Coming,
     /// The node runs the language in the base image.
     Base,
+    /// The node has withdrawn a feature of the language.
+    Lacks(Feature),
 }
 
 impl Mark {
@@ -36,6 +39,7 @@ impl Mark {
         match self {
             Self::Coming => format!("coming:{needs}"),
             Self::Base => format!("base:{needs}"),
+            Self::Lacks(feature) => format!("lacks:{feature}:{needs}"),
         }
     }
 }
@@ -190,7 +194,7 @@ impl Snapshot {
             return None;
         }
         let image = &crate::languages::find(&self.extra, name)?.image;
-        if self.executors.are_all_native() {
+        if !self.executors.give(Ability::Images) {
             return Some(format!(
                 "its image, {image}, needs a node with --executor docker"
             ));
@@ -228,6 +232,29 @@ impl Snapshot {
         self.runners(needs).filter(is_full)
     }
 
+    /// Returns the nodes that meet a requirement, and have not withdrawn a feature of it.
+    pub(crate) fn runners_with<'a>(
+        &'a self,
+        needs: &'a str,
+        feature: Feature,
+    ) -> impl Iterator<Item = NodeId> + 'a {
+        let has_it = move |node: &NodeId| {
+            self.marked(Mark::Lacks(feature), needs)
+                .all(|other| other != *node)
+        };
+        self.runners(needs).filter(has_it)
+    }
+
+    /// Returns whether all nodes with a language have withdrawn a feature of it.
+    pub(crate) fn lack(&self, needs: &str, feature: Feature) -> bool {
+        let mark = Mark::Lacks(feature);
+        let may_return = self.may_come_back(needs) && !self.lost.contains(&mark.of(needs));
+        self.marked(mark, needs).next().is_some()
+            && self.runners_with(needs, feature).next().is_none()
+            && self.marked(Mark::Coming, needs).next().is_none()
+            && !may_return
+    }
+
     /// Returns the image of a requirement if no node has it and it is on its way.
     pub fn awaited_image(&self, needs: &str) -> Option<Resource> {
         self.marked(Mark::Coming, needs).next()?;
@@ -247,6 +274,14 @@ impl Snapshot {
     #[must_use]
     pub fn is_offered(&self, known: &RegisteredLanguage) -> bool {
         !known.disabled && self.can_run(&known.needs(), known.definition.is_none())
+    }
+
+    /// Returns the languages that are named to clients which cannot read their states. An image may
+    /// still arrive, but a machine's toolchain does not.
+    pub fn advertised(&self) -> impl Iterator<Item = &RegisteredLanguage> {
+        let has_images = self.executors.give(Ability::Images);
+        self.all()
+            .filter(move |known| !known.disabled && (has_images || self.is_offered(known)))
     }
 
     fn can_run(&self, needs: &str, of_file: bool) -> bool {
@@ -299,7 +334,7 @@ pub fn pinned(known: &RegisteredLanguage) -> Option<Box<Pinned>> {
 pub struct LanguageRegistry {
     file: Arc<Vec<Language>>,
     extra: Arc<Vec<Language>>,
-    is_native: bool,
+    executor: Kind,
     now: LedgerCache<Arc<Snapshot>>,
 }
 
@@ -311,7 +346,7 @@ impl LanguageRegistry {
         Self {
             file: Arc::new(file),
             extra: Arc::default(),
-            is_native: false,
+            executor: Kind::Docker,
             now: LedgerCache::new(Arc::new(snapshot)),
         }
     }
@@ -324,11 +359,11 @@ impl LanguageRegistry {
         self
     }
 
-    /// Sets whether this node is native. It takes requests before the ledger has its label.
+    /// Sets the executor of this node. It takes requests before the ledger has its label.
     #[must_use]
-    pub fn with_native(mut self, is_native: bool) -> Self {
-        self.is_native = is_native;
-        if is_native {
+    pub fn with_executor(mut self, executor: Kind) -> Self {
+        self.executor = executor;
+        if executor == Kind::Native {
             let mut now = self.current();
             Arc::make_mut(&mut now).note_native();
             self.now = LedgerCache::new(now);
@@ -407,7 +442,7 @@ impl LanguageRegistry {
                 extra: Arc::clone(&self.extra),
                 ..Snapshot::new(file, entries, nodes)
             };
-            if self.is_native || snapshot.executors.has_native {
+            if self.executor == Kind::Native || snapshot.executors.has_native {
                 snapshot.note_native();
             }
             Ok(Arc::new(snapshot))

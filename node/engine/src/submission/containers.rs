@@ -5,32 +5,38 @@
 //! before the node joined. The node then declines it.
 
 use quorun_api::cluster::{DOCKER_LABEL, NATIVE_LABEL};
-use quorun_executor::own_images;
+use quorun_executor::{Ability, own_images};
 use quorun_ledger::{CheckerProgram, JobSpec, requirement};
 
 use super::error::Invalid;
 use super::rules::Rules;
-use crate::languages::executors::requires_native;
+use crate::languages::executors::admitted_by;
 
 /// A part of a request that only a container provides.
 #[derive(Clone, Copy, Debug)]
 pub struct ContainerNeed {
+    /// What the executor must give.
+    pub ability: Ability,
     field: &'static str,
     feature: &'static str,
 }
 
 impl ContainerNeed {
     /// Hosts that programs can reach.
-    pub const NETWORK: Self = Self::new("network", "network access");
+    pub const NETWORK: Self = Self::new(Ability::Network, "network", "network access");
     /// The image that a session names.
-    pub const IMAGE: Self = Self::new("image", "an image");
+    pub const IMAGE: Self = Self::new(Ability::Images, "image", "an image");
     /// The files of an environment.
-    pub const ENVIRONMENT: Self = Self::new("environment", "an environment");
+    pub const ENVIRONMENT: Self = Self::new(Ability::Images, "environment", "an environment");
 
     /// Names a field of a request, and the feature that it asks for.
     #[must_use]
-    pub const fn new(field: &'static str, feature: &'static str) -> Self {
-        Self { field, feature }
+    pub const fn new(ability: Ability, field: &'static str, feature: &'static str) -> Self {
+        Self {
+            ability,
+            field,
+            feature,
+        }
     }
 
     /// Returns what a job needs a container for, apart from its languages.
@@ -46,7 +52,7 @@ impl ContainerNeed {
 
     /// Says that the need is not met because of `obstacle`.
     pub(crate) fn explain(self, obstacle: &str) -> String {
-        let Self { field, feature } = self;
+        let Self { field, feature, .. } = self;
         format!("{field}: {feature} needs a node with --executor docker, but {obstacle}")
     }
 
@@ -66,7 +72,11 @@ impl Rules<'_> {
         for program in judges.into_iter().flatten() {
             if !own_images::is_standard(&self.known(&program.language)?.image) {
                 let feature = "a language with an image of its own";
-                return Ok(Some(ContainerNeed::new("checker", feature)));
+                return Ok(Some(ContainerNeed::new(
+                    Ability::Images,
+                    "checker",
+                    feature,
+                )));
             }
         }
         Ok(None)
@@ -82,10 +92,10 @@ impl Rules<'_> {
         need: ContainerNeed,
     ) -> Result<(), Invalid> {
         let executors = self.languages.executors();
-        if executors.are_all_native() {
+        if !executors.give(need.ability) {
             return Err(need.refuse("all nodes of this cluster are native"));
         }
-        if requires_native(&spec.requires) {
+        if !admitted_by(&spec.requires).gives(need.ability) {
             return Err(need.refuse(&format!("the job requires {NATIVE_LABEL}")));
         }
         if !executors.has_native || !executors.has_docker {

@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use quorun_executor::Ability;
+use quorun_languages::features::Feature;
 use quorun_languages::frameworks::{self, replaces};
 use quorun_ledger::{Calls, Commands, Content, JobSpec, Language, Priority, SourceFile, UnitTests};
 
@@ -15,7 +17,7 @@ use super::judging::Judging;
 use super::rules::{Rules, not_printable, word, words};
 use super::{callback, environment, interactive};
 use crate::callbacks;
-use crate::languages::registry;
+use crate::languages::registry::{self, RegisteredLanguage};
 use crate::limits::MIN_RETENTION;
 
 /// Number of attempts before a job ends with `internal_error`.
@@ -131,8 +133,11 @@ impl Rules<'_> {
             }
         }
         if let Some(tests) = effective_checker.unit_tests() {
-            check_unit_tests(tests, language, &files, &entrypoint)?;
+            let has_environments = self.languages.executors().give(Ability::Images);
+            check_unit_tests(tests, language, &files, &entrypoint, has_environments)?;
         }
+
+        let feature = Feature::of_job(language, effective_checker, &files);
 
         // The node that runs the job must be able to run its judges too.
         let grader = manifest.and_then(|manifest| manifest.judging.grader.as_deref());
@@ -204,7 +209,25 @@ impl Rules<'_> {
         if let Some(need) = ContainerNeed::of_job(&spec).or(need_of_judges) {
             self.require_container(&mut spec, need)?;
         }
+        // An environment can add what the language's image lacks.
+        if let Some(feature) = feature.filter(|_| spec.environment.is_none()) {
+            self.check_feature(known, feature)?;
+        }
         Ok(spec)
+    }
+
+    /// Rejects a job whose feature all nodes with its language have withdrawn.
+    fn check_feature(&self, known: &RegisteredLanguage, feature: Feature) -> Result<(), Invalid> {
+        if !self.languages.lack(&known.needs(), feature) {
+            return Ok(());
+        }
+        let name = known.language.name.as_str();
+        let needs = feature.needs(&known.language);
+        let place = self.languages.executors().best().place_of_tools();
+        let detail = format!(
+            "{name} lacks the feature {feature} on every node: it needs {needs}; install that {place}. GET /v1/languages/{name} has the cause"
+        );
+        Err(Invalid::new("language", detail).with_value(name))
     }
 
     /// Returns the maximum retention time of a finished job, in seconds.
@@ -305,9 +328,10 @@ fn check_unit_tests(
     language: &Language,
     files: &[SourceFile],
     entrypoint: &str,
+    has_environments: bool,
 ) -> Result<(), Invalid> {
     frameworks::check_language(language, tests).map_err(|fault| {
-        Invalid::new("language", fault.to_string()).with_value(language.name.as_str())
+        Invalid::new("language", fault.explain(has_environments)).with_value(language.name.as_str())
     })?;
 
     let is_replaced = |name: &str| tests.files.iter().any(|file| replaces(file, name));

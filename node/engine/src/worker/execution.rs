@@ -4,7 +4,8 @@
 //! step that ends the attempt without the executor's result returns the [`Report`] as its error.
 
 use quorun_executor::{JobStreams, Work};
-use quorun_ledger::{JobResult, JobSpec, Node, Outcome, Party, Verdict};
+use quorun_languages::features::Feature;
+use quorun_ledger::{JobResult, JobSpec, Node, Outcome, Party, Reason, Verdict};
 
 use super::image::ImageSearch;
 use super::preparation::{ResolvedJob, language_needs};
@@ -47,6 +48,7 @@ impl Inner {
         let mut search = ImageSearch::new(self, assignment);
         Box::pin(search.choose_job_image(&job.spec, &mut job.language)).await;
         let task = self.prepare_task(assignment, job, &mut search).await?;
+        let feature = Feature::of_job(&task.language, &task.spec.checker, &task.spec.files);
         let _turn = search.wait_for_turn().await;
         self.metrics.start.since(assignment.seen_at);
 
@@ -58,6 +60,9 @@ impl Inner {
         let cancel = assignment.cancel.clone();
         let result = self.executor.execute_task(task, streams, cancel).await?;
 
+        if let Some(feature) = feature.filter(|_| lacks_feature(&result)) {
+            self.images.examine_feature(&needs, feature);
+        }
         self.pass_on_failure(assignment, &result.outcome, &needs)
             .await?;
         Ok(search.add_notice(result))
@@ -112,6 +117,7 @@ impl Inner {
         // Any run can be interrupted, so its input stays open without a client.
         let (_input, interaction) = self.inputs.open(assignment.attempt, job.spec.terminal);
 
+        let needs = language_needs(&job.spec);
         let mut search = ImageSearch::new(self, assignment);
         search
             .choose_session_image(&job.spec, &mut job.language)
@@ -126,6 +132,10 @@ impl Inner {
         };
         let cancel = assignment.cancel.clone();
         let result = self.executor.execute_task(task, streams, cancel).await?;
+
+        if lacks_feature(&result) {
+            self.images.examine_feature(&needs, Feature::Cells);
+        }
         Ok(search.add_notice(result))
     }
 
@@ -182,4 +192,9 @@ impl Inner {
         }
         outcome.message.clone()
     }
+}
+
+/// Returns whether a job has ended because a harness does not work here.
+fn lacks_feature(result: &JobResult) -> bool {
+    result.outcome.cause() == Some(Party::Cluster.failed(Reason::NotStarted))
 }

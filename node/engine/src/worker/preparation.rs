@@ -4,6 +4,7 @@
 //! cancelled.
 
 use quorun_executor::{JobFiles, Task, Work};
+use quorun_languages::features::Feature;
 use quorun_ledger::language::needed;
 use quorun_ledger::{JobSpec, Language};
 use tokio_util::sync::CancellationToken;
@@ -11,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 use super::image::ImageSearch;
 use super::{Assignment, Inner, NotRun, Report};
 use crate::files;
+use crate::languages::registry::Mark;
 use crate::submission::ContainerNeed;
 
 /// A submission that has the tests of its problem, so that its kind is known.
@@ -109,13 +111,18 @@ impl Inner {
         let name = spec.provider();
         let needs = language_needs(spec);
 
-        if self.images.is_native() {
-            if let Some(need) = ContainerNeed::of_job(spec) {
-                return Some(need.explain(&format!("node {node} is native")));
-            }
-            if let Some(reason) = self.images.native_failure(&needs).await {
-                return Some(format!("{name} cannot run on node {node}: {reason}"));
-            }
+        if let Some(need) =
+            ContainerNeed::of_job(spec).filter(|need| !self.images.gives(need.ability))
+        {
+            return Some(need.explain(&format!("node {node} is native")));
+        }
+        if let Some(reason) = self.images.toolchain_failure(&needs).await {
+            return Some(format!("{name} cannot run on node {node}: {reason}"));
+        }
+
+        // Where no node has the feature, the job runs, and ends with the cause and the remedy.
+        if let Some(feature) = self.withdrawn_feature(spec, language) {
+            return Some(format!("{name} lacks the feature {feature} on node {node}"));
         }
 
         // The language may have been changed or removed since, and its image with it.
@@ -126,6 +133,21 @@ impl Inner {
             ));
         }
         None
+    }
+
+    /// Returns the feature of a job if this node has withdrawn it, and another one for the job has not.
+    fn withdrawn_feature(&self, spec: &JobSpec, language: &Language) -> Option<Feature> {
+        // An environment can add the feature, and requirements can exclude the other node.
+        if spec.environment.is_some() || !spec.requires.is_empty() {
+            return None;
+        }
+        let feature = Feature::of_job(language, &spec.checker, &spec.files)?;
+        let needs = language_needs(spec);
+        let now = self.registry.current();
+        let is_withdrawn = now
+            .marked(Mark::Lacks(feature), &needs)
+            .any(|node| node == self.node);
+        (is_withdrawn && now.runners_with(&needs, feature).next().is_some()).then_some(feature)
     }
 
     /// Returns the language of a checker, grader or solution, or why it cannot run on this node.
@@ -149,7 +171,7 @@ impl Inner {
 
         let needs = known.needs();
         let obstacle = Box::pin(async {
-            match self.images.native_failure(&needs).await {
+            match self.images.toolchain_failure(&needs).await {
                 None if !self.images.has(&needs) => self.images.is_missing(&language).await,
                 failure => failure,
             }

@@ -1,8 +1,10 @@
 //! Backends that create sandboxes: the container engine or the operating system.
 
 use crate::backends::docker::Docker;
+use crate::backends::native::Native;
 use crate::backends::process::Processes;
 use crate::backends::types::{CreateError, MachineKey, SandboxHandle, SandboxKey};
+use crate::options::Kind;
 
 /// The available backends.
 #[derive(Debug)]
@@ -101,14 +103,27 @@ impl Backend {
         matches!(self, Self::Docker(docker) if docker.is_gvisor())
     }
 
-    /// Returns whether sandboxes are [native](crate::backends::native).
-    pub(crate) const fn is_native(&self) -> bool {
-        matches!(self, Self::Process(processes) if processes.toolchains().is_some())
+    /// Returns the kind of the executor.
+    pub(crate) fn kind(&self) -> Kind {
+        match self {
+            Self::Process(_) if self.native().is_some() => Kind::Native,
+            Self::Process(_) => Kind::Process,
+            Self::Noop => Kind::Noop,
+            _ => Kind::Docker,
+        }
+    }
+
+    /// Returns the folder and the toolchains of [native](crate::backends::native) sandboxes.
+    pub(crate) fn native(&self) -> Option<&Native> {
+        match self {
+            Self::Process(processes) => processes.as_native(),
+            _ => None,
+        }
     }
 
     /// Returns whether the memory and the processes of a machine are limited through its warden.
     pub(crate) fn limits_within(&self) -> bool {
-        self.is_gvisor() || self.is_native()
+        self.is_gvisor() || self.native().is_some()
     }
 
     /// Removes a sandbox, whatever its state.
@@ -136,6 +151,7 @@ impl Backend {
     pub(crate) async fn check(&self) -> Result<(), String> {
         match self {
             Self::Docker(docker) => docker.check().await,
+            Self::Process(processes) => processes.as_native().map_or(Ok(()), Native::check),
             #[cfg(feature = "simulation")]
             Self::Simulated(engine) => engine.check().await,
             _ => Ok(()),

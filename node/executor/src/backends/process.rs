@@ -14,7 +14,6 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
 use crate::backends::native::Native;
-use crate::backends::toolchains::Toolchains;
 use crate::backends::types::{CreateError, SandboxHandle};
 use crate::backends::warden;
 use crate::backends::warden_client::Link;
@@ -40,7 +39,7 @@ pub(crate) struct Processes {
 enum Isolation {
     /// The warden at this path starts by itself.
     None(PathBuf),
-    Native(Native),
+    Native(Box<Native>),
 }
 
 impl Processes {
@@ -59,7 +58,7 @@ impl Processes {
 
     pub(crate) fn native(native: Native) -> Self {
         let folder = native.sandboxes();
-        Self::with(Isolation::Native(native), folder)
+        Self::with(Isolation::Native(Box::new(native)), folder)
     }
 
     fn with(isolation: Isolation, folder: PathBuf) -> Self {
@@ -71,11 +70,11 @@ impl Processes {
         }
     }
 
-    /// Returns the toolchains if the sandboxes are native.
-    pub(crate) const fn toolchains(&self) -> Option<&Toolchains> {
+    /// Returns what the sandboxes are made of, if they are native.
+    pub(crate) fn as_native(&self) -> Option<&Native> {
         match &self.isolation {
             Isolation::None(_) => None,
-            Isolation::Native(native) => Some(&native.toolchains),
+            Isolation::Native(native) => Some(native),
         }
     }
 
@@ -104,6 +103,9 @@ impl Processes {
         network: bool,
         is_machine: bool,
     ) -> io::Result<SandboxHandle> {
+        if let Some(native) = self.as_native() {
+            native.check().map_err(io::Error::other)?;
+        }
         tokio::fs::create_dir_all(folder.join("box")).await?;
         tokio::fs::create_dir_all(folder.join("tmp")).await?;
         let mut command = match &self.isolation {

@@ -49,6 +49,12 @@ pub(crate) fn install(folder: &Path) -> io::Result<PathBuf> {
     Ok(program)
 }
 
+/// Returns whether the files that [`install`] has written are still there.
+pub(crate) fn is_installed(program: &Path) -> bool {
+    program.exists()
+        && kernel::beside_warden().all(|(name, _)| program.with_file_name(name).exists())
+}
+
 /// Starts an installed program, and repeats that while its file is busy. If another thread has forked
 /// during [`install`], that child briefly holds a copy of the descriptor that wrote the file.
 pub(crate) fn spawn<T>(mut start: impl FnMut() -> io::Result<T>) -> io::Result<T> {

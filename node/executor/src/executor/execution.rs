@@ -1,12 +1,14 @@
 //! The way into the executor: each kind of [`Work`] takes its own path from here.
 
 use futures::future::BoxFuture;
-use quorun_ledger::job::JobResult;
+use quorun_ledger::job::{JobResult, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use super::Executor;
+use super::blame::Demands;
 use crate::attempt::input::{Input, Interaction};
 use crate::attempt::output_log::OutputLog;
+use crate::backends::native::Native;
 use crate::backends::{Backend, noop};
 use crate::judging::{judge_test_cases, judge_unit_tests};
 use crate::running::task::Task;
@@ -36,6 +38,46 @@ impl Executor {
     /// Returns an error if this node cannot run the job, because its engine or its sandboxes fail or
     /// it is shutting down. There is no result then, and the attempt should be given back.
     pub fn execute(
+        &self,
+        task: Task,
+        streams: JobStreams,
+        cancel: CancellationToken,
+    ) -> BoxFuture<'_, Result<JobResult, Unavailable>> {
+        Box::pin(async move {
+            let demands = Demands::of(&task);
+            let result = self.run_task(task, streams, cancel.clone()).await?;
+            if !has_failed(&result) {
+                return Ok(result);
+            }
+            Box::pin(self.check_blame(demands, result, &cancel)).await
+        })
+    }
+
+    /// Runs a task. If it fails while the folder of native sandboxes is full or was removed, it
+    /// has no result.
+    pub(super) async fn run_task(
+        &self,
+        task: Task,
+        streams: JobStreams,
+        cancel: CancellationToken,
+    ) -> Result<JobResult, Unavailable> {
+        let native = self.runner.pool.backend().native();
+        let repairs = native.map(Native::repairs);
+        let result = self.choose_path(task, streams, cancel).await?;
+
+        if let Some(native) = native.filter(|_| has_failed(&result)) {
+            native
+                .check()
+                .map_err(|reason| self.runner.health.set_unavailable(reason))?;
+            if Some(native.repairs()) != repairs {
+                let reason = "the job's sandbox was removed from TMPDIR".to_owned();
+                return Err(Unavailable { reason });
+            }
+        }
+        Ok(result)
+    }
+
+    fn choose_path(
         &self,
         mut task: Task,
         streams: JobStreams,
@@ -85,4 +127,11 @@ impl Executor {
             }
         })
     }
+}
+
+fn has_failed(result: &JobResult) -> bool {
+    !matches!(
+        result.outcome.verdict,
+        Verdict::Accepted | Verdict::Cancelled
+    )
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use quorun_ledger::job::{JobId, JobSpec};
-use quorun_ledger::{Content, Language, SourceFile, Verdict};
+use quorun_ledger::{Content, Language, SourceFile};
 use tokio_util::sync::CancellationToken;
 
 use crate::attempt::files::JobFiles;
@@ -14,6 +14,7 @@ use crate::backends::own_images;
 use crate::backends::toolchains::Toolchains;
 use crate::backends::types::{Image, Location, Presence};
 use crate::executor::{Executor, JobStreams};
+use crate::options::Kind;
 use crate::running::task::Task;
 use crate::running::work::Work;
 use crate::sandboxes::health::Unavailable;
@@ -23,15 +24,6 @@ const VERSION: usize = 200;
 /// Time limit of a version command, in milliseconds. Some of them start a whole virtual machine.
 const VERSION_TIME_MS: u64 = 10_000;
 
-/// Result of running a language's example.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Trial {
-    /// The example has shown no fault of the toolchain.
-    Passed,
-    /// The toolchain cannot compile or run the example, for the given reason.
-    Failed(String),
-}
-
 impl Executor {
     /// Checks whether programs in this language can run here. With containers, the engine must have
     /// the image. With child processes, the machine must have the commands.
@@ -39,7 +31,10 @@ impl Executor {
         Box::pin(async move {
             match self.runner.pool.backend() {
                 Backend::Docker(docker) => docker.image(&language.image).await,
-                Backend::Process(processes) => match obstacle(language, processes.toolchains()) {
+                Backend::Process(processes) => match obstacle(
+                    language,
+                    processes.as_native().map(|native| &native.toolchains),
+                ) {
                     None => Presence::Present(Image {
                         id: processes.image_id(),
                         ..Image::default()
@@ -80,46 +75,10 @@ impl Executor {
         matches!(self.runner.pool.backend(), Backend::Docker(_))
     }
 
-    /// Returns whether this is the native executor.
+    /// Returns the kind of this executor.
     #[must_use]
-    pub fn is_native(&self) -> bool {
-        self.runner.pool.backend().is_native()
-    }
-
-    /// Compiles and runs the language's example in a sandbox. A language without one passes.
-    ///
-    /// # Errors
-    /// Returns an error if this node cannot run jobs now.
-    pub fn try_example<'a>(
-        &'a self,
-        language: &'a Language,
-    ) -> BoxFuture<'a, Result<Trial, Unavailable>> {
-        Box::pin(async move {
-            let task = own_task(language.clone(), language.example.clone().into());
-            let Some(task) = task.filter(|_| !language.example.is_empty()) else {
-                return Ok(Trial::Passed);
-            };
-            let result = self
-                .execute(task, JobStreams::default(), CancellationToken::new())
-                .await?;
-
-            let output = result.output;
-            let message = result.outcome.message.unwrap_or_default();
-            let printed = match (result.outcome.verdict, output.compile) {
-                (Verdict::CompileError, Some(compile)) if compile.exit_code.is_some() => {
-                    [compile.stderr, compile.stdout]
-                }
-                (Verdict::RuntimeError, _) => [output.stderr, output.stdout],
-                (Verdict::InternalError, _) => return Err(Unavailable { reason: message }),
-                // A limit can be the effect of load.
-                _ => return Ok(Trial::Passed),
-            };
-            let cause = printed.iter().find_map(|text| first_line(text));
-            Ok(Trial::Failed(format!(
-                "its example fails with this machine's toolchain: {}",
-                cause.unwrap_or(message)
-            )))
-        })
+    pub fn kind(&self) -> Kind {
+        self.runner.pool.backend().kind()
     }
 
     /// Looks an image up in its registry and returns its name with the digest. Returns `None` if
@@ -219,7 +178,7 @@ fn version_task(language: &Language) -> Option<Task> {
 }
 
 /// Returns a task of the node itself, which runs one source file in a fresh interpreter.
-fn own_task(mut language: Language, content: Content) -> Option<Task> {
+pub(super) fn own_task(mut language: Language, content: Content) -> Option<Task> {
     language.zygote.clear();
     language.preload.clear();
     Some(Task {
@@ -248,7 +207,7 @@ fn own_task(mut language: Language, content: Content) -> Option<Task> {
 }
 
 /// Returns the first non-blank line, without control characters.
-fn first_line(text: &[u8]) -> Option<String> {
+pub(super) fn first_line(text: &[u8]) -> Option<String> {
     let text = String::from_utf8_lossy(text);
     let line = text.lines().map(str::trim).find(|line| !line.is_empty())?;
     let mut kept = String::new();

@@ -1,18 +1,22 @@
 //! Executor, which runs jobs and returns their results.
 
+mod blame;
 mod execution;
 mod images;
+mod trials;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
+use quorun_ledger::Limits;
 use quorun_metrics::Histogram;
 use tokio::sync::watch;
 
 pub use self::execution::JobStreams;
-pub use self::images::Trial;
+pub use self::trials::Trial;
+use self::trials::Trials;
 use crate::backends::Backend;
 use crate::backends::docker::Docker;
 use crate::backends::native::{self, Native};
@@ -60,6 +64,7 @@ pub struct Executor {
     runner: ProgramRunner,
     machines: MachineSupply,
     bytecode: Bytecode,
+    trials: Trials,
 }
 
 /// Creates an executor. The returned future monitors the engine and maintains the sandboxes until
@@ -101,6 +106,9 @@ pub fn start(options: Options) -> Result<(Executor, BoxFuture<'static, ()>), Err
                 landlock = proof.landlock,
                 "the guards of the native executor hold"
             );
+            for limit in native::low_limits(&Limits::default()) {
+                tracing::warn!("{limit}");
+            }
             Backend::Process(Processes::native(native))
         }
         Kind::Process => {
@@ -163,6 +171,7 @@ fn start_with(
         machines: MachineSupply::new(pool.clone(), health.clone(), options),
         runner: ProgramRunner::new(pool, artefacts, servers, health, warm_starts, options),
         bytecode: Bytecode::default(),
+        trials: Trials::default(),
     };
     let upkeep = Box::pin(executor.clone().keep_up());
     Ok((executor, upkeep))
@@ -204,6 +213,7 @@ impl Executor {
             () = pool.closed() => {}
             () = self.maintain() => {}
             () = self.sweep() => {}
+            () = self.repeat_failed_trials() => {}
             () = self.machines.tidy() => {}
             () = probe_when_in_doubt(pool, health) => {}
         }
@@ -225,6 +235,7 @@ impl Executor {
     async fn maintain(&self) {
         let ProgramRunner { pool, health, .. } = &self.runner;
         let mut is_swept = false;
+        let mut repairs = 0;
         let mut tick = tokio::time::interval(CHECK_EVERY);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -236,6 +247,12 @@ impl Executor {
                         Ok(()) => Health::Ready,
                         Err(reason) => Health::NotReady { reason },
                     };
+                    // The warm sandboxes were in the folder that is gone.
+                    let now = pool.backend().native().map_or(0, Native::repairs);
+                    if std::mem::replace(&mut repairs, now) != now {
+                        pool.discard_idle();
+                    }
+
                     let ready = found == Health::Ready;
                     if ready && !is_swept {
                         pool.backend().remove_orphans().await;

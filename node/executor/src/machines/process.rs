@@ -45,6 +45,8 @@ pub(super) struct Process {
     pub(super) used: Usage,
     warden: Connection,
     is_kernel: bool,
+    /// True once the kernel has reached the code of a run.
+    pub(super) has_begun_code: bool,
     /// Time of its start, until a run has counted that.
     began: Option<Instant>,
 }
@@ -175,6 +177,7 @@ impl Process {
             warden: warden.clone(),
             began,
             is_kernel,
+            has_begun_code: false,
         }))
     }
 
@@ -278,6 +281,7 @@ impl Process {
                         if piece.ends_with(b"\n") {
                             verdict = verdict.or(clock.advance(0).err());
                             clock.is_upkeep = control != b"program\n";
+                            self.has_begun_code |= !clock.is_upkeep;
                             report =
                                 serde_json::from_slice::<Map<_, _>>(&std::mem::take(&mut control))
                                     .ok();

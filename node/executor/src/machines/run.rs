@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use quorun_languages::features::Feature;
 use quorun_ledger::action::{self, Action, Code, Command, Context, Mode, RunSpec};
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::job::{JobResult, Limits, Outcome, Party, Reason, Terminal, Verdict};
@@ -530,9 +531,24 @@ impl Run<'_> {
             "stdin": stdin.size(),
         });
         let input = vec![format!("{request}\n").into(), stdin];
-        let (outcome, report) = self
+        let (mut outcome, report) = self
             .follow(&mut kernel, input, Input::Control, None)
             .await?;
+        let is_unstarted = match &report {
+            Some(report) => report.contains_key("unstarted"),
+            None => {
+                !kernel.has_begun_code
+                    && outcome.cause() == Some(Party::Program.failed(Reason::ExitCode))
+            }
+        };
+        if is_unstarted {
+            let needs = Feature::needs_of_cells(context.language.as_deref().unwrap_or_default());
+            let message = format!(
+                "the interpreter has not reached the code, and stderr says why; cells need {needs}"
+            );
+            outcome.fail(Party::Cluster.failed(Reason::NotStarted), message);
+        }
+
         let Some(report) = report else {
             self.report.not_saved = Some(WITHOUT_VARIABLES.to_owned());
             return Ok(outcome);

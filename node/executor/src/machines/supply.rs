@@ -21,6 +21,7 @@ use super::image_cache::ImageCache;
 use super::layers::for_jobs::{JobLayer, JobLayerSpec, unusable};
 use super::layers::{Layer, Layers};
 use super::machine::{Container, DISK_TIMEOUT, Listing, Machine, cause, within};
+use crate::abilities::Ability;
 use crate::attempt::files::JobFiles;
 use crate::backends::Backend;
 use crate::backends::docker::{Build, Docker};
@@ -201,10 +202,10 @@ impl MachineSupply {
         }))
     }
 
-    /// Returns whether the machines are confined processes instead of containers.
+    /// Returns whether its machines have an ability.
     #[must_use]
-    pub fn is_native(&self) -> bool {
-        self.0.pool.backend().is_native()
+    pub fn gives(&self, ability: Ability) -> bool {
+        self.0.pool.backend().kind().gives(ability)
     }
 
     /// Waits until the engine cannot create machines, and returns the reason.

@@ -76,7 +76,7 @@ pub(crate) fn result(
         outcome.fail(Party::Program.failed(Reason::Memory), over_memory(task));
     }
     if outcome.verdict == Verdict::RuntimeError && outcome.message.is_none() {
-        outcome.message = runtime_errors::missing_library(&stderr);
+        outcome.message = runtime_errors::image_with_library(&stderr);
     }
 
     let (stdout_truncated, stderr_truncated) = match &end {

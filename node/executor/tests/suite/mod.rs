@@ -113,7 +113,7 @@ macro_rules! suite {
                 // image's passwd file.
                 let known = ["HOME,LANG,PATH,TMPDIR", "HOME,LANG,LOGNAME,PATH,TMPDIR,USER"];
                 // A native node sets these two for the machine's toolchains.
-                let names = match executor.is_native() {
+                let names = match executor.kind() == quorun_executor::Kind::Native {
                     true => names.replace("LD_LIBRARY_PATH,", "").replace("LSAN_OPTIONS,", ""),
                     false => names.to_owned(),
                 };

@@ -9,7 +9,7 @@ use quorun_ledger::{self as ledger, Compile, Output};
 use uuid::{Uuid, uuid};
 
 use super::delivery;
-use super::notices::{notice, waiting};
+use super::notices::{missing_library, notice, waiting};
 use super::results::{self, ViewOptions};
 use super::values::{Encoding, cause, priority, state, time, us_to_ms, verdict, whole_ms};
 use super::yardstick::yardstick;
@@ -111,7 +111,12 @@ pub fn details_as(details: &Details, options: &ViewOptions) -> Job {
         yardstick: output.yardstick.as_deref().map(yardstick),
         framework: output.framework.as_deref().map(str::to_owned),
         groups,
-        notices: details.notices().iter().map(notice).collect(),
+        notices: details
+            .notices()
+            .iter()
+            .map(notice)
+            .chain(missing_library(details))
+            .collect(),
         queue_position: waits.as_ref().map(|waits| waits.position),
         runtime_ms: job
             .outcome

@@ -1,6 +1,8 @@
 //! Representation of a language.
 
-use quorun_api::language::{CompileLimits, Language, LanguageLimits, LanguageNode};
+use std::collections::BTreeMap;
+
+use quorun_api::language::{CompileLimits, FeatureState, Language, LanguageLimits, LanguageNode};
 use quorun_api::words::{ImageState, Origin};
 use quorun_engine::languages::{LanguageStatus, NoReport};
 use quorun_ledger::{Limits, NodeId};
@@ -63,6 +65,13 @@ fn on_node(node: NodeId, report: Result<LanguageReport, NoReport>) -> LanguageNo
     let some = |text: String| Some(text).filter(|text| !text.is_empty());
     match report {
         Ok(report) => LanguageNode {
+            features: BTreeMap::from_iter(report.features.into_iter().map(|feature| {
+                let state = FeatureState {
+                    reason: some(feature.reason),
+                    state: image_state(&feature.state),
+                };
+                (feature.name, state)
+            })),
             image_id: Some(some(report.image_id)),
             node,
             reason: some(report.reason),

@@ -12,6 +12,7 @@ pub fn notice(notice: &ledger::Notice) -> Notice {
         image: None,
         in_message: notice.is_in_message(),
         kind,
+        library: None,
         text: notice.to_string(),
         wanted_image: None,
     };
@@ -39,6 +40,22 @@ pub fn notice(notice: &ledger::Notice) -> Notice {
             ..without_data(NoticeKind::CheckpointsDropped)
         },
     }
+}
+
+/// Returns the notice of a job whose program has failed to import a library.
+pub fn missing_library(details: &Details) -> Option<Notice> {
+    let library = details.missing_library()?;
+    Some(Notice {
+        count: None,
+        image: None,
+        in_message: false,
+        kind: NoticeKind::LibraryMissing,
+        text: format!(
+            "the program imports {library}, which is neither installed nor among its files"
+        ),
+        library: Some(library),
+        wanted_image: None,
+    })
 }
 
 /// Returns why a job waits, unless it only waits for its turn.

@@ -6,6 +6,9 @@ const OWN_COMMAND: &str = "give your own `command` (--command): `quorun-tester F
     that fails by its exit code, or any other with its `report` (--report) or with `success` \
     (--success), a text that it prints only if all has passed";
 
+/// The place for a missing tool where jobs can have environments, as the messages below name it.
+const IN_ENVIRONMENT: &str = "in an `environment` (--environment)";
+
 /// A mistake of the tests, which no submission can mend.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
@@ -16,7 +19,7 @@ pub enum Fault {
     #[error(
         "the language {0} lacks the framework of these tests; if it is Jest, choose the language jest \
          (--lang); if it is Mocha, name the `framework` (--framework); install any other, such as \
-         Jasmine, in an `environment` (--environment), and give its `command` (--command)"
+         Jasmine, {IN_ENVIRONMENT}, and give its `command` (--command)"
     )]
     NeedsJest(String),
     /// The files show none of these frameworks of their language.
@@ -32,15 +35,15 @@ pub enum Fault {
     Broken(String),
     /// The tests need this library.
     #[error(
-        "the unit tests need {0}, which is not installed; install it in an `environment` \
-         (--environment), or send it among the test files; if it is a part of the submission, \
+        "the unit tests need {0}, which is not installed; install it {IN_ENVIRONMENT}, \
+         or send it among the test files; if it is a part of the submission, \
          name its file in `submitted_files` (--submitted-file)"
     )]
     Library(String),
     /// The command needs this program.
     #[error(
-        "the command needs the program {0}, which is not installed; install it in an \
-         `environment` (--environment), use a language whose image has it (--lang), or send it \
+        "the command needs the program {0}, which is not installed; install it \
+         {IN_ENVIRONMENT}, use a language that has it (--lang), or send it \
          among the test files and call it by its path"
     )]
     Program(String),
@@ -74,6 +77,22 @@ pub enum Fault {
 }
 
 impl Fault {
+    /// Returns the message, with a remedy that is possible with or without environments.
+    #[must_use]
+    pub fn explain(&self, has_environments: bool) -> String {
+        let message = self.to_string();
+        match self {
+            Self::NeedsJest(_) if !has_environments => {
+                message.replace(IN_ENVIRONMENT, "on the nodes").replace(
+                    "(--lang);",
+                    "(--lang), which needs a node with --executor docker;",
+                )
+            }
+            _ if !has_environments => message.replace(IN_ENVIRONMENT, "on the nodes"),
+            _ => message,
+        }
+    }
+
     /// Returns the cause of the job's `internal_error`.
     #[must_use]
     pub const fn cause(&self) -> Cause {

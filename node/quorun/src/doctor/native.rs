@@ -1,7 +1,10 @@
 //! Checks the guards and the toolchains of the native executor.
 
 use quorun_cli::local::TempFolder;
-use quorun_executor::{Health, Labels, Presence, Trial, native};
+use quorun_executor::{Executor, Health, Kind, Labels, Presence, Trial, native};
+use quorun_languages::Family;
+use quorun_languages::features::Feature;
+use quorun_ledger::{Language, Limits};
 
 use super::report::Report;
 use crate::config::Config;
@@ -46,6 +49,19 @@ pub(super) async fn check(report: &mut Report, config: &Config) -> anyhow::Resul
         );
     }
 
+    let lacks = format!(
+        "native sandboxes have no {}",
+        Kind::Native.lacks().join(", ")
+    );
+    report.warning(
+        "features",
+        &lacks,
+        "For those, add a node with --executor docker.",
+    );
+    for limit in native::low_limits(&Limits::default()) {
+        report.warning("limits", &limit, "");
+    }
+
     // A running node may be using the data folder.
     let folder = TempFolder::new("doctor")?;
     options.private_paths.push(std::mem::replace(
@@ -60,6 +76,7 @@ pub(super) async fn check(report: &mut Report, config: &Config) -> anyhow::Resul
         .await?;
 
     let mut missing = Vec::new();
+    let mut families = Vec::new();
     for language in &config.languages {
         let name = language.name.as_str();
         if let Presence::Missing(_) = executor.presence(language).await {
@@ -73,6 +90,11 @@ pub(super) async fn check(report: &mut Report, config: &Config) -> anyhow::Resul
                     "language",
                     &format!("{name}: {}", version.as_deref().unwrap_or("works")),
                 );
+                // The dialects of a language share its toolchain.
+                if !families.contains(&Family::of(language)) {
+                    families.push(Family::of(language));
+                    check_features(report, &executor, language).await;
+                }
             }
             Ok(Trial::Failed(reason)) => {
                 report.warning("language", &format!("{name}: {reason}"), "");
@@ -90,4 +112,27 @@ pub(super) async fn check(report: &mut Report, config: &Config) -> anyhow::Resul
     }
     executor.shutdown().await;
     Ok(())
+}
+
+/// Runs the trial of each feature of a language.
+async fn check_features(report: &mut Report, executor: &Executor, language: &Language) {
+    let name = &language.name;
+    let mut present = Vec::new();
+    for feature in Feature::all_of(language) {
+        let problem = match executor.try_feature(language, feature).await {
+            Ok(Some(Trial::Passed)) => {
+                present.push(feature.name());
+                continue;
+            }
+            Ok(Some(Trial::Failed(reason))) => format!("{name} lacks {feature}: {reason}"),
+            Ok(None) => {
+                format!("{name}: the trial of {feature} has hit a limit, or could not start")
+            }
+            Err(error) => format!("{name}: the trial of {feature} has not run: {error}"),
+        };
+        report.warning("features", &problem, "");
+    }
+    if !present.is_empty() {
+        report.ok("features", &format!("{name}: {}", present.join(", ")));
+    }
 }

@@ -254,7 +254,7 @@ async fn start_languages(
     tasks: &mut Tasks,
 ) -> anyhow::Result<(LanguageRegistry, ImageManager)> {
     let registry = LanguageRegistry::new(config.languages.clone())
-        .with_native(base.executor.is_native())
+        .with_executor(base.executor.kind())
         .with_extra(config.extra_languages.clone());
     read_at_start(&base.consensus, || registry.changed(&base.consensus)).await?;
     let images = ImageManager::new(

@@ -6,9 +6,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use quorun_engine::languages::executors::requires_native;
+use quorun_engine::languages::executors::admitted_by;
 use quorun_engine::ledger;
 use quorun_engine::worker::NotRun;
+use quorun_executor::Ability;
 use quorun_executor::machines::MachineSpec;
 use quorun_executor::machines::protocol::USER;
 use quorun_executor::{JobFiles, Task, own_images};
@@ -111,7 +112,9 @@ impl Host {
         let node = &self.0.node;
         let Session { id, settings, .. } = session;
         let image = &task.language.image;
-        if node.supply.is_native() && !requires_native(&settings.requires) {
+        if admitted_by(&settings.requires).gives(Ability::Images)
+            && !node.supply.gives(Ability::Images)
+        {
             return Err(not_run(format!(
                 "the session needs a node with --executor docker, but node {} is native",
                 node.node

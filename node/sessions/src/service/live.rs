@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use quorun_engine::streams::input_channel::InputEvent;
 use quorun_engine::submission::{ContainerNeed, Invalid};
+use quorun_executor::Ability;
 use quorun_executor::machines::channels::{Channel, ChannelStream, PIECE};
 use quorun_executor::machines::protocol::{Call, Status};
 use quorun_ledger::action::Action;
@@ -265,7 +266,10 @@ impl Sessions {
         session: &Session,
         port: u16,
     ) -> Result<ChannelStream, Error> {
-        check_container(&session.settings, ContainerNeed::new("port", "a port"))?;
+        check_container(
+            &session.settings,
+            ContainerNeed::new(Ability::Loopback, "port", "a port"),
+        )?;
 
         let request = HostRequest::Warden(Call::Connect(port));
         let mut until = Instant::now();

@@ -5,8 +5,9 @@
 //! `sudo` and ports without asking for them, so a session gets a container wherever it can.
 
 use quorun_api::cluster::NATIVE_LABEL;
-use quorun_engine::languages::executors::requires_native;
+use quorun_engine::languages::executors::admitted_by;
 use quorun_engine::submission::{ContainerNeed, Invalid};
+use quorun_executor::{Ability, Kind};
 use quorun_ledger::session::SessionSettings;
 use quorun_ledger::{JobSpec, requirement};
 
@@ -15,19 +16,25 @@ use super::{Sessions, User};
 const IS_NATIVE: &str = "this session runs on native nodes";
 
 /// The need of a session that began in a container.
-const CONTINUATION: ContainerNeed =
-    ContainerNeed::new("id", "a session that did not begin on a native node");
+const CONTINUATION: ContainerNeed = ContainerNeed::new(
+    Ability::Images,
+    "id",
+    "a session that did not begin on a native node",
+);
 
 impl Sessions {
-    /// Returns whether the new sessions of a client are native.
-    pub(super) fn creates_native(&self, user: &User) -> bool {
-        self.node.languages.current().executors().are_all_native()
-            || requires_native(user.principal.requires())
+    /// Returns the executor of a client's new sessions.
+    #[must_use]
+    pub fn executor_for(&self, user: &User) -> Kind {
+        match admitted_by(user.principal.requires()) {
+            Kind::Native => Kind::Native,
+            _ => self.node.languages.current().executors().best(),
+        }
     }
 
     /// Decides whether a new session is native.
     pub(super) fn choose_executor(&self, user: &User, settings: &mut SessionSettings) {
-        if self.creates_native(user) {
+        if self.executor_for(user) == Kind::Native {
             requirement::add(&mut settings.requires, &[NATIVE_LABEL.to_owned()]);
         }
     }
@@ -41,10 +48,10 @@ impl Sessions {
         user: &User,
         settings: Option<&SessionSettings>,
     ) -> Result<(), Invalid> {
-        let need = ContainerNeed::new("sudo", "root");
+        let need = ContainerNeed::new(Ability::Root, "sudo", "root");
         match settings {
             Some(settings) => check_container(settings, need),
-            None if self.creates_native(user) => Err(need.refuse(IS_NATIVE)),
+            None if !self.executor_for(user).gives(need.ability) => Err(need.refuse(IS_NATIVE)),
             None => Ok(()),
         }
     }
@@ -54,7 +61,7 @@ impl Sessions {
         if !self.node.languages.current().executors().has_native {
             settings.requires.retain(|label| label != NATIVE_LABEL);
         }
-        if requires_native(&settings.requires) {
+        if !admitted_by(&settings.requires).gives(Ability::Root) {
             settings.root = false;
         }
     }
@@ -68,9 +75,9 @@ impl Sessions {
     ) -> Result<(), Invalid> {
         let rules = self.node.submissions.rules();
         let need = container_need(settings, spec);
-        if !requires_native(&settings.requires) {
+        if admitted_by(&settings.requires) != Kind::Native {
             let need = need.unwrap_or(CONTINUATION);
-            if requires_native(user.principal.requires()) {
+            if !admitted_by(user.principal.requires()).gives(need.ability) {
                 return Err(need.refuse(&format!("this token requires {NATIVE_LABEL}")));
             }
             return rules.require_container(spec, need);
@@ -89,7 +96,7 @@ pub(super) fn check_container(
     settings: &SessionSettings,
     need: ContainerNeed,
 ) -> Result<(), Invalid> {
-    if requires_native(&settings.requires) {
+    if !admitted_by(&settings.requires).gives(need.ability) {
         return Err(need.refuse(IS_NATIVE));
     }
     Ok(())
@@ -101,7 +108,11 @@ fn container_need(settings: &SessionSettings, spec: &JobSpec) -> Option<Containe
     } else if settings.image.is_some() {
         Some(ContainerNeed::IMAGE)
     } else if settings.image_permissions {
-        Some(ContainerNeed::new("permissions", "an image"))
+        Some(ContainerNeed::new(
+            Ability::Images,
+            "permissions",
+            "an image",
+        ))
     } else if !spec.network.is_empty() {
         Some(ContainerNeed::NETWORK)
     } else {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorun_engine::submission::{ContainerNeed, Invalid, RunDraft};
+use quorun_executor::Ability;
 use quorun_executor::machines::protocol::USER;
 use quorun_executor::own_images;
 use quorun_ledger::JobSpec;
@@ -33,7 +34,7 @@ impl Sessions {
     /// Returns whether the sessions that a client creates may be root.
     #[must_use]
     pub fn may_be_root(&self, user: &User) -> bool {
-        if user.principal.end_user().is_some() || self.creates_native(user) {
+        if user.principal.end_user().is_some() || !self.executor_for(user).gives(Ability::Root) {
             return false;
         }
         self.node
@@ -52,7 +53,7 @@ impl Sessions {
     ) -> Result<(), Invalid> {
         let account = account.or(settings.user.as_deref()).unwrap_or(USER);
         if account != USER {
-            let need = ContainerNeed::new("user", "an account other than `user`");
+            let need = ContainerNeed::new(Ability::Root, "user", "an account other than `user`");
             check_container(settings, need)?;
         }
 

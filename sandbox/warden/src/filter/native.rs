@@ -34,6 +34,8 @@ pub(crate) enum Traced {
     Open(PathArgument),
     /// It uses a path in a way that Landlock checks, or that is harmless.
     Path(PathArgument),
+    /// It asks for the rights to a path. The mode follows that argument.
+    Access(PathArgument),
     /// It gives a file another name, or a further one.
     Rename([PathArgument; 2]),
     Link([PathArgument; 2]),
@@ -66,8 +68,9 @@ pub(crate) const fn traced(number: c_long) -> Option<Traced> {
         SYS_openat => Traced::Open(At(1)),
         SYS_execve => Traced::Execute,
         SYS_chdir | SYS_statfs => Traced::Path(Plain(0)),
-        SYS_newfstatat | SYS_statx | SYS_faccessat | SYS_faccessat2 | SYS_readlinkat | SYS_mkdirat
+        SYS_newfstatat | SYS_statx | SYS_readlinkat | SYS_mkdirat
         | SYS_mknodat | SYS_unlinkat | SYS_execveat => Traced::Path(At(1)),
+        SYS_faccessat | SYS_faccessat2 => Traced::Access(At(1)),
         RENAMEAT | SYS_renameat2 => Traced::Rename([At(1), At(3)]),
         SYS_linkat => Traced::Link([At(1), At(3)]),
         SYS_symlinkat => Traced::Symlink(At(2)),
@@ -90,8 +93,9 @@ pub(crate) const fn traced(number: c_long) -> Option<Traced> {
         #[cfg(target_arch = "x86_64")]
         older => match older {
             SYS_open => Traced::Open(Plain(0)),
-            SYS_creat | SYS_stat | SYS_lstat | SYS_access | SYS_readlink | SYS_mkdir | SYS_mknod
+            SYS_creat | SYS_stat | SYS_lstat | SYS_readlink | SYS_mkdir | SYS_mknod
             | SYS_rmdir | SYS_unlink => Traced::Path(Plain(0)),
+            SYS_access => Traced::Access(Plain(0)),
             SYS_rename => Traced::Rename([Plain(0), Plain(1)]),
             SYS_link => Traced::Link([Plain(0), Plain(1)]),
             SYS_symlink => Traced::Symlink(Plain(1)),

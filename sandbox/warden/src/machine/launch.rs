@@ -384,7 +384,7 @@ fn command(launch: &Launch, account: &Account, root: &Path) -> io::Result<Comman
             }
         }
         Program::Kernel | Program::File(_) => {
-            let python = find("python3").ok_or_else(|| io::Error::other("code needs Python 3.11 or newer, and the session has no python3; send a command instead"))?;
+            let python = find("python3").ok_or_else(|| io::Error::other("code needs Python 3.9 or newer, and the session has no python3; send a command instead"))?;
             let kernel = std::env::current_exe()?
                 .with_file_name(KERNEL_MARK)
                 .join("kernel.py");

@@ -3,6 +3,8 @@
 //! `quorun-warden ROLE FOLDER VERSION READABLE...` starts a warden in an empty folder. Its programs
 //! can also read the paths `READABLE`. `VERSION` is the newest version of Landlock to use.
 
+use std::path::Path;
+
 /// Role of a sandbox for jobs.
 pub const FOR_JOBS: &str = "--supervise-jobs";
 /// Role of a session's machine.
@@ -13,6 +15,29 @@ pub const PROVE: &str = "--prove-guards";
 
 /// Name of the folder that programs see as `/dev/shm`.
 pub const SHARED_MEMORY: &str = "shm";
+
+/// Free space and free files below which a file system counts as full.
+const LEAST_FREE_BYTES: u64 = 16 << 20;
+const LEAST_FREE_FILES: u64 = 256;
+
+/// Checks that a folder below the node's `TMPDIR` exists and has room.
+///
+/// # Errors
+/// Returns the fault of the machine, for which no program is to blame.
+pub fn check_folder(folder: &Path) -> Result<(), String> {
+    let found = rustix::fs::statvfs(folder)
+        .map_err(|error| format!("a folder of the sandboxes in TMPDIR is gone: {error}"))?;
+    // Some file systems have no fixed size, or no fixed number of files.
+    let free_bytes = found.f_bavail.saturating_mul(found.f_frsize);
+    if found.f_blocks > 0 && free_bytes < LEAST_FREE_BYTES {
+        let least_mb = LEAST_FREE_BYTES >> 20;
+        return Err(format!("TMPDIR is full: less than {least_mb} MiB are free"));
+    }
+    if found.f_files > 0 && found.f_favail < LEAST_FREE_FILES {
+        return Err("TMPDIR is full: its file system takes no more files".to_owned());
+    }
+    Ok(())
+}
 
 /// Returns the number of files and folders that a job with this much room may have.
 #[must_use]

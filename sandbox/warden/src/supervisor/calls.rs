@@ -44,6 +44,7 @@ pub(super) fn decide(
     match kind {
         Traced::Open(place) => or_allow(open(thread, place, arguments)),
         Traced::Path(place) => or_allow(read(place).map(|path| path.decide(thread))),
+        Traced::Access(place) => or_allow(access(thread, place, arguments)),
         Traced::Execute => or_allow(execute(thread, arguments)),
         Traced::Symlink(place) => or_allow(symlink(thread, place, arguments)),
         Traced::WorkingDirectory => or_allow(name_directory(thread, first, second)),
@@ -159,6 +160,23 @@ fn open(thread: Thread<'_>, place: PathArgument, arguments: [u64; 6]) -> Option<
             .starts_with("/dev/pts")
     {
         return Some(redirect([(index, "/dev/tty".into())]));
+    }
+    Some(named.decide(thread))
+}
+
+/// Denies the right to write outside of the programs' folders. Landlock does not check this call, and
+/// installers choose their target by it.
+fn access(thread: Thread<'_>, place: PathArgument, arguments: [u64; 6]) -> Option<Decision> {
+    let named = NamedPath::read(thread, place, arguments)?;
+    let asks_to_write = arguments[named.index + 1] as i32 & libc::W_OK != 0;
+    if asks_to_write
+        && !thread.layout.is_hidden(&named.path)
+        && let Ok(real) = thread.reach(named.base, &named.path).canonicalize()
+        && (real.is_dir() || real.is_file())
+        && !named.path.starts_with("/dev")
+        && !thread.layout.is_writable(&real)
+    {
+        return Some(Decision::Answer(Err(Errno::ACCESS)));
     }
     Some(named.decide(thread))
 }

@@ -30,6 +30,9 @@ const OF_SESSION: &[(&str, &str)] = &[
     ("/dev/shm", SHARED_MEMORY),
 ];
 
+/// Folder in which Node looks for packages last, wherever a program is.
+const NODE_MODULES: &str = "/node_modules";
+
 #[derive(Debug)]
 pub(super) struct Layout {
     pub(super) folder: PathBuf,
@@ -39,6 +42,8 @@ pub(super) struct Layout {
     names: &'static [(&'static str, &'static str)],
     /// Paths that programs need, and that one of the names would hide.
     covered: Vec<PathBuf>,
+    /// Folders of the machine's global Node packages.
+    node_packages: Vec<PathBuf>,
 }
 
 impl Layout {
@@ -56,7 +61,7 @@ impl Layout {
         }
         writable.dedup();
 
-        readable.push(write_account(folder, is_session)?);
+        readable.push(write_names(folder, is_session)?);
         // Programs compute relative paths from the names, such as `../usr` from `/box`.
         let root = folder.join(if is_session { "box" } else { "" });
         for name in ["bin", "lib", "opt", "usr"] {
@@ -73,13 +78,19 @@ impl Layout {
             writable,
             names,
             covered,
+            node_packages: Vec::from_iter(std::env::split_paths(
+                &std::env::var_os("NODE_PATH").unwrap_or_default(),
+            )),
         })
     }
 
     /// Returns where an absolute path of a program is, if it begins with one of the names.
     pub(super) fn locate(&self, path: &Path) -> Option<PathBuf> {
-        if let Some(name @ ("/etc/passwd" | "/etc/group")) = path.to_str() {
+        if let Some(name @ ("/etc/passwd" | "/etc/group" | "/etc/hosts")) = path.to_str() {
             return Some(self.folder.join(&name[1..]));
+        }
+        if let Ok(rest) = path.strip_prefix(NODE_MODULES) {
+            return self.locate_node_package(rest);
         }
         let (place, rest) = self
             .names
@@ -101,6 +112,17 @@ impl Layout {
             _ => {}
         }
         Some(located)
+    }
+
+    /// Returns where a path below [`NODE_MODULES`] is among the global packages. `import` and
+    /// TypeScript ignore `NODE_PATH`.
+    fn locate_node_package(&self, path: &Path) -> Option<PathBuf> {
+        let has_scope = path.as_os_str().as_bytes().starts_with(b"@");
+        let package = PathBuf::from_iter(path.iter().take(if has_scope { 2 } else { 1 }));
+        let mut folders = self.node_packages.iter();
+        let folder =
+            folders.find(|folder| folder.is_absolute() && folder.join(&package).exists())?;
+        Some(folder.iter().chain(path).collect())
     }
 
     /// Returns whether a relative path can lead into a named folder from above, as `mkdir -p` does.
@@ -136,13 +158,15 @@ impl Layout {
     /// Returns whether a path is a setting of the machine that programs cannot read. It must seem to be
     /// missing, because tools such as Git give up otherwise.
     pub(super) fn is_hidden(&self, path: &Path) -> bool {
-        path.starts_with("/etc") && !is_on_the_way(path, &self.readable)
+        path.starts_with("/etc")
+            && !is_on_the_way(path, &self.readable)
+            && self.locate(path).is_none()
     }
 }
 
-/// Gives the node's user the name and the home that it has in a container. The machine's own record can
-/// be on a server, which programs cannot ask. Returns the folder of these files.
-fn write_account(folder: &Path, is_session: bool) -> io::Result<PathBuf> {
+/// Gives the node's user and `localhost` the records that they have in a container. The machine's own
+/// can be on a server, which programs cannot ask. Returns the folder of these files.
+fn write_names(folder: &Path, is_session: bool) -> io::Result<PathBuf> {
     let (name, home) = if is_session {
         (USER, HOME)
     } else {
@@ -158,6 +182,10 @@ fn write_account(folder: &Path, is_session: bool) -> io::Result<PathBuf> {
     std::fs::write(
         settings.join("group"),
         format!("{name}:x:{gid}:\nroot:x:0:\n"),
+    )?;
+    std::fs::write(
+        settings.join("hosts"),
+        "127.0.0.1 localhost\n::1 localhost\n",
     )?;
     Ok(settings)
 }

@@ -4,8 +4,8 @@ use std::io;
 use std::os::fd::OwnedFd;
 
 use landlock::{
-    ABI, Access, AccessFs, Ruleset, RulesetAttr, RulesetCreated, RulesetCreatedAttr, RulesetError,
-    Scope, path_beneath_rules,
+    ABI, Access, AccessFs, CreateRulesetError, Ruleset, RulesetAttr, RulesetCreated,
+    RulesetCreatedAttr, RulesetError, Scope, path_beneath_rules,
 };
 
 use super::layout::Layout;
@@ -52,7 +52,7 @@ pub(super) fn version(newest: i32) -> io::Result<i32> {
         }
     };
     Err(io::Error::other(format!(
-        "files cannot be guarded, because {cause}"
+        "files cannot be guarded, because {cause}. Or use Docker, or for trusted programs --executor process"
     )))
 }
 
@@ -63,13 +63,20 @@ pub(super) fn keep_signals_within(version: i32) -> Result<(), RulesetError> {
         return Ok(());
     }
     // Each set of rules forbids moves between folders unless it allows them.
-    Ruleset::default()
+    let created = Ruleset::default()
         .scope(Scope::Signal | Scope::AbstractUnixSocket)?
         .handle_access(AccessFs::Refer)?
-        .create()?
-        .add_rules(path_beneath_rules(["/"], AccessFs::Refer))?
-        .restrict_self()
-        .map(drop)
+        .create();
+    match created {
+        // Kernels of RHEL 9 report this version, but lack its scopes. The tracer then guards alone.
+        Err(RulesetError::CreateRuleset(CreateRulesetError::CreateRulesetCall {
+            source, ..
+        })) if source.raw_os_error() == Some(libc::EINVAL) => Ok(()),
+        created => created?
+            .add_rules(path_beneath_rules(["/"], AccessFs::Refer))?
+            .restrict_self()
+            .map(drop),
+    }
 }
 
 /// Returns the rules that each program enters.

@@ -139,7 +139,7 @@ fn become_warden(
     let listener = native::listen_for_broker().map_err(|error| {
         io::Error::other(format!(
             "sockets cannot be guarded, because seccomp gives no listener: {error}. Run the node outside \
-             of a sandbox that intercepts system calls"
+             of a sandbox that intercepts system calls. In WSL 2, set networkingMode=nat in .wslconfig"
         ))
     })?;
     native::of_warden().map_err(io::Error::other)?.load()?;

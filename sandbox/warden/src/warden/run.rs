@@ -6,7 +6,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::time::Instant;
 
 use quorun_warden::protocol::{
-    self, End, Event, LimitHit, Program, Report, Run, Step, StepKind, Stream, WindowSize,
+    self, End, Event, LimitHit, Program, Report, Run, Step, StepKind, Stream, WindowSize, native,
 };
 
 use super::arriving::Next;
@@ -392,6 +392,17 @@ impl Warden {
     }
 
     fn finish_step(&mut self, kind: StepKind, report: Report) -> io::Result<()> {
+        // Asked before the cleanup, which frees the job's space.
+        if report.exit_code != Some(0)
+            && supervision::is_on()
+            && let Err(message) = native::check_folder(&self.options.work)
+        {
+            return self.finish(End::Failed {
+                message,
+                submission: false,
+            });
+        }
+
         match kind {
             StepKind::Run => {
                 self.send_files()?;

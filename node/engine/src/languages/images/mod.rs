@@ -29,7 +29,9 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use quorun_consensus::Handle;
-use quorun_executor::{Absence, Executor, Health, Image, Location, Presence, Trial, own_images};
+use quorun_executor::{
+    Ability, Absence, Executor, Health, Image, Kind, Location, Presence, Trial, own_images,
+};
 use quorun_ledger::job::MACHINE;
 use quorun_ledger::requirement::parts_of_needs;
 use quorun_ledger::{JobFilter, JobState, Language, NodeId, Resource};
@@ -63,9 +65,10 @@ const MAX_REASON: usize = 500;
 /// Maximum number of jobs that are searched for queued runs of sessions.
 const MAX_SCANNED: usize = 2000;
 
-/// States in a report: the node has the image, or cannot get it.
+/// States in a report: the node has the image, cannot get it, or does not know yet.
 pub(crate) const PRESENT: &str = "present";
 pub(crate) const FAILED: &str = "failed";
+const UNKNOWN: &str = "unknown";
 
 /// State of what a language needs on this node: its image or, without containers, its commands.
 #[derive(Clone, Debug, Default)]
@@ -243,7 +246,7 @@ impl ImageManager {
             debug!(languages = ?inner.runnable.borrow(), "what this node can run has changed");
         }
         inner.keep_warm(&targets);
-        if ready && self.is_native() {
+        if ready && !self.gives(Ability::Images) {
             self.try_all(targets);
         } else if ready {
             // Determine the versions of the languages that an admin has set, because every client
@@ -576,7 +579,7 @@ impl Inner {
     ///
     /// - the languages whose requirements are met
     /// - the languages of the base image, unless another node has their whole image
-    /// - the marks of these, and of the languages whose images are on their way
+    /// - the marks of these and of their withdrawn features, and of the languages whose images are on their way
     /// - the requirements of waiting jobs that no node would run otherwise. These jobs then end, if
     ///   necessary with an error that says what is missing, instead of waiting forever.
     fn can_run(
@@ -598,6 +601,11 @@ impl Inner {
             };
             if here {
                 runnable.insert(target.needs.clone());
+                if let Some(id) = state.and_then(|state| state.id.as_ref()) {
+                    let withdrawn = self.executor.withdrawn_features(&target.language, id);
+                    let marks = withdrawn.into_iter().map(Mark::Lacks);
+                    runnable.extend(marks.map(|mark| mark.of(&target.needs)));
+                }
                 continue;
             }
             if state.is_some_and(|state| base_for(target, state).is_some())
@@ -667,11 +675,11 @@ impl Inner {
         let meanwhile = base_for(&target, &state)
             .map(|base| format!("; meanwhile {base} runs programs that need nothing else"))
             .unwrap_or_default();
-        let is_unproven =
-            self.executor.is_native() && self.trials.result(&target.needs) != Some(Trial::Passed);
+        let is_unproven = !self.executor.kind().gives(Ability::Images)
+            && self.trials.result(&target.needs) != Some(Trial::Passed);
         let (word, reason) = match (&state.pulling, &state.missing, &state.id) {
             (_, None, Some(_)) if is_unproven => {
-                ("unknown", Some("its example has not run yet".to_owned()))
+                (UNKNOWN, Some("its example has not run yet".to_owned()))
             }
             (_, None, Some(_)) => (PRESENT, None),
             (Some(progress), _, _) => ("pulling", Some(progress.clone())),
@@ -683,14 +691,19 @@ impl Inner {
                 ("pulling", Some(format!("jobs wait for {image}{meanwhile}")))
             }
             (None, Some(reason), _) => (FAILED, Some(format!("{reason}{meanwhile}"))),
-            (None, None, None) => ("unknown", None),
+            (None, None, None) => (UNKNOWN, None),
         };
         let version = state.id.as_ref().and_then(|id| {
             let command = known.language.version_command.clone()?;
             let key = (id.clone(), command, known.language.env.clone());
             self.versions().get(&key).cloned()?
         });
+        let features = state
+            .id
+            .as_ref()
+            .map(|id| self.report_features(&target.language, id));
         LanguageReport {
+            features: features.unwrap_or_default(),
             needs: target.needs,
             state: word.to_owned(),
             reason: reason.unwrap_or_default(),
@@ -703,7 +716,7 @@ impl Inner {
 /// Returns the entries that a node's record has whatever its languages are.
 fn marks_of(executor: &Executor) -> BTreeSet<String> {
     let mut marks = BTreeSet::new();
-    if executor.is_native() {
+    if executor.kind() == Kind::Native {
         marks.insert(NATIVE_MARK.to_owned());
     }
     marks

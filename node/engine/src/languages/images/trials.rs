@@ -1,4 +1,4 @@
-//! Trials of the languages on a native node.
+//! Trials of the languages on a node that uses its machine's toolchains.
 //!
 //! A command on the machine does not show that a language works: its compiler can lack the dialect.
 //! The node therefore runs each language's example once, in the background. Meanwhile it offers the
@@ -8,10 +8,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorun_executor::deadline::Step;
-use quorun_executor::{PULL_TIMEOUT, Presence, Trial};
+use quorun_executor::{Ability, PULL_TIMEOUT, Presence, Trial};
+use quorun_languages::features::Feature;
+use quorun_ledger::Language;
+use quorun_proto::v1::FeatureReport;
 use tokio::sync::OnceCell;
 
-use super::{ImageManager, Inner, Target};
+use super::{FAILED, ImageManager, Inner, PRESENT, Target, UNKNOWN, shortened};
 
 type Results = BTreeMap<String, Arc<OnceCell<Trial>>>;
 
@@ -40,9 +43,26 @@ impl Trials {
 }
 
 impl ImageManager {
-    /// Returns whether this node has the native executor.
-    pub(crate) fn is_native(&self) -> bool {
-        self.inner.executor.is_native()
+    /// Returns whether this node's executor gives an ability.
+    pub(crate) fn gives(&self, ability: Ability) -> bool {
+        self.inner.executor.kind().gives(ability)
+    }
+
+    /// Lets the cluster learn whether this node has withdrawn a feature of a language. The trial
+    /// runs first, if it has not.
+    pub(crate) fn examine_feature(&self, needs: &str, feature: Feature) {
+        let inner = self.inner.clone();
+        let targets = inner.targets(&inner.registry.current());
+        let Some(target) = targets.into_iter().find(|target| target.needs == needs) else {
+            return;
+        };
+        tokio::spawn(async move {
+            let language = inner.as_here(target.language);
+            if let Ok(Some(Trial::Failed(_))) = inner.executor.try_feature(&language, feature).await
+            {
+                inner.wake.notify_one();
+            }
+        });
     }
 
     /// Tries the untried languages and determines their versions, one at a time in a separate task.
@@ -61,9 +81,9 @@ impl ImageManager {
         });
     }
 
-    /// Returns why a language does not work here, if this is a native node. Waits for its trial.
-    pub(crate) async fn native_failure(&self, needs: &str) -> Option<String> {
-        if !self.is_native() || self.inner.trials.result(needs) == Some(Trial::Passed) {
+    /// Returns why a language does not work here, if this node has no images. Waits for its trial.
+    pub(crate) async fn toolchain_failure(&self, needs: &str) -> Option<String> {
+        if self.gives(Ability::Images) || self.inner.trials.result(needs) == Some(Trial::Passed) {
             return None;
         }
         let inner = self.inner.clone();
@@ -78,6 +98,27 @@ impl ImageManager {
 }
 
 impl Inner {
+    /// Reports the features of a language in the image with this id.
+    pub(super) fn report_features(
+        &self,
+        language: &Language,
+        image_id: &str,
+    ) -> Vec<FeatureReport> {
+        let reports = Feature::all_of(language).into_iter().map(|feature| {
+            let (state, reason) = match self.executor.feature_state(language, image_id, feature) {
+                Some(Trial::Passed) => (PRESENT, String::new()),
+                Some(Trial::Failed(reason)) => (FAILED, shortened(&reason)),
+                None => (UNKNOWN, String::new()),
+            };
+            FeatureReport {
+                name: feature.name().to_owned(),
+                state: state.to_owned(),
+                reason,
+            }
+        });
+        reports.collect()
+    }
+
     /// Returns why a language does not work. A trial that this node cannot run is repeated later.
     async fn try_once(&self, target: &Target) -> Option<String> {
         if let Presence::Missing(reason) = self.executor.presence(&target.language).await {

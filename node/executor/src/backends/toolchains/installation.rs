@@ -37,6 +37,7 @@ const TOOLS: &[Tool] = &[
     tool("pypy3", "lib/pypy3*/os.py", ""),
     tool("node", "include/node lib/node_modules/npm", ""),
     tool("tsc", "lib/tsc.js", "node_modules package.json"),
+    tool("esbuild", "lib/main.js", "node_modules package.json"),
     tool(
         "java",
         "lib/jvm.cfg",
@@ -64,7 +65,7 @@ pub(super) fn behind(directory: &Path, home: Option<&Path>) -> Vec<PathBuf> {
         return parts;
     };
 
-    if prefix.join("conda-meta").is_dir() && !is_shared(prefix, home) {
+    if conda_prefix(directory).is_some() && !is_shared(prefix, home) {
         parts.extend(pattern::find(prefix, COMMON_PARTS));
         parts.extend(pattern::find(prefix, CONDA_PARTS));
     }
@@ -81,6 +82,21 @@ pub(super) fn behind(directory: &Path, home: Option<&Path>) -> Vec<PathBuf> {
         }
     }
     parts
+}
+
+/// Returns the conda environment whose `bin` a directory is.
+pub(super) fn conda_prefix(directory: &Path) -> Option<&Path> {
+    prefix_of(directory).filter(|prefix| prefix.join("conda-meta").is_dir())
+}
+
+/// Returns the folders in which npm installs the global packages whose commands, or whose Node, a
+/// directory of `PATH` has. They need not exist.
+pub(super) fn node_packages(directory: &Path, home: Option<&Path>) -> Vec<PathBuf> {
+    let node = directory.join("node").canonicalize().ok();
+    let directories = [Some(directory), node.as_deref().and_then(Path::parent)];
+    let prefixes = directories.into_iter().flatten().filter_map(prefix_of);
+    let prefixes = prefixes.filter(|prefix| !is_shared(prefix, home));
+    Vec::from_iter(prefixes.map(|prefix| prefix.join("lib/node_modules")))
 }
 
 /// Returns the parts of the installations to which the known commands in a directory belong.
@@ -104,6 +120,9 @@ fn of_commands(directory: &Path, home: Option<&Path>) -> Vec<PathBuf> {
         let spelling = link.unwrap_or(prefix);
         parts.extend(pattern::find(spelling, COMMON_PARTS));
         parts.extend(pattern::find(spelling, tool.parts));
+        if prefix.join("conda-meta").is_dir() {
+            parts.extend(pattern::find(spelling, CONDA_PARTS));
+        }
         parts.push(command);
     }
     parts

@@ -15,6 +15,7 @@ mod shims;
 mod system;
 #[cfg(test)]
 mod tests;
+mod threads;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -39,6 +40,8 @@ pub(crate) struct Toolchains {
     pub(crate) path: OsString,
     /// Further environment variables of programs.
     pub(crate) variables: Vec<(String, OsString)>,
+    /// The folders of Node's global packages, in the form of `NODE_PATH`.
+    pub(crate) node_packages: OsString,
 }
 
 /// The part of the node's environment that the search depends on.
@@ -58,14 +61,29 @@ impl Toolchains {
             path: directories_in("PATH"),
             library_path: directories_in("LD_LIBRARY_PATH"),
         };
-        Self::find_in(&surroundings, options)
+        let mut toolchains = Self::find_in(&surroundings, options)?;
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        toolchains
+            .variables
+            .extend(threads::variables(processors, |name| {
+                std::env::var_os(name)
+            }));
+        Ok(toolchains)
     }
 
     /// Returns whether programs find a command, by its name or its absolute path, and may read it.
     pub(crate) fn has_command(&self, command: &str) -> bool {
+        self.find_command(command).is_some()
+    }
+
+    /// Returns the path under which programs find such a command.
+    pub(crate) fn find_command(&self, command: &str) -> Option<PathBuf> {
+        let is_readable = |real: PathBuf| {
+            real.is_file() && self.readable.iter().any(|path| real.starts_with(path))
+        };
         std::env::split_paths(&self.path)
-            .filter_map(|directory| directory.join(command).canonicalize().ok())
-            .any(|real| real.is_file() && self.readable.iter().any(|path| real.starts_with(path)))
+            .map(|directory| directory.join(command))
+            .find(|path| path.canonicalize().is_ok_and(is_readable))
     }
 
     fn find_in(surroundings: &Surroundings, options: &Options) -> Result<Self, String> {
@@ -82,6 +100,22 @@ impl Toolchains {
         for directory in &path {
             grants.allow(installation::behind(directory, home));
         }
+        let mut node_packages = vec![PathBuf::from("/node_modules")];
+        node_packages.extend(
+            path.iter()
+                .flat_map(|bin| installation::node_packages(bin, home)),
+        );
+        grants.allow(
+            node_packages
+                .iter()
+                .filter(|folder| folder.is_dir())
+                .cloned(),
+        );
+        // The first global package makes its folder, below one that is readable already.
+        node_packages.retain(|folder| {
+            grants.covers(folder) || folder.parent().is_some_and(|lib| grants.covers(lib))
+        });
+
         path.retain(|directory| {
             grants.covers(directory)
                 || installation::commands_in(directory).any(|command| grants.covers(&command))
@@ -102,10 +136,16 @@ impl Toolchains {
             variables.push(("LD_LIBRARY_PATH".to_owned(), search_path(library_path)?));
         }
 
+        // Some of its commands, such as `tsc`, are scripts that read this.
+        if let Some(prefix) = path.iter().find_map(|bin| installation::conda_prefix(bin)) {
+            variables.push(("CONDA_PREFIX".to_owned(), prefix.into()));
+        }
+
         Ok(Self {
             readable: grants.into_paths(),
             path: search_path(path)?,
             variables,
+            node_packages: search_path(node_packages)?,
         })
     }
 }

@@ -36,7 +36,7 @@ pub(crate) async fn judge_unit_tests(
     };
     let framework = match Runner::choose(&task.language, tests) {
         Ok(framework) => framework,
-        Err(fault) => return Ok(refusal(&fault)),
+        Err(fault) => return Ok(refusal(&fault, runner.pool.backend().kind())),
     };
 
     let rounds = Round::all(&task, tests, framework);
@@ -64,7 +64,7 @@ async fn run_rounds(
         // A run without the submission shows whether the tests themselves are broken.
         if let Some(control) = round.control(&run) {
             let control = runner.run_unwatched(&control, cancel).await?;
-            if let Some(refusal) = round.refusal(&run, control) {
+            if let Some(refusal) = round.refusal(&run, control, runner.pool.backend().kind()) {
                 return Ok(refusal);
             }
         }

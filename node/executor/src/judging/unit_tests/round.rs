@@ -6,7 +6,9 @@ use quorun_ledger::SourceFile;
 use quorun_ledger::job::{JobResult, Outcome, Output, TestCase, TestResult, UnitTests};
 
 use super::run::{Part, Run};
+use crate::abilities::Ability;
 use crate::judging::cases::is_unjudged;
+use crate::options::Kind;
 use crate::running::task::Task;
 
 /// Maximum number of test files that get runs of their own.
@@ -76,7 +78,7 @@ impl<'a> Round<'a> {
     }
 
     /// Returns the job's result, if the control run shows that the submission cannot get a score.
-    pub(crate) fn refusal(&self, run: &Run, control: JobResult) -> Option<JobResult> {
+    pub(crate) fn refusal(&self, run: &Run, control: JobResult, kind: Kind) -> Option<JobResult> {
         if is_unjudged(control.outcome.verdict) {
             return Some(JobResult {
                 outcome: control.outcome,
@@ -93,11 +95,14 @@ impl<'a> Round<'a> {
             None => return None,
         };
         if !self.is_hidden || !matches!(fault, Fault::Broken(_)) {
-            return Some(refusal(&fault));
+            return Some(refusal(&fault, kind));
         }
 
         // The reason can quote a hidden file, so only their owner gets it.
-        let mut result = refusal(&Fault::Broken("a mistake in the hidden files".to_owned()));
+        let mut result = refusal(
+            &Fault::Broken("a mistake in the hidden files".to_owned()),
+            kind,
+        );
         let case = TestCase {
             hidden: true,
             ..TestCase::default()
@@ -150,9 +155,9 @@ impl<'a> Round<'a> {
 }
 
 /// Returns the result of a job whose tests are refused. It has no score.
-pub(crate) fn refusal(fault: &Fault) -> JobResult {
+pub(crate) fn refusal(fault: &Fault, kind: Kind) -> JobResult {
     JobResult {
-        outcome: Outcome::failed(fault.cause(), fault.to_string()),
+        outcome: Outcome::failed(fault.cause(), fault.explain(kind.gives(Ability::Images))),
         output: Output::default(),
     }
 }

@@ -125,6 +125,12 @@ impl Pool {
         self.remove_all(to_remove);
     }
 
+    /// Removes all idle sandboxes, which are then made anew.
+    pub(crate) fn discard_idle(&self) {
+        let to_remove = self.state().clear();
+        self.remove_all(to_remove);
+    }
+
     fn state(&self) -> MutexGuard<'_, PoolState> {
         // No code panics while it holds the lock. If it did, the counts might be off by one, which
         // is harmless.

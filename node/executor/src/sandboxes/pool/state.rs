@@ -557,7 +557,7 @@ impl PoolState {
         }
     }
 
-    /// Returns all idle sandboxes for removal at shutdown.
+    /// Returns all idle sandboxes for removal.
     pub(crate) fn clear(&mut self) -> Vec<SandboxHandle> {
         self.idle.drain(..).map(|sandbox| sandbox.handle).collect()
     }

@@ -83,11 +83,11 @@ fn install_assertions(plan: &mut Plan) {
 }
 
 /// Returns a message that names the image with the module that a program failed to import.
-pub(crate) fn missing_library(stderr: &str) -> Option<String> {
+pub(crate) fn image_with_library(stderr: &str) -> Option<String> {
     let (_, rest) = stderr.rsplit_once("ModuleNotFoundError: No module named '")?;
     let (name, _) = rest.split_once('\'')?;
     let module = DATA_MODULES.split(' ').find(|known| *known == name)?;
     Some(format!(
-        "{module} is in the language python-data, of the extra image `data`"
+        "{module} is in the language python-data, of the extra image `data`, which needs Docker"
     ))
 }

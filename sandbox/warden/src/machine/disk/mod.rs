@@ -28,7 +28,7 @@ use std::sync::mpsc;
 
 use quorun_warden::checkpoint::State;
 use quorun_warden::protocol::channels::{Connection, PIECE, Sender};
-use quorun_warden::protocol::machine::{ImageFolder, MachineLimit, STATE, Saving, Setup};
+use quorun_warden::protocol::machine::{HOME, ImageFolder, MachineLimit, STATE, Saving, Setup};
 use tokio::sync::oneshot;
 
 use self::copies::Spool;
@@ -111,6 +111,7 @@ impl Disk {
             Work::Restore(setup, replies) => (self.restore(&setup, &replies), replies),
             Work::Save(segment_bytes, replies) => (self.save(segment_bytes, &replies), replies),
             Work::Measure(reply) => {
+                self.end_if_vanished();
                 let measured = match self.journal {
                     Some(_) => self.tracker.refresh(),
                     None => Ok(0),
@@ -124,6 +125,25 @@ impl Disk {
             let _ = self
                 .node
                 .wait(replies.send(&Err::<(), _>(error.to_string())));
+        }
+    }
+
+    /// Ends the machine if somebody has removed its folders on the host. A checkpoint would record
+    /// that as the work of the programs, and the session is restored from the last one instead.
+    fn end_if_vanished(&self) {
+        // Programs cannot remove the folders of a native sandbox.
+        let lasting: &[&str] = if crate::supervision::is_on() {
+            &[HOME, STATE, "/tmp", "/workspace"]
+        } else {
+            &["/"]
+        };
+        let is_gone = |folder: &&str| {
+            let found = std::fs::symlink_metadata(self.tracker.locate(folder));
+            found.is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+        };
+        if let Some(folder) = lasting.iter().copied().find(is_gone) {
+            eprintln!("the session's folder {folder} was removed from the host");
+            std::process::exit(1);
         }
     }
 
@@ -203,6 +223,7 @@ impl Disk {
         );
         let taken = draft.take(&self.programs);
         self.spool.clear();
+        self.end_if_vanished();
         let end = match taken {
             Ok(states) => Saving::Done {
                 segments: journal.commit(states, writer, &mut self.tracker)?,

@@ -24,7 +24,7 @@ use std::io;
 use std::mem::MaybeUninit;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use quorun_warden::checkpoint::{FIFO, FOLDER, Inode, LINK, MAX_PATH, MAX_PATHS, REGULAR, TYPE};
@@ -348,6 +348,11 @@ impl Tracker {
         Some(format!(
             "paths of more than {MAX_PATH} bytes are left out, such as {first}; all other files are saved"
         ))
+    }
+
+    /// Returns the place of one of the session's absolute paths for this process.
+    pub(super) fn locate(&self, path: &str) -> PathBuf {
+        std::ffi::OsString::from_vec([&self.prefix, path.as_bytes()].concat()).into()
     }
 
     /// Finds what has changed, and returns the space that all changes take. An error is final.

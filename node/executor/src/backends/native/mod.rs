@@ -1,23 +1,28 @@
 //! Native sandboxes: wardens that run as child processes under a supervisor, which confines their
 //! programs. `sandbox/warden/src/supervisor` explains the guards.
 
-use std::fs::{self, DirBuilder, File};
-use std::hash::{BuildHasher, RandomState};
+mod folder;
+mod inherited;
+mod supplies;
+
 use std::io::{self, Read as _};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use quorun_warden::protocol::native::PROVE;
+use quorun_languages::Family;
+use quorun_warden::protocol::native::{FOR_JOBS, PROVE, check_folder};
 use rustix::event::{PollFd, PollFlags, Timespec};
 
+use self::folder::OwnFolder;
+pub(crate) use self::inherited::find_cause;
+pub use self::inherited::low_limits;
+use self::supplies::Supplies;
 use crate::backends::toolchains::Toolchains;
 use crate::backends::warden;
 use crate::options::Options;
 
-/// Beginning of the name of each node's folder in the directory for temporary files.
-const PREFIX: &str = "quorun-native-";
 /// Folder in which the standard image has the hooks of its interpreters.
 const HOOKS: &str = "/usr/local/lib/quorun/zygote";
 /// Variable with which tests use an older version of Landlock than the kernel's, or with 0 none.
@@ -48,8 +53,20 @@ pub(crate) fn has_hooks() -> bool {
 #[derive(Debug)]
 pub(crate) struct Native {
     pub(crate) toolchains: Toolchains,
-    folder: OwnFolder,
+    /// Path of the node's folder.
+    path: PathBuf,
     program: PathBuf,
+    /// `None` in the standard image, which has these things itself.
+    supplies: Option<Supplies>,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    folder: OwnFolder,
+    /// Number of times that the folder was found damaged.
+    repairs: u64,
+    is_closed: bool,
 }
 
 impl Native {
@@ -63,13 +80,25 @@ impl Native {
         };
         let folder = OwnFolder::create(&parent).map_err(unusable)?;
         let program = warden::install(&folder.path.join("warden")).map_err(unusable)?;
+        let toolchains = Toolchains::find(options)?;
+        let mut supplies = None;
+        if !has_hooks() {
+            let own = supplies.insert(Supplies::new(folder.path.join("warden/own"), &toolchains));
+            own.install().map_err(unusable)?;
+        }
         let native = Self {
-            toolchains: Toolchains::find(options)?,
-            folder,
+            toolchains,
+            path: folder.path.clone(),
             program,
+            supplies,
+            state: Mutex::new(State {
+                folder,
+                repairs: 0,
+                is_closed: false,
+            }),
         };
 
-        let mut command = native.command(PROVE, &native.folder.path.join("proof"));
+        let mut command = native.command(PROVE, &native.path.join("proof"));
         command
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
@@ -82,7 +111,7 @@ impl Native {
     /// Returns the folder for the sandboxes. It is not in the data folder, because build tools look for
     /// their settings in all folders above their own, and that can be a project's.
     pub(crate) fn sandboxes(&self) -> PathBuf {
-        self.folder.path.join("s")
+        self.path.join("s")
     }
 
     /// Returns the command of a supervisor.
@@ -98,16 +127,67 @@ impl Native {
             .env_clear()
             .env("PATH", &self.toolchains.path)
             .envs(self.toolchains.variables.iter().cloned());
-        if !has_hooks() {
-            // The search for leaks needs `ptrace`, and fails a correct program. The image turns it off itself.
-            command.env("LSAN_OPTIONS", "detect_leaks=0");
+        if let Some(supplies) = &self.supplies {
+            command.envs(supplies.variables(role == FOR_JOBS));
         }
         command
     }
 
+    /// Prepares what the tools of a family would otherwise prepare in each job.
+    pub(crate) async fn fill_caches(&self, family: Family) {
+        if let Some(supplies) = &self.supplies {
+            supplies.fill_caches(family).await;
+        }
+    }
+
+    /// Checks that the node's folder has room, and makes it again if it was removed.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        let mut state = self.state();
+        if state.is_closed {
+            return Err("the node is shutting down".to_owned());
+        }
+        let has_folder = state.folder.is_intact();
+        let is_complete = has_folder
+            && warden::is_installed(&self.program)
+            && self.supplies.as_ref().is_none_or(Supplies::is_installed);
+        if is_complete {
+            return check_folder(&self.path);
+        }
+
+        state.repairs += 1;
+        let failed = |error: io::Error| {
+            let path = self.path.display();
+            format!(
+                "the node's folder in TMPDIR is gone, and cannot be made again: {path}: {error}"
+            )
+        };
+        if !has_folder {
+            state.folder.restore().map_err(failed)?;
+        }
+        check_folder(&self.path)?;
+        warden::install(&self.path.join("warden")).map_err(failed)?;
+        if let Some(supplies) = &self.supplies {
+            supplies.install().map_err(failed)?;
+            supplies.refill_caches();
+        }
+        tracing::warn!(folder = %self.path.display(), "the node's folder in TMPDIR was removed, and is made again");
+        Ok(())
+    }
+
+    /// Returns a number that grows whenever the folder was removed, with the sandboxes in it.
+    pub(crate) fn repairs(&self) -> u64 {
+        self.state().repairs
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Removes the node's folder. No sandbox can be made afterwards.
     pub(crate) fn close(&self) {
-        self.folder.remove();
+        let mut state = self.state();
+        state.is_closed = true;
+        state.folder.remove();
     }
 }
 
@@ -133,58 +213,5 @@ fn read_proof(mut trial: Child) -> io::Result<Proof> {
             output.status
         ))),
         _ => Err(io::Error::other(cause.trim())),
-    }
-}
-
-/// A private folder. Its lock tells other nodes and `systemd-tmpfiles` that it is in use.
-#[derive(Debug)]
-struct OwnFolder {
-    path: PathBuf,
-    _lock: File,
-}
-
-impl OwnFolder {
-    fn create(parent: &Path) -> io::Result<Self> {
-        let parent = parent.canonicalize()?;
-        remove_abandoned(&parent);
-
-        // It gets its name only once it is locked. The name is short, as paths of sockets must be.
-        let name = format!("{PREFIX}{:08x}", RandomState::new().hash_one(()) as u32);
-        let unlocked = parent.join(format!(".{name}"));
-        DirBuilder::new().mode(0o700).create(&unlocked)?;
-        let lock = File::open(&unlocked)?;
-        lock.try_lock()?;
-        let path = parent.join(name);
-        fs::rename(&unlocked, &path)?;
-        Ok(Self { path, _lock: lock })
-    }
-
-    fn remove(&self) {
-        // The next node tries again.
-        let _ = fs::remove_dir_all(&self.path);
-    }
-}
-
-impl Drop for OwnFolder {
-    fn drop(&mut self) {
-        self.remove();
-    }
-}
-
-/// Removes the folders of this user's nodes that were killed.
-fn remove_abandoned(parent: &Path) {
-    let user = rustix::process::geteuid().as_raw();
-    for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
-        let name = entry.file_name();
-        let number = name.to_str().and_then(|name| name.strip_prefix(PREFIX));
-        if number.is_some_and(|number| number.len() == 8 && u32::from_str_radix(number, 16).is_ok())
-            && entry
-                .metadata()
-                .is_ok_and(|found| found.is_dir() && found.uid() == user)
-            && File::open(entry.path()).is_ok_and(|folder| folder.try_lock().is_ok())
-            && let Err(error) = fs::remove_dir_all(entry.path())
-        {
-            tracing::debug!("removing {}: {error}", entry.path().display());
-        }
     }
 }

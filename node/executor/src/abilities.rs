@@ -1,0 +1,73 @@
+//! What the sandboxes of each executor give to programs.
+//!
+//! Refusals, placement, descriptions and advice read this table, and do not ask which executor a
+//! node has. The features of languages are in [`quorun_languages::features`].
+
+use crate::options::Kind;
+
+/// Something that only some executors give.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ability {
+    /// Connections to allowed hosts.
+    Network,
+    /// Images, and environments on top of them. Without these, programs use the machine's toolchains.
+    Images,
+    /// Root and other accounts in a session.
+    Root,
+    /// Internet sockets within the sandbox, and so servers with ports.
+    Loopback,
+    /// Terminals that the programs of a session create themselves.
+    Terminals,
+}
+
+/// Each ability with its name, and whether native sandboxes have it. Containers have all.
+const TABLE: [(Ability, &str, bool); 5] = [
+    (Ability::Network, "network", false),
+    (Ability::Images, "images", false),
+    (Ability::Root, "root", false),
+    (Ability::Loopback, "loopback", false),
+    (Ability::Terminals, "terminals", false),
+];
+
+impl Kind {
+    /// Returns whether this executor takes work that needs an ability. Those for tests take all, as
+    /// stand-ins for Docker.
+    #[must_use]
+    pub fn gives(self, ability: Ability) -> bool {
+        self != Self::Native || TABLE.iter().any(|row| row.0 == ability && row.2)
+    }
+
+    /// Returns the names of the abilities that it lacks.
+    #[must_use]
+    pub fn lacks(self) -> Vec<&'static str> {
+        let rows = TABLE.iter().filter(|(ability, ..)| !self.gives(*ability));
+        Vec::from_iter(rows.map(|(_, name, _)| *name))
+    }
+
+    /// Returns where its user installs a missing tool.
+    #[must_use]
+    pub fn place_of_tools(self) -> &'static str {
+        if self.gives(Ability::Images) {
+            "in the language's image, or in an `environment` (--environment)"
+        } else {
+            "on the nodes"
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn manual_has_the_table() {
+        let manual = include_str!("../../../docs/reference/features.md");
+        for (_, name, is_native) in TABLE {
+            let native = if is_native { "yes" } else { "no" };
+            assert!(
+                manual.contains(&format!("| {name} | yes | {native} |")),
+                "{name}"
+            );
+        }
+    }
+}

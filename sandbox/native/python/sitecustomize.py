@@ -1,0 +1,50 @@
+"""Gives the machine's Python what that of the standard image has. Python imports this module at its start."""
+
+import os
+import site
+import sys
+
+OWN = os.path.dirname(__file__)
+
+
+class MatplotlibSetup:
+    """Waits for the import of Matplotlib, and gives it the node's list of fonts and a backend that writes files."""
+
+    @classmethod
+    def find_spec(cls, name: str, *_: object) -> None:
+        if name != "matplotlib":
+            return
+        os.environ.setdefault("MPLBACKEND", "module://quorun_figures")
+        fonts = f"{OWN}/../cache/matplotlib"
+        if "MPLCONFIGDIR" not in os.environ and os.path.isdir(fonts):
+            import shutil
+
+            # Matplotlib uses only a folder that it can write.
+            own = os.environ["MPLCONFIGDIR"] = "/tmp/.matplotlib"
+            if not os.path.exists(own):
+                shutil.copytree(fonts, own, ignore=shutil.ignore_patterns("*lock"), copy_function=shutil.copyfile, dirs_exist_ok=True)
+
+
+def use_home_for_packages() -> None:
+    """Lets pip install into the home folder, as it does by itself outside of a virtual environment."""
+    site.ENABLE_USER_SITE = True
+    folder = site.getusersitepackages()
+    sys.path.append(folder)
+    site.addsitedir(folder)
+
+
+def import_that_of_the_machine() -> None:
+    """Runs the module that this one hides. If there is none, `site` ignores the error."""
+    del sys.modules[__name__]
+    place = sys.path.index(OWN)
+    del sys.path[place]
+    try:
+        __import__(__name__)
+    finally:
+        sys.path.insert(place, OWN)
+
+
+vars(sys)["meta_path"].insert(0, MatplotlibSetup)
+if sys.prefix != sys.base_prefix and not site.ENABLE_USER_SITE and not os.access(sys.prefix, os.W_OK):
+    use_home_for_packages()
+import_that_of_the_machine()
