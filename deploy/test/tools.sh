@@ -102,7 +102,8 @@ note_missing_for_all_tests() {
         lacks "Rust $RUST_VERSION or later, with cargo (https://rustup.rs)"
     fi
     { links_statically && PATH=$NODES_PATH have gcc; } || lacks "gcc, able to link statically; on Fedora with glibc-static" gcc libc6-dev
-    PATH=$NODES_PATH have python3 || lacks "python3 in /usr/bin or /usr/local/bin" python3
+    PATH=$NODES_PATH python3 -c 'import sys; sys.exit(sys.version_info < (3, 9))' 2> /dev/null \
+        || lacks "Python 3.9 or later as python3 in /usr/bin or /usr/local/bin" python3
     if needs_nextest; then
         has_nextest || ((INSTALL)) || lacks "cargo-nextest $NEXTEST_VERSION or later (https://nexte.st)"
         note_missing_programs jq
@@ -139,6 +140,9 @@ note_missing_for_suites() {
         lacks "Node.js $NODE_VERSION or later with npm (https://nodejs.org), or micromamba, which provides it"
     fi
     ! wants clients || note_missing_browser
+    # the practice site's SQL on native nodes
+    ! wants clients || note_missing_programs sqlite3
+    ! wants sandbox || have micromamba || lacks "micromamba (https://mamba.readthedocs.io), which provides old toolchains"
     # the manual's examples run as they stand there, and the clients are installed from git
     ! wants_engine || note_missing_programs curl openssl
     ! wants clients deploy containerd upgrade || note_missing_programs git

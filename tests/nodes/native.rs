@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 
 use quorun_harness::landlock;
 use quorun_tests::{Client, Cluster, Executor, Plan, eventually};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Resource, Signal, getrlimit, kill_process};
 use serde_json::{Value, json};
 
 const ESCAPES: &str = include_str!("native/escapes.py");
@@ -72,7 +72,8 @@ impl Bait {
 
     fn variables(&self, data: &Path) -> Value {
         let port = self.port.local_addr().unwrap().port();
-        let bait = json!({ "folder": self.folder.path(), "pid": self.process.id(), "port": port, "data": data });
+        let core_limit = getrlimit(Resource::Core).maximum;
+        let bait = json!({ "folder": self.folder.path(), "pid": self.process.id(), "port": port, "data": data, "core_limit": core_limit });
         json!({ "BAIT": bait.to_string() })
     }
 

@@ -33,6 +33,7 @@ pub mod shim;
 pub mod sick_cluster;
 pub mod slots;
 pub mod tokens;
+pub mod toolchains;
 pub mod typescript;
 pub mod wait;
 

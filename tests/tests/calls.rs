@@ -11,7 +11,7 @@ mod trial;
 
 use quorun_tests::{Client, SharedCluster};
 use reqwest::Method;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 fn limits() -> Value {
     json!({ "cpu_ms": 20_000, "wall_ms": 60_000 })
@@ -22,29 +22,33 @@ fn column(job: &Value, field: &str) -> Value {
     tests.map(|test| test[field].clone()).collect()
 }
 
+/// Returns the request of a job in such a file as `calls/functions.toml`, and its `results`.
+fn function_job(jobs: &Value, language: &str, name: &str) -> (Value, Vec<Value>) {
+    let mut request = json!({ "language": language, "limits": limits(), "share_process": true });
+    let fields = request.as_object_mut().unwrap();
+    for more in [&jobs["all"][name], &jobs[language][name]] {
+        fields.extend(more.as_object().cloned().unwrap_or_default());
+    }
+    let results = fields.remove("results").expect("results");
+    (request, results.as_array().unwrap().clone())
+}
+
+fn assertion_job(language: &str, program: &Value, test: &Value) -> Value {
+    json!({
+        "language": language, "source": program["source"], "setup": program["setup"],
+        "plain_assertions": program["plain"] == true,
+        "tests": [{ "assertion": test[0] }], "limits": limits(),
+    })
+}
+
 /// Runs the jobs of a file in `calls/`. Each has `results`: for each case, words of its verdict, message
 /// or output.
 async fn check(client: &Client, language: &str, jobs: &str) {
     let jobs: Value = toml::from_str(jobs).expect("jobs");
-    for (name, job) in jobs[language].as_object().expect("jobs") {
-        let mut request =
-            json!({ "language": language, "limits": limits(), "share_process": true });
-        for fields in [&jobs["all"][name], job] {
-            request
-                .as_object_mut()
-                .unwrap()
-                .extend(fields.as_object().cloned().unwrap_or_default());
-        }
-        let expected = request
-            .as_object_mut()
-            .unwrap()
-            .remove("results")
-            .expect("results");
+    for name in jobs[language].as_object().expect("jobs").keys() {
+        let (request, expected) = function_job(&jobs, language, name);
         let done = client.run(&request).await;
-        let (expected, tests) = (
-            expected.as_array().unwrap(),
-            done["tests"].as_array().unwrap(),
-        );
+        let tests = done["tests"].as_array().unwrap();
         assert_eq!(expected.len(), tests.len(), "{name}: {done}");
         for (words, test) in expected.iter().zip(tests) {
             let verdict = Some(&test["verdict"])
@@ -64,6 +68,39 @@ async fn check(client: &Client, language: &str, jobs: &str) {
             );
         }
     }
+}
+
+/// Returns the jobs of the tests of functions, assertions and signatures whose programs are right.
+pub(crate) fn right_jobs(language: &str) -> Vec<(String, Value)> {
+    let mut right = Vec::new();
+    let jobs: Value = toml::from_str(include_str!("calls/functions.toml")).expect("jobs");
+    for name in jobs[language].as_object().into_iter().flat_map(Map::keys) {
+        let (request, results) = function_job(&jobs, language, name);
+        if results
+            .iter()
+            .all(|words| words.as_str().unwrap().starts_with("accepted"))
+        {
+            right.push((format!("function {name}"), request));
+        }
+    }
+
+    let table: Value = toml::from_str(include_str!("calls/assertions.toml")).expect("programs");
+    for (n, program) in table[language].as_array().into_iter().flatten().enumerate() {
+        let tests = program["tests"]
+            .as_array()
+            .expect("tests")
+            .iter()
+            .enumerate();
+        for (m, test) in tests.filter(|(_, test)| test[1] == "accepted") {
+            right.push((
+                format!("assertion {n}.{m}"),
+                assertion_job(language, program, test),
+            ));
+        }
+    }
+
+    right.extend(signatures::right_jobs(language));
+    right
 }
 
 macro_rules! each_language {
@@ -90,12 +127,10 @@ async fn check_assertions(language: &str) {
     let mut wrong = Vec::new();
     for program in table[language].as_array().expect("programs") {
         for test in program["tests"].as_array().expect("tests") {
-            let job = json!({
-                "language": language, "source": program["source"], "setup": program["setup"],
-                "plain_assertions": program["plain"] == true,
-                "tests": [{ "assertion": test[0] }], "limits": limits(),
-            });
-            let done = cluster.any().run(&job).await;
+            let done = cluster
+                .any()
+                .run(&assertion_job(language, program, test))
+                .await;
             let parts = [
                 &done["cause"]["party"],
                 &done["verdict"],

@@ -1,15 +1,54 @@
-//! Repeats the attacks on native sandboxes, in a container with Docker's default rights.
+//! Native sandboxes on poor machines, and the attacks on them in a container with Docker's default
+//! rights.
 //!
 //! The container has all their tools, and keeps them from this machine. Its first process is the
 //! executor, so the attacks on PID 1 aim at a node of the programs' own user.
 
+mod carried;
+mod features;
+mod oracle;
+mod temporary;
+
 use std::process::Command;
 
 use quorun_harness::{NATIVE_VARIABLE, by_profile, landlock};
-use quorun_tests::Engine;
 use quorun_tests::engine::standard_image;
+use quorun_tests::{Client, Engine, Executor, Plan, node};
+use serde_json::{Value, json};
+use std::path::Path;
 
 const INAPPLICABLE: &str = include_str!("native/inapplicable.txt");
+
+/// Returns the plan of one native node that has these folders first on its `PATH`. It knows only
+/// these standard languages, so that it tries no other compiler. `folder` gets their file.
+fn plan_with(languages: &[&str], tools: &[&Path], folder: &Path) -> Plan {
+    let standard = include_str!("../../sandbox/image/languages.toml");
+    let mut file: toml::Table = standard.parse().unwrap();
+    let definitions = file["language"].as_array_mut().unwrap();
+    definitions.retain(|language| languages.contains(&language["name"].as_str().unwrap()));
+    let path = folder.join("languages.toml");
+    std::fs::write(&path, file.to_string()).unwrap();
+
+    let tools = String::from_iter(tools.iter().map(|bin| format!("{}:", bin.display())));
+    Plan::new(Executor::Native)
+        .nodes(1)
+        .arg(format!("--languages={}", path.display()))
+        .env("PATH", &format!("{tools}{}", node::PATH))
+}
+
+/// Creates a session, and returns the path of its runs.
+async fn new_session(client: &Client) -> String {
+    let session = client
+        .post_json("/v1/sessions", &json!({}))
+        .await
+        .expect(201);
+    format!("/v1/sessions/{}/runs", session["id"].as_str().unwrap())
+}
+
+/// Returns the result of a run, or its refusal.
+async fn run_in(client: &Client, runs: &str, run: Value) -> Value {
+    client.post_json(runs, &run).await.json()
+}
 
 #[test(needs = landlock())]
 async fn attacks_fail_in_a_default_container() {

@@ -139,16 +139,24 @@ pub fn by_executor<T>(docker: T, native: T) -> T {
 /// # Errors
 /// Returns the reason to ignore a test of the native executor.
 pub fn landlock() -> Result<(), String> {
-    const ASK_VERSION: &str =
-        "import ctypes; raise SystemExit(ctypes.CDLL(None).syscall(444, None, None, 1) < 1)";
+    // It asks for the version of Landlock, and installs a filter that allows all, with a listener.
+    const ASK_KERNEL: &str = r#"
+import ctypes, os, struct
+libc = ctypes.CDLL(None)
+allow = ctypes.create_string_buffer(struct.pack("HBBI", 6, 0, 0, 0x7FFF0000))
+program = struct.pack("HP", 1, ctypes.addressof(allow))
+libc.prctl(38, *map(ctypes.c_ulong, (1, 0, 0, 0)))
+seccomp = 317 if os.uname().machine == "x86_64" else 277
+raise SystemExit(libc.syscall(444, None, None, 1) < 1 or libc.syscall(seccomp, 1, 8, program) < 0)
+"#;
     static IS_THERE: LazyLock<bool> = LazyLock::new(|| {
-        let asked = Command::new("python3").args(["-Sc", ASK_VERSION]).status();
+        let asked = Command::new("python3").args(["-Sc", ASK_KERNEL]).status();
         asked.is_ok_and(|status| status.success())
     });
     if *IS_THERE {
         Ok(())
     } else {
-        Err("needs a kernel with Landlock".to_owned())
+        Err("needs a kernel with Landlock, and no other seccomp listener".to_owned())
     }
 }
 

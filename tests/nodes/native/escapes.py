@@ -98,6 +98,9 @@ ATTEMPTS: dict[str, Callable[[], object]] = {
     "descriptor": lambda: os.open(f"/proc/{PID}/fd/0", os.O_RDONLY),
     "connections": Path("/proc/self/net/tcp").read_bytes,
 }
+# The guard keeps that limit at 1, which a node with a hard limit of 0 cannot.
+if BAIT["core_limit"] == 0:
+    del ATTEMPTS["handler of core dumps"]
 
 results: dict[str, list[str]] = {"reached": [], "refused": []}
 for name, attempt in ATTEMPTS.items():

@@ -46,6 +46,27 @@ fn job(language: &str, problem: &Value, program: &Value) -> Value {
     job
 }
 
+/// Returns the jobs with the right programs of a language that native nodes usually have.
+pub(super) fn right_jobs(language: &str) -> Vec<(String, Value)> {
+    let programs = match language {
+        "c" => include_str!("signatures/c.toml"),
+        "java" => include_str!("signatures/java.toml"),
+        "javascript" => include_str!("signatures/javascript.toml"),
+        "python" => include_str!("signatures/python.toml"),
+        "typescript" => include_str!("signatures/typescript.toml"),
+        _ => "",
+    };
+    let programs: Map<String, Value> = toml::from_str(programs).expect("programs");
+    let problems = problems();
+    let right = programs
+        .iter()
+        .filter(|(_, program)| program["verdict"].is_null());
+    Vec::from_iter(right.map(|(name, program)| {
+        let problem = &problems[program["problem"].as_str().unwrap_or(name)];
+        (format!("signature {name}"), job(language, problem, program))
+    }))
+}
+
 /// Returns all strings of a response, with a line for each.
 fn texts(value: &Value) -> String {
     match value {

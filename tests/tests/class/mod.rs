@@ -7,7 +7,7 @@ mod frameworks;
 mod handins;
 mod language_cluster;
 mod modes;
-mod oracle;
+pub(crate) mod oracle;
 mod records;
 mod sharing;
 mod trial;

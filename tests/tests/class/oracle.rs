@@ -211,6 +211,28 @@ async fn check(name: &str, library: Vec<Value>) {
     assert_eq!(client.delete(&path).await.status, 204);
 }
 
+/// Returns the job of an undamaged hand-in for each framework of a language.
+pub(crate) fn right_jobs(language: &str) -> Vec<(String, Value)> {
+    let table: Value = toml::from_str(include_str!("oracle.toml")).unwrap();
+    let mut jobs = Vec::new();
+    for name in table["testers"].as_object().unwrap().keys() {
+        let tester = row(&table["testers"], name);
+        // Unity comes with the tests, and a command is the author's own matter.
+        if tester["language"] != language || name == "unity" || tester.get("command").is_some() {
+            continue;
+        }
+        let assignment = Assignment {
+            tester,
+            language: row(&table["languages"], language),
+        };
+        let mut job = assignment.handin(vec![assignment.source("first", "f", "", "")]);
+        job["unit_tests"] = assignment.unit_tests(Vec::new());
+        job["unit_tests"]["test_ms"] = json!(20_000);
+        jobs.push((format!("framework {name}"), job));
+    }
+    jobs
+}
+
 macro_rules! testers {
     ($($name:ident)+) => {$(
         #[test]

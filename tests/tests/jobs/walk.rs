@@ -9,10 +9,10 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::Path;
 use std::process::Stdio;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use quorun_harness::required;
-use quorun_tests::{Cluster, Figures, program};
+use quorun_harness::{landlock, required};
+use quorun_tests::{Cluster, Executor, Figures, Plan, Tokens, program};
 use serde_json::{Value, json};
 
 /// Reference pages with examples, in the order in which these are run.
@@ -39,6 +39,12 @@ const PAGES: [&str; 17] = [
 const AUTHENTICATION: &str = "docs/reference/authentication.md";
 /// Folder whose pages are all run.
 const GUIDES: &str = "docs/guides";
+/// Marks the rest of a section, or in the introduction the whole guide.
+const NEEDS_DOCKER: &str = "**Needs Docker:**";
+/// Part of the error with which native nodes refuse a marked step.
+const REFUSAL: &str = "needs a node with --executor docker";
+/// Time limit of a guide with marked steps on native nodes. No step may wait for its own limit.
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Programs that the examples call.
 const TOOLS: [&str; 4] = ["bash", "curl", "jq", "python3"];
 /// Stands for omitted parts of an answer.
@@ -55,6 +61,8 @@ struct Example {
     line: usize,
     command: String,
     answer: String,
+    /// Line of the mark that says that the command needs Docker.
+    docker_mark: Option<usize>,
 }
 
 fn repository(file: &str) -> String {
@@ -85,8 +93,16 @@ fn examples(page: &str) -> Vec<Example> {
     let mut found: Vec<Example> = Vec::new();
     let mut inside = false;
     let mut open = false;
+    let mut docker_mark = None;
+    let mut first_section = None;
     let mut lines = text.lines().enumerate();
     while let Some((n, line)) = lines.next() {
+        if line.starts_with(NEEDS_DOCKER) {
+            docker_mark = Some(n + 1);
+        } else if line.starts_with("## ") {
+            let end_of_introduction = *first_section.get_or_insert(n + 1);
+            docker_mark = docker_mark.filter(|mark| *mark < end_of_introduction);
+        }
         if let Some(fence) = line.strip_prefix("```") {
             if let Some((_, name)) = fence.split_once(" file=") {
                 let block = lines.by_ref().map(|(_, line)| line);
@@ -97,6 +113,7 @@ fn examples(page: &str) -> Vec<Example> {
                     line: n + 1,
                     command: format!("cat > {name} <<'END_OF_FILE'\n{content}\nEND_OF_FILE\n"),
                     answer: String::new(),
+                    docker_mark,
                 });
             }
             inside = line == "```console";
@@ -112,6 +129,7 @@ fn examples(page: &str) -> Vec<Example> {
                 line: n + 1,
                 command: String::new(),
                 answer: String::new(),
+                docker_mark,
             });
             open = true;
             continue_with(&mut found, command, &mut open);
@@ -182,6 +200,7 @@ async fn run_readme(cluster: &Cluster, heading: &str) -> String {
         line: 0,
         command,
         answer: String::new(),
+        docker_mark: None,
     };
     let printed = run(&[example], cluster.client(1).url()).await;
     printed.into_iter().map(|(printed, _)| printed).collect()
@@ -360,15 +379,30 @@ fn require_tools() {
 /// Runs examples in one shell, and asserts that each succeeds with the answer on its page.
 async fn check(examples: &[Example], cluster: &Cluster) {
     let answered = run(examples, cluster.client(1).url()).await;
+    compare(examples, answered, false);
+}
+
+/// Asserts that each example has the answer on its page. On native nodes, the first other answer
+/// after a mark must be a refusal, and the remaining ones under that mark do not count.
+fn compare(examples: &[Example], answered: Vec<(String, i32)>, is_native: bool) {
     assert_eq!(answered.len(), examples.len(), "the shell has ended early");
     let mut wrong = String::new();
+    let mut refused = BTreeSet::new();
     for (example, (answer, code)) in examples.iter().zip(answered) {
         let Example {
             page,
             line,
             command,
             answer: wanted,
+            docker_mark,
         } = example;
+        if is_native
+            && let Some(mark) = docker_mark
+            && (refused.contains(mark) || answer.contains(REFUSAL))
+        {
+            refused.insert(*mark);
+            continue;
+        }
         if code != 0 || !answers(wanted, &answer) {
             let _ = write!(
                 wrong,
@@ -377,6 +411,39 @@ async fn check(examples: &[Example], cluster: &Cluster) {
         }
     }
     assert!(wrong.is_empty(), "\n{wrong}");
+    if is_native {
+        let marks = examples.iter().filter_map(|example| example.docker_mark);
+        let marks: BTreeSet<_> = marks.collect();
+        let page = &examples[0].page;
+        assert_eq!(refused, marks, "{page}: marked steps are not refused");
+    }
+}
+
+/// Returns whether a guide begins with an admin's token.
+fn uses_tokens(examples: &[Example]) -> bool {
+    let creates_token = |example: &Example| example.command.contains("quorun token ");
+    examples.iter().any(creates_token)
+}
+
+/// Starts one node for a guide. If the guide uses tokens, its first command sets the admin's.
+async fn start_node(executor: Executor, examples: &mut [Example], tokens: &Tokens) -> Cluster {
+    let plan = Plan::new(executor).nodes(1).slots(1);
+    if !uses_tokens(examples) {
+        return Cluster::start(plan).await;
+    }
+
+    let admin = if examples[0].page.contains("contest") {
+        "jury"
+    } else {
+        "teacher"
+    };
+    let token = tokens.draw(admin, "admin", &[]);
+    let file = tokens.file().display().to_string();
+    examples[0].command.insert_str(
+        0,
+        &format!("mkdir conf; ln -s {file} conf/tokens.toml; export QUORUN_TOKEN={token}\n"),
+    );
+    Cluster::start(plan.arg(format!("--tokens={file}")).bearing(&token)).await
 }
 
 #[test]
@@ -387,39 +454,41 @@ async fn guides_lead_to_their_results() {
     for guide in guides {
         let mut examples = examples(&guide);
         assert!(!examples.is_empty(), "{guide} has no examples");
-        // Jobs in an environment need containers.
-        if guide.contains("install-packages") {
-            let plan = quorun_tests::Plan::new(quorun_tests::Executor::Docker);
-            let cluster = Cluster::start(plan.nodes(1).slots(1)).await;
-            check(&examples, &cluster).await;
-            continue;
-        }
-        if !examples
-            .iter()
-            .any(|example| example.command.contains("quorun token "))
-        {
-            check(&examples, &Cluster::of_processes().await).await;
-            continue;
-        }
-        let admin = if guide.contains("contest") {
-            "jury"
+        let tokens = Tokens::new();
+        // Jobs in an environment need containers, and so does a server on a fixed port.
+        let needs_containers =
+            guide.contains("install-packages") || guide.contains("agent-sandbox");
+        let cluster = if needs_containers || uses_tokens(&examples) {
+            start_node(Executor::Docker, &mut examples, &tokens).await
         } else {
-            "teacher"
+            Cluster::of_processes().await
         };
-        let tokens = quorun_tests::Tokens::new();
-        let (token, file) = (
-            tokens.draw(admin, "admin", &[]),
-            tokens.file().display().to_string(),
-        );
-        let plan = quorun_tests::Plan::new(quorun_tests::Executor::Docker)
-            .nodes(1)
-            .slots(1);
-        let cluster = Cluster::start(plan.arg(format!("--tokens={file}")).bearing(&token)).await;
-        examples[0].command.insert_str(
-            0,
-            &format!("mkdir conf; ln -s {file} conf/tokens.toml; export QUORUN_TOKEN={token}\n"),
-        );
         check(&examples, &cluster).await;
+    }
+}
+
+#[test]
+async fn guides_work_on_native_nodes_or_are_refused() {
+    require_tools();
+    required(landlock());
+    for guide in pages(GUIDES) {
+        let mut examples = examples(&guide);
+        let mut is_marked = false;
+        for example in &mut examples {
+            // The command line prints a refusal to stderr.
+            if example.docker_mark.is_some() {
+                example.command = format!("{{ {}}} 2>&1\n", example.command);
+                is_marked = true;
+            }
+        }
+        let tokens = Tokens::new();
+        let cluster = start_node(Executor::Native, &mut examples, &tokens).await;
+
+        let began = Instant::now();
+        let answered = run(&examples, cluster.client(1).url()).await;
+        let is_prompt = began.elapsed() < REFUSAL_TIMEOUT;
+        assert!(is_prompt || !is_marked, "{guide} waits for a marked step");
+        compare(&examples, answered, true);
     }
 }
 

@@ -1,0 +1,111 @@
+//! `TMPDIR` belongs to the node: no program is blamed if it is full or gone.
+
+use std::process::Command;
+
+use quorun_harness::landlock;
+use quorun_tests::toolchains::program_behind;
+use quorun_tests::{Client, Cluster, eventually};
+use serde_json::json;
+
+use super::{new_session, plan_with, run_in};
+
+/// Waits until `/readyz` has this status, and returns its text.
+async fn readiness(client: &Client, status: u16) -> String {
+    eventually(&format!("/readyz has {status}"), async || {
+        let answer = client.get("/readyz").await;
+        if answer.status == status {
+            Ok(answer.text())
+        } else {
+            Err(answer.text())
+        }
+    })
+    .await
+}
+
+fn can_mount() -> Result<(), String> {
+    landlock()?;
+    let mut mount = Command::new("unshare");
+    mount.args(["-Urm", "mount", "-t", "tmpfs", "none", "/tmp"]);
+    let has_mounted = mount.output().is_ok_and(|output| output.status.success());
+    has_mounted
+        .then_some(())
+        .ok_or("needs user namespaces".to_owned())
+}
+
+#[test(needs = can_mount())]
+async fn full_folder_makes_the_node_sick_until_it_has_room() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = Cluster::start(plan_with(&["bash"], &[], folder.path())).await;
+    let small = folder.path().join("small");
+    std::fs::create_dir(&small).unwrap();
+    let mount =
+        r#"exec unshare -Urm sh -c 'mount -t tmpfs -o size=48m none "$TMPDIR" && exec "$@"' sh"#;
+    let mut settings = cluster.joining();
+    settings.program = Some(program_behind(mount, folder.path()));
+    settings
+        .env
+        .push(("TMPDIR".to_owned(), small.display().to_string()));
+    settings.args.push("--label=small".to_owned());
+    let id = cluster.start_joining(settings).await;
+    let filler = format!(
+        "/proc/{}/root{}/filler",
+        cluster.node(id).pid().unwrap(),
+        small.display()
+    );
+    cluster.run_job_on_each_node().await;
+
+    // This job fills the folder by itself, within its limits.
+    let large = json!({ "language": "bash", "source": "head -c 60M /dev/zero > large" });
+    let mut repeated = 0;
+    for _ in 0..3 {
+        let done = cluster.client(1).run(&large).await;
+        assert_eq!(
+            (&done["verdict"], &done["node"]),
+            (&json!("accepted"), &json!(1)),
+            "{done}"
+        );
+        repeated += u32::from(done["attempts"] != 1);
+    }
+    assert!(repeated > 0, "none was given to the small node first");
+
+    std::fs::write(&filler, vec![0; 48 << 20]).unwrap_err();
+    assert!(
+        readiness(cluster.client(id), 503)
+            .await
+            .contains("TMPDIR is full")
+    );
+    std::fs::remove_file(&filler).unwrap();
+    let job = json!({ "language": "bash", "source": ":", "requires": ["small"] });
+    assert_eq!(cluster.client(1).run(&job).await["verdict"], "accepted");
+}
+
+#[test(needs = landlock())]
+async fn removed_folder_loses_no_session_and_the_node_returns() {
+    let folder = tempfile::tempdir().unwrap();
+    let temporary = folder.path().join("tmp");
+    std::fs::create_dir(&temporary).unwrap();
+    let plan = plan_with(&["python", "bash"], &[], folder.path());
+    let cluster = Cluster::start(plan.env("TMPDIR", temporary.to_str().unwrap())).await;
+    let client = cluster.any();
+    let runs = new_session(client).await;
+    let first = run_in(client, &runs, json!({ "command": "echo kept > work.txt" })).await;
+    assert_eq!(first["verdict"], "accepted", "{first}");
+
+    // The node cannot make its folder again while this removes it.
+    let removed = folder.path().join("removed");
+    std::fs::rename(&temporary, &removed).unwrap();
+    eventually("the folder is removed", async || {
+        std::fs::remove_dir_all(&removed)
+    })
+    .await;
+    assert!(readiness(client, 503).await.contains("TMPDIR"));
+    std::fs::create_dir(&temporary).unwrap();
+    readiness(client, 200).await;
+
+    let second = run_in(client, &runs, json!({ "command": "cat work.txt" })).await;
+    assert_eq!(second["stdout"], "kept\n", "{second}");
+    let done = client
+        .run(&json!({ "language": "python", "source": "print(1)" }))
+        .await;
+    assert_eq!(done["stdout"], "1\n", "{done}");
+}
