@@ -109,9 +109,10 @@ module.exports = class Assertions {
       this.#setup = rewritten(setup, canFail("", setup));
       if (!parses(setup)) throw new SyntaxError("the setup cannot use await or return");
       for (const text of texts) {
-        this.scripts.push(script(complete(plain(text)), canFail(setup, text)));
-        // Node's runner works once in a process.
-        if (/node:test/.test(setup + text)) break;
+        // Node's runner works once in a process. In version 18, it crashes if its caller has no name.
+        const hasRunner = /node:test/.test(setup + text);
+        this.scripts.push(script(complete(plain(text)), canFail(setup, text)) + (hasRunner ? "\n//# sourceURL=assertion.js" : ""));
+        if (hasRunner) break;
       }
     } catch (error) {
       if (!this.scripts.length) this.broken = `#${proofs[0]}${error.message}`;

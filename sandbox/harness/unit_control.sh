@@ -93,7 +93,26 @@ esbuild_errors() { # OPTION...
         | sed -nE '/\[ERROR\]/{N;N;s/.*\[ERROR\] (.*)\n\n *(.*):$/\2: error: \1/p}'
 }
 
+# Prints the packages that the files name and Node cannot find. Comments are skipped, but without a parser.
+missing_packages() {
+    node -e '
+        for (const file of process.argv.slice(1)) {
+            const code = fs.readFileSync(file, "utf8").replace(/^\s*\/\/.*|^\s*\/\*[^]*?\*\//gm, "");
+            for (const [, name] of code.matchAll(/\b(?:require\(|import\(?|from)\s*["\x27]([\w@][\w@/.-]*)["\x27]/g)) {
+                try {
+                    require("module").createRequire(path.resolve(file)).resolve(name);
+                } catch (error) {
+                    if (error.code === "MODULE_NOT_FOUND") console.log("# quorun: missing node", name);
+                }
+            }
+        }' -- "${files[@]}"
+}
+
 check_script() {
+    if ! command -v esbuild > /dev/null; then
+        missing_packages
+        return
+    fi
     esbuild_errors | first_error
     esbuild_errors --bundle --platform=node --format=esm \
         | sed -nE '/node_modules\//d; s/.*Could not resolve "([^.\/#][^"]*)".*/# quorun: missing node \1/p'

@@ -70,6 +70,9 @@ function withoutTypes(input) {
     process.emitWarning = () => {};
     try {
       return stripTypeScriptTypes(input);
+    } catch (refusal) {
+      isUnstarted = refusal.code === "ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX";
+      throw isUnstarted ? new Error(`${refusal.message}; install esbuild for it`) : refusal;
     } finally {
       process.emitWarning = emitWarning;
     }

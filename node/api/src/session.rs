@@ -20,7 +20,7 @@ pub struct SessionRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub language: Option<String>,
     /// Container image: a language's image, or another that the operator allows. The default is the
-    /// image of `python`. Running `code` requires Python 3.11 or newer in the image; a `command`
+    /// image of `python`. Running `code` requires Python 3.9 or newer in the image; a `command`
     /// requires only a shell.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,

@@ -50,7 +50,7 @@ impl Kind {
         if self.gives(Ability::Images) {
             "in the language's image, or in an `environment` (--environment)"
         } else {
-            "on the nodes"
+            "on the nodes, and restart them unless it is beside their other tools"
         }
     }
 }

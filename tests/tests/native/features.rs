@@ -7,6 +7,7 @@ use quorun_harness::landlock;
 use quorun_tests::engine::standard_image;
 use quorun_tests::toolchains::{empty_venv, program_behind};
 use quorun_tests::{Client, Cluster, Engine, eventually, node, program};
+use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::{new_session, plan_with, run_in};
@@ -137,6 +138,40 @@ async fn job_goes_to_the_node_with_its_feature() {
 }
 
 #[test(needs = landlock())]
+async fn accepted_job_overrules_a_failed_trial() {
+    let folder = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start(plan_with(&["python"], &[], folder.path())).await;
+    let client = cluster.any();
+    // This language cannot run the trial's program, only others.
+    let picky = json!({
+        "source": "main.py", "image": client.get("/v1/languages/python").await.json()["image"],
+        "run": ["sh", "-c", "! grep -rqxF '    return 2 * n' . && exec python3 \"$@\"", "sh", "{source}"],
+    });
+    let request = client
+        .request(Method::PUT, "/v1/languages/picky?wait=30")
+        .json(&picky);
+    client.send(request).await.expect(201);
+
+    let mut job = call("def twice(n): return n");
+    job["language"] = json!("picky");
+    assert_eq!(client.run(&job).await["verdict"], "internal_error");
+    let mut right = job.clone();
+    right["source"] = json!(RIGHT);
+    assert_eq!(client.run(&right).await["score"], 1.0);
+    assert_eq!(client.run(&job).await["score"], 0.0);
+}
+
+#[test(needs = landlock())]
+async fn wrong_answer_keeps_its_score_whatever_it_prints() {
+    let folder = tempfile::tempdir().unwrap();
+    let venv = empty_venv(Path::new("python3"), folder.path());
+    let cluster = Cluster::start(plan_with(&["python"], &[&venv], folder.path())).await;
+    let source = "def twice(n): print(\"No module named 'sortedcontainers'\", file=sys.stderr)";
+    let done = cluster.any().run(&call(source)).await;
+    assert_eq!(done["verdict"], "wrong_answer", "{done}");
+}
+
+#[test(needs = landlock())]
 async fn missing_library_gets_a_notice_unless_its_case_is_hidden() {
     let folder = tempfile::tempdir().unwrap();
     let cluster = Cluster::start(plan_with(&["python"], &[], folder.path())).await;
@@ -156,7 +191,7 @@ async fn missing_library_gets_a_notice_unless_its_case_is_hidden() {
 #[test(needs = landlock())]
 async fn inherited_limit_is_named_and_excuses_only_a_crash() {
     let folder = tempfile::tempdir().unwrap();
-    let program = program_behind("ulimit -s 8192; exec", folder.path());
+    let program = program_behind("ulimit -s 8192 -n 2048; exec", folder.path());
     let mut cluster =
         Cluster::start(plan_with(&["bash"], &[], folder.path()).program(program)).await;
     assert!(cluster.node(1).log().contains("ulimit -Hs"));
@@ -165,9 +200,9 @@ async fn inherited_limit_is_named_and_excuses_only_a_crash() {
         ("kill -SEGV $$", 65536, "internal_error"),
         ("kill -SEGV $$", 8192, "runtime_error"),
         ("exit 1", 65536, "runtime_error"),
+        ("kill -ABRT $$", 65536, "runtime_error"),
     ] {
-        let job =
-            json!({ "language": "bash", "source": source, "limits": { "stack_kb": stack_kb } });
+        let job = json!({ "language": "bash", "source": source, "limits": { "stack_kb": stack_kb, "open_files": 4096 } });
         let done = cluster.any().run(&job).await;
         assert_eq!(done["verdict"], verdict, "{done}");
     }
@@ -222,7 +257,7 @@ async fn examine_in_the_image(languages: &toml::Table) -> Vec<String> {
 }
 
 /// Number of the features of the standard languages, and of their families with SQL.
-const FEATURES: usize = 52;
+const FEATURES: usize = 54;
 const FAMILIES: usize = 13;
 
 fn standard_languages() -> toml::Table {

@@ -57,6 +57,30 @@ fn further_jobs(language: &str) -> Vec<(String, Value)> {
         )],
         "javascript" => vec![
             (
+                "runner in an assertion",
+                json!({ "source": "const n = 1;", "tests": [{ "assertion": "require('node:test')('a', () => assert(n))" }] }),
+            ),
+            (
+                "package of the tests",
+                unit(
+                    "// The test needs nothing of it.",
+                    "main.test.js",
+                    "require('absent-package');\nrequire('node:test')('a', () => {});",
+                ),
+            ),
+            (
+                "module as a script",
+                unit(
+                    "// The test needs nothing of it.",
+                    "main.test.js",
+                    "import test from 'node:test';\ntest('a', () => {});",
+                ),
+            ),
+            (
+                "syntax of modules",
+                json!({ "source": "import os from 'os';\nawait os.EOL;" }),
+            ),
+            (
                 "practice library",
                 call("const twice = (n) => _.sum([n, n]);"),
             ),
@@ -162,11 +186,13 @@ impl Count {
 }
 
 /// The programs that need a package, and so get no score with any of these toolchains.
-const WITHOUT_PACKAGES: [&str; 14] = [
+const WITHOUT_PACKAGES: [&str; 15] = [
     // pytest and sortedcontainers
     "python: assertion 0.6",
     "python: framework pytest",
     "python: practice library",
+    // one that does not exist
+    "javascript: package of the tests",
     // Mocha, lodash and datastructures-js
     "javascript: framework mocha",
     "javascript: practice library",
@@ -260,7 +286,7 @@ const SCRIPTS: [&str; 4] = ["python", "javascript", "typescript", "bash"];
 #[test(needs = landlock())]
 async fn oldest_python_and_node() {
     let expected = Expected {
-        without_score: &["typescript: cells"],
+        without_score: &["javascript: module as a script", "typescript: cells"],
         // It uses `t.assert` of Node 22.
         own_matter: &["javascript: assertion 0.4"],
     };

@@ -16,6 +16,7 @@ pub mod registry;
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::LazyLock;
 
 use anyhow::{Context, ensure};
 use quorun_ledger::{Language, Limits};
@@ -63,6 +64,17 @@ pub fn load(file: Option<&Path>, most: &Limits) -> anyhow::Result<Vec<Language>>
     }?;
     lower_all(&mut languages, most);
     Ok(languages)
+}
+
+/// Returns whether a language has the commands and the variables of a built-in one.
+pub(crate) fn has_standard_commands(language: &Language) -> bool {
+    static STANDARD: LazyLock<Vec<Language>> =
+        LazyLock::new(|| parse(BUILT_IN).unwrap_or_default());
+    STANDARD.iter().any(|standard| {
+        standard.compile == language.compile
+            && standard.run == language.run
+            && standard.env == language.env
+    })
 }
 
 /// Returns the languages of the extra images. Nodes offer them if they have the image. Limits above

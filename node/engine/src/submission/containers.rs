@@ -82,6 +82,14 @@ impl Rules<'_> {
         Ok(None)
     }
 
+    /// Refuses a need that no node of the cluster meets.
+    pub(super) fn check_cluster_gives(&self, need: ContainerNeed) -> Result<(), Invalid> {
+        if self.languages.executors().give(need.ability) {
+            return Ok(());
+        }
+        Err(need.refuse("all nodes of this cluster are native"))
+    }
+
     /// Directs a job to the Docker nodes, if the cluster also has native ones.
     ///
     /// # Errors
@@ -91,10 +99,8 @@ impl Rules<'_> {
         spec: &mut JobSpec,
         need: ContainerNeed,
     ) -> Result<(), Invalid> {
+        self.check_cluster_gives(need)?;
         let executors = self.languages.executors();
-        if !executors.give(need.ability) {
-            return Err(need.refuse("all nodes of this cluster are native"));
-        }
         if !admitted_by(&spec.requires).gives(need.ability) {
             return Err(need.refuse(&format!("the job requires {NATIVE_LABEL}")));
         }

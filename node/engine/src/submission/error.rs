@@ -157,7 +157,7 @@ impl Invalid {
     /// Error for a name that no language has. It lists the languages and suggests the nearest.
     #[must_use]
     pub fn unknown_language(languages: &Snapshot, name: &str) -> Self {
-        let known = languages.all().filter(|known| !known.disabled);
+        let known = languages.advertised();
         let known: Vec<String> = known.map(|known| known.language.name.clone()).collect();
         let all = known.join(", ");
         let meant = nearest(name, known.iter().map(String::as_str));

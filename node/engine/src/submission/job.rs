@@ -17,6 +17,7 @@ use super::judging::Judging;
 use super::rules::{Rules, not_printable, word, words};
 use super::{callback, environment, interactive};
 use crate::callbacks;
+use crate::languages::has_standard_commands;
 use crate::languages::registry::{self, RegisteredLanguage};
 use crate::limits::MIN_RETENTION;
 
@@ -209,8 +210,9 @@ impl Rules<'_> {
         if let Some(need) = ContainerNeed::of_job(&spec).or(need_of_judges) {
             self.require_container(&mut spec, need)?;
         }
-        // An environment can add what the language's image lacks.
-        if let Some(feature) = feature.filter(|_| spec.environment.is_none()) {
+        // An environment can add what the language's image lacks, and so can a search path.
+        let has_path = spec.env.keys().any(|name| name.ends_with("PATH"));
+        if let Some(feature) = feature.filter(|_| spec.environment.is_none() && !has_path) {
             self.check_feature(known, feature)?;
         }
         Ok(spec)
@@ -218,7 +220,9 @@ impl Rules<'_> {
 
     /// Rejects a job whose feature all nodes with its language have withdrawn.
     fn check_feature(&self, known: &RegisteredLanguage, feature: Feature) -> Result<(), Invalid> {
-        if !self.languages.lack(&known.needs(), feature) {
+        // With other commands, a trial can fail where a job would pass.
+        if !self.languages.lack(&known.needs(), feature) || !has_standard_commands(&known.language)
+        {
             return Ok(());
         }
         let name = known.language.name.as_str();

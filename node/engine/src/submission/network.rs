@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::hosts::{HostPattern, NotAHost};
 use quorun_ledger::Language;
 
+use super::containers::ContainerNeed;
 use super::error::Invalid;
 use super::rules::Rules;
 use crate::wording::quoted;
@@ -29,6 +30,8 @@ impl Rules<'_> {
                 Invalid::new(&field, detail).with_value(text.as_str())
             })?;
             if !self.hosts.allows(&host) {
+                // The operator's permission would not help.
+                self.check_cluster_gives(ContainerNeed::NETWORK)?;
                 let detail = format!(
                     "{field}: {host} is not allowed; the operator of the cluster can allow it with --network-allow"
                 );

@@ -6,9 +6,10 @@ use quorun_ledger::job::{JobResult, Limits, Outcome, Output, Party, Reason, Verd
 use tokio_util::sync::CancellationToken;
 
 use super::Executor;
-use super::trials::{Trial, is_rejected, reports};
+use super::trials::{Trial, is_rejected};
 use crate::attempt::deadline::{PULL_TIMEOUT, Step};
-use crate::backends::{Backend, native};
+use crate::backends::Backend;
+use crate::backends::native::{self, Crash};
 use crate::running::task::Task;
 use crate::sandboxes::health::Unavailable;
 
@@ -29,6 +30,15 @@ impl Demands {
 }
 
 impl Executor {
+    /// Takes an accepted job as proof of its feature.
+    pub(super) fn note_success(&self, demands: &Demands, result: &JobResult) {
+        if let Some((feature, language)) = demands.feature.as_deref()
+            && result.outcome.verdict == Verdict::Accepted
+        {
+            self.trials.overrule(language, *feature);
+        }
+    }
+
     /// Returns the result of a failed job, or one without a score if this machine can be the cause.
     pub(super) async fn check_blame(
         &self,
@@ -36,8 +46,9 @@ impl Executor {
         result: JobResult,
         cancel: &CancellationToken,
     ) -> Result<JobResult, Unavailable> {
+        let crashes = crashes(&result);
         if let Backend::Process(_) = self.runner.pool.backend()
-            && let Some(limit) = native::find_cause(&demands.limits, &result)
+            && let Some(limit) = native::find_cause(&demands.limits, &crashes)
         {
             let message = format!("the program may have failed only because {limit}");
             return Ok(without_score(Reason::Internal, message));
@@ -48,15 +59,17 @@ impl Executor {
         };
         let mut suspects = Vec::new();
         // One passed case shows that the harness works.
-        let mut cases = result.output.tests.iter();
-        if is_rejected(&result) && !cases.any(|case| case.outcome.verdict == Verdict::Accepted) {
+        if is_rejected(&result) && !has_passed_case(&result) {
             suspects.push(feature);
         }
-        let has_sign = |report: &&[u8]| Feature::may_lack_library(&language, report);
-        if matches!(feature, Feature::Functions | Feature::Signatures)
-            && reports(&result).iter().any(has_sign)
-        {
-            suspects.push(Feature::Libraries);
+        for text in crashes.iter().flat_map(|crash| &crash.printed) {
+            let mut optional = Feature::suggested_by(&language, text);
+            // Elsewhere, a program imports its libraries itself.
+            let has_libraries = matches!(feature, Feature::Functions | Feature::Signatures);
+            optional.retain(|other| {
+                !suspects.contains(other) && (has_libraries || *other != Feature::Libraries)
+            });
+            suspects.extend(optional);
         }
 
         for feature in suspects {
@@ -84,6 +97,54 @@ impl Executor {
         }
         Ok(result)
     }
+}
+
+/// Returns the steps of a job that have ended with an error. Wrong answers are none.
+fn crashes(result: &JobResult) -> Vec<Crash<'_>> {
+    let JobResult { outcome, output } = result;
+    let has_crashed = |outcome: &Outcome| {
+        matches!(
+            outcome.verdict,
+            Verdict::RuntimeError | Verdict::MemoryLimit
+        )
+    };
+    let mut crashes = Vec::new();
+    if let Some(compile) = output
+        .compile
+        .as_ref()
+        .filter(|_| outcome.verdict == Verdict::CompileError)
+    {
+        crashes.push(Crash {
+            signal: compile.signal,
+            printed: vec![&compile.stderr, &compile.stdout],
+        });
+    }
+    // Unit tests that cannot be loaded print why, whatever their verdict is.
+    let is_unloaded = output.framework.is_some() && !has_passed_case(result);
+    if is_unloaded || output.tests.is_empty() && has_crashed(outcome) {
+        crashes.push(Crash {
+            signal: outcome.signal,
+            printed: vec![&output.stderr],
+        });
+    }
+    for case in output
+        .tests
+        .iter()
+        .filter(|case| has_crashed(&case.outcome))
+    {
+        // The crash of a unit test is in its message.
+        let messages = [&case.checker, &case.outcome.message].into_iter().flatten();
+        crashes.push(Crash {
+            signal: case.outcome.signal,
+            printed: Vec::from_iter(messages.map(String::as_bytes).chain([&case.stderr[..]])),
+        });
+    }
+    crashes
+}
+
+fn has_passed_case(result: &JobResult) -> bool {
+    let mut cases = result.output.tests.iter();
+    cases.any(|case| case.outcome.verdict == Verdict::Accepted)
 }
 
 fn without_score(reason: Reason, message: String) -> JobResult {

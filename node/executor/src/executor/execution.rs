@@ -47,6 +47,7 @@ impl Executor {
             let demands = Demands::of(&task);
             let result = self.run_task(task, streams, cancel.clone()).await?;
             if !has_failed(&result) {
+                self.note_success(&demands, &result);
                 return Ok(result);
             }
             Box::pin(self.check_blame(demands, result, &cancel)).await

@@ -33,6 +33,10 @@ const FIRST_PAUSE: Duration = Duration::from_secs(2);
 /// Longest pause for the machine's tools, and for an image, which never changes.
 const LONGEST_PAUSE: Duration = Duration::from_secs(20);
 const LONGEST_PAUSE_OF_IMAGE: Duration = Duration::from_hours(1);
+/// Time for which a passed trial of the machine's tools counts. They can be removed.
+const PASSED_FOR: Duration = Duration::from_mins(10);
+/// Time for which a trial that has shown nothing is not repeated.
+const UNDECIDED_FOR: Duration = Duration::from_mins(1);
 /// Number of results from which those of environments are forgotten.
 const MAX_RESULTS: usize = 1024;
 
@@ -80,6 +84,8 @@ struct Entry {
     turn: Arc<tokio::sync::Mutex<()>>,
     ended: Instant,
     pause: Duration,
+    /// Time until which no job causes another trial. `None` is for ever.
+    valid_until: Option<Instant>,
 }
 
 /// The results of the features' trials on this node. Cheap to clone.
@@ -93,6 +99,27 @@ impl Trials {
 
     fn result(&self, key: &Key) -> Option<Trial> {
         self.entries().get(key)?.result.clone()
+    }
+
+    fn is_valid(&self, key: &Key) -> bool {
+        let entries = self.entries();
+        entries
+            .get(key)
+            .is_some_and(|entry| entry.valid_until.is_none_or(|end| Instant::now() < end))
+    }
+
+    /// Offers a withdrawn feature again, because a job has passed with it. The trial's own program
+    /// can be at fault, if a language has very strict flags.
+    pub(super) fn overrule(&self, language: &Language, feature: Feature) {
+        for (key, entry) in self.entries().iter_mut() {
+            if matches!(entry.result, Some(Trial::Failed(_)))
+                && entry.language.image == language.image
+                && *key == Key::new(&key.image_id, language, feature)
+            {
+                entry.result = Some(Trial::Passed);
+                entry.valid_until = None;
+            }
+        }
     }
 
     /// Returns the lock of a trial.
@@ -110,6 +137,7 @@ impl Trials {
             turn: Arc::default(),
             ended: Instant::now(),
             pause: FIRST_PAUSE / 2,
+            valid_until: Some(Instant::now()),
         });
         Arc::clone(&entry.turn)
     }
@@ -141,6 +169,8 @@ impl Executor {
             if let Some(native) = self.runner.pool.backend().native()
                 && let Some(family) = Family::of(language)
             {
+                // The node runs scripts from its folder, which must still be its own.
+                native.check().map_err(|reason| Unavailable { reason })?;
                 native.fill_caches(family).await;
             }
             let result = self.run_trial(task).await?;
@@ -177,7 +207,7 @@ impl Executor {
             };
             let key = Key::new(&image.id, language, feature);
             let _turn = self.trials.turn(&key, language).lock_owned().await;
-            if self.trials.result(&key).is_none() {
+            if !self.trials.is_valid(&key) {
                 self.update_trial(&key).await?;
             }
             Ok(self.trials.result(&key))
@@ -250,7 +280,11 @@ impl Executor {
         entry.ended = Instant::now();
 
         let ran = ran?;
+        entry.valid_until = None;
         let result = if ran.outcome.verdict == Verdict::Accepted {
+            if !self.has_images() {
+                entry.valid_until = Some(entry.ended + PASSED_FOR);
+            }
             Trial::Passed
         } else if is_rejected(&ran) {
             let needs = key.feature.needs(&language);
@@ -260,6 +294,7 @@ impl Executor {
                 "it needs {needs}; install that {place}. Its trial fails with: {cause}"
             ))
         } else {
+            entry.valid_until = Some(entry.ended + UNDECIDED_FOR);
             return Ok(());
         };
         if let (Trial::Failed(reason), None | Some(Trial::Passed)) = (&result, &entry.result) {
@@ -299,7 +334,7 @@ pub(super) fn is_rejected(result: &JobResult) -> bool {
 }
 
 /// Returns all that the tools of a job have reported.
-pub(super) fn reports(result: &JobResult) -> Vec<&[u8]> {
+fn reports(result: &JobResult) -> Vec<&[u8]> {
     let output = &result.output;
     let mut reports: Vec<&[u8]> = Vec::new();
     if let Some(compile) = &output.compile {

@@ -20,14 +20,15 @@ use crate::harness::harness;
 use crate::plan::{file, text, words};
 use crate::{Family, Plan, check_calls};
 
-/// Ends of the names of files with which a job brings its framework itself.
-const OWN_FRAMEWORKS: [&str; 6] = [
-    ".jar",
-    "catch.hpp",
-    "catch_amalgamated.hpp",
-    "doctest.h",
-    "gtest.h",
-    "node_modules/mocha/package.json",
+/// Frameworks, each with the end of the name of a file with which a job brings it itself.
+const OWN_FRAMEWORKS: [(&str, &str); 7] = [
+    ("catch2", "catch.hpp"),
+    ("catch2", "catch_amalgamated.hpp"),
+    ("doctest", "doctest.h"),
+    ("googletest", "gtest.h"),
+    ("junit", ".jar"),
+    ("mocha", "node_modules/mocha/package.json"),
+    ("pytest", "pytest/__init__.py"),
 ];
 
 /// A way to run a program.
@@ -41,6 +42,8 @@ pub enum Feature {
     Assertions,
     /// The libraries that a function can use without an import.
     Libraries,
+    /// ES modules in files that are named like scripts, and `require` of ES modules.
+    Modules,
     /// Unit tests in the framework of this name.
     Framework(&'static str),
     /// Code in a session.
@@ -64,32 +67,37 @@ impl Feature {
             Checker::Calls(calls) if calls.function.is_some() => Self::Functions,
             Checker::Calls(_) => Self::Assertions,
             Checker::UnitTests(tests) => {
-                let mut names = tests.files.iter().chain(files).map(|file| &file.name);
-                if names.any(|name| OWN_FRAMEWORKS.iter().any(|end| name.ends_with(end))) {
-                    return None;
-                }
+                let framework = Runner::choose(language, tests).ok()?.name();
+                let is_framework = |file: &SourceFile| {
+                    let mut own = OWN_FRAMEWORKS.iter();
+                    own.any(|(name, end)| *name == framework && file.name.ends_with(end))
+                };
                 // Version 2 of Catch2 is a header, for which the trial of version 3 does not speak.
                 let mut texts = tests.files.iter().filter_map(|file| text(file).ok());
-                if texts.any(|text| text.contains("catch.hpp")) {
+                if tests.files.iter().chain(files).any(is_framework)
+                    || framework == "catch2" && texts.any(|text| text.contains("catch.hpp"))
+                {
                     return None;
                 }
-                Self::Framework(Runner::choose(language, tests).ok()?.name())
+                Self::Framework(framework)
             }
             _ => return None,
         };
         feature.row(language).map(|row| row.feature)
     }
 
-    /// Returns whether a tool's output suggests that one of the [libraries](Self::Libraries) is
-    /// missing. A program can print the same, so only the trial decides.
+    /// Returns the optional features that a tool's output suggests to be missing. Only some
+    /// programs use them. A program can print the same, so the trial decides.
     #[must_use]
-    pub fn may_lack_library(language: &Language, printed: &[u8]) -> bool {
-        let Some(Trial::Library { signs, .. }) = Self::Libraries.row(language).map(|row| row.trial)
-        else {
-            return false;
-        };
+    pub fn suggested_by(language: &Language, printed: &[u8]) -> Vec<Self> {
         let printed = String::from_utf8_lossy(printed);
-        signs.iter().any(|sign| printed.contains(sign))
+        let rows = TABLE.iter().filter(|row| match row.trial {
+            Trial::Optional { signs, .. } => {
+                row.is_for(language) && signs.iter().any(|sign| printed.contains(sign))
+            }
+            _ => false,
+        });
+        Vec::from_iter(rows.map(|row| row.feature))
     }
 
     /// Returns its name in the API.
@@ -100,6 +108,7 @@ impl Feature {
             Self::Signatures => "signatures",
             Self::Assertions => "assertions",
             Self::Libraries => "libraries",
+            Self::Modules => "modules",
             Self::Framework(name) => name,
             Self::Cells => "cells",
         }
@@ -142,7 +151,7 @@ impl Feature {
                 };
                 add_call(&mut plan, source, calls, "[4]", Some("8"))?;
             }
-            Trial::Signature(source) | Trial::Library { source, .. } => {
+            Trial::Signature(source) | Trial::Optional { source, .. } => {
                 let calls = Calls {
                     signature: Some(table::SIGNATURE.to_owned()),
                     ..Calls::default()

@@ -1,6 +1,8 @@
 //! The features of each family, with what they need and their trials. Every program doubles a number.
 
-use super::Feature::{self, Assertions, Cells, Framework, Functions, Libraries, Signatures};
+use super::Feature::{
+    self, Assertions, Cells, Framework, Functions, Libraries, Modules, Signatures,
+};
 use crate::Family::{
     self, Bash, C, CSharp, Cpp, Go, Java, JavaScript, Kotlin, Perl, Php, Python, Ruby, Rust,
     TypeScript,
@@ -30,8 +32,8 @@ pub(super) enum Trial {
     Function(&'static str),
     /// The source for [`SIGNATURE`].
     Signature(&'static str),
-    /// Such a source that uses the libraries, and what tools print if one is missing.
-    Library {
+    /// Such a source that uses an optional feature, and what tools print if that is missing.
+    Optional {
         source: &'static str,
         signs: &'static [&'static str],
     },
@@ -53,13 +55,13 @@ const NODE_18: &str = "Node 18 or newer";
 const JAVA_17: &str = "Java 17 or newer";
 const GCC: &str = "a newer GCC with its standard library";
 pub(super) const NEWER: &str = "a newer or more complete toolchain";
-const NODE_LIBRARIES: &str = "lodash and the packages of @datastructures-js (npm install -g)";
+const NODE_LIBRARIES: &str = "lodash and datastructures-js (npm install -g lodash @datastructures-js/{deque,heap,linked-list,priority-queue,queue,set,stack} priority-queue-5@npm:@datastructures-js/priority-queue@5)";
 
 const PYTHON: &str = "def twice(n):\n    return 2 * n\n";
 const JAVASCRIPT: &str = "function twice(n) { return 2 * n; }\n";
 const TYPESCRIPT: &str = "function twice(n: number): number { return 2 * n; }\n";
 const JAVA: &str = "class Solution { public static int twice(int n) { return 2 * n; } }\n";
-const C_LIKE: &str = "int twice(int n) { return 2 * n; }\n";
+const C_LIKE: &str = "int twice(int n);\nint twice(int n) { return 2 * n; }\n";
 const GO: &str = "package main\n\nfunc twice(n int) int { return 2 * n }\n";
 const RUST: &str = "pub fn twice(n: i32) -> i32 { 2 * n }\n";
 const RUBY: &str = "def twice(n)\n  2 * n\nend\n";
@@ -70,14 +72,28 @@ const TYPESCRIPT_MODULE: (&str, &str) =
     ("twice.ts", "export const twice = (n: number) => 2 * n;\n");
 const JEST_TEST: &str = "test('twice', () => expect(require('./twice').twice(4)).toBe(8));\n";
 
-const OF_NODE: Trial = Trial::Library {
+const OF_NODE: Trial = Trial::Optional {
     source: "function twice(n) {\n\
         for (const own of [Deque, MinHeap, LinkedList, MinPriorityQueue, Queue, EnhancedSet, Stack]) new own();\n\
+        require('priority-queue-5');\n\
         return _.sum([n, n]);\n}\n",
     signs: &[
         "Cannot find module 'lodash'",
         "Cannot find module '@datastructures-js/",
         "Cannot find module 'priority-queue-5'",
+    ],
+};
+
+const NODE_20: &str = "Node 20.19 or 22.12, or newer";
+const ES_MODULES: Trial = Trial::Optional {
+    source: "function twice(n) {\n\
+        require('fs').writeFileSync('two.js', 'export const two = 2;');\n\
+        return require('./two.js').two * n;\n}\n",
+    signs: &[
+        "Cannot use import statement outside a module",
+        "Unexpected token 'export'",
+        "is a CommonJS module",
+        "ERR_REQUIRE_ESM",
     ],
 };
 
@@ -95,7 +111,7 @@ pub(super) const TABLE: &[Row] = &[
     row(Python, Functions, PYTHON_39, Trial::Function(PYTHON)),
     row(Python, Signatures, PYTHON_39, Trial::Signature(PYTHON)),
     row(Python, Assertions, PYTHON_39, Trial::Assertion(PYTHON, "assert twice(4) == 8")),
-    row(Python, Libraries, "sortedcontainers (pip install sortedcontainers)", Trial::Library {
+    row(Python, Libraries, "sortedcontainers (pip install sortedcontainers)", Trial::Optional {
         source: "def twice(n):\n    return sum(SortedList([n, n]))\n",
         signs: &["No module named 'sortedcontainers'"],
     }),
@@ -113,6 +129,7 @@ pub(super) const TABLE: &[Row] = &[
     row(JavaScript, Signatures, NODE_18, Trial::Signature(JAVASCRIPT)),
     row(JavaScript, Assertions, NODE_18, Trial::Assertion(JAVASCRIPT, "require('assert').equal(twice(4), 8)")),
     row(JavaScript, Libraries, NODE_LIBRARIES, OF_NODE),
+    row(JavaScript, Modules, NODE_20, ES_MODULES),
     row(JavaScript, Framework("node"), "Node 18.19 or newer", Trial::UnitTest {
         source: JAVASCRIPT_MODULE,
         test: ("twice.test.js", "const { describe, it } = require('node:test');\ndescribe('twice', () => {\n  it('doubles', () => require('assert').equal(require('./twice').twice(4), 8));\n});\n"),
@@ -131,6 +148,7 @@ pub(super) const TABLE: &[Row] = &[
     row(TypeScript, Signatures, NODE_18, Trial::Signature(TYPESCRIPT)),
     row(TypeScript, Assertions, NODE_18, Trial::Assertion(TYPESCRIPT, "require('assert').equal(twice(4), 8)")),
     row(TypeScript, Libraries, NODE_LIBRARIES, OF_NODE),
+    row(TypeScript, Modules, NODE_20, ES_MODULES),
     row(TypeScript, Framework("node"), "Node 18.19 or newer, and esbuild (npm install -g esbuild)", Trial::UnitTest {
         source: TYPESCRIPT_MODULE,
         test: ("twice.test.ts", "import assert from 'node:assert';\nimport { test } from 'node:test';\nimport { twice } from './twice';\ntest('twice', () => assert.equal(twice(4), 8));\n"),
@@ -147,8 +165,8 @@ pub(super) const TABLE: &[Row] = &[
 
     row(C, Signatures, GCC, Trial::Signature(C_LIKE)),
     row(C, Assertions, GCC, Trial::Assertion(C_LIKE, "#include <assert.h>\nint main(void) { assert(twice(4) == 8); }")),
-    row(C, Libraries, "uthash (Debian's uthash-dev)", Trial::Library {
-        source: "struct entry { UT_hash_handle hh; };\nint twice(int n) { return 2 * n; }\n",
+    row(C, Libraries, "uthash (Debian's uthash-dev)", Trial::Optional {
+        source: "struct entry { UT_hash_handle hh; };\nint twice(int n);\nint twice(int n) { return 2 * n; }\n",
         signs: &["UT_hash_handle"],
     }),
 
@@ -171,7 +189,7 @@ pub(super) const TABLE: &[Row] = &[
     row(Go, Functions, NEWER, Trial::Function(GO)),
     row(Go, Signatures, NEWER, Trial::Signature(GO)),
     row(Go, Assertions, NEWER, Trial::Assertion(GO, "func main() { if twice(4) != 8 { panic(\"wrong\") } }")),
-    row(Go, Libraries, "the library gods, as the standard image has it", Trial::Library {
+    row(Go, Libraries, "the library gods, as the standard image has it", Trial::Optional {
         source: "func twice(n int) int { stack := arraystack.New(); stack.Push(n); return (1 + stack.Size()) * n }\n",
         signs: &["github.com/emirpasic/gods"],
     }),

@@ -68,7 +68,7 @@ fn trial_needs_its_own_feature() {
             let spec = feature.trial(&language).unwrap().spec;
             let expected = match feature {
                 Feature::Cells => None,
-                Feature::Libraries => Some(Feature::Signatures),
+                Feature::Libraries | Feature::Modules => Some(Feature::Signatures),
                 feature => Some(feature),
             };
             assert_eq!(
@@ -85,6 +85,8 @@ fn job_with_its_own_framework_needs_none() {
     let spec = Feature::Framework("doctest").trial(&cpp).unwrap().spec;
     let header = [file("doctest/doctest.h", "")];
     assert_eq!(Feature::of_job(&cpp, &spec.checker, &header), None);
+    let other = [file("library.jar", "")];
+    assert!(Feature::of_job(&cpp, &spec.checker, &other).is_some());
 }
 
 #[test]

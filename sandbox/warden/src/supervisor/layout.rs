@@ -117,6 +117,9 @@ impl Layout {
     /// Returns where a path below [`NODE_MODULES`] is among the global packages. `import` and
     /// TypeScript ignore `NODE_PATH`.
     fn locate_node_package(&self, path: &Path) -> Option<PathBuf> {
+        if path.iter().any(|part| part == "..") {
+            return None;
+        }
         let has_scope = path.as_os_str().as_bytes().starts_with(b"@");
         let package = PathBuf::from_iter(path.iter().take(if has_scope { 2 } else { 1 }));
         let mut folders = self.node_packages.iter();

@@ -1,6 +1,6 @@
 //! Hard limits that a node has inherited, as from `ulimit`. No program of it can get more.
 
-use quorun_ledger::job::{JobResult, Limits, Outcome, Verdict};
+use quorun_ledger::job::Limits;
 use rustix::process::{Resource, Signal, getrlimit};
 
 use crate::backends::folders::box_bytes;
@@ -16,18 +16,107 @@ struct Ceiling {
     unit: &'static str,
     /// Returns what a job needs, in `unit`.
     wanted: fn(&Limits) -> u64,
+    /// Signals that end a program at this limit, and what runtimes print instead. Some words lack
+    /// their first letter, whose case varies.
+    signals: &'static [Signal],
+    signs: &'static [&'static str],
 }
 
-#[rustfmt::skip]
 const CEILINGS: [Ceiling; 7] = [
-    Ceiling { resource: Resource::Stack, name: "stack", option: 's', scale: 1024, unit: " KiB", wanted: stack_kb },
-    Ceiling { resource: Resource::Nofile, name: "open files", option: 'n', scale: 1, unit: "", wanted: |limits| limits.open_files.into() },
-    Ceiling { resource: Resource::Fsize, name: "file size", option: 'f', scale: 1024, unit: " KiB", wanted: file_kb },
-    Ceiling { resource: Resource::As, name: "address space", option: 'v', scale: 1024, unit: " KiB", wanted: |limits| limits.memory_kb + stack_kb(limits) },
-    Ceiling { resource: Resource::Data, name: "data", option: 'd', scale: 1024, unit: " KiB", wanted: |limits| limits.memory_kb },
-    Ceiling { resource: Resource::Nproc, name: "processes", option: 'u', scale: 1, unit: "", wanted: |limits| limits.processes.into() },
-    Ceiling { resource: Resource::Cpu, name: "CPU time", option: 't', scale: 1, unit: " s", wanted: |limits| limits.cpu_ms.div_ceil(1000) },
+    Ceiling {
+        resource: Resource::Stack,
+        name: "stack",
+        option: 's',
+        scale: 1024,
+        unit: " KiB",
+        wanted: stack_kb,
+        signals: &[Signal::SEGV],
+        signs: &[
+            "ended by signal 11",
+            "Segmentation fault",
+            "overflowed its stack",
+            "stack level too deep",
+        ],
+    },
+    Ceiling {
+        resource: Resource::Nofile,
+        name: "open files",
+        option: 'n',
+        scale: 1,
+        unit: "",
+        wanted: |limits| limits.open_files.into(),
+        signals: &[],
+        signs: &["oo many open files"],
+    },
+    Ceiling {
+        resource: Resource::Fsize,
+        name: "file size",
+        option: 'f',
+        scale: 1024,
+        unit: " KiB",
+        wanted: file_kb,
+        signals: &[Signal::XFSZ],
+        signs: &["ile too large", "File size limit exceeded"],
+    },
+    Ceiling {
+        resource: Resource::As,
+        name: "address space",
+        option: 'v',
+        scale: 1024,
+        unit: " KiB",
+        wanted: |limits| limits.memory_kb + stack_kb(limits),
+        signals: &[Signal::SEGV],
+        signs: NO_MEMORY,
+    },
+    Ceiling {
+        resource: Resource::Data,
+        name: "data",
+        option: 'd',
+        scale: 1024,
+        unit: " KiB",
+        wanted: |limits| limits.memory_kb,
+        signals: &[Signal::SEGV],
+        signs: NO_MEMORY,
+    },
+    Ceiling {
+        resource: Resource::Nproc,
+        name: "processes",
+        option: 'u',
+        scale: 1,
+        unit: "",
+        wanted: |limits| limits.processes.into(),
+        signals: &[],
+        signs: &[
+            "esource temporarily unavailable",
+            "can't start new thread",
+            "unable to create native thread",
+        ],
+    },
+    Ceiling {
+        resource: Resource::Cpu,
+        name: "CPU time",
+        option: 't',
+        scale: 1,
+        unit: " s",
+        wanted: |limits| limits.cpu_ms.div_ceil(1000),
+        signals: &[Signal::XCPU, Signal::KILL],
+        signs: &[],
+    },
 ];
+
+const NO_MEMORY: &[&str] = &[
+    "annot allocate memory",
+    "MemoryError",
+    "bad_alloc",
+    "out of memory",
+    "memory allocation of",
+];
+
+/// A compiler or a program that has ended with an error.
+pub(crate) struct Crash<'a> {
+    pub(crate) signal: Option<i32>,
+    pub(crate) printed: Vec<&'a [u8]>,
+}
 
 fn stack_kb(limits: &Limits) -> u64 {
     limits.stack_kb.min(limits.memory_kb)
@@ -57,23 +146,15 @@ impl Ceiling {
         ))
     }
 
-    /// Returns whether a program can end like this because of the limit.
-    fn can_cause(&self, outcome: &Outcome) -> bool {
-        if self.resource != Resource::Stack {
-            return matches!(
-                outcome.verdict,
-                Verdict::RuntimeError | Verdict::CompileError
-            );
-        }
-        // A unit test that has crashed has no exit code.
-        let crashes = [Signal::SEGV, Signal::BUS, Signal::ABORT].map(Signal::as_raw);
-        let is_crash = match outcome.signal {
-            Some(signal) => crashes.contains(&signal),
-            None => outcome
-                .exit_code
-                .is_none_or(|code| crashes.contains(&(code - 128))),
-        };
-        outcome.verdict == Verdict::RuntimeError && is_crash
+    fn can_cause(&self, crash: &Crash<'_>) -> bool {
+        let mut texts = crash
+            .printed
+            .iter()
+            .map(|text| String::from_utf8_lossy(text));
+        self.signals
+            .iter()
+            .any(|signal| crash.signal == Some(signal.as_raw()))
+            || texts.any(|text| self.signs.iter().any(|sign| text.contains(sign)))
     }
 }
 
@@ -87,15 +168,13 @@ pub fn low_limits(limits: &Limits) -> Vec<String> {
     )
 }
 
-/// Describes an inherited limit that can have caused the failure of a job.
-pub(crate) fn find_cause(limits: &Limits, result: &JobResult) -> Option<String> {
-    // With test cases, the job's own outcome only sums them up.
-    let mut outcomes = Vec::from_iter(result.output.tests.iter().map(|test| &test.outcome));
-    if outcomes.is_empty() {
-        outcomes.push(&result.outcome);
-    }
-    let mut suspects = CEILINGS
-        .iter()
-        .filter(|ceiling| outcomes.iter().any(|outcome| ceiling.can_cause(outcome)));
-    suspects.find_map(|ceiling| ceiling.shortfall(limits))
+/// Describes an inherited limit that can have caused one of these crashes of a job.
+pub(crate) fn find_cause(limits: &Limits, crashes: &[Crash<'_>]) -> Option<String> {
+    CEILINGS.iter().find_map(|ceiling| {
+        let shortfall = ceiling.shortfall(limits)?;
+        crashes
+            .iter()
+            .any(|crash| ceiling.can_cause(crash))
+            .then_some(shortfall)
+    })
 }

@@ -16,8 +16,8 @@ use quorun_warden::protocol::native::{FOR_JOBS, PROVE, check_folder};
 use rustix::event::{PollFd, PollFlags, Timespec};
 
 use self::folder::OwnFolder;
-pub(crate) use self::inherited::find_cause;
 pub use self::inherited::low_limits;
+pub(crate) use self::inherited::{Crash, find_cause};
 use self::supplies::Supplies;
 use crate::backends::toolchains::Toolchains;
 use crate::backends::warden;
