@@ -23,7 +23,7 @@ install_linters() { # FOLDER
 run_linters() { # FOLDER_OF_TOOLS
     local tools=$1 shell python
     mapfile -t shell < <(find .ci .github clients deploy.sh deploy node/compat sandbox tests \( -name target -o -name node_modules \) -prune -o -type f -exec sed -nsE '1{/^#!.*sh$/F}' {} +)
-    mapfile -t python < <(find deploy node/bench/src node/compat node/http sandbox tests \( -name target -o -name node_modules \) -prune -o -name '*.py' -print)
+    mapfile -t python < <(find deploy node/bench/src node/cli/src node/compat node/http sandbox tests \( -name target -o -name node_modules \) -prune -o -name '*.py' -print)
     "$tools/bin/shfmt" -d -i 4 -bn -ci -sr "${shell[@]}" deploy/{lib,test}/*.sh tests/platforms/images.sh
     "$tools/bin/shellcheck" -x --check-sourced "${shell[@]}"
     "$tools/bin/ruff" format --check "${python[@]}" clients/python/{quorun,tests}
@@ -33,8 +33,10 @@ run_linters() { # FOLDER_OF_TOOLS
     "$tools/node_modules/.bin/eslint" -c "$tools/eslint.config.mjs" clients/typescript/{src,tests} examples/*/{page,server} sandbox tests node/console/web
     "$tools/node_modules/.bin/prettier" --check --log-level warn clients/typescript examples/*/{page,server} tests/console node/console/web
     # test_console and clients/test.sh check the types of the console, the example and the client
-    find sandbox tests -path tests/console -prune -o -name '*.ts' -exec "$tools/node_modules/.bin/tsc" --noEmit --strict --target es2022 --module nodenext \
+    find sandbox tests \( -path tests/console -o -path sandbox/native \) -prune -o -name '*.ts' -exec "$tools/node_modules/.bin/tsc" --noEmit --strict --target es2022 --module nodenext \
         --types node --typeRoots "$tools/node_modules/@types" {} +
+    # these stand in for Node's types
+    "$tools/node_modules/.bin/tsc" --noEmit --strict --lib es2022 sandbox/native/typescript/node.d.ts
     tests/scripts/links.py
     deploy/manual.py --check
     tests/figures/run selftest

@@ -162,11 +162,17 @@ def offer_ipython() -> None:
         vars(builtins).update(get_ipython=get_ipython)
 
 
+def adopt_ipython(_: object) -> None:
+    """Starts the shell after code has imported IPython."""
+    offer_ipython()
+    get_ipython()
+
+
 def prepare() -> None:
     """Prepares this process for cells."""
     vars(builtins).update(display=display, __shell__=magics.system)
     offer_ipython()
-    modules.after_import.update({"matplotlib.pyplot": adapt_pyplot, "IPython": lambda _: (offer_ipython(), get_ipython())})
+    modules.after_import.update({"matplotlib.pyplot": adapt_pyplot, "IPython": adopt_ipython})
     modules.watch_imports()
 
 

@@ -14,7 +14,7 @@ def lacks_bytecode(name: str) -> bool:
     return not os.path.exists(spec.cached) and os.access(os.path.dirname(spec.origin), os.W_OK)
 
 
-LIBRARIES = "numpy pandas scipy.optimize scipy.stats sympy networkx matplotlib.pyplot pytest".split()
+LIBRARIES = ["numpy", "pandas", "scipy.optimize", "scipy.stats", "sympy", "networkx", "matplotlib.pyplot", "pytest"]
 
 for module in [*filter(lacks_bytecode, LIBRARIES), "matplotlib.font_manager"]:
     with contextlib.suppress(Exception):

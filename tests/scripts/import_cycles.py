@@ -15,7 +15,7 @@ ROOT = Path(__file__).resolve().parents[2]
 NOT_MODULES = {"lib", "main", "simulation", "fuzz", "tests"}
 # From the lowest floor up. A module may import only from lower ones.
 FLOORS = {
-    "executor": [{"attempt", "options"}, {"backends"}, {"sandboxes"}, {"running"}, {"judging", "machines"}, {"executor"}],
+    "executor": [{"attempt", "options"}, {"abilities"}, {"backends"}, {"sandboxes"}, {"running"}, {"judging", "machines"}, {"executor"}],
 }
 
 

@@ -208,6 +208,31 @@ async fn inherited_limit_is_named_and_excuses_only_a_crash() {
     }
 }
 
+#[test(needs = landlock())]
+async fn descriptions_and_advice_fit_a_native_cluster() {
+    let folder = tempfile::tempdir().unwrap();
+    let (venv, _) = python_with("sys.exit(1)", folder.path());
+    let cluster = Cluster::start(plan_with(&["python", "bash"], &[&venv], folder.path())).await;
+    let client = cluster.any();
+
+    let request = json!({ "jsonrpc": "2.0", "id": 1, "method": "tools/list" });
+    let tools = eventually("MCP names only Bash", async || {
+        let tools = client.post_json("/mcp", &request).await.json()["result"]["tools"].take();
+        let names = &tools[0]["inputSchema"]["properties"]["language"]["enum"];
+        if *names == json!(["bash"]) {
+            Ok(tools)
+        } else {
+            Err(tools)
+        }
+    })
+    .await;
+    assert!(tools.to_string().contains("cannot open a TCP"), "{tools}");
+
+    let job = json!({ "language": "bash", "source": ":", "network": ["packages.test"] });
+    let refusal = client.post_json("/v1/jobs", &job).await.text();
+    assert!(refusal.contains("--executor docker"), "{refusal}");
+}
+
 /// Returns the lines about features that `doctor` prints in the standard image, for these languages.
 /// In `/usr/local/share/broken`, each of their commands fails.
 async fn examine_in_the_image(languages: &toml::Table) -> Vec<String> {
