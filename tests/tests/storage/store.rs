@@ -140,7 +140,7 @@ async fn follow(dir: &Path) {
 }
 
 /// Proposes jobs and prints the accepted ones, until all are accepted or consensus stops.
-async fn work(handle: &Handle, first: u64, count: u64) {
+async fn work(handle: &Handle, first: u64, count: u64) -> Result<(), String> {
     let mut status = handle.status();
     let leading = status.wait_for(|status| status.leading).await;
     // The status must not stay borrowed while printing, because its writer would have to wait.
@@ -148,6 +148,7 @@ async fn work(handle: &Handle, first: u64, count: u64) {
     say(&format!("term {term}"));
     let mut proposals = tokio::task::JoinSet::new();
     let mut numbers = first..first + count;
+    let mut outcome = Ok(());
     loop {
         while proposals.len() < AT_ONCE
             && let Some(number) = numbers.next()
@@ -159,10 +160,12 @@ async fn work(handle: &Handle, first: u64, count: u64) {
             });
         }
         match proposals.join_next().await {
-            None => return,
+            None => return outcome,
             Some(Ok(Ok(number))) => say(&format!("accepted {number}")),
-            // The outcome is unknown.
-            Some(Ok(Err(ProposeError::Stopped | ProposeError::Unknown))) => {}
+            // Proposals fail just before consensus reports why it stops.
+            Some(Ok(Err(error @ (ProposeError::Stopped | ProposeError::Unknown)))) => {
+                outcome = Err(error.to_string());
+            }
             Some(other) => panic!("{other:?}"),
         }
     }
@@ -217,8 +220,7 @@ async fn run(mode: &str, dir: &Path) {
     let stopped = handle.clone();
     let doing = async {
         if mode == "work" {
-            work(&handle, number(FIRST), number(COUNT)).await;
-            Ok(())
+            work(&handle, number(FIRST), number(COUNT)).await
         } else {
             let list = std::fs::read_to_string(std::env::var_os(LIST).unwrap()).unwrap();
             check(&handle, &list).await
