@@ -112,11 +112,15 @@ macro_rules! suite {
                 // Containers also set LOGNAME and USER, because the job's user is not in the
                 // image's passwd file.
                 let known = ["HOME,LANG,PATH,TMPDIR", "HOME,LANG,LOGNAME,PATH,TMPDIR,USER"];
-                // A native node sets these two for the machine's toolchains.
-                let names = match executor.kind() == quorun_executor::Kind::Native {
-                    true => names.replace("LD_LIBRARY_PATH,", "").replace("LSAN_OPTIONS,", ""),
-                    false => names.to_owned(),
-                };
+                // A native node sets these for the machine's toolchains.
+                let of_toolchains = "CONDA_PREFIX GOMAXPROCS LD_LIBRARY_PATH LSAN_OPTIONS MKL_NUM_THREADS \
+                    NODE_OPTIONS NODE_PATH NUMBA_NUM_THREADS NUMEXPR_NUM_THREADS OMP_NUM_THREADS \
+                    OPENBLAS_NUM_THREADS POLARS_MAX_THREADS PYTHONPATH RAYON_NUM_THREADS";
+                let mut names = Vec::from_iter(names.split(','));
+                if executor.kind() == quorun_executor::Kind::Native {
+                    names.retain(|name| !of_toolchains.split(' ').any(|own| own == *name));
+                }
+                let names = names.join(",");
                 assert!(known.contains(&&*names), "{names}");
                 assert!(["0,1,2", "0,1,2,3", "0,1,2,3,4"].contains(&descriptors), "{descriptors}");
             });
