@@ -1,4 +1,4 @@
-//! What the sandboxes of each executor give to programs.
+//! Abilities that the sandboxes of each executor give to programs.
 //!
 //! Refusals, placement, descriptions and advice read this table, and do not ask which executor a
 //! node has. The features of languages are in [`quorun_languages::features`].

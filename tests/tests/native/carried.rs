@@ -1,4 +1,4 @@
-//! What programs get on a native node although the machine lacks the standard image.
+//! Behaviour of the standard image that a native node supplies itself.
 
 use std::path::Path;
 use std::process::Command;

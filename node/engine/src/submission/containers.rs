@@ -15,7 +15,7 @@ use crate::languages::executors::admitted_by;
 /// A part of a request that only a container provides.
 #[derive(Clone, Copy, Debug)]
 pub struct ContainerNeed {
-    /// What the executor must give.
+    /// Ability that the executor must give.
     pub ability: Ability,
     field: &'static str,
     feature: &'static str,

@@ -13,7 +13,7 @@ use crate::backends::native::{self, Crash};
 use crate::running::task::Task;
 use crate::sandboxes::health::Unavailable;
 
-/// What a job asks of the machine.
+/// Limits and feature that a job needs from the machine.
 pub(super) struct Demands {
     limits: Limits,
     feature: Option<Box<(Feature, Language)>>,

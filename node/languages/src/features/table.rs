@@ -20,7 +20,7 @@ pub(super) struct Row {
     /// `None` for SQL, which has no family.
     pub(super) family: Option<Family>,
     pub(super) feature: Feature,
-    /// What must be installed.
+    /// Tools that must be installed.
     pub(super) needs: &'static str,
     pub(super) trial: Trial,
 }

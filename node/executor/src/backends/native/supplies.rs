@@ -1,4 +1,4 @@
-//! What the standard image adds to its toolchains, for a machine without that image.
+//! Additions of the standard image to its toolchains, for a machine without that image.
 //!
 //! The files of `sandbox/native` lie beside the warden, where programs can read them. Variables
 //! lead the machine's tools there. So do the caches, which the node fills outside of any sandbox:
