@@ -4,7 +4,8 @@ The interpreter stops at the end of its own start. It imports modules when the w
 what it would find in an interpreter of its own. When it imports one of the modules, it gets the finished one, unless its own
 modules could lead to another. Once it has changed its environment, a module or the import system, it imports everything itself.
 
-The native part, `_quorun_template`, talks to the warden, forks, and runs the programs.
+The native part, `_quorun_template`, talks to the warden, forks, and runs the programs. Native nodes use this file too, with
+any Python from 3.9 on. There, `sandbox/native/python/quorun_forks` takes the place of that part and of `start`.
 """
 
 # Nothing else may be imported here: only modules that are loaded by `Preloaded.load` are known with what belongs to them.
@@ -19,7 +20,7 @@ import stat
 import sys
 import time
 
-import _quorun_template as native
+import _quorun_template
 
 # Type checkers take this for true.
 TYPE_CHECKING = False
@@ -30,6 +31,7 @@ else:
     Module = type(sys)
 
 # Their internal parts have no types.
+native: "Any" = _quorun_template
 importlib: "Any" = sys.modules["_frozen_importlib"]
 external: "Any" = sys.modules["_frozen_importlib_external"]
 warnings: "Any" = _warnings
@@ -55,6 +57,7 @@ RESETS: "dict[str, Any]" = {
     "multiprocessing": lambda _: sys.modules.update(__mp_main__=sys.modules["__main__"]),
     "multiprocessing.process": reset_processes,
     "numpy.random.mtrand": lambda mtrand: mtrand.seed(),
+    "threading": lambda threading: threading.main_thread()._set_native_id(),
 }
 """What a module sets when it is imported and what must differ between programs. Others see to it themselves after each fork."""
 
@@ -201,7 +204,7 @@ class Preloaded:
             package, _, attribute = name.rpartition(".")
             sys.modules[package].__dict__[attribute] = sys.modules[name]
 
-    def adopt(self, name: str) -> Module | None:
+    def adopt(self, name: str) -> "Module | None":
         """Returns a module that a program imports, or None if it must be searched for."""
         _imp.acquire_lock()
         try:
@@ -272,11 +275,13 @@ class Preloaded:
             function(*arguments, **keywords)
         if filters := self.filters.get(name):
             warnings.filters[:0] = filters
-            warnings._filters_mutated()
+            # From 3.14 on, the built-in module lacks this function.
+            sys.modules.get("warnings", warnings)._filters_mutated()
         package = name.rpartition(".")[0]
         if package and module.__name__ == name:
             # It was searched for in the package's folders.
-            finders.update((folder, self.finders[folder]) for folder in sys.modules[package].__path__ if folder in self.finders)
+            folders = vars(sys.modules[package]).get("__path__", ())
+            finders.update((folder, self.finders[folder]) for folder in folders if folder in self.finders)
         if reset := RESETS.get(name):
             reset(module)
 
@@ -313,7 +318,8 @@ def prepare() -> None:
     # What exists at the last call of gc.freeze() is never collected, but a program's own module is.
     main = Module("__main__")
     main.__dict__.update(first_main)
-    main.__annotations__ = {}
+    if "__annotations__" in first_main:
+        main.__annotations__ = {}
     sys.modules["__main__"] = main
 
 
