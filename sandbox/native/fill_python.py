@@ -1,5 +1,6 @@
-"""Prepares what large libraries would prepare in each job: their bytecode, and Matplotlib's list of fonts in $MPLCONFIGDIR."""
+"""Prepares what each job would prepare: bytecode of the node's modules and of large libraries, and Matplotlib's fonts in $MPLCONFIGDIR."""
 
+import compileall
 import contextlib
 import os
 from importlib import import_module
@@ -15,7 +16,9 @@ def lacks_bytecode(name: str) -> bool:
 
 
 LIBRARIES = ["numpy", "pandas", "scipy.optimize", "scipy.stats", "sympy", "networkx", "matplotlib.pyplot", "pytest"]
+OWN = os.path.dirname(os.path.abspath(__file__))
 
+compileall.compile_dir(f"{OWN}/python", quiet=1)
 for module in [*filter(lacks_bytecode, LIBRARIES), "matplotlib.font_manager"]:
     with contextlib.suppress(Exception):
         import_module(module)
