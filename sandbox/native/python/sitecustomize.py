@@ -44,6 +44,24 @@ def import_that_of_the_machine() -> None:
         sys.path.insert(place, OWN)
 
 
+def serve_as_template(path: str) -> None:
+    """Forks programs, and returns in each of them. Python calls this hook with its program's path as the last step of its start."""
+    if path != os.path.abspath(sys.argv[0]):
+        raise ImportError
+    del sys.path_hooks[0]
+    modules = set(sys.modules)
+    finders: dict[str, object] = dict(sys.path_importer_cache)
+    try:
+        import quorun_forks
+
+        quorun_forks.serve(path, modules, finders)
+    except BaseException as error:  # noqa: BLE001 - the warden starts programs plainly after any failure
+        os.write(2, f"this Python cannot be a template: {error!r}\n".encode())
+        os._exit(1)
+
+
+if os.environ.pop("QUORUN_TEMPLATE", None):
+    vars(sys)["path_hooks"].insert(0, serve_as_template)
 vars(sys)["meta_path"].insert(0, MatplotlibSetup)
 if sys.prefix != sys.base_prefix and not site.ENABLE_USER_SITE and not os.access(sys.prefix, os.W_OK):
     use_home_for_packages()

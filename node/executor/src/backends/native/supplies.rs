@@ -28,7 +28,7 @@ macro_rules! source {
 
 /// Paths and contents of the files, each with the command for which it is installed.
 #[rustfmt::skip]
-const FILES: [(&str, &str, &str); 11] = [
+const FILES: [(&str, &str, &str); 19] = [
     ("node", "node.cjs", source!("native/node.cjs")),
     ("tsc", "bin/tsc", source!("image/bin/tsc")),
     ("tsc", "typescript/tsc", source!("native/typescript/tsc")),
@@ -40,6 +40,14 @@ const FILES: [(&str, &str, &str); 11] = [
     ("python3", "python/turtle/__init__.py", source!("native/python/turtle/__init__.py")),
     ("python3", "python/quorun_turtle.py", source!("image/zygote/pictures/quorun_turtle.py")),
     ("python3", "python/quorun_figures.py", source!("image/zygote/pictures/quorun_figures.py")),
+    ("python3", "python/quorun_template.py", source!("image/zygote/python/quorun_template.py")),
+    ("python3", "python/_quorun_template.py", source!("native/python/_quorun_template.py")),
+    ("python3", "python/quorun_forks/__init__.py", source!("native/python/quorun_forks/__init__.py")),
+    ("python3", "python/quorun_forks/ending.py", source!("native/python/quorun_forks/ending.py")),
+    ("python3", "python/quorun_forks/interpreter.py", source!("native/python/quorun_forks/interpreter.py")),
+    ("python3", "python/quorun_forks/libc.py", source!("native/python/quorun_forks/libc.py")),
+    ("python3", "python/quorun_forks/process.py", source!("native/python/quorun_forks/process.py")),
+    ("python3", "python/quorun_forks/protocol.py", source!("native/python/quorun_forks/protocol.py")),
 ];
 
 /// The line in which the image's wrapper of TypeScript finds the compiler, and that for this folder.
