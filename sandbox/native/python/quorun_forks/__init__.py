@@ -87,6 +87,8 @@ class Template:
             request.receive()
             if request.action == protocol.IMPORT:
                 self.preloaded.load(request.read_name().decode())
+                process.end_thread_pools()
+                process.check_private_memory()
                 result = 0
             elif (result := self.process.fork()) == 0:
                 break

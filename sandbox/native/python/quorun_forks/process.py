@@ -45,6 +45,7 @@ after_fork_in_parent = libc.bind("PyOS_AfterFork_Parent", 0, None)
 after_fork_in_child = libc.bind("PyOS_AfterFork_Child", 0, None)
 clearenv = libc.bind("clearenv", 0)
 execv = libc.bind("execv", 2)
+fork = libc.bind("fork", 0)
 getauxval = libc.bind("getauxval", 1, libc.Word)
 getrlimit = libc.bind("getrlimit", 2)
 ioctl = libc.bind("ioctl", 3)
@@ -61,15 +62,33 @@ def read_own(name: str) -> bytes:
         return file.read()
 
 
+def has_threads() -> bool:
+    return len(os.listdir("/proc/self/task")) > 1
+
+
+def end_thread_pools() -> None:
+    """Ends the threads of a library such as OpenBLAS. It does so before a fork() of the C library, and starts them again on demand."""
+    if has_threads():
+        child = check(fork())
+        if child == 0:
+            os._exit(0)
+        os.waitpid(child, 0)
+
+
+def check_private_memory() -> None:
+    """Raises an error if the process has writable memory that it would share with its forks."""
+    if any(line.split()[1][1::2] == b"ws" for line in read_own("maps").splitlines()):
+        raise RuntimeError("it has shared memory")
+
+
 def check_forkable() -> None:
     """Raises an error if the process has something that its forks would lack, or would share with each other."""
-    if len(os.listdir("/proc/self/task")) > 1:
+    check_private_memory()
+    if has_threads():
         raise RuntimeError("it has threads")
     # The listing has a descriptor itself.
     if len(os.listdir("/proc/self/fd")) > SOCKET + 2:
         raise RuntimeError("it has open files")
-    if any(line.split()[1][1::2] == b"ws" for line in read_own("maps").splitlines()):
-        raise RuntimeError("it has shared memory")
     given = dict(variable.split(b"=", 1) for variable in read_own("environ").split(b"\0")[:-1])
     del given[b"QUORUN_TEMPLATE"]
     if given != os.environb:
