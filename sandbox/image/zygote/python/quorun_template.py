@@ -43,6 +43,8 @@ first_main = dict(sys.modules["__main__"].__dict__)
 COPIES = "/usr/local/lib/quorun/copies"
 """Copies of compiled modules. A process can load a file only once, so the template leaves the originals to its programs."""
 
+CYTHON = "_cython_", "cython_runtime"
+
 
 def reset_logging(logging: "Any") -> None:
     logging._startTime = time.time_ns() if isinstance(logging._startTime, int) else time.time()
@@ -140,10 +142,13 @@ class Preloaded:
         self.needs[spec.name] = []
         self.loading.append(spec.name)
         filters, count = warnings.filters, len(warnings.filters)
+        earlier = set(sys.modules)
         try:
             return self.originals[1](spec)
         finally:
             self.loading.pop()
+            # Cython puts modules of its own into sys.modules.
+            self.needs[spec.name] += [name for name in sys.modules if name.startswith(CYTHON) and name not in earlier]
             added = len(filters) - count
             self.filters[spec.name] = filters[:added]
             del filters[:added]
