@@ -71,6 +71,8 @@ class Preloaded:
     - As long as a module is hidden, it is no attribute of its package, and its changes to global lists are undone.
     """
 
+    copies = COPIES
+
     def __init__(self) -> None:
         self.hidden: dict[str, Module] = {}
         self.discarded: dict[str, Module] = {}
@@ -135,7 +137,7 @@ class Preloaded:
         if spec.has_location:
             self.located.add(spec.name)
         if spec.parent and isinstance(spec.loader, external.ExtensionFileLoader):
-            if os.path.exists(COPIES + spec.origin):
+            if self.has_copy(spec.origin):
                 spec.loader.create_module = self.create_from_copy
             else:
                 self.native.add(spec.name)
@@ -153,10 +155,12 @@ class Preloaded:
             self.filters[spec.name] = filters[:added]
             del filters[:added]
 
-    @staticmethod
-    def create_from_copy(spec: "Any") -> Module:
+    def has_copy(self, path: str) -> bool:
+        return os.path.exists(self.copies + path)
+
+    def create_from_copy(self, spec: "Any") -> Module:
         del spec.loader.create_module
-        module = _imp.create_dynamic(importlib.ModuleSpec(spec.name, spec.loader, origin=COPIES + spec.origin))
+        module = _imp.create_dynamic(importlib.ModuleSpec(spec.name, spec.loader, origin=self.copies + spec.origin))
         module.__file__ = spec.origin
         return module
 

@@ -18,6 +18,7 @@ import quorun_template as shared
 
 from . import interpreter, process, protocol
 from .ending import Ending
+from .preloaded import Preloaded
 
 ARCHIVE_END = b"PK\5\6"
 ARCHIVE_END_SIZE = 65557
@@ -43,21 +44,6 @@ def is_plain_file(path: str) -> bool:
         os.close(file)
 
 
-def adopt_on_import(preloaded: shared.Preloaded) -> None:
-    """Lets an import find a hidden module.
-
-    importlib locks a name, and then looks into sys.modules again. A hook at the lock is in no traceback of an import.
-    """
-    get_lock = shared.importlib._get_module_lock
-
-    def adopt_and_get_lock(name: str) -> object:
-        if name in preloaded.hidden:
-            preloaded.adopt(name)
-        return get_lock(name)
-
-    shared.importlib._get_module_lock = adopt_and_get_lock
-
-
 class Template:
     def __init__(self, path: str, modules: set[str]) -> None:
         if sys.flags.inspect or shared.system.stdout.write_through:
@@ -71,10 +57,7 @@ class Template:
         self.ending = Ending()
         self.ending.register()
 
-        self.preloaded = shared.Preloaded()
-        self.preloaded.known = modules
-        self.preloaded.hide()
-        adopt_on_import(self.preloaded)
+        self.preloaded = Preloaded(modules)
         shared.ready.update((unbuffered, shared.streams(unbuffered)) for unbuffered in (False, True))
         shared.prepare()
 
@@ -113,13 +96,11 @@ class Template:
         if not is_plain_file(path):
             process.start_plainly(address, arguments)
 
-        # A .pth file may have imported one of them.
-        for name in self.preloaded.known.intersection(shared.RESETS):
-            shared.RESETS[name](sys.modules[name])
-
         # Python sets these itself.
         main = sys.modules["__main__"]
         del main.__file__, vars(main)["__cached__"]
+
+        self.preloaded.reset_known()
         self.config.set_program(sys.argv[0], path)
         if self.stack_guard:
             self.stack_guard.set_limit(self.process.stack_limit)

@@ -28,7 +28,7 @@ macro_rules! source {
 
 /// Paths and contents of the files, each with the command for which it is installed.
 #[rustfmt::skip]
-const FILES: [(&str, &str, &str); 19] = [
+const FILES: [(&str, &str, &str); 20] = [
     ("node", "node.cjs", source!("native/node.cjs")),
     ("tsc", "bin/tsc", source!("image/bin/tsc")),
     ("tsc", "typescript/tsc", source!("native/typescript/tsc")),
@@ -46,6 +46,7 @@ const FILES: [(&str, &str, &str); 19] = [
     ("python3", "python/quorun_forks/ending.py", source!("native/python/quorun_forks/ending.py")),
     ("python3", "python/quorun_forks/interpreter.py", source!("native/python/quorun_forks/interpreter.py")),
     ("python3", "python/quorun_forks/libc.py", source!("native/python/quorun_forks/libc.py")),
+    ("python3", "python/quorun_forks/preloaded.py", source!("native/python/quorun_forks/preloaded.py")),
     ("python3", "python/quorun_forks/process.py", source!("native/python/quorun_forks/process.py")),
     ("python3", "python/quorun_forks/protocol.py", source!("native/python/quorun_forks/protocol.py")),
 ];
