@@ -1,6 +1,7 @@
 """Notices changes on which the result of an import may depend, for quorun_template.py.
 
-The image's module of this name has Python report each change. Without C, modules are compared with snapshots instead.
+The image's module of this name has Python report each change. Without C, modules are compared with
+snapshots instead.
 """
 
 import gc
@@ -55,7 +56,9 @@ def is_patched(variables: "dict[str, Any]", snapshot: "dict[str, Any]") -> bool:
 
 
 def has_changes() -> bool:
-    """Returns whether the program has changed its environment, or replaced a module or something in one."""
+    """Returns whether the program has changed its environment, or replaced a module or something in
+    one.
+    """
     if libc.list_environment() != environment:
         return True
     for name, module in sys.modules.copy().items():

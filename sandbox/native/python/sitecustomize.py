@@ -45,10 +45,13 @@ def import_that_of_the_machine() -> None:
 
 
 def serve_as_template(path: str) -> None:
-    """Forks programs, and returns in each of them. Python calls this hook with its program's path as the last step of its start."""
+    """Forks programs, and returns in each of them.
+
+    Python calls this hook with its program's path as the last step of its start.
+    """
     if path != os.path.abspath(sys.argv[0]):
         raise ImportError
-    del sys.path_hooks[0]
+    vars(sys)["path_hooks"].remove(serve_as_template)
     modules = set(sys.modules)
     finders: dict[str, object] = dict(sys.path_importer_cache)
     try:

@@ -1,10 +1,14 @@
-"""Template for the machine's own CPython, without a compiler. It is the counterpart of the image's hook.c and python.c.
+"""Template for the machine's own CPython, without a compiler.
 
-The template waits in a hook that Python calls with the path of its program, as the last step of its start. A forked process puts
-the name of its own program into the interpreter's configuration, and returns from that hook. Python then runs the file as it
-always does, with no frame of the template below it. `quorun_template`, which the image has too, imports modules and hides them.
+It is the counterpart of the image's hook.c and python.c.
 
-Whatever a program's process relies on is tried before the greeting. After an error there, the warden starts programs plainly.
+The template waits in a hook that Python calls with the path of its program, as the last step of its
+start. A forked process puts the name of its own program into the interpreter's configuration, and
+returns from that hook. Python then runs the file as it always does, with no frame of the template
+below it. `quorun_template`, which the image has too, imports modules and hides them.
+
+Whatever a program's process relies on is tried before the greeting. After an error there, the
+warden starts programs plainly.
 """
 
 import os
@@ -45,13 +49,14 @@ def is_plain_file(path: str) -> bool:
 
 
 class Template:
+    """The waiting interpreter, and in a fork the start of its program."""
+
     def __init__(self, path: str, modules: set[str]) -> None:
         if sys.flags.inspect or shared.system.stdout.write_through:
             raise RuntimeError("it is interactive or unbuffered")
         self.command = [os.fsdecode(word) for word in process.read_own("cmdline").split(b"\0")[:-1]]
         self.config = interpreter.Config(path)
         self.process = process.Process()
-        self.stack_guard = interpreter.StackGuard(self.process.stack_limit) if sys.version_info >= (3, 14) else None
         self.request = protocol.Request()
         kept.append(self.request)
         self.ending = Ending()
@@ -85,10 +90,12 @@ class Template:
             protocol.answer(0)
 
     def begin_program(self) -> None:
+        """Gives the process and the interpreter what they would have after a plain start."""
         self.process.prepare(self.request)
         address, arguments, environment = self.request.read_command()
         changes.environment = self.process.take_command(address, arguments, environment)
 
+        # Python 3.9 has no such attribute, but `begin` counts its words.
         sys.orig_argv = self.command
         path = shared.begin(arguments, environment)
         if sys.version_info < (3, 10):
@@ -102,8 +109,7 @@ class Template:
 
         self.preloaded.reset_known()
         self.config.set_program(sys.argv[0], path)
-        if self.stack_guard:
-            self.stack_guard.set_limit(self.process.stack_limit)
+        interpreter.measure_stack()
         if shared.system.stdout.write_through:
             interpreter.unbuffer_streams()
         os.close(self.request.descriptors[process.REPORT])
@@ -111,7 +117,10 @@ class Template:
 
 
 def serve(path: str, modules: set[str], finders: dict[str, object]) -> None:
-    """Forks programs, and returns in each of them. `modules` and `finders` are what Python had before it imported this package."""
+    """Forks programs, and returns in each of them.
+
+    `modules` and `finders` are what Python had before it imported this package.
+    """
     for name in set(sys.modules) - modules:
         if name.startswith(("quorun_", "_quorun_", "_ctypes")):
             kept.append(sys.modules.pop(name))

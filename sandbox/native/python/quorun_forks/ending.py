@@ -1,6 +1,7 @@
 """Ends a program without Python's finalization, where nobody can notice.
 
-Python destroys all modules at its end. In a forked process this copies most of the template's memory.
+Python destroys all modules at its end. In a forked process this copies most of the template's
+memory.
 """
 
 import _thread
@@ -40,7 +41,10 @@ def has_effect(callback: "Any") -> bool:
 
 
 def needs_finalization(streams: "list[Any]") -> bool:
-    """Returns whether an object of the program does something when it is destroyed. Those of the template are frozen."""
+    """Returns whether an object of the program does something when it is destroyed.
+
+    Those of the template are frozen.
+    """
     # Objects of a module in C, such as a connection of `sqlite3`, need not show it.
     if sys.modules.keys() - changes.modules.keys() != {"__main__"}:
         return True
@@ -79,7 +83,8 @@ RETURN = find_return_instruction()
 class Ending:
     """The last of a program's exit functions.
 
-    Python does not tell these the exit code. It is known to be 0 if the program's first frame has returned.
+    Python does not tell these the exit code. It is known to be 0 if the program's first frame has
+    returned.
     """
 
     def __init__(self) -> None:
@@ -87,7 +92,11 @@ class Ending:
         self.streams: list[Any] = []
 
     def register(self) -> None:
-        """Registers it. Nothing else may keep it once the program runs: its frame would keep the program's objects alive."""
+        """Registers it.
+
+        Nothing else may keep it once the program runs: its frame would keep the program's objects
+        alive.
+        """
         # Those that are registered already would run later.
         if count_exit_functions() > 0:
             return
@@ -108,7 +117,8 @@ class Ending:
             sys.setprofile(None)
 
     def has_succeeded(self) -> bool:
-        # A tracer can raise an exception at any instruction, and an interactive prompt can follow the program.
+        # A tracer can raise an exception at any instruction, and an interactive prompt can follow
+        # the program.
         return find_last_instruction(self.frame) == RETURN and not hasattr(sys, "last_type") and not hasattr(sys, "ps1")
 
     def finish(self) -> None:

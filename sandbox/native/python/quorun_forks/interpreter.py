@@ -6,12 +6,18 @@ import sys
 from . import libc
 
 CONFIG_WORDS = 80
-"""More than the size of `PyConfig` in any version. The rest of the interpreter's state follows it."""
+"""More than the size of `PyConfig` in any version.
+
+The rest of the interpreter's state follows it.
+"""
 UNBUFFERED = 2
 
 decode = libc.bind("Py_DecodeLocale", 2, libc.Word)
 setvbuf = libc.bind("setvbuf", 4)
 streams = [libc.find_variable(name) for name in ("stdin", "stdout", "stderr")]
+if sys.version_info >= (3, 14):
+    get_thread_state = libc.bind("PyThreadState_Get", 0, libc.Word)
+    initialize_recursion_limits = libc.bind("_Py_InitializeRecursionLimits", 1, None)
 
 
 def read_memory(memory: int, address: int, size: int) -> bytes:
@@ -29,7 +35,10 @@ def is_text_at(memory: int, address: int, text: str) -> bool:
 
 
 class Config:
-    """The fields of `PyConfig` by which Python finds its program. Their places depend on the version, so they are found by content."""
+    """The fields of `PyConfig` by which Python finds its program.
+
+    Their places depend on the version, so they are found by content.
+    """
 
     def __init__(self, path: str) -> None:
         start = libc.bind("_Py_GetConfig", 0, libc.Word)()
@@ -52,25 +61,10 @@ class Config:
         self.run_filename.value = decode(os.fsencode(path), None)
 
 
-class StackGuard:
-    """The bounds of the stack, within which Python keeps recursion from 3.14 on."""
-
-    def __init__(self, limit: int) -> None:
-        self.protect = libc.bind("PyUnstable_ThreadState_SetStackProtection", 3)
-        self.thread = libc.bind("PyThreadState_Get", 0, libc.Word)()
-        attributes = (libc.Word * 16)()
-        bottom = libc.make_words(0)
-        size = libc.make_words(0)
-        if libc.bind("pthread_getattr_np", 2)(libc.bind("pthread_self", 0, libc.Word)(), attributes):
-            raise RuntimeError("unknown stack")
-        libc.bind("pthread_attr_getstack", 3)(attributes, bottom, size)
-        self.top = bottom[0] + size[0]
-        self.reserved = limit - size[0]
-        """Bytes above the top that count for the limit."""
-
-    def set_limit(self, limit: int) -> None:
-        size = limit - self.reserved
-        self.protect(self.thread, self.top - size, size)
+def measure_stack() -> None:
+    """Lets Python read the stack's limit again. From 3.14 on, it keeps recursion within that."""
+    if sys.version_info >= (3, 14):
+        initialize_recursion_limits(get_thread_state())
 
 
 def unbuffer_streams() -> None:

@@ -1,7 +1,8 @@
 """Functions and variables of the C library and of the interpreter.
 
-It uses only the compiled half of `ctypes`. The other half imports modules, and a template must not have any that it cannot hide.
-Structures are arrays of words, as they are laid out on the 64-bit, little-endian processors of `CALL_NUMBERS`.
+It uses only the compiled half of `ctypes`. The other half imports modules, and a template must not
+have any that it cannot hide. Structures are arrays of words, as they are laid out on the 64-bit,
+little-endian processors of `CALL_NUMBERS`.
 """
 
 import _ctypes

@@ -22,18 +22,23 @@ class Preloaded(shared.Preloaded):
     def adopt_and_get_lock(self, name: str) -> object:
         """Lets an import find a hidden module.
 
-        importlib locks a name, and then looks into sys.modules again. A hook at the lock is in no traceback of an import.
+        importlib locks a name, and then looks into sys.modules again. A hook at the lock is in no
+        traceback of an import.
         """
         if name in self.hidden:
             self.adopt(name)
         return self.get_lock(name)
 
     def has_copy(self, path: str) -> bool:
-        """Returns whether a compiled module has a copy that can be loaded. The package may have been upgraded since it was made."""
+        """Returns whether a compiled module has a copy that can be loaded.
+
+        The package may have been upgraded since it was made.
+        """
         try:
             original = os.stat(path)
             copy = os.stat(self.copies + path)
-            # The original finds its libraries relative to its own path. The copy then gets those that are loaded.
+            # The original finds its libraries relative to its own path. The copy then gets those
+            # that are loaded.
             libc.ctypes.dlopen(path, sys.getdlopenflags())
         except OSError:
             return False

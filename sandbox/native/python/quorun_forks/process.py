@@ -1,4 +1,7 @@
-"""The fork of a program's process, and the steps that follow it. They are those of hook.c and of the warden's `spawn/child.rs`."""
+"""The fork of a program's process, and the steps that follow it.
+
+They are those of hook.c and of the warden's `spawn/child.rs`.
+"""
 
 import os
 import sys
@@ -11,7 +14,10 @@ from .protocol import SOCKET, Request
 SESSION, REDIRECT, PARENT, OOM_SCORE, LIMITS, USER, FOLDER, PRIVILEGES, DESCRIPTORS, EXECUTE = range(10)
 
 REPORT = 3
-"""Place of the pipe for a stage that fails, among the descriptors of a request. It follows stdin, stdout and stderr."""
+"""Place of the pipe for a stage that fails, among the descriptors of a request.
+
+It follows stdin, stdout and stderr.
+"""
 
 AT_EXECFN = 31
 CLONE_PARENT = 0x8000
@@ -67,7 +73,10 @@ def has_threads() -> bool:
 
 
 def end_thread_pools() -> None:
-    """Ends the threads of a library such as OpenBLAS. It does so before a fork() of the C library, and starts them again on demand."""
+    """Ends the threads of a library such as OpenBLAS.
+
+    It does so before a fork() of the C library, and starts them again on demand.
+    """
     if has_threads():
         child = check(fork())
         if child == 0:
@@ -82,7 +91,9 @@ def check_private_memory() -> None:
 
 
 def check_forkable() -> None:
-    """Raises an error if the process has something that its forks would lack, or would share with each other."""
+    """Raises an error if the process has something that its forks would lack, or would share with
+    each other.
+    """
     check_private_memory()
     if has_threads():
         raise RuntimeError("it has threads")
@@ -96,7 +107,9 @@ def check_forkable() -> None:
 
 
 def create_ruleset() -> int:
-    """Returns Landlock rules that forbid nothing new. The kernel keeps a process that enters them from its template.
+    """Returns Landlock rules that forbid nothing new.
+
+    The kernel keeps a process that enters them from its template.
 
     Each set of rules forbids moves between folders, unless it allows them.
     """
@@ -119,7 +132,10 @@ def locate_strings(address: int, strings: bytes) -> list[int]:
 
 
 class Process:
-    """The template's process, and after `fork` that of a program. Whatever can be tried or prepared is done in the template."""
+    """The template's process, and after `fork` that of a program.
+
+    Whatever can be tried or prepared is done in the template.
+    """
 
     def __init__(self) -> None:
         check_forkable()
@@ -134,7 +150,8 @@ class Process:
             check(getrlimit(resource, self.limit))
             self.limits.append(self.limit[:])
 
-        # The C library keeps the thread's id and its robust mutexes, and its fork() would renew both.
+        # The C library keeps the thread's id and its robust mutexes, and its fork() would renew
+        # both.
         thread_id = make_words(0)
         check(prctl(PR_GET_TID_ADDRESS, thread_id, 0, 0, 0))
         self.thread_id = thread_id[0]
@@ -155,10 +172,13 @@ class Process:
         check(prctl(PR_SET_MM, PR_SET_MM_MAP, self.memory_map, len(self.memory_map) * libc.WORD_SIZE, 0))
 
     def fork(self) -> int:
-        """Like os.fork(), except that the child is the warden's and that an error is a negative result."""
+        """Like os.fork(), except that the child is the warden's and that an error is a negative
+        result.
+        """
         before_fork()
         flags = CLONE_PARENT | CLONE_CHILD_SETTID | CLONE_CHILD_CLEARTID | SIGCHLD
-        # The order of the last two arguments depends on the processor; the one that is no address is ignored.
+        # The order of the last two arguments depends on the processor; the one that is no address
+        # is ignored.
         child: int = syscall(libc.SYS_CLONE, flags, 0, 0, self.thread_id, self.thread_id)
         if child == 0:
             syscall(libc.SYS_SET_ROBUST_LIST, self.robust_list[0], self.robust_length[0], 0, 0, 0)
@@ -168,7 +188,10 @@ class Process:
         return -libc.errno() if child < 0 else child
 
     def prepare(self, request: Request) -> None:
-        """Takes the steps up to the program's command. After an error, `stage` is the one that has failed."""
+        """Takes the steps up to the program's command.
+
+        After an error, `stage` is the one that has failed.
+        """
         os.setsid()
 
         self.stage = REDIRECT
@@ -189,7 +212,7 @@ class Process:
         for resource, soft, hard in request.read_limits():
             self.set_limit(resource, soft, hard)
         # The C library has read the default size of a thread's stack from the template's own limit.
-        pthread_attr_setstacksize(self.thread_attributes, self.stack_limit)
+        pthread_attr_setstacksize(self.thread_attributes, self.limits[RLIMIT_STACK][0])
         pthread_setattr_default_np(self.thread_attributes)
 
         self.stage = PARENT
@@ -204,10 +227,6 @@ class Process:
         check(syscall(libc.SYS_CLOSE_RANGE, report + 1, 2**32 - 1, 0, 0, 0))
         self.stage = EXECUTE
 
-    @property
-    def stack_limit(self) -> int:
-        return self.limits[RLIMIT_STACK][0]
-
     def set_limit(self, resource: int, soft: int, hard: int) -> None:
         hard = min(hard, self.limits[resource][1])
         limit = [min(soft, hard), hard]
@@ -217,7 +236,10 @@ class Process:
             check(setrlimit(resource, self.limit))
 
     def take_command(self, address: int, arguments: bytes, environment: bytes) -> list[int]:
-        """Gives the process the command at this address, also in /proc. Returns the addresses of its variables."""
+        """Gives the process the command at this address, also in /proc.
+
+        Returns the addresses of its variables.
+        """
         middle = address + len(arguments)
         self.memory_map[MAP_COMMAND] = address, middle, middle, middle + len(environment)
         self.write_memory_map()

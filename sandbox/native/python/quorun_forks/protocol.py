@@ -1,6 +1,9 @@
-"""Requests of the warden, and the answers to them. `sandbox/warden/src/template.rs` is the other side.
+"""Requests of the warden, and the answers to them.
 
-A request stays in one buffer. The template reads only its action, so that nothing of a job is left when the buffer is erased.
+`sandbox/warden/src/template.rs` is the other side.
+
+A request stays in one buffer. The template reads only its action, so that nothing of a job is left
+when the buffer is erased.
 """
 
 import os
@@ -49,7 +52,8 @@ class Request:
 
     def receive(self) -> None:
         """Waits for the next request. Ends the process if the warden has closed the socket."""
-        # The kernel replaces `msg_controllen`, and leaves `cmsg_len` as it is if there are no descriptors.
+        # The kernel replaces `msg_controllen`, and leaves `cmsg_len` as it is if there are no
+        # descriptors.
         self.message[5] = len(self.control) * DESCRIPTOR_SIZE
         self.control[0] = 0
         self.length = recvmsg(SOCKET, self.message, MSG_CMSG_CLOEXEC)
@@ -86,7 +90,11 @@ class Request:
         return bytes(self.text.value)
 
     def read_command(self) -> tuple[int, bytes, bytes]:
-        """Returns the address of the arguments, the arguments, and the environment that follows them. Each string ends with NUL."""
+        """Returns the address of the arguments, the arguments, and the environment that follows
+        them.
+
+        Each string ends with NUL.
+        """
         start, arguments, environment = self.words[SIZES:TEXT]
         middle = start + arguments
         return libc.address_of(self.text) + start, self.text[start:middle], self.text[middle : middle + environment]
