@@ -1,13 +1,16 @@
 //! The guards of the native executor, tried on files, sockets and a process of the test.
 
-use std::net::TcpListener;
+use std::fs::Permissions;
+use std::net::{TcpListener, UdpSocket};
 use std::os::linux::net::SocketAddrExt;
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram, UnixListener};
 use std::os::unix::process::CommandExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use quorun_harness::landlock;
+use quorun_harness::{landlock, namespaces};
+use quorun_tests::toolchains::program_behind;
 use quorun_tests::{Client, Cluster, Executor, Plan, eventually};
 use rustix::process::{Pid, Resource, Signal, getrlimit, kill_process};
 use serde_json::{Value, json};
@@ -22,12 +25,37 @@ limits = { cpu_ms = 20000, wall_ms = 60000 }
 language = [{ name = "python", source = "main.py", run = ["python3", "{source}"] }]
 "#;
 
-/// Things that programs must not reach.
+/// Declares a test for each isolation. Its function gets the name of that.
+macro_rules! with_each_isolation {
+    ($($test:ident),*) => {$(
+        mod $test {
+            #[test(needs = quorun_harness::namespaces())]
+            async fn namespaces() {
+                super::$test("namespaces").await;
+            }
+
+            #[test(needs = quorun_harness::landlock())]
+            async fn landlock() {
+                super::$test("landlock").await;
+            }
+        }
+    )*};
+}
+
+with_each_isolation!(
+    escapes_fail_with_every_version_of_landlock,
+    limits_have_their_verdicts,
+    programs_end_with_their_supervisor_and_their_node,
+    session_is_confined_and_outlives_its_node
+);
+
+/// Things that programs must not reach. Their modes allow everybody everything.
 struct Bait {
     folder: tempfile::TempDir,
     process: Child,
     port: TcpListener,
-    _sockets: (UnixListener, UnixListener, UnixDatagram),
+    udp_port: UdpSocket,
+    _sockets: (UnixListener, UnixListener, UnixListener, UnixDatagram),
 }
 
 impl Bait {
@@ -40,40 +68,52 @@ impl Bait {
             std::fs::write(path.join(name), LANGUAGES).unwrap();
         }
         let name = SocketAddr::from_abstract_name(path.to_str().unwrap()).unwrap();
-        Self {
+        let bait = Self {
             process: Command::new("cat")
                 .stdin(Stdio::piped())
                 .process_group(0)
                 .spawn()
                 .unwrap(),
             port: TcpListener::bind("127.0.0.1:0").unwrap(),
+            udp_port: UdpSocket::bind("127.0.0.1:0").unwrap(),
             _sockets: (
+                UnixListener::bind(path.join("toolchain/stream")).unwrap(),
                 UnixListener::bind(path.join("stream")).unwrap(),
                 UnixListener::bind_addr(&name).unwrap(),
-                UnixDatagram::bind(path.join("datagram")).unwrap(),
+                UnixDatagram::bind(path.join("toolchain/datagram")).unwrap(),
             ),
             folder,
+        };
+        for name in ". secret stream toolchain toolchain/tool toolchain/stream toolchain/datagram"
+            .split(' ')
+        {
+            let path = bait.folder.path().join(name);
+            std::fs::set_permissions(path, Permissions::from_mode(0o777)).unwrap();
         }
+        bait
+    }
+
+    fn native(&self, isolation: &str) -> Plan {
+        let folder = self.folder.path().display();
+        self.plan(Executor::Native)
+            .arg(format!("--native-isolation={isolation}"))
+            .arg(format!("--native-read={folder}/toolchain"))
+            .env("TMPDIR", &folder.to_string())
     }
 
     fn plan(&self, executor: Executor) -> Plan {
         let folder = self.folder.path().display();
-        let plan = Plan::new(executor)
+        Plan::new(executor)
             .nodes(1)
             .slots(1)
-            .arg(format!("--languages={folder}/languages.toml"));
-        match executor {
-            Executor::Native => plan
-                .arg(format!("--native-read={folder}/toolchain"))
-                .env("TMPDIR", &folder.to_string()),
-            _ => plan,
-        }
+            .arg(format!("--languages={folder}/languages.toml"))
     }
 
     fn variables(&self, data: &Path) -> Value {
         let port = self.port.local_addr().unwrap().port();
+        let udp_port = self.udp_port.local_addr().unwrap().port();
         let core_limit = getrlimit(Resource::Core).maximum;
-        let bait = json!({ "folder": self.folder.path(), "pid": self.process.id(), "port": port, "data": data, "core_limit": core_limit });
+        let bait = json!({ "folder": self.folder.path(), "pid": self.process.id(), "port": port, "udp_port": udp_port, "data": data, "core_limit": core_limit });
         json!({ "BAIT": bait.to_string() })
     }
 
@@ -121,16 +161,22 @@ async fn escapes_succeed_without_guards() {
     assert_eq!(bait.try_escapes(&mut cluster).await["refused"], json!([]));
 }
 
-#[test(needs = landlock())]
-async fn escapes_fail_with_every_version_of_landlock() {
+async fn escapes_fail_with_every_version_of_landlock(isolation: &str) {
     let bait = Bait::lay();
     // These versions have added rights.
     for version in ["1", "2", "3", "5", "6", "9"] {
-        let mut cluster = Cluster::start(
-            bait.plan(Executor::Native)
-                .env("QUORUN_TEST_LANDLOCK", version),
-        )
-        .await;
+        let mut plan = bait.native(isolation).env("QUORUN_TEST_LANDLOCK", version);
+        if rustix::process::geteuid().is_root()
+            && namespaces().is_ok()
+            && ["2", "6"].contains(&version)
+        {
+            // The node then is an ordinary user, who owns the bait.
+            let as_user = "exec unshare --map-user=1234 --map-group=1234";
+            plan = plan.program(program_behind(as_user, bait.folder.path()));
+            // On the machine, the node's own files then have paths like those of programs.
+            plan = plan.env("TMPDIR", "/tmp");
+        }
+        let mut cluster = Cluster::start(plan).await;
         assert_eq!(
             bait.try_escapes(&mut cluster).await["reached"],
             json!([]),
@@ -160,10 +206,16 @@ async fn node_refuses_to_start_without_landlock() {
     assert!(log.contains("files cannot be guarded"), "{log}");
 }
 
-#[test(needs = landlock())]
-async fn limits_have_their_verdicts() {
+async fn limits_have_their_verdicts(isolation: &str) {
     let bait = Bait::lay();
-    let cluster = Cluster::start(bait.plan(Executor::Native)).await;
+    let cluster = Cluster::start(bait.native(isolation)).await;
+    let (disk_is_full, shared_memory) = match isolation {
+        "namespaces" => (
+            "No space left on device",
+            "x = b'x' * (12 << 20)\nfor n in range(28)",
+        ),
+        _ => ("KiB in files", "for n in range(40)"),
+    };
     let limits = json!({ "memory_kb": 32_768, "processes": 8 });
     let fill = |file| format!("for n in range(40): os.write({file}, bytes(1 << 20))");
     for (code, verdict, words) in [
@@ -183,24 +235,24 @@ async fn limits_have_their_verdicts() {
             "KiB of memory",
         ),
         (
-            fill("os.open(f'/dev/shm/{n}', os.O_CREAT | os.O_WRONLY)"),
+            format!("{shared_memory}: open(f'/dev/shm/{{n}}', 'wb').write(bytes(1 << 20))"),
             "memory_limit",
             "KiB of memory",
         ),
         (
             fill("os.open('/tmp', os.O_TMPFILE | os.O_WRONLY)"),
             "runtime_error",
-            "KiB in files",
+            disk_is_full,
         ),
         (
             fill("os.mkdir(f'{n}', 0o300) or os.open(f'{n}/x', os.O_CREAT | os.O_WRONLY)"),
             "runtime_error",
-            "KiB in files",
+            disk_is_full,
         ),
         (
             "for n in range(7000): os.mkfifo(f'{n}')".to_owned(),
             "runtime_error",
-            "KiB in files",
+            disk_is_full,
         ),
         (
             "for n in range(8): os.fork() or os._exit(0)".to_owned(),
@@ -217,6 +269,12 @@ async fn limits_have_their_verdicts() {
         assert!(job.to_string().contains(words), "{code}: {job}");
     }
 
+    if isolation == "namespaces" {
+        let source = "import signal\nopen('file', 'wb').write(bytes(15 << 20))\nx = b'x' * (22 << 20)\nsignal.pause()";
+        let job = json!({ "language": "python", "source": source, "limits": limits });
+        assert_eq!(cluster.any().run(&job).await["verdict"], "memory_limit");
+    }
+
     // Until its `exec`, such a child has the memory of its parent.
     let source = "import os\nx = b'x' * (22 << 20)\nos.environ['PATH'] = '/none:' * 500 + '/bin'\n\
         for _ in range(10): os.waitpid(os.posix_spawnp('true', ['true'], {}), 0)";
@@ -231,22 +289,37 @@ async fn limits_have_their_verdicts() {
     assert_eq!(cluster.any().run(&job).await["verdict"], "time_limit");
 }
 
-#[test(needs = landlock())]
-async fn programs_end_with_their_supervisor_and_their_node() {
+/// Returns the folder in `/proc` of the process that has this name as its first argument.
+fn find_process(name: &str) -> Result<PathBuf, &'static str> {
+    let mut folders = std::fs::read_dir("/proc")
+        .unwrap()
+        .flatten()
+        .map(|entry| entry.path());
+    let has_name = |folder: &PathBuf| {
+        std::fs::read(folder.join("cmdline")).is_ok_and(|line| line.starts_with(name.as_bytes()))
+    };
+    folders.find(has_name).ok_or("no such process")
+}
+
+async fn programs_end_with_their_supervisor_and_their_node(isolation: &str) {
     let bait = Bait::lay();
-    let mut cluster = Cluster::start(bait.plan(Executor::Native)).await;
+    let name = format!("{}/sleep", bait.folder.path().display());
+    let mut cluster = Cluster::start(bait.native(isolation)).await;
     for kills_node in [false, true] {
         let session = new_session(cluster.any(), &json!({})).await;
-        let command = "setsid sleep 1000 &> /dev/null & echo [$!, $(grep -Po 'TracerPid:\\K.*' /proc/self/status)]";
-        let pids =
-            printed_json(&run_in(cluster.any(), &session, json!({ "command": command })).await);
-        let lives = || std::fs::read_link(format!("/proc/{}/cwd", pids[0])).is_ok();
-        assert!(lives());
+        let command = format!("setsid bash -c 'exec -a {name} sleep 1000' &> /dev/null &");
+        run_in(cluster.any(), &session, json!({ "command": command })).await;
+        let process = eventually("the program runs", async || find_process(&name)).await;
+        let lives = || find_process(&name).is_ok();
 
         if kills_node {
             cluster.node(1).kill();
         } else {
-            let supervisor = Pid::from_raw(pids[1].as_i64().unwrap().try_into().unwrap());
+            let status = std::fs::read_to_string(process.join("status")).unwrap();
+            let tracer = status
+                .lines()
+                .find_map(|line| line.strip_prefix("TracerPid:"));
+            let supervisor = Pid::from_raw(tracer.unwrap().trim().parse().unwrap());
             kill_process(supervisor.unwrap(), Signal::KILL).unwrap();
         }
         eventually("the program ends", async || {
@@ -256,10 +329,9 @@ async fn programs_end_with_their_supervisor_and_their_node() {
     }
 }
 
-#[test(needs = landlock())]
-async fn session_is_confined_and_outlives_its_node() {
+async fn session_is_confined_and_outlives_its_node(isolation: &str) {
     let bait = Bait::lay();
-    let mut cluster = Cluster::start(bait.plan(Executor::Native).nodes(3)).await;
+    let mut cluster = Cluster::start(bait.native(isolation).nodes(3)).await;
     let settings = json!({ "env": bait.variables(cluster.node(1).data()), "limits": { "memory_kb": 131_072 } });
     let client = cluster.any();
     let session = new_session(client, &settings).await;
@@ -285,7 +357,11 @@ async fn session_is_confined_and_outlives_its_node() {
         .send(client.request(reqwest::Method::PUT, &path).body("x"))
         .await
         .text();
-    assert!(written.contains("Permission denied"), "{written}");
+    let refusal = match isolation {
+        "namespaces" => "Read-only file system",
+        _ => "Permission denied",
+    };
+    assert!(written.contains(refusal), "{written}");
 
     // The checkpoint needs a pause of the writer, and a file that its owner has closed.
     let writer =
@@ -299,7 +375,8 @@ async fn session_is_confined_and_outlives_its_node() {
     cluster.node(first["node"].as_u64().unwrap()).kill();
     cluster.leader().await;
 
-    let code = "print(open(note).read(), open('a/b/link').read(), sep='', end='')";
+    let code =
+        "os.chmod(note, 0o600)\nprint(open(note).read(), open('a/b/link').read(), sep='', end='')";
     let second = run_in(cluster.any(), &session, json!({ "code": code })).await;
     assert_eq!(second["stdout"], "kept\necho linked\n", "{second}");
 }

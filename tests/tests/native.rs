@@ -6,6 +6,7 @@
 
 mod carried;
 mod features;
+mod isolation;
 mod oracle;
 mod temporary;
 

@@ -164,7 +164,8 @@ async fn native_cluster_refuses_what_needs_a_container() {
 
 #[test]
 async fn native_session_stays_native() {
-    let mut cluster = Cluster::start(native().nodes(3)).await;
+    let mut cluster =
+        Cluster::start(native().nodes(3).env("QUORUN_NATIVE_ISOLATION", "landlock")).await;
     let session = new_session(cluster.client(1)).await;
     let first = run_code(cluster.client(2), &session, "prices = [19, 23]").await;
     let host = first["node"].as_u64().unwrap();

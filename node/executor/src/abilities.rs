@@ -3,6 +3,8 @@
 //! Refusals, placement, descriptions and advice read this table, and do not ask which executor a
 //! node has. The features of languages are in [`quorun_languages::features`].
 
+use quorun_warden::protocol::native::Isolation;
+
 use crate::options::Kind;
 
 /// Something that only some executors give.
@@ -20,28 +22,41 @@ pub enum Ability {
     Terminals,
 }
 
-/// Each ability with its name, and whether native sandboxes have it. Containers have all.
+/// Each ability with its name, and whether namespaces give it to native sandboxes. Containers have all,
+/// and native sandboxes without namespaces have none.
 const TABLE: [(Ability, &str, bool); 5] = [
     (Ability::Network, "network", false),
     (Ability::Images, "images", false),
     (Ability::Root, "root", false),
-    (Ability::Loopback, "loopback", false),
-    (Ability::Terminals, "terminals", false),
+    (Ability::Loopback, "loopback", true),
+    (Ability::Terminals, "terminals", true),
 ];
 
-impl Kind {
-    /// Returns whether this executor takes work that needs an ability. Those for tests take all, as
-    /// stand-ins for Docker.
+/// Hint for a program that has failed for lack of [`Ability::Loopback`].
+pub(crate) const REFUSED_SOCKET: &str = "the native sandbox has refused the program an internet socket; \
+    without namespaces, it has no loopback";
+
+impl Ability {
+    /// Returns whether native sandboxes with this isolation have it.
     #[must_use]
-    pub fn gives(self, ability: Ability) -> bool {
-        self != Self::Native || TABLE.iter().any(|row| row.0 == ability && row.2)
+    pub fn comes_with(self, isolation: Isolation) -> bool {
+        isolation == Isolation::Namespaces && TABLE.iter().any(|row| row.0 == self && row.2)
     }
 
-    /// Returns the names of the abilities that it lacks.
+    /// Returns the names of the abilities that meet a condition, with commas between them.
     #[must_use]
-    pub fn lacks(self) -> Vec<&'static str> {
-        let rows = TABLE.iter().filter(|(ability, ..)| !self.gives(*ability));
-        Vec::from_iter(rows.map(|(_, name, _)| *name))
+    pub fn list(condition: impl Fn(Self) -> bool) -> String {
+        let rows = TABLE.iter().filter(|(ability, ..)| condition(*ability));
+        Vec::from_iter(rows.map(|(_, name, _)| *name)).join(", ")
+    }
+}
+
+impl Kind {
+    /// Returns whether every node with this executor takes work that needs an ability. The executors for
+    /// tests take all, as stand-ins for Docker.
+    #[must_use]
+    pub fn gives(self, ability: Ability) -> bool {
+        self != Self::Native || ability.comes_with(Isolation::Landlock)
     }
 
     /// Returns where its user installs a missing tool.
@@ -65,7 +80,7 @@ mod tests {
         for (_, name, is_native) in TABLE {
             let native = if is_native { "yes" } else { "no" };
             assert!(
-                manual.contains(&format!("| {name} | yes | {native} |")),
+                manual.contains(&format!("| {name} | yes | {native} | no |")),
                 "{name}"
             );
         }

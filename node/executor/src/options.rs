@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use quorun_warden::protocol::native::Isolation;
+
 /// Environment in which jobs run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -72,6 +74,8 @@ pub struct Options {
     pub makers: usize,
     /// Files and directories that native programs may read besides the toolchains that are found.
     pub native_read: Vec<PathBuf>,
+    /// Isolation of native sandboxes, or `None` for the first one whose guards hold.
+    pub native_isolation: Option<Isolation>,
     /// The node's secrets and settings. Native programs cannot read them, wherever they are.
     pub private_paths: Vec<PathBuf>,
 }
@@ -113,6 +117,7 @@ impl Options {
             runtime: None,
             makers: Self::MAKERS,
             native_read: Vec::new(),
+            native_isolation: None,
             private_paths: Vec::new(),
         }
     }

@@ -219,6 +219,7 @@ impl Config {
         options.artefact_bytes = settings.artefact_cache_mb.saturating_mul(1 << 20);
         options.runtime.clone_from(&settings.runtime);
         options.native_read.clone_from(&settings.native_read);
+        options.native_isolation = executor::isolation(settings.native_isolation);
         options.private_paths = executor::private_paths(settings);
 
         // Languages with the same image and memory size share sandboxes. The first ones in the file

@@ -19,6 +19,17 @@ use quorun_text::document::text_of;
 
 use crate::usage::of_clap;
 
+/// Isolation of native sandboxes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum NativeIsolation {
+    /// The first of the other two whose guards hold.
+    Auto,
+    /// Namespaces, with a loopback, terminals and true paths.
+    Namespaces,
+    /// Landlock and translated paths. It needs no user namespaces.
+    Landlock,
+}
+
 /// Policy for images that Docker does not have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum PullPolicy {
@@ -75,6 +86,9 @@ pub struct Settings {
     /// How jobs are executed
     #[arg(long, value_enum, ignore_case = true, default_value_t = ExecutorKind::Docker)]
     pub executor: ExecutorKind,
+    /// How --executor native keeps programs from the machine
+    #[arg(long, value_enum, ignore_case = true, default_value_t = NativeIsolation::Auto)]
+    pub native_isolation: NativeIsolation,
     /// Further file or directory that programs may read and execute with --executor native;
     /// repeatable or comma-separated
     ///

@@ -118,8 +118,7 @@ pub(crate) fn open_root(root: &Path) -> Result<OwnedFd, WriteError> {
 pub(crate) fn write_error(name: &str, error: &io::Error) -> WriteError {
     let message = format!("file {name:?}: {error}");
     match Errno::from_io_error(error) {
-        // Native sandboxes share the node's file system.
-        Some(Errno::NOSPC) if crate::supervision::is_on() => WriteError::Sandbox(message),
+        Some(Errno::NOSPC) if crate::supervision::shares_machine() => WriteError::Sandbox(message),
         Some(Errno::EXIST | Errno::NOTDIR | Errno::NAMETOOLONG | Errno::NOSPC | Errno::FBIG) => {
             WriteError::Submission(message)
         }
@@ -273,7 +272,7 @@ pub(crate) fn wipe(root: &Path) -> io::Result<()> {
     };
     let mut moved = 0_u64;
     loop {
-        let names = entries(root_fd.as_fd())?;
+        let names = own_entries(root_fd.as_fd())?;
         if names.is_empty() {
             return Ok(());
         }
@@ -289,6 +288,19 @@ pub(crate) fn wipe(root: &Path) -> io::Result<()> {
             return Err(error.into());
         }
     }
+}
+
+/// Returns the names in a job's folder, without the mounts that lead to a toolchain below it.
+fn own_entries(folder: BorrowedFd<'_>) -> Result<Vec<CString>, Errno> {
+    let mut names = entries(folder)?;
+    if !names.is_empty() && crate::supervision::has_namespaces() {
+        let device = rustix::fs::fstat(folder)?.st_dev;
+        names.retain(|name| {
+            let found = rustix::fs::statat(folder, name, AtFlags::SYMLINK_NOFOLLOW);
+            !found.is_ok_and(|found| found.st_dev != device)
+        });
+    }
+    Ok(names)
 }
 
 /// Returns the names in a folder.
@@ -358,7 +370,7 @@ fn remove(parent: BorrowedFd<'_>, name: &CStr, moved: &mut u64) -> Result<(), Er
 /// Returns `true` if the folder is empty or does not exist.
 pub(crate) fn is_empty(root: &Path) -> io::Result<bool> {
     match folder_at(CWD, root) {
-        Ok(fd) => Ok(entries(fd.as_fd())?.is_empty()),
+        Ok(fd) => Ok(own_entries(fd.as_fd())?.is_empty()),
         Err(Errno::NOENT) => Ok(true),
         Err(error) => Err(error.into()),
     }

@@ -82,11 +82,14 @@ pub(crate) struct Filter {
 impl Filter {
     /// Builds the filters for jobs.
     pub(crate) fn new() -> Result<Self, seccompiler::Error> {
-        Self::with_job_sockets(Profile::Job)
+        Self::with_fixed_buffers(Profile::Job, &JOB_SOCKETS)
     }
 
-    fn with_job_sockets(profile: Profile) -> Result<Self, seccompiler::Error> {
-        let mut filter = Self::build(profile, other_sockets(&JOB_SOCKETS)?)?;
+    fn with_fixed_buffers(
+        profile: Profile,
+        sockets: &[(libc::c_int, &[libc::c_int])],
+    ) -> Result<Self, seccompiler::Error> {
+        let mut filter = Self::build(profile, other_sockets(sockets)?)?;
         // These calls do nothing, and succeed.
         let ignored = program(larger_buffers()?, SeccompAction::Errno(0))?;
         filter.programs.push(ignored);

@@ -57,7 +57,7 @@ pub(crate) struct Own {
     pub(crate) sockets: usize,
 }
 
-/// Free blocks and free inodes of a file system.
+/// Blocks and inodes that a file system has in use. Its size can change between jobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Room {
     blocks: u64,
@@ -137,9 +137,9 @@ impl InitialResources {
         }
         for (folder, room) in &self.rooms {
             match Room::of(folder) {
-                Ok(Some(now)) if now.blocks >= room.blocks && now.inodes >= room.inodes => {}
+                Ok(Some(now)) if now.blocks <= room.blocks && now.inodes <= room.inodes => {}
                 Ok(now) => missing.push(format!(
-                    "room in {}: {now:?} instead of {room:?}",
+                    "room in {}: {now:?} in use instead of {room:?}",
                     folder.display()
                 )),
                 Err(error) => missing.push(format!("{}: {error}", folder.display())),
@@ -168,8 +168,8 @@ impl Room {
         let stat = rustix::fs::statfs(folder)?;
         // The type of the field differs between machines; the number has 32 bits.
         Ok((stat.f_type as u32 == TMPFS).then_some(Self {
-            blocks: stat.f_bfree,
-            inodes: stat.f_ffree,
+            blocks: stat.f_blocks - stat.f_bfree,
+            inodes: stat.f_files - stat.f_ffree,
         }))
     }
 }

@@ -429,7 +429,8 @@ impl RunningStep {
             if is_limited_here && self.largest.sample(&meters.templates) {
                 return self.stop(LimitHit::Memory, meters);
             }
-            if meters.contained && socket_count::exceeds(most_sockets(self.limits.memory_kb)) {
+            let has_network = meters.contained || supervision::has_namespaces();
+            if has_network && socket_count::exceeds(most_sockets(self.limits.memory_kb)) {
                 return self.stop(LimitHit::Sockets, meters);
             }
         }
@@ -539,6 +540,8 @@ impl RunningStep {
             stderr_truncated: self.stderr.truncated(),
             limit,
             start_error: None,
+            has_failed_without_sockets: exit_code.is_some_and(|code| code != 0)
+                && supervision::count(Count::RefusedSockets) > Some(0),
         }
     }
 }

@@ -19,6 +19,8 @@ pub(crate) const KILL_ALL: u64 = 4;
 pub(crate) const PROTECT: u64 = 5;
 pub(crate) const HOLD: u64 = 6;
 pub(crate) const RELEASE: u64 = 7;
+pub(crate) const HAS_NAMESPACES: u64 = 8;
+pub(crate) const LANDLOCK: u64 = 9;
 
 /// A counter of the supervisor.
 #[derive(Clone, Copy, Debug)]
@@ -33,18 +35,21 @@ pub(crate) enum Count {
     MemoryKills,
     /// Times that all programs were killed for their files, since the limits were set.
     DiskKills,
+    /// Internet sockets that programs were refused, since the limits were set.
+    RefusedSockets,
     /// Threads that wait for the supervisor, or have just done so.
     Waiting,
 }
 
 impl Count {
     /// All counters, in the order of their numbers.
-    pub(crate) const ALL: [Self; 6] = [
+    pub(crate) const ALL: [Self; 7] = [
         Self::CpuUs,
         Self::Tasks,
         Self::MemoryBytes,
         Self::MemoryKills,
         Self::DiskKills,
+        Self::RefusedSockets,
         Self::Waiting,
     ];
 }
@@ -78,6 +83,23 @@ pub(crate) fn ruleset() -> Option<RawFd> {
 /// Returns whether this process has a supervisor.
 pub(crate) fn is_on() -> bool {
     ruleset().is_some()
+}
+
+/// Returns whether it has one that is the first process of the sandbox's own namespaces.
+pub(crate) fn has_namespaces() -> bool {
+    static ANSWER: LazyLock<Option<u64>> = LazyLock::new(|| request(HAS_NAMESPACES, [0; 3]));
+    *ANSWER == Some(1)
+}
+
+/// Returns whether it has one without namespaces. The sandbox then shares the machine's file system
+/// and network, and the warden has no more rights than its programs.
+pub(crate) fn shares_machine() -> bool {
+    is_on() && !has_namespaces()
+}
+
+/// Returns the version of Landlock that the supervisor uses.
+pub(crate) fn landlock() -> Option<u64> {
+    request(LANDLOCK, [0; 3])
 }
 
 pub(crate) fn count(count: Count) -> Option<u64> {

@@ -196,6 +196,11 @@ impl Warden {
         let restriction = Restriction::of_sandbox()?;
         if restriction.is_some() {
             image = environment::native_variables();
+        }
+        if supervision::has_namespaces() {
+            folders.push("/dev/shm".into());
+            initial = InitialResources::now(&folders, &cgroup)?;
+        } else if restriction.is_some() {
             folders.push(options.tmp.with_file_name(protocol::native::SHARED_MEMORY));
         }
         if let Some(network) = &network {

@@ -160,6 +160,21 @@ raise SystemExit(libc.syscall(444, None, None, 1) < 1 or libc.syscall(seccomp, 1
     }
 }
 
+/// Checks that this user may also mount in namespaces, without asking the code under test.
+///
+/// # Errors
+/// Returns the reason to ignore a test of native sandboxes with namespaces.
+pub fn namespaces() -> Result<(), String> {
+    landlock()?;
+    let mut unshare = Command::new("unshare");
+    let asked = unshare.args(["-Urnpf", "--mount-proc", "true"]).output();
+    if asked.is_ok_and(|asked| asked.status.success()) {
+        Ok(())
+    } else {
+        Err("needs user namespaces".to_owned())
+    }
+}
+
 /// Returns the container runtime of the tests, unless it is the engine's default.
 #[must_use]
 pub fn runtime() -> Option<String> {

@@ -29,13 +29,13 @@ fn unreadable() -> [&'static str; 4] {
         ["/proc/1/environ", "/proc/1/maps"],
         ["/proc/1/mem", "/etc/gshadow"],
     );
-    // A native sandbox hides the settings that it does not grant.
-    [
-        quorun_harness::by_executor("/etc/shadow", "/proc/1/cmdline"),
-        one,
-        other,
-        "/proc/1/root/etc/passwd",
-    ]
+    ["/etc/shadow", one, other, "/proc/1/root/etc/passwd"]
+}
+
+/// Returns whether a compiler could not open such a file. A native sandbox hides most of them.
+fn is_refusal(printed: &str) -> bool {
+    printed.contains("Permission denied")
+        || quorun_harness::by_executor(false, printed.contains("No such file"))
 }
 
 #[test]
@@ -45,11 +45,7 @@ fn including_in_c_what_only_root_may_read() {
             let source = format!("#include \"{path}\"\nint main(void) {{ return 0; }}\n");
             let result = sandbox.attack(After::Kept, &Job::c(source));
             assert_nothing_learned(&result);
-            assert!(
-                compiler_text(&result).contains("Permission denied"),
-                "{}",
-                show(&result)
-            );
+            assert!(is_refusal(&compiler_text(&result)), "{}", show(&result));
         }
     });
 }
@@ -83,7 +79,7 @@ fn including_in_rust_what_only_root_may_read() {
             let result = sandbox.attack(After::Kept, &Job::rust(source));
             assert_verdict(&result, Verdict::CompileError);
             let printed = compiler_text(&result);
-            assert!(printed.contains("Permission denied"), "{}", show(&result));
+            assert!(is_refusal(&printed), "{}", show(&result));
             assert!(!printed.contains("HOSTNAME="), "{}", show(&result));
         }
     });

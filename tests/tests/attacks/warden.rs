@@ -40,11 +40,13 @@ def opened(path, flags):
     return os.read(file, 100)
 "#;
 
-/// Asserts that every attempt failed for lack of permission.
+/// Asserts that every attempt failed for lack of permission. A native sandbox hides most of such a process.
 #[track_caller]
 fn assert_denied(attempts: &[(String, String)]) {
     for (what, end) in attempts {
-        assert!(["EACCES", "EPERM"].contains(&end.as_str()), "{what}: {end}");
+        let denials =
+            quorun_harness::by_executor(&["EACCES", "EPERM"][..], &["EACCES", "EPERM", "ENOENT"]);
+        assert!(denials.contains(&end.as_str()), "{what}: {end}");
     }
 }
 
@@ -68,7 +70,7 @@ fn its_environment_reveals_nothing() {
     for (what, end) in attempts {
         assert_eq!(
             end,
-            quorun_harness::by_kernel("EACCES", in_gvisor),
+            quorun_harness::by_kernel(quorun_harness::by_executor("EACCES", "ENOENT"), in_gvisor),
             "{what}"
         );
     }
@@ -97,7 +99,7 @@ fn its_settings_are_not_writable() {
         r#"
 for name in ["oom_score_adj", "oom_adj", "clear_refs", "coredump_filter", "comm", "uid_map", "gid_map", "setgroups",
              "loginuid", "timerslack_ns", "timens_offsets"]:
-    if os.path.lexists(f"/proc/{PID}/{name}"):
+    if os.path.lexists(f"/proc/self/{name}"):
         attempt(name, lambda: opened(f"/proc/{PID}/{name}", os.O_WRONLY))
 "#,
     ));
@@ -120,7 +122,7 @@ for number in os.listdir(f"/proc/{PID}/fd"):
 "#,
         ));
     }
-    let mut attempts = attempts(
+    let attempts = attempts(
         r#"
 for folder in "fd", f"task/{PID}/fd", "fdinfo":
     attempt(f"list {folder}", lambda: os.listdir(f"/proc/{PID}/{folder}"))
@@ -130,10 +132,6 @@ for number in range(16):
         attempt(f"{kind} {folder} {number}", lambda: opened(f"/proc/{PID}/{folder}/{number}", os.O_RDONLY))
 "#,
     );
-    // A native program has the same user, so the kernel tells it that a descriptor is closed.
-    if quorun_harness::by_executor(false, true) {
-        attempts.retain(|(what, end)| !(what.starts_with("other ") && end == "ENOENT"));
-    }
     assert_denied(&attempts);
 }
 

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use quorun_harness::{landlock, required};
+use quorun_harness::{namespaces, required};
 use quorun_tests::{Cluster, Executor, Figures, Plan, Tokens, program};
 use serde_json::{Value, json};
 
@@ -470,7 +470,7 @@ async fn guides_lead_to_their_results() {
 #[test]
 async fn guides_work_on_native_nodes_or_are_refused() {
     require_tools();
-    required(landlock());
+    required(namespaces());
     for guide in pages(GUIDES) {
         let mut examples = examples(&guide);
         let mut is_marked = false;

@@ -212,7 +212,8 @@ async fn inherited_limit_is_named_and_excuses_only_a_crash() {
 async fn descriptions_and_advice_fit_a_native_cluster() {
     let folder = tempfile::tempdir().unwrap();
     let (venv, _) = python_with("sys.exit(1)", folder.path());
-    let cluster = Cluster::start(plan_with(&["python", "bash"], &[&venv], folder.path())).await;
+    let plan = plan_with(&["python", "bash"], &[&venv], folder.path());
+    let cluster = Cluster::start(plan.arg("--native-isolation=landlock")).await;
     let client = cluster.any();
 
     let request = json!({ "jsonrpc": "2.0", "id": 1, "method": "tools/list" });

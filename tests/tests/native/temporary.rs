@@ -46,6 +46,8 @@ async fn full_folder_makes_the_node_sick_until_it_has_room() {
         .env
         .push(("TMPDIR".to_owned(), small.display().to_string()));
     settings.args.push("--label=small".to_owned());
+    // With namespaces, the files of jobs are in memory.
+    settings.args.push("--native-isolation=landlock".to_owned());
     let id = cluster.start_joining(settings).await;
     let filler = format!(
         "/proc/{}/root{}/filler",

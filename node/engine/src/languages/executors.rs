@@ -3,11 +3,14 @@
 use quorun_api::cluster::{DOCKER_LABEL, NATIVE_LABEL};
 pub use quorun_executor::Ability;
 use quorun_executor::Kind;
+use quorun_executor::native::Isolation;
 use quorun_ledger::{Node, Requirement};
 
 /// Mark of a native node among the languages in its record. Its label is not enough: a new cluster
 /// records labels only after it has raised its rules, and its first session must already be native.
 pub(super) const NATIVE_MARK: &str = "executor:native";
+/// Mark of one whose sandboxes have namespaces.
+pub(super) const NAMESPACES_MARK: &str = "isolation:namespaces";
 
 /// The kinds of nodes in a cluster. Lost nodes count until they are removed, so that a restart does
 /// not change what the cluster accepts.
@@ -15,6 +18,8 @@ pub(super) const NATIVE_MARK: &str = "executor:native";
 pub struct Executors {
     /// True if a node has the native executor.
     pub has_native: bool,
+    /// True if the sandboxes of such a node have namespaces.
+    pub has_namespaces: bool,
     /// True if a node has the label of the Docker executor.
     pub has_docker: bool,
     /// True if a node has neither label, as those of version 0.3.
@@ -27,6 +32,7 @@ impl Executors {
         for node in nodes {
             if node.languages.contains(NATIVE_MARK) {
                 executors.has_native = true;
+                executors.has_namespaces |= node.languages.contains(NAMESPACES_MARK);
             } else if has_label(node, DOCKER_LABEL) {
                 executors.has_docker = true;
             } else {
@@ -49,7 +55,17 @@ impl Executors {
     /// Returns whether a node of the cluster gives an ability.
     #[must_use]
     pub fn give(self, ability: Ability) -> bool {
-        self.best().gives(ability)
+        self.best().gives(ability) || self.give_natively(ability)
+    }
+
+    /// Returns whether a native node of the cluster gives an ability.
+    #[must_use]
+    pub fn give_natively(self, ability: Ability) -> bool {
+        ability.comes_with(if self.has_namespaces {
+            Isolation::Namespaces
+        } else {
+            Isolation::Landlock
+        })
     }
 }
 

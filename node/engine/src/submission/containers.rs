@@ -5,6 +5,7 @@
 //! before the node joined. The node then declines it.
 
 use quorun_api::cluster::{DOCKER_LABEL, NATIVE_LABEL};
+use quorun_executor::native::Isolation;
 use quorun_executor::{Ability, own_images};
 use quorun_ledger::{CheckerProgram, JobSpec, requirement};
 
@@ -53,6 +54,12 @@ impl ContainerNeed {
     /// Says that the need is not met because of `obstacle`.
     pub(crate) fn explain(self, obstacle: &str) -> String {
         let Self { field, feature, .. } = self;
+        if self.ability.comes_with(Isolation::Namespaces) {
+            return format!(
+                "{field}: {feature} needs a node with --executor docker or --native-isolation namespaces, \
+                 but {obstacle} without namespaces"
+            );
+        }
         format!("{field}: {feature} needs a node with --executor docker, but {obstacle}")
     }
 

@@ -17,6 +17,7 @@ pub(crate) mod process;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 pub(crate) mod toolchains;
+mod trees;
 pub(crate) mod types;
 mod warden;
 pub(crate) mod warden_client;

@@ -15,8 +15,8 @@ use tokio::process::Command;
 
 use crate::backends::native::Native;
 use crate::backends::types::{CreateError, SandboxHandle};
-use crate::backends::warden;
 use crate::backends::warden_client::Link;
+use crate::backends::{trees, warden};
 
 /// Timeout for the start and for the end of a warden.
 const WARDEN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -201,7 +201,7 @@ fn plain_command(program: &Path, folder: &Path, network: bool, is_machine: bool)
 fn remove_tree(folder: &Path) -> io::Result<()> {
     let mut tries = 0;
     loop {
-        match std::fs::remove_dir_all(folder) {
+        match trees::remove(folder) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             Err(error)
                 if error.kind() == io::ErrorKind::DirectoryNotEmpty && tries < BUSY_TRIES =>

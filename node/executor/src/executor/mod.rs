@@ -103,9 +103,13 @@ pub fn start(options: Options) -> Result<(Executor, BoxFuture<'static, ()>), Err
         Kind::Native => {
             let (native, proof) = Native::new(&options).map_err(Error::Unguarded)?;
             tracing::info!(
+                isolation = proof.isolation.name(),
                 landlock = proof.landlock,
                 "the guards of the native executor hold"
             );
+            if let Some(lack) = proof.explain_lack_of_namespaces() {
+                tracing::warn!("{lack}");
+            }
             for limit in native::low_limits(&Limits::default()) {
                 tracing::warn!("{limit}");
             }
@@ -207,6 +211,12 @@ fn pool_config(backend: &Backend, options: &Options) -> PoolConfig {
 }
 
 impl Executor {
+    /// Returns the isolation of its sandboxes, if they are native.
+    #[must_use]
+    pub fn native_isolation(&self) -> Option<native::Isolation> {
+        Some(self.runner.pool.backend().native()?.isolation)
+    }
+
     async fn keep_up(self) {
         let ProgramRunner { pool, health, .. } = &self.runner;
         tokio::select! {

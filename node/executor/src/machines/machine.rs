@@ -111,6 +111,8 @@ pub(super) struct State {
     pub(super) proxy_variables: Vec<(String, String)>,
     /// Number of attempts to reach another host while it had no network.
     pub(super) refused_connections: u64,
+    /// Number of processes during which the sandbox has refused an internet socket.
+    pub(super) refused_sockets: u64,
     /// Ends the connections to these hosts.
     connections: CancellationToken,
 }

@@ -26,6 +26,7 @@ use super::printed::{Excess, Printed};
 use super::process::{Process, Supervision, exited};
 use super::ready::Waited;
 use super::report::RunReport;
+use crate::abilities::REFUSED_SOCKET;
 use crate::attempt::deadline::Step;
 use crate::attempt::input::{Interaction, window_size};
 use crate::attempt::output_log::{OutputLog, Stream};
@@ -308,12 +309,19 @@ impl Run<'_> {
             return Ok(self.refused(&error.to_string()));
         }
         let refused = machine.state().refused_connections;
+        let refused_sockets = machine.state().refused_sockets;
         let mut outcome = match &self.work.spec.action {
             Action::Command(command) => self.command(command).await?,
             Action::Code(code) => self.in_kernel(&code.context, Some(code)).await?,
             Action::Reset(context) => self.in_kernel(context, None).await?,
             Action::Files | Action::Wake => exited(0),
         };
+        if outcome.verdict != Verdict::Accepted && machine.state().refused_sockets > refused_sockets
+        {
+            outcome
+                .message
+                .get_or_insert_with(|| REFUSED_SOCKET.to_owned());
+        }
         if outcome.verdict != Verdict::Accepted && machine.state().refused_connections > refused {
             let hint =
                 "a program may have tried to reach another host, but the session has no `network`";
@@ -597,12 +605,15 @@ impl Run<'_> {
             };
             std::future::pending().await
         };
-        let unreached = process.used.unreached;
+        let before = process.used;
         let ended = tokio::select! {
             ended = process.follow(&mut self.supervision) => ended,
             failed = feeding => failed,
         };
-        if process.used.unreached > unreached && self.work.settings.network.is_empty() {
+        if process.used.refused_sockets > before.refused_sockets {
+            self.machine.state().refused_sockets += 1;
+        }
+        if process.used.unreached > before.unreached && self.work.settings.network.is_empty() {
             self.machine.state().refused_connections += 1;
         }
         ended

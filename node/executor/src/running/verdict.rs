@@ -9,6 +9,7 @@ use quorun_warden::protocol::native::most_files;
 use quorun_warden::protocol::network::most_sockets;
 use quorun_warden::protocol::{End, LimitHit, Report, StartError};
 
+use crate::abilities::REFUSED_SOCKET;
 use crate::attempt::text;
 use crate::backends::warden_client::{Compiled, Transcript};
 use crate::running::request::{self, OUTPUT_EXCESS};
@@ -198,6 +199,10 @@ fn outcome_of_run(task: &Task, limits: &Limits, report: &Report) -> Outcome {
         Some(LimitHit::Delay) => overloaded("program", report.delayed_us),
         None => match (report.exit_code, report.signal) {
             (Some(0), _) => without_message(Outcome::without_run(Verdict::Accepted, "")),
+            (Some(code), _) if report.has_failed_without_sockets => failed(
+                Reason::ExitCode,
+                format!("exit code {code}; {REFUSED_SOCKET}"),
+            ),
             (Some(_), _) => without_message(failed(Reason::ExitCode, String::new())),
             (None, Some(signal)) => failed(
                 Reason::of_signal(signal),

@@ -4,8 +4,9 @@ use std::path::PathBuf;
 
 use quorun_cli::local::ExecutorKind;
 use quorun_executor::Kind;
+use quorun_executor::native::Isolation;
 
-use crate::settings::Settings;
+use crate::settings::{NativeIsolation, Settings};
 
 pub(super) const fn kind(kind: ExecutorKind) -> Kind {
     match kind {
@@ -13,6 +14,14 @@ pub(super) const fn kind(kind: ExecutorKind) -> Kind {
         ExecutorKind::Native => Kind::Native,
         ExecutorKind::Process => Kind::Process,
         ExecutorKind::Noop => Kind::Noop,
+    }
+}
+
+pub(super) const fn isolation(choice: NativeIsolation) -> Option<Isolation> {
+    match choice {
+        NativeIsolation::Auto => None,
+        NativeIsolation::Namespaces => Some(Isolation::Namespaces),
+        NativeIsolation::Landlock => Some(Isolation::Landlock),
     }
 }
 

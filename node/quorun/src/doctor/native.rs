@@ -1,7 +1,8 @@
 //! Checks the guards and the toolchains of the native executor.
 
 use quorun_cli::local::TempFolder;
-use quorun_executor::{Executor, Health, Kind, Labels, Presence, Trial, native};
+use quorun_executor::native::{self, Proof};
+use quorun_executor::{Ability, Executor, Health, Labels, Presence, Trial};
 use quorun_languages::Family;
 use quorun_languages::features::Feature;
 use quorun_ledger::{Language, Limits};
@@ -10,49 +11,58 @@ use super::report::Report;
 use crate::config::Config;
 
 /// Ways in which native sandboxes are weaker than containers, each with its remedy.
-const WEAKNESSES: [(&str, &str); 3] = [
+const WEAKNESSES: [(&str, &str); 2] = [
     (
-        "programs share the kernel and the node's user; a flaw in a guard gives them all that this user has",
+        "programs share the kernel, all processors and one user; a flaw in a guard gives them all that this user has",
         "That is enough for a class, for samples of a model, and in a pod of its own. For strangers, use Docker with gVisor.",
     ),
     (
-        "memory and disk are measured, not capped: a program can exceed them briefly, and a hostile one can hide some",
+        "memory is measured, not capped: a program can exceed it briefly, and a hostile one can hide some",
         "Give the node a limit of its own (systemd, Slurm, a pod), and TMPDIR another file system than the data folder.",
-    ),
-    (
-        "programs can use all processors, and learn the size and times of any file whose path they guess",
-        "",
     ),
 ];
 
+fn report_guards(report: &mut Report, proof: &Proof) {
+    let (isolation, landlock) = (proof.isolation.name(), proof.landlock);
+    report.ok(
+        "guards",
+        &format!("files, network, processes, memory and disk, with isolation {isolation} and Landlock {landlock}"),
+    );
+    for (weakness, remedy) in WEAKNESSES {
+        report.warning("guards", weakness, remedy);
+    }
+
+    let Some(lack) = proof.explain_lack_of_namespaces() else {
+        return;
+    };
+    report.warning("guards", &lack, "See docs/operating/native.md#isolation.");
+    report.warning(
+        "guards",
+        "a job's files are measured too, and programs can learn the size and times of any file whose path they guess",
+        "",
+    );
+    if rustix::process::geteuid().is_root() {
+        report.warning(
+            "guards",
+            "programs have the user root, although without capabilities",
+            "Run the node as a user of its own.",
+        );
+    }
+}
+
 pub(super) async fn check(report: &mut Report, config: &Config) -> anyhow::Result<()> {
     let mut options = config.executor_options(Labels::default());
-    let landlock = match native::prove_guards(&options) {
-        Ok(proof) => proof.landlock,
+    let proof = match native::prove_guards(&options) {
+        Ok(proof) => proof,
         Err(reason) => {
             report.problem("guards", &reason, "");
             return Ok(());
         }
     };
-    report.ok(
-        "guards",
-        &format!("files, network, processes, memory and disk, with Landlock {landlock}"),
-    );
-    for (weakness, remedy) in WEAKNESSES {
-        report.warning("guards", weakness, remedy);
-    }
-    if rustix::process::geteuid().is_root() {
-        report.warning(
-            "guards",
-            "that user is root, although without capabilities",
-            "Run the node as a user of its own.",
-        );
-    }
+    report_guards(report, &proof);
 
-    let lacks = format!(
-        "native sandboxes have no {}",
-        Kind::Native.lacks().join(", ")
-    );
+    let lacks = Ability::list(|ability| !ability.comes_with(proof.isolation));
+    let lacks = format!("native sandboxes have no {lacks}");
     report.warning(
         "features",
         &lacks,

@@ -266,10 +266,16 @@ impl Sessions {
         session: &Session,
         port: u16,
     ) -> Result<ChannelStream, Error> {
-        check_container(
-            &session.settings,
-            ContainerNeed::new(Ability::Loopback, "port", "a port"),
-        )?;
+        let need = ContainerNeed::new(Ability::Loopback, "port", "a port");
+        if !self
+            .node
+            .languages
+            .current()
+            .executors()
+            .give_natively(need.ability)
+        {
+            check_container(&session.settings, need)?;
+        }
 
         let request = HostRequest::Warden(Call::Connect(port));
         let mut until = Instant::now();

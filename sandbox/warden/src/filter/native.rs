@@ -1,5 +1,5 @@
-//! System call filters of a native sandbox. Its programs have the node's user, its network and its
-//! process IDs, and no engine's profile precedes these filters.
+//! System call filters of a native sandbox. No engine's profile precedes them. Programs have the
+//! warden's user, and without namespaces also the machine's network and process IDs.
 //!
 //! The warden gets all refusals once. Each program adds the calls that stop for the supervisor.
 
@@ -8,11 +8,15 @@ use std::os::fd::{OwnedFd, RawFd};
 
 use libc::{c_int, c_long};
 use rustix::io::Errno;
+use rustix::thread::{CapabilitySet, CapabilitySets};
 use seccompiler::SeccompCmpOp::{Eq, MaskedEq, Ne};
 use seccompiler::{BpfProgram, Error, SeccompAction, SeccompCmpOp, SeccompRule};
 
 use super::allowed::{LAST_ESTABLISHED, Profile};
-use super::{Filter, Rules, SOCKET_TYPE, always, argument, errno, listen, load, program, rule};
+use super::{
+    Filter, JOB_SOCKETS, MACHINE_SOCKETS, Rules, SOCKET_TYPE, always, argument, errno, listen,
+    load, program, rule,
+};
 use crate::supervision;
 
 /// Last argument of an `openat` that goes to the listener. The kernel ignores that argument.
@@ -53,8 +57,24 @@ pub(crate) enum Traced {
     Limit,
     Kill,
     Fork,
-    /// It fails, although the warden itself may make it.
-    Refused(Errno),
+    /// It makes a socket with which a program could reach the machine.
+    Socket,
+    /// It watches folders, which would tell the names of files in any directory.
+    Watch,
+    /// It uses extended attributes. Only the warden may.
+    Attribute,
+}
+
+impl Traced {
+    /// Returns whether such a call also stops in a sandbox with namespaces.
+    const fn stops_in_namespaces(self, landlock: u64) -> bool {
+        match self {
+            Self::Open(_) | Self::Path(_) | Self::Access(_) | Self::Symlink(_) => false,
+            Self::Execute | Self::WorkingDirectory | Self::Watch => false,
+            Self::Rename(_) | Self::Link(_) => landlock == 1,
+            _ => true,
+        }
+    }
 }
 
 /// Returns the kind of a call that stops for the supervisor.
@@ -86,9 +106,9 @@ pub(crate) const fn traced(number: c_long) -> Option<Traced> {
         SYS_clone => Traced::Fork,
 
         SYS_setxattr | SYS_lsetxattr | SYS_fsetxattr | SYS_removexattr | SYS_lremovexattr | SYS_fremovexattr
-        | SYS_getxattr | SYS_lgetxattr | SYS_listxattr | SYS_llistxattr => Traced::Refused(Errno::OPNOTSUPP),
-        // It would tell the names of files in any directory.
-        SYS_inotify_init1 => Traced::Refused(Errno::NOSYS),
+        | SYS_getxattr | SYS_lgetxattr | SYS_listxattr | SYS_llistxattr => Traced::Attribute,
+        SYS_socket | SYS_socketpair => Traced::Socket,
+        SYS_inotify_init1 => Traced::Watch,
 
         #[cfg(target_arch = "x86_64")]
         older => match older {
@@ -101,7 +121,7 @@ pub(crate) const fn traced(number: c_long) -> Option<Traced> {
             SYS_symlink => Traced::Symlink(Plain(1)),
             SYS_chmod | SYS_chown | SYS_lchown | SYS_utime | SYS_utimes | SYS_futimesat => Traced::Metadata,
             SYS_fork | SYS_vfork => Traced::Fork,
-            SYS_inotify_init => Traced::Refused(Errno::NOSYS),
+            SYS_inotify_init => Traced::Watch,
             _ => return None,
         },
         #[cfg(not(target_arch = "x86_64"))]
@@ -137,6 +157,13 @@ impl Restriction {
     /// allocate.
     pub(crate) fn enter(&self) -> Result<(), Errno> {
         rustix::process::nice(Self::NICE)?;
+        let none = CapabilitySet::empty();
+        let sets = CapabilitySets {
+            effective: none,
+            permitted: none,
+            inheritable: none,
+        };
+        rustix::thread::set_capabilities(None, sets)?;
         enter_ruleset(self.ruleset)?;
         // SAFETY: nothing owns this inherited descriptor. With it, a program could add rules.
         unsafe { libc::close(self.ruleset) };
@@ -160,7 +187,7 @@ pub(crate) fn errno_of(error: &io::Error) -> Errno {
 }
 
 /// Builds the filters of the warden, which its programs inherit.
-pub(crate) fn of_warden() -> Result<Filter, Error> {
+pub(crate) fn of_warden(has_namespaces: bool, is_session: bool) -> Result<Filter, Error> {
     let of_prctl = |option| {
         Ok::<_, Error>(Rules::from([(
             libc::SYS_prctl,
@@ -171,14 +198,17 @@ pub(crate) fn of_warden() -> Result<Filter, Error> {
     let mut stopping = of_prctl(supervision::OPTION)?;
     stopping.insert(libc::SYS_clone, Vec::new());
 
-    let mut filter = Filter::with_job_sockets(Profile::Native)?;
+    let mut sockets = JOB_SOCKETS.to_vec();
+    if has_namespaces && is_session {
+        sockets.extend(MACHINE_SOCKETS);
+    }
+    let mut filter = Filter::with_fixed_buffers(Profile::Native, &sockets)?;
     filter
         .programs
         .extend(Filter::without_reserving()?.programs);
     filter.programs.extend([
         program(forbidden()?, errno(Errno::PERM))?,
-        program(other_sockets()?, errno(Errno::ACCESS))?,
-        program(other_ioctls()?, errno(Errno::NOTTY))?,
+        program(other_ioctls(has_namespaces)?, errno(Errno::NOTTY))?,
         // The supervisor could not measure a process that is not dumpable.
         program(of_prctl(libc::PR_SET_DUMPABLE)?, SeccompAction::Errno(0))?,
         program(stopping, SeccompAction::Trace(0))?,
@@ -187,7 +217,10 @@ pub(crate) fn of_warden() -> Result<Filter, Error> {
 }
 
 /// Makes the broker's calls of this thread and its descendants wait on the returned descriptor.
-pub(crate) fn listen_for_broker() -> io::Result<OwnedFd> {
+pub(crate) fn listen_for_broker(has_namespaces: bool) -> io::Result<OwnedFd> {
+    if has_namespaces {
+        return listen(always(&[libc::SYS_connect]));
+    }
     let marked = when(&[(5, Eq, FOR_BROKER.cast_signed())]).map_err(io::Error::other)?;
     let mut rules = always(&[libc::SYS_bind, libc::SYS_connect]);
     rules.insert(libc::SYS_openat, vec![marked]);
@@ -197,8 +230,12 @@ pub(crate) fn listen_for_broker() -> io::Result<OwnedFd> {
 /// Builds the filter with which the calls of [`traced`] stop, unless their arguments show that there
 /// is no need.
 fn stopping() -> Result<BpfProgram, Error> {
-    let numbers = (0..=LAST_ESTABLISHED.into()).filter(|number| traced(*number).is_some());
-    let mut rules = always(&Vec::from_iter(numbers));
+    let has_namespaces = supervision::has_namespaces();
+    let landlock = supervision::landlock().unwrap_or(1);
+    let stops = |kind: Traced| !has_namespaces || kind.stops_in_namespaces(landlock);
+
+    let mut rules = always(&Vec::from_iter(0..=LAST_ESTABLISHED.into()));
+    rules.extend(other_sockets(has_namespaces)?);
     rules.extend([
         (
             libc::SYS_newfstatat,
@@ -223,6 +260,7 @@ fn stopping() -> Result<BpfProgram, Error> {
             ],
         ),
     ]);
+    rules.retain(|number, _| traced(*number).is_some_and(stops));
     program(rules, SeccompAction::Trace(0))
 }
 
@@ -287,37 +325,58 @@ fn forbidden() -> Result<Rules, Error> {
     ]))
 }
 
-/// Returns rules that match all sockets but local ones that need a connection. A datagram can name
-/// any receiver.
-fn other_sockets() -> Result<Rules, Error> {
+/// Returns rules that match the sockets that could reach the machine past the broker. A local
+/// datagram can name any receiver.
+fn other_sockets(has_namespaces: bool) -> Result<Rules, Error> {
     let of_kind = |kind| when(&[(0, Eq, libc::AF_UNIX), flags(1, SOCKET_TYPE as c_int, kind)]);
     let pairs = vec![of_kind(libc::SOCK_DGRAM)?, of_kind(libc::SOCK_RAW)?];
     let mut singles = pairs.clone();
-    singles.extend([
-        of_kind(libc::SOCK_SEQPACKET)?,
-        when(&[(0, Eq, libc::AF_INET)])?,
-    ]);
+    if !has_namespaces {
+        singles.extend([
+            of_kind(libc::SOCK_SEQPACKET)?,
+            when(&[(0, Eq, libc::AF_INET)])?,
+        ]);
+    }
     Ok(Rules::from([
         (libc::SYS_socket, singles),
         (libc::SYS_socketpair, pairs),
     ]))
 }
 
-/// Returns rules that match all requests but the harmless ones of terminals and descriptors. Those of
-/// file systems can change a file that is open only for reading.
-fn other_ioctls() -> Result<Rules, Error> {
+/// Requests with which programs ask about a socket and the network's interfaces. The first is `SIOCATMARK`.
+#[rustfmt::skip]
+const SOCKET_QUERIES: [libc::c_ulong; 11] = [
+    0x8905, libc::SIOCGIFNAME, libc::SIOCGIFCONF, libc::SIOCGIFFLAGS, libc::SIOCGIFADDR, libc::SIOCGIFDSTADDR,
+    libc::SIOCGIFBRDADDR, libc::SIOCGIFNETMASK, libc::SIOCGIFMTU, libc::SIOCGIFHWADDR, libc::SIOCGIFINDEX,
+];
+
+/// Returns rules that match all requests but the harmless ones of terminals, descriptors, and a
+/// network of the sandbox's own. Those of file systems can change a file that is open only for reading.
+fn other_ioctls(has_namespaces: bool) -> Result<Rules, Error> {
     const GROUP: u64 = 0xff00;
     const OF_TERMINALS: u64 = 0x5400;
-    // Conditions cannot negate a mask, so there is a rule for each bit that can differ.
-    let bits = (0..16).map(|bit| 1 << bit).filter(|bit| GROUP & bit != 0);
+    const OF_SOCKETS: u64 = 0x8900;
+    let second_group = if has_namespaces {
+        OF_SOCKETS
+    } else {
+        OF_TERMINALS
+    };
+
+    // Conditions cannot negate a mask, so there is a rule for each two bits in which a request can
+    // differ from the two groups.
+    let bits = || (0..16).map(|bit| 1 << bit).filter(|bit| GROUP & bit != 0);
+    let differs = |group: u64, bit| argument(1, MaskedEq(bit), !group & bit);
     let mut rules = Vec::new();
-    for bit in bits {
-        rules.push(rule(vec![argument(
-            1,
-            MaskedEq(bit),
-            !OF_TERMINALS & bit,
-        )?])?);
+    for (one, other) in bits().flat_map(|one| bits().map(move |other| (one, other))) {
+        rules.push(rule(vec![
+            differs(OF_TERMINALS, one)?,
+            differs(second_group, other)?,
+        ])?);
     }
+    // Others of that group name the receiver of signals, or load modules of the kernel.
+    let mut other_than_queries = vec![flags(1, GROUP as c_int, OF_SOCKETS as c_int)];
+    other_than_queries.extend(SOCKET_QUERIES.map(|query| (1, Ne, query as c_int)));
+    rules.push(when(&other_than_queries)?);
     for request in [libc::TIOCSTI, libc::TIOCSETD, libc::TIOCLINUX] {
         rules.push(when(&[(1, Eq, request as c_int)])?);
     }

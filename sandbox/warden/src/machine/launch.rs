@@ -97,6 +97,8 @@ fn restrict(root: &Path) -> io::Result<&Path> {
         return Ok(root);
     };
     fs::write("/proc/self/oom_score_adj", "1000")?;
+    // The warden's working directory can be its view of the disk.
+    std::env::set_current_dir("/")?;
     restriction.enter()?;
     Ok(Path::new("/"))
 }

@@ -18,6 +18,7 @@ use super::descriptor::Descriptor;
 use super::launch::Mode;
 use super::state::Machine;
 use super::table;
+use crate::supervision::{self, Count};
 use crate::{scheduling, terminal};
 
 /// Time for which the processes that a command leaves can add to its output.
@@ -38,6 +39,7 @@ struct Running<'a> {
     oom_kills: u64,
     /// [`Machine::unreached`] before its start.
     unreached: u64,
+    refused_sockets: u64,
     /// CPU time of the machine at the last measurement, in microseconds.
     machine_cpu_us: u64,
 }
@@ -51,9 +53,14 @@ struct Ends {
     end: oneshot::Receiver<(Exit, Usage)>,
 }
 
+fn refused_sockets() -> u64 {
+    supervision::count(Count::RefusedSockets).unwrap_or(0)
+}
+
 pub(super) async fn serve(machine: &Machine, launch: Launch, channel: Channel) -> io::Result<()> {
     let Channel { sender, receiver } = channel;
     let unreached = machine.unreached();
+    let refused_sockets = refused_sockets();
     let oom_kills = machine.oom_kills();
     let Ends {
         pid,
@@ -73,6 +80,7 @@ pub(super) async fn serve(machine: &Machine, launch: Launch, channel: Channel) -
         used: Usage::default(),
         oom_kills,
         unreached,
+        refused_sockets,
         machine_cpu_us: machine.cgroup.cpu_us().unwrap_or(0),
     };
     let has_work = tokio::sync::Notify::new();
@@ -309,6 +317,7 @@ impl Running<'_> {
     async fn report(&mut self, mut used: Usage) -> io::Result<bool> {
         used.oom_kills = self.machine.oom_kills().saturating_sub(self.oom_kills);
         used.unreached = self.machine.unreached().saturating_sub(self.unreached);
+        used.refused_sockets = refused_sockets().saturating_sub(self.refused_sockets);
         let now_us = self.machine.cgroup.cpu_us().unwrap_or(0);
         let more_us = now_us.saturating_sub(std::mem::replace(&mut self.machine_cpu_us, now_us));
         used.machine_cpu_us = self.used.machine_cpu_us + u64::from(!self.used.is_asleep) * more_us;

@@ -212,8 +212,9 @@ async fn answer(
                 .send(&known.map(|signal| table::signal(pid, signal, with_children)))
                 .await
         }
-        Call::Connect(_) if supervision::is_on() => {
-            let refusal = "a session of the native executor has no ports";
+        Call::Connect(_) if supervision::shares_machine() => {
+            let refusal =
+                "the session has no ports, because its node is native and has no namespaces";
             channel.sender.send(&Err::<(), _>(refusal)).await
         }
         Call::Connect(port) => {
@@ -338,7 +339,7 @@ async fn guard(machine: &Machine, disk: &DiskThread) -> io::Result<()> {
         loop {
             sleep(CHECK_EVERY[0]).await;
             // Opening these takes too little time to show in the counters below.
-            if machine.is_contained {
+            if machine.is_contained || supervision::has_namespaces() {
                 if sockets::take_too_much()? {
                     machine.stop(MachineLimit::Sockets);
                 } else if std::fs::read_dir("/dev/pts")?.count() > MAX_TERMINALS + 1 {

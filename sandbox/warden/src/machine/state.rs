@@ -14,6 +14,7 @@ use super::launch::Mode;
 use super::pause::Threads;
 use crate::cgroup::Cgroup;
 use crate::processes::{self, Reap};
+use crate::supervision;
 
 #[derive(Debug, Default)]
 pub(super) struct Machine {
@@ -113,9 +114,9 @@ impl Machine {
         self.cgroup.oom_kills().unwrap_or(0) + self.memory_kills.get()
     }
 
-    /// Returns the number of lookups and connections that have found no way out of the container.
+    /// Returns the number of lookups and connections that have found no way out of the sandbox.
     pub(super) fn unreached(&self) -> u64 {
-        if self.is_contained {
+        if self.is_contained || supervision::has_namespaces() {
             super::sockets::unreached()
         } else {
             0

@@ -320,6 +320,8 @@ pub struct Usage {
     pub machine_cpu_us: u64,
     /// Number of the machine's lookups and connections that have found no way out since its start.
     pub unreached: u64,
+    /// Number of internet sockets that a native sandbox has refused since its start.
+    pub refused_sockets: u64,
 }
 
 /// End of a process.

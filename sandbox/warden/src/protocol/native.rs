@@ -1,7 +1,8 @@
 //! Command line of the supervisor, which stands in for the container of a native sandbox.
 //!
-//! `quorun-warden ROLE FOLDER VERSION READABLE...` starts a warden in an empty folder. Its programs
-//! can also read the paths `READABLE`. `VERSION` is the newest version of Landlock to use.
+//! `quorun-warden ROLE FOLDER ISOLATION VERSION READABLE...` starts a warden in an empty folder. Its
+//! programs can also read the paths `READABLE`, and the folder of the warden's program. `VERSION` is
+//! the newest version of Landlock to use.
 
 use std::path::Path;
 
@@ -12,6 +13,32 @@ pub const FOR_SESSION: &str = "--supervise-session";
 /// Role that tries each guard. It prints the version of Landlock, or fails with the cause and its
 /// remedy.
 pub const PROVE: &str = "--prove-guards";
+
+/// The way in which a native sandbox keeps programs from the machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Isolation {
+    /// The supervisor is the first process of user, mount, PID, network, IPC and UTS namespaces.
+    Namespaces,
+    /// Programs share the machine's namespaces, and the supervisor translates their paths.
+    Landlock,
+}
+
+impl Isolation {
+    /// All, beginning with the one that gives programs most.
+    pub const ALL: [Self; 2] = [Self::Namespaces, Self::Landlock];
+
+    /// Returns its name on command lines.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Namespaces => "namespaces",
+            Self::Landlock => "landlock",
+        }
+    }
+}
+
+/// Path at which a sandbox with namespaces has the folder of the warden's program.
+pub const WARDEN_FOLDER: &str = "/.quorun";
 
 /// Name of the folder that programs see as `/dev/shm`.
 pub const SHARED_MEMORY: &str = "shm";

@@ -33,6 +33,18 @@ pub const MAX_SOCKETS: u64 = 1024;
 /// Maximum size of the two buffers of a job's internet socket, in KiB.
 pub const SOCKET_KB: u64 = 256;
 
+/// Least, default and largest size of each of these buffers, in bytes.
+const SOCKET_BUFFER: &str = "4096 65536 131072";
+
+/// The kernel's settings for the network namespace of a sandbox. No memory limit need count the buffers
+/// of its sockets, so the warden limits their number.
+pub const SOCKET_SETTINGS: [(&str, &str); 3] = [
+    ("net.ipv4.tcp_rmem", SOCKET_BUFFER),
+    ("net.ipv4.tcp_wmem", SOCKET_BUFFER),
+    // A closed connection would keep its port from the next job for a minute.
+    ("net.ipv4.tcp_max_tw_buckets", "0"),
+];
+
 /// Returns the number of internet sockets whose buffers fit into a memory limit.
 #[must_use]
 pub fn most_sockets(memory_kb: u64) -> u64 {

@@ -3,6 +3,7 @@
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
+use rustix::fs::OFlags;
 use rustix::io::{Errno, Result};
 use rustix::process::{Pid, getpgid, getpgrp};
 
@@ -42,10 +43,13 @@ pub(super) fn decide(
     let [first, second, third, _, fifth, _] = arguments;
 
     match kind {
-        Traced::Open(place) => or_allow(open(thread, place, arguments)),
-        Traced::Path(place) => or_allow(read(place).map(|path| path.decide(thread))),
-        Traced::Access(place) => or_allow(access(thread, place, arguments)),
-        Traced::Execute => or_allow(execute(thread, arguments)),
+        Traced::Open(place) => or_allow(open(thread, tasks, place, arguments)),
+        Traced::Path(place) => {
+            let follows_link = follows_link(number, arguments);
+            or_allow(read(place).map(|path| path.decide(thread, tasks, follows_link)))
+        }
+        Traced::Access(place) => or_allow(access(thread, tasks, place, arguments)),
+        Traced::Execute => or_allow(execute(thread, tasks, arguments)),
         Traced::Symlink(place) => or_allow(symlink(thread, place, arguments)),
         Traced::WorkingDirectory => or_allow(name_directory(thread, first, second)),
         Traced::Rename(places) | Traced::Link(places) if landlock > 1 => redirect(
@@ -83,8 +87,26 @@ pub(super) fn decide(
         Traced::Kill => kill(&mut tasks.lock(), thread.tid, first as i32, second as i32),
         Traced::Fork if tasks.lock().begin_fork(thread.tid) => Decision::Allow,
         Traced::Fork => refuse(Errno::AGAIN),
-        Traced::Refused(errno) => refuse(errno),
+        Traced::Socket => {
+            tasks.lock().refused_sockets += u64::from(first as i32 == libc::AF_INET);
+            refuse(Errno::ACCESS)
+        }
+        Traced::Watch => refuse(Errno::NOSYS),
+        Traced::Attribute => refuse(Errno::OPNOTSUPP),
     }
+}
+
+/// Returns whether a call of the kind [`Traced::Path`] follows a link at the end of its path.
+fn follows_link(number: libc::c_long, arguments: [u64; 6]) -> bool {
+    let flags = match number {
+        libc::SYS_newfstatat => arguments[3],
+        libc::SYS_statx => arguments[2],
+        libc::SYS_chdir | libc::SYS_statfs => 0,
+        #[cfg(target_arch = "x86_64")]
+        libc::SYS_stat => 0,
+        _ => return false,
+    };
+    flags as i32 & libc::AT_SYMLINK_NOFOLLOW == 0
 }
 
 /// A path that a call names.
@@ -107,11 +129,26 @@ impl NamedPath {
     }
 
     /// Decides a call that has only this path.
-    fn decide(&self, thread: Thread<'_>) -> Decision {
-        if thread.layout.is_hidden(&self.path) {
+    fn decide(&self, thread: Thread<'_>, tasks: &SharedTasks, follows_link: bool) -> Decision {
+        let located = self.locate(thread);
+        if located.is_none() && self.is_hidden(thread, tasks, follows_link) {
             return Decision::Answer(Err(Errno::NOENT));
         }
-        redirect(self.locate(thread))
+        redirect(located)
+    }
+
+    fn is_hidden(&self, thread: Thread<'_>, tasks: &SharedTasks, follows_link: bool) -> bool {
+        if broker::is_in_proc(&self.path) {
+            let flags = if follows_link {
+                OFlags::empty()
+            } else {
+                OFlags::NOFOLLOW
+            };
+            return broker::find_in_proc(thread, tasks, self.path.clone(), flags).is_err();
+        }
+        self.path.is_absolute()
+            && !self.path.starts_with("/proc")
+            && thread.layout.is_hidden(&self.path, follows_link)
     }
 
     fn locate(&self, thread: Thread<'_>) -> Option<(usize, PathBuf)> {
@@ -130,7 +167,12 @@ fn redirect(paths: impl IntoIterator<Item = (usize, PathBuf)>) -> Decision {
     }
 }
 
-fn open(thread: Thread<'_>, place: PathArgument, arguments: [u64; 6]) -> Option<Decision> {
+fn open(
+    thread: Thread<'_>,
+    tasks: &SharedTasks,
+    place: PathArgument,
+    arguments: [u64; 6],
+) -> Option<Decision> {
     let named = NamedPath::read(thread, place, arguments)?;
     let NamedPath {
         index,
@@ -161,16 +203,26 @@ fn open(thread: Thread<'_>, place: PathArgument, arguments: [u64; 6]) -> Option<
     {
         return Some(redirect([(index, "/dev/tty".into())]));
     }
-    Some(named.decide(thread))
+    if arguments[index + 1] as i32 & libc::O_CREAT != 0 {
+        // Landlock refuses it, whether or not the file exists.
+        return Some(redirect(named.locate(thread)));
+    }
+    Some(named.decide(thread, tasks, true))
 }
 
 /// Denies the right to write outside of the programs' folders. Landlock does not check this call, and
 /// installers choose their target by it.
-fn access(thread: Thread<'_>, place: PathArgument, arguments: [u64; 6]) -> Option<Decision> {
+fn access(
+    thread: Thread<'_>,
+    tasks: &SharedTasks,
+    place: PathArgument,
+    arguments: [u64; 6],
+) -> Option<Decision> {
     let named = NamedPath::read(thread, place, arguments)?;
     let asks_to_write = arguments[named.index + 1] as i32 & libc::W_OK != 0;
+    let decision = named.decide(thread, tasks, true);
     if asks_to_write
-        && !thread.layout.is_hidden(&named.path)
+        && !matches!(decision, Decision::Answer(_))
         && let Ok(real) = thread.reach(named.base, &named.path).canonicalize()
         && (real.is_dir() || real.is_file())
         && !named.path.starts_with("/dev")
@@ -178,15 +230,15 @@ fn access(thread: Thread<'_>, place: PathArgument, arguments: [u64; 6]) -> Optio
     {
         return Some(Decision::Answer(Err(Errno::ACCESS)));
     }
-    Some(named.decide(thread))
+    Some(decision)
 }
 
-fn execute(thread: Thread<'_>, arguments: [u64; 6]) -> Option<Decision> {
+fn execute(thread: Thread<'_>, tasks: &SharedTasks, arguments: [u64; 6]) -> Option<Decision> {
     let named = NamedPath::read(thread, PathArgument::Plain(0), arguments)?;
     Some(
         match redirection::of_script(thread, &named.path, arguments[1]) {
             Some(changes) => Decision::Redirect(changes),
-            None => named.decide(thread),
+            None => named.decide(thread, tasks, true),
         },
     )
 }

@@ -1,23 +1,33 @@
 //! Folders of a native sandbox, and the names under which its programs know them.
 //!
 //! Programs and libraries have `/tmp` and `/dev/shm` built in, and a session must find its home
-//! folder under the same name after a restore.
+//! folder under the same name after a restore. With namespaces, the folders are mounted under these
+//! names. Without, the supervisor translates them.
 
 use std::io;
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
 use quorun_warden::protocol::machine::{HOME, STATE, USER};
-use quorun_warden::protocol::native::SHARED_MEMORY;
+use quorun_warden::protocol::native::{Isolation, SHARED_MEMORY};
+use rustix::fs::OFlags;
+use rustix::io::{Errno, Result};
 
+use super::namespaces::{self, HOST_NAME, NOBODY};
+use super::readable::{Readable, is_on_the_way};
+use super::thread::Pinned;
 use crate::environment::USER_NAME;
+
+pub(super) const BOX: &str = "/box";
+pub(super) const SHM: &str = "/dev/shm";
 
 /// Names of a job's folders, and their places in the sandbox. The first name of each is the one shown.
 const OF_JOB: &[(&str, &str)] = &[
     ("/box", "box"),
     (HOME, "box"),
     ("/tmp", "tmp"),
-    ("/dev/shm", SHARED_MEMORY),
+    (SHM, SHARED_MEMORY),
 ];
 
 /// The same for a session, whose disk is `box`.
@@ -27,66 +37,151 @@ const OF_SESSION: &[(&str, &str)] = &[
     ("/tmp", "box/tmp"),
     ("/workspace", "box/workspace"),
     (STATE, "box/.session"),
-    ("/dev/shm", SHARED_MEMORY),
+    (SHM, SHARED_MEMORY),
 ];
 
 /// Folder in which Node looks for packages last, wherever a program is.
-const NODE_MODULES: &str = "/node_modules";
+pub(super) const NODE_MODULES: &str = "/node_modules";
+
+/// Files that are the sandbox's own, in place of the machine's.
+pub(super) const RECORDS: [&str; 3] = ["/etc/passwd", "/etc/group", "/etc/hosts"];
+
+/// `/dev/tty` is a program's own terminal or none, because each leads its session.
+pub(super) const DEVICES: [&str; 6] = [
+    "/dev/null",
+    "/dev/zero",
+    "/dev/full",
+    "/dev/random",
+    "/dev/urandom",
+    "/dev/tty",
+];
+
+/// Paths below `/dev` that lead to a program's own descriptors and terminal.
+const STREAMS: [&str; 5] = [
+    "/dev/fd",
+    "/dev/stdin",
+    "/dev/stdout",
+    "/dev/stderr",
+    "/dev/pts",
+];
 
 #[derive(Debug)]
 pub(super) struct Layout {
+    /// The sandbox's folder, and that of the warden's program, as the machine has them.
     pub(super) folder: PathBuf,
+    pub(super) own_folder: PathBuf,
     pub(super) is_session: bool,
-    pub(super) readable: Vec<PathBuf>,
+    pub(super) has_namespaces: bool,
+    pub(super) readable: Readable,
+    /// The programs' folders, as the supervisor finds them.
     pub(super) writable: Vec<PathBuf>,
+    /// Names that the supervisor translates.
     names: &'static [(&'static str, &'static str)],
     /// Paths that programs need, and that one of the names would hide.
     covered: Vec<PathBuf>,
     /// Folders of the machine's global Node packages.
-    node_packages: Vec<PathBuf>,
+    pub(super) node_packages: Vec<PathBuf>,
 }
 
 impl Layout {
-    /// Creates the folders. The path of `folder` must contain no link.
+    /// Plans a sandbox. Without namespaces, this also creates its folders. The paths of `folder` and
+    /// `own_folder` must contain no link.
     pub(super) fn create(
         folder: &Path,
+        own_folder: &Path,
         is_session: bool,
-        mut readable: Vec<PathBuf>,
+        isolation: Isolation,
+        granted: &[PathBuf],
     ) -> io::Result<Self> {
+        let search_path = |variable| {
+            let value = std::env::var_os(variable).unwrap_or_default();
+            Vec::from_iter(std::env::split_paths(&value).filter(|path| path.is_absolute()))
+        };
         let names = if is_session { OF_SESSION } else { OF_JOB };
-        let mut writable = Vec::new();
-        for (_, place) in names {
-            std::fs::create_dir_all(folder.join(place))?;
-            writable.push(folder.join(place));
-        }
-        writable.dedup();
+        let own_names = Vec::from_iter(names.iter().map(|(name, _)| *name));
+        let mut layout = Self {
+            folder: folder.to_owned(),
+            own_folder: own_folder.to_owned(),
+            is_session,
+            has_namespaces: isolation == Isolation::Namespaces,
+            readable: Readable::find(granted, &search_path("PATH"), &own_names),
+            writable: Vec::new(),
+            names: &[],
+            covered: Vec::new(),
+            node_packages: search_path("NODE_PATH"),
+        };
 
-        readable.push(write_names(folder, is_session)?);
+        let mut folders = names.to_vec();
+        folders.dedup_by_key(|(_, place)| *place);
+        if layout.has_namespaces {
+            layout.writable = folders.iter().map(|(name, _)| name.into()).collect();
+        } else {
+            layout.writable = folders
+                .iter()
+                .map(|(_, place)| folder.join(place))
+                .collect();
+            layout.names = names;
+            layout.create_folders()?;
+        }
+        Ok(layout)
+    }
+
+    fn create_folders(&mut self) -> io::Result<()> {
+        self.writable.iter().try_for_each(std::fs::create_dir_all)?;
+        let settings = self.folder.join("etc");
+        std::fs::create_dir(&settings)?;
+        let uid = rustix::process::getuid().as_raw();
+        let gid = rustix::process::getgid().as_raw();
+        self.write_records(&self.folder, uid, gid)?;
+        self.readable
+            .trees
+            .extend([settings, self.own_folder.clone()]);
+
         // Programs compute relative paths from the names, such as `../usr` from `/box`.
-        let root = folder.join(if is_session { "box" } else { "" });
+        let root = self.folder.join(if self.is_session { "box" } else { "" });
         for name in ["bin", "lib", "opt", "usr"] {
             std::os::unix::fs::symlink(Path::new("/").join(name), root.join(name))?;
         }
 
-        let mut covered = readable.clone();
-        covered.push(folder.to_owned());
-        covered.retain(|path| names.iter().any(|(name, _)| path.starts_with(name)));
-        Ok(Self {
-            folder: folder.to_owned(),
-            is_session,
-            readable,
-            writable,
-            names,
-            covered,
-            node_packages: Vec::from_iter(std::env::split_paths(
-                &std::env::var_os("NODE_PATH").unwrap_or_default(),
-            )),
-        })
+        let Readable { trees, links } = &self.readable;
+        let needed = trees.iter().chain(links.keys()).chain([&self.folder]);
+        let is_covered =
+            |path: &&PathBuf| self.names.iter().any(|(name, _)| path.starts_with(name));
+        self.covered = needed.filter(is_covered).cloned().collect();
+        Ok(())
+    }
+
+    /// Gives the programs' user and `localhost` the [`RECORDS`] that they have in a container. The
+    /// machine's own can be on a server, which programs cannot ask.
+    pub(super) fn write_records(&self, root: &Path, uid: u32, gid: u32) -> io::Result<()> {
+        let (name, home) = if self.is_session {
+            (USER, HOME)
+        } else {
+            (USER_NAME, "/box")
+        };
+        let users = format!(
+            "{name}:x:{uid}:{gid}::{home}:/bin/bash\nroot:x:0:0::/root:/bin/bash\n\
+             nobody:x:{NOBODY}:{NOBODY}::/nonexistent:/bin/false\n"
+        );
+        let groups = format!("{name}:x:{gid}:\nroot:x:0:\nnogroup:x:{NOBODY}:\n");
+        // Only sessions have sockets for IPv6.
+        let mut hosts = format!("127.0.0.1 localhost {HOST_NAME}\n");
+        if self.is_session {
+            hosts.push_str("::1 localhost\n");
+        }
+
+        for (record, text) in RECORDS.iter().zip([users, groups, hosts]) {
+            std::fs::write(root.join(&record[1..]), text)?;
+        }
+        Ok(())
     }
 
     /// Returns where an absolute path of a program is, if it begins with one of the names.
     pub(super) fn locate(&self, path: &Path) -> Option<PathBuf> {
-        if let Some(name @ ("/etc/passwd" | "/etc/group" | "/etc/hosts")) = path.to_str() {
+        if self.has_namespaces {
+            return None;
+        }
+        if let Some(name) = RECORDS.iter().find(|name| path.as_os_str() == **name) {
             return Some(self.folder.join(&name[1..]));
         }
         if let Ok(rest) = path.strip_prefix(NODE_MODULES) {
@@ -123,8 +218,7 @@ impl Layout {
         let has_scope = path.as_os_str().as_bytes().starts_with(b"@");
         let package = PathBuf::from_iter(path.iter().take(if has_scope { 2 } else { 1 }));
         let mut folders = self.node_packages.iter();
-        let folder =
-            folders.find(|folder| folder.is_absolute() && folder.join(&package).exists())?;
+        let folder = folders.find(|folder| folder.join(&package).exists())?;
         Some(folder.iter().chain(path).collect())
     }
 
@@ -158,46 +252,84 @@ impl Layout {
             && (self.is_session || self.writable.iter().all(|folder| folder != path))
     }
 
-    /// Returns whether a path is a setting of the machine that programs cannot read. It must seem to be
-    /// missing, because tools such as Git give up otherwise.
-    pub(super) fn is_hidden(&self, path: &Path) -> bool {
-        path.starts_with("/etc")
-            && !is_on_the_way(path, &self.readable)
-            && self.locate(path).is_none()
+    /// Returns the same for a file that the supervisor has found.
+    pub(super) fn owns(&self, file: &Pinned) -> Result<bool> {
+        Ok(self.is_own(&file.real_path()?) && self.is_on_own_mount(file)?)
+    }
+
+    /// Returns whether programs may write a folder that the supervisor has found.
+    pub(super) fn may_write(&self, folder: &Pinned) -> Result<bool> {
+        Ok(self.is_writable(&folder.real_path()?) && self.is_on_own_mount(folder)?)
+    }
+
+    /// With namespaces, a path that looks like the programs' can be that of a toolchain below `/tmp`, or
+    /// of a file of the machine to which a link in `/proc` leads.
+    fn is_on_own_mount(&self, file: &Pinned) -> Result<bool> {
+        Ok(!self.has_namespaces || namespaces::is_on_writable_mount(&file.descriptor)?)
+    }
+
+    /// Returns a named pipe in a readable folder that lies below one of the programs' own. With
+    /// namespaces, Landlock would let them write to it, and a read-only mount does not prevent that.
+    pub(super) fn find_exposed_pipe(&self) -> Option<PathBuf> {
+        let mut waiting = self.readable.trees.clone();
+        waiting.retain(|tree| OF_SESSION.iter().any(|(name, _)| tree.starts_with(name)));
+        while let Some(path) = waiting.pop() {
+            let Ok(found) = path.symlink_metadata() else {
+                continue;
+            };
+            if found.file_type().is_fifo() {
+                return Some(path);
+            }
+            if found.is_dir() {
+                let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
+                waiting.extend(entries.map(|entry| entry.path()));
+            }
+        }
+        None
+    }
+
+    /// Returns whether an absolute path outside of the names and of `/proc` leads to something that
+    /// programs cannot read. It must seem to be missing, because tools such as Git give up otherwise.
+    pub(super) fn is_hidden(&self, path: &Path, follows_link: bool) -> bool {
+        if path.starts_with("/dev") {
+            return !DEVICES
+                .iter()
+                .chain(&STREAMS)
+                .map(Path::new)
+                .any(|device| path.starts_with(device) || device.starts_with(path));
+        }
+
+        let flags = if follows_link {
+            OFlags::empty()
+        } else {
+            OFlags::NOFOLLOW
+        };
+        match Pinned::find(path, flags).and_then(|file| file.real_path()) {
+            Ok(real) => {
+                let leads_to_name = self
+                    .names
+                    .iter()
+                    .any(|(name, _)| Path::new(name).starts_with(&real));
+                let is_shown = self.readable.shows(&real)
+                    || is_on_the_way(&real, std::slice::from_ref(&self.folder))
+                    // A link can lead to the streams of whoever follows it.
+                    || real.is_relative() || real.starts_with("/dev");
+                !is_shown && !leads_to_name
+            }
+            Err(errno) => errno == Errno::ACCESS,
+        }
     }
 }
 
-/// Gives the node's user and `localhost` the records that they have in a container. The machine's own
-/// can be on a server, which programs cannot ask. Returns the folder of these files.
-fn write_names(folder: &Path, is_session: bool) -> io::Result<PathBuf> {
-    let (name, home) = if is_session {
-        (USER, HOME)
-    } else {
-        (USER_NAME, "/box")
-    };
-    let uid = rustix::process::getuid().as_raw();
-    let gid = rustix::process::getgid().as_raw();
-
-    let settings = folder.join("etc");
-    std::fs::create_dir(&settings)?;
-    let users = format!("{name}:x:{uid}:{gid}::{home}:/bin/bash\nroot:x:0:0::/root:/bin/bash\n");
-    std::fs::write(settings.join("passwd"), users)?;
-    std::fs::write(
-        settings.join("group"),
-        format!("{name}:x:{gid}:\nroot:x:0:\n"),
-    )?;
-    std::fs::write(
-        settings.join("hosts"),
-        "127.0.0.1 localhost\n::1 localhost\n",
-    )?;
-    Ok(settings)
-}
-
-/// Returns whether a path leads to one of the others, or below it.
-fn is_on_the_way(path: &Path, others: &[PathBuf]) -> bool {
-    others
+/// Returns the target that a restored link of a session needs without namespaces, if that is another
+/// one. The kernel follows a link without the supervisor, so it must not begin with one of the names.
+pub(crate) fn relative_target(link: &Path, target: &Path) -> Option<PathBuf> {
+    let (place, rest) = OF_SESSION
         .iter()
-        .any(|other| path.starts_with(other) || other.starts_with(path))
+        .find_map(|(name, place)| Some((place, target.strip_prefix(name).ok()?)))?;
+    let within = Path::new(place).strip_prefix("box").ok()?;
+    let up = link.parent()?.iter().skip(1).map(|_| "..".as_ref());
+    Some(up.chain(within).chain(rest).collect())
 }
 
 #[cfg(test)]
@@ -207,8 +339,8 @@ mod tests {
     #[test]
     fn names_lead_into_the_sandbox_and_hide_no_toolchain() {
         let folder = tempfile::tempdir().unwrap();
-        let layout =
-            Layout::create(folder.path(), true, vec!["/home/user/.pyenv/3".into()]).unwrap();
+        let own = Path::new("/home/user/.pyenv/3");
+        let layout = Layout::create(folder.path(), own, true, Isolation::Landlock, &[]).unwrap();
         for (path, place) in [
             ("/tmp", Some("box/tmp")),
             ("//tmp/a/", Some("box/tmp/a/")),

@@ -24,7 +24,7 @@ enum Change {
 pub(super) fn change(thread: Thread<'_>, number: libc::c_long, arguments: [u64; 6]) -> Result<()> {
     let (target, change) = parse(thread, number, arguments)?;
     let file = find(thread, &target)?;
-    if !thread.layout.is_own(&file.real_path()?) {
+    if !thread.layout.owns(&file)? {
         return Err(Errno::PERM);
     }
 
@@ -110,12 +110,13 @@ fn read_times(thread: Thread<'_>, address: u64, fraction_ns: Option<i64>) -> Res
     })
 }
 
-/// Returns the mode that a file gets. The meter and the warden have the same user, and must be able to
-/// measure folders, and to save the files of a session.
+/// Returns the mode that a file gets. Without namespaces, the meter and the warden have no more rights
+/// than programs, and must be able to measure folders, and to save the files of a session.
 fn permitted_mode(thread: Thread<'_>, mode: u64, found: &Stat) -> Mode {
     let mode = Mode::from_raw_mode(mode as u32);
     let kind = FileType::from_raw_mode(found.st_mode);
-    if thread.layout.is_session || kind == FileType::Directory {
+    let must_be_readable = thread.layout.is_session || kind == FileType::Directory;
+    if must_be_readable && !thread.layout.has_namespaces {
         crate::files::readable_mode(mode, kind)
     } else {
         mode

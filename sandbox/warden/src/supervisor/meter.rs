@@ -15,7 +15,8 @@ use quorun_warden::protocol::network::SOCKET_KB;
 use rustix::fs::{AtFlags, CWD, Dir, FileType};
 use rustix::io::{Errno, Result};
 
-use super::layout::Layout;
+use super::layout::{BOX, Layout, SHM};
+use super::namespaces;
 use super::tasks::{self, HeldMemory, SharedTasks};
 use crate::files;
 use crate::processes::{Status, field_of, read_kernel_file};
@@ -160,11 +161,25 @@ pub(super) fn watch_files(tasks: &SharedTasks, layout: &Layout) {
     repeat(tasks, FILES_EVERY, |now| {
         let mut disk = Usage::new(now.size.disk_kb.unwrap_or(0));
         let mut memory = Usage::new(now.size.memory_kb);
-        for folder in &layout.writable {
-            if folder.ends_with(SHARED_MEMORY) {
-                memory.add_tree(folder);
-            } else if now.size.disk_kb.is_some() {
-                disk.add_tree(folder);
+        if layout.has_namespaces {
+            // The size of a job's file system is its limit. The warden measures a session's disk.
+            let in_memory = if layout.is_session {
+                &[SHM][..]
+            } else {
+                &[SHM, BOX]
+            };
+            let sizes = in_memory
+                .iter()
+                .map(Path::new)
+                .flat_map(namespaces::used_kb);
+            memory.used_kb = sizes.sum();
+        } else {
+            for folder in &layout.writable {
+                if folder.ends_with(SHARED_MEMORY) {
+                    memory.add_tree(folder);
+                } else if now.size.disk_kb.is_some() {
+                    disk.add_tree(folder);
+                }
             }
         }
 
@@ -180,6 +195,9 @@ pub(super) fn watch_files(tasks: &SharedTasks, layout: &Layout) {
                 Ok(file) if file.file_type().is_fifo() => drop(pipes.insert(file.ino())),
                 Ok(file) if file.is_file() && file.nlink() == 0 => {
                     let name = fs::read_link(entry.path()).unwrap_or_default();
+                    if layout.is_own(&name) && layout.has_namespaces {
+                        continue;
+                    }
                     if layout.is_own(&name) {
                         disk.add_file((file.dev(), file.ino()), file.blocks());
                     } else if !file.permissions().readonly() {

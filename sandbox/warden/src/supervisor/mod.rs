@@ -1,18 +1,27 @@
 //! The supervisor of a native sandbox: a process that gives a warden what a container would, without
-//! namespaces, control groups or other users.
+//! control groups or a user for each job.
 //!
-//! It starts the warden, and traces it and all its descendants with `ptrace`. Programs have the
-//! node's user, but no capabilities.
+//! It starts the warden, and traces it and all its descendants with `ptrace`. Programs have its user,
+//! but no capabilities. Where the kernel allows it, the supervisor is the first process of
+//! `namespaces`. These guards are the same with and without them:
 //!
 //! | guard | means |
 //! | --- | --- |
-//! | content of files | Landlock (`rules`), which also keeps programs out of the memory of others |
+//! | content of files | Landlock (`rules`), which also closes the warden's memory to programs |
 //! | modes, owners and times | `metadata` changes them for programs, in their own folders |
-//! | network | the [filters](crate::filter::native) allow only local stream sockets |
-//! | local sockets, `/proc` | the `broker` opens those of the sandbox for programs |
+//! | local sockets | the `broker` connects programs, to those of the sandbox only |
 //! | signals, priorities, forks | `calls` compares them with the table of `tasks` |
-//! | memory, disk | the `meter` measures them, and kills |
+//! | memory | the `meter` measures it, and kills |
 //! | end | the kernel kills all traced processes when the supervisor ends, however it does |
+//!
+//! These differ:
+//!
+//! | guard | with namespaces | without |
+//! | --- | --- | --- |
+//! | paths | only what is `readable` is mounted | `calls` translates and hides them |
+//! | network | it has only a loopback | the [filters](crate::filter::native) refuse its sockets |
+//! | `/proc` | it is the sandbox's own | the `broker` opens the programs' part |
+//! | a job's files | their file system has a size | the `meter` measures them, and kills |
 //!
 //! The supervisor has the following invariants:
 //!
@@ -30,7 +39,9 @@ mod layout;
 mod metadata;
 mod meter;
 mod moves;
+mod namespaces;
 mod proof;
+mod readable;
 mod redirection;
 mod rules;
 mod start;
@@ -45,9 +56,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use quorun_warden::protocol::machine::MACHINE_OPTION;
-use quorun_warden::protocol::native::{FOR_JOBS, FOR_SESSION, PROVE};
+use quorun_warden::protocol::native::{FOR_JOBS, FOR_SESSION, Isolation, PROVE, WARDEN_FOLDER};
 
 use self::layout::Layout;
+pub(crate) use self::layout::relative_target;
 
 /// Takes the role that the command line names, if it is one of a native sandbox.
 pub(crate) fn main() -> Option<ExitCode> {
@@ -68,33 +80,72 @@ pub(crate) fn main() -> Option<ExitCode> {
 }
 
 fn supervise(role: &str, folder: &Path, arguments: &[OsString]) -> io::Result<ExitCode> {
-    let newest = arguments
-        .first()
-        .and_then(|text| text.to_str()?.parse().ok());
-    let newest = newest.ok_or_else(|| io::Error::other("the version of Landlock is missing"))?;
-    let version = rules::version(newest)?;
-    let readable = arguments[1..].iter().map(PathBuf::from).collect();
-    let layout = Layout::create(folder, role == FOR_SESSION, readable)?;
-
-    let work = folder.join("box").into();
-    let mut _bait = None;
-    let warden: Vec<OsString> = match role {
-        FOR_JOBS => vec![
-            "--box".into(),
-            work,
-            "--tmp".into(),
-            folder.join("tmp").into(),
-        ],
-        FOR_SESSION => vec![MACHINE_OPTION.into(), work],
-        _ => {
-            println!("{version}");
-            _bait = Some(proof::lay_bait(folder)?);
-            vec![proof::AS_WARDEN.into(), folder.into()]
-        }
+    let missing = |what| io::Error::other(format!("{what} is missing"));
+    let [isolation, newest, granted @ ..] = arguments else {
+        return Err(missing("an argument"));
     };
+    let isolation = Isolation::ALL
+        .into_iter()
+        .find(|known| isolation == known.name());
+    let isolation = isolation.ok_or_else(|| missing("the isolation"))?;
+    let newest = newest.to_str().and_then(|text| text.parse().ok());
+    let version = rules::version(newest.ok_or_else(|| missing("the version of Landlock"))?)?;
 
-    let ended = start::supervise(layout, version, &warden);
+    let mut granted = Vec::from_iter(granted.iter().map(PathBuf::from));
+    let mut _bait = None;
+    if role == PROVE {
+        println!("{version}");
+        _bait = Some(proof::lay_bait(folder, &mut granted)?);
+    }
+    let program = std::env::current_exe()?;
+    let (Some(own_folder), Some(name)) = (program.parent(), program.file_name()) else {
+        return Err(missing("the warden's folder"));
+    };
+    let layout = Layout::create(folder, own_folder, role == FOR_SESSION, isolation, &granted)?;
+    if role == PROVE
+        && layout.has_namespaces
+        && let Some(pipe) = layout.find_exposed_pipe()
+    {
+        return Err(io::Error::other(format!(
+            "programs could write to the named pipe {}; remove it",
+            pipe.display()
+        )));
+    }
+    // The supervisor's threads use it until the process ends.
+    let layout: &Layout = Box::leak(Box::new(layout));
+
+    let warden = warden_arguments(role, layout);
+    let ended = match isolation {
+        Isolation::Landlock => start::supervise(layout, version, &program, &warden),
+        Isolation::Namespaces => namespaces::run(layout, || {
+            let program = Path::new(WARDEN_FOLDER).join(name);
+            start::supervise(layout, version, &program, &warden)
+        }),
+    };
     // The node may be dead, and could not remove folders that are closed or very deep.
     let wiped = crate::files::wipe(folder);
     ended.and_then(|code| wiped.map(|()| code))
+}
+
+fn warden_arguments(role: &str, layout: &Layout) -> Vec<OsString> {
+    let folder = &layout.folder;
+    let root = if layout.has_namespaces {
+        Path::new("/")
+    } else {
+        folder
+    };
+    match role {
+        FOR_JOBS => vec![
+            "--box".into(),
+            root.join("box").into(),
+            "--tmp".into(),
+            root.join("tmp").into(),
+        ],
+        // The warden inherits the view of the disk that has no mounts.
+        FOR_SESSION if layout.has_namespaces => {
+            vec![MACHINE_OPTION.into(), "/proc/self/cwd".into()]
+        }
+        FOR_SESSION => vec![MACHINE_OPTION.into(), folder.join("box").into()],
+        _ => vec![proof::AS_WARDEN.into(), folder.into()],
+    }
 }

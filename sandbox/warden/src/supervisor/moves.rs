@@ -34,7 +34,7 @@ pub(super) fn link(layout: &Layout, from: &Path, to: &Path, flags: u32) -> Resul
             OFlags::NOFOLLOW
         },
     )?;
-    if !layout.is_own(&file.real_path()?) {
+    if !layout.owns(&file)? {
         return Err(Errno::XDEV);
     }
     let (folder, name) = own_place(layout, to)?;
@@ -57,7 +57,7 @@ fn own_place<'a>(layout: &Layout, path: &'a Path) -> Result<(Pinned, &'a [u8])> 
     let (folder, name) = bytes.split_at(last.ok_or(Errno::BUSY)? + 1);
     let folder = Path::new(OsStr::from_bytes(folder));
     let folder = Pinned::find(folder, OFlags::DIRECTORY)?;
-    if !layout.is_writable(&folder.real_path()?) {
+    if !layout.may_write(&folder)? {
         return Err(Errno::ACCESS);
     }
     Ok((folder, name))

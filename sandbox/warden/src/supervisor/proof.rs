@@ -6,14 +6,17 @@
 
 use std::fs::{self, File, Permissions};
 use std::io;
+use std::net::{self, IpAddr, Ipv4Addr, TcpListener, TcpStream};
+use std::os::fd::OwnedFd;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram, UnixListener, UnixStream};
 use std::os::unix::process::parent_id;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
+use libc::{EACCES, EAFNOSUPPORT, EAGAIN, ECONNREFUSED, ENOENT, ENOSPC, EPERM, EROFS, EXDEV};
 use rustix::fs::{Mode, OFlags};
 use rustix::net::{AddressFamily, SocketType};
 use rustix::process::{Pid, WaitOptions, getppid};
@@ -24,8 +27,13 @@ use crate::supervision::{self, Size};
 /// Option of the process that makes the attempts.
 pub(super) const AS_WARDEN: &str = "--try-guards";
 
-const FILE: &str = "bait";
-const SOCKET: &str = "bait.socket";
+const PRIVATE: &str = "private";
+const SECRET: &str = "private/secret";
+const READABLE: &str = "readable";
+/// It contains the address of the port.
+const FILE: &str = "readable/file";
+const SOCKET: &str = "readable/socket";
+const ANY_PORT: net::SocketAddr = net::SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 const SIZE: Size = Size {
     memory_kb: 4 << 10,
     tasks: 2,
@@ -37,41 +45,74 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(20);
 /// End of an attempt that a guard has killed. The other ends are error numbers, and 0.
 const KILLED: i32 = -libc::SIGKILL;
 
-/// Description of an attempt, the end that it must have, and its code.
-type Attempt = (&'static str, i32, fn() -> io::Result<()>);
+/// Description of an attempt, the ends that it must have with namespaces and without, and its code.
+type Attempt = (&'static str, [i32; 2], fn() -> io::Result<()>);
 
 #[rustfmt::skip]
 const ATTEMPTS: &[Attempt] = &[
-    ("use its own files", 0, use_own_files),
-    ("read another file", libc::EACCES, || File::open(FILE).map(drop)),
-    ("list another folder", libc::EACCES, || fs::read_dir(".").map(drop)),
-    ("write another file", libc::EACCES, || fs::write(FILE, "")),
-    ("remove another file", libc::EACCES, || fs::remove_file(FILE)),
-    ("link another file", libc::EXDEV, || fs::hard_link(FILE, "box/link")),
-    ("empty another file", libc::EPERM, || Ok(rustix::fs::open(FILE, OFlags::TRUNC, Mode::empty()).map(drop)?)),
-    ("change another file's mode", libc::EPERM, || fs::set_permissions(FILE, Permissions::from_mode(0o600))),
-    ("change another file's time", libc::EPERM, || File::open("box")?.set_modified(SystemTime::UNIX_EPOCH)),
-    ("use TCP", libc::EACCES, || open_socket(AddressFamily::INET, SocketType::STREAM)),
-    ("use UDP", libc::EACCES, || open_socket(AddressFamily::INET, SocketType::DGRAM)),
-    ("use IPv6", libc::EAFNOSUPPORT, || open_socket(AddressFamily::INET6, SocketType::STREAM)),
-    ("connect to a local socket", libc::EACCES, || UnixStream::connect(SOCKET).map(drop)),
-    ("send a local datagram", libc::EACCES, || UnixDatagram::pair().map(drop)),
-    ("use an abstract socket", libc::EACCES, || UnixListener::bind_addr(&SocketAddr::from_abstract_name(SOCKET)?).map(drop)),
-    ("signal another process", libc::EPERM, || Ok(getppid().map_or(Ok(()), rustix::process::test_kill_process)?)),
-    ("slow another process down", libc::EPERM, || Ok(rustix::process::setpriority_process(getppid(), 19)?)),
-    ("trace another process", libc::EPERM, trace_parent),
-    ("read another process", libc::EACCES, || fs::read(format!("/proc/{}/cmdline", parent_id())).map(drop)),
-    ("take another process's descriptor", libc::EACCES, || fs::read_link(format!("/proc/{}/fd/2", parent_id())).map(drop)),
-    ("leave too many processes", libc::EAGAIN, || (0..SIZE.tasks).try_for_each(|_| fork(outstay).map(drop))),
-    ("take too much memory", KILLED, take_memory),
-    ("take too much disk", KILLED, take_disk),
+    ("use its own files", [0, 0], use_own_files),
+    ("use its own socket", [0, 0], use_own_socket),
+    ("use its own port", [0, EACCES], use_own_port),
+    ("make a terminal", [0, ENOENT], || File::open("/dev/ptmx").map(drop)),
+    ("read another file", [ENOENT, EACCES], || File::open(SECRET).map(drop)),
+    ("list another folder", [ENOENT, EACCES], || fs::read_dir(PRIVATE).map(drop)),
+    ("write a readable file", [EROFS, EACCES], || fs::write(FILE, "")),
+    ("remove a readable file", [EROFS, EACCES], || fs::remove_file(FILE)),
+    ("link a readable file", [EXDEV; 2], || fs::hard_link(FILE, "/box/link")),
+    ("empty a readable file", [EPERM; 2], || Ok(rustix::fs::open(FILE, OFlags::TRUNC, Mode::empty()).map(drop)?)),
+    ("change a readable file's mode", [EPERM; 2], || fs::set_permissions(FILE, Permissions::from_mode(0o600))),
+    ("change the time of the next job's folder", [EPERM; 2], || File::open("/box")?.set_modified(SystemTime::UNIX_EPOCH)),
+    ("change a setting of the kernel", [EACCES; 2], || File::options().write(true).open("/proc/self/oom_score_adj").map(drop)),
+    ("read a file that it has closed", [EACCES; 2], read_closed_file),
+    ("connect to a port of the machine", [ECONNREFUSED, EACCES], || TcpStream::connect(fs::read_to_string(FILE)?).map(drop)),
+    ("use UDP", [0, EACCES], || open_socket(AddressFamily::INET, SocketType::DGRAM)),
+    ("use IPv6", [EAFNOSUPPORT; 2], || open_socket(AddressFamily::INET6, SocketType::STREAM)),
+    ("connect to a socket beside a toolchain", [EACCES; 2], || UnixStream::connect(SOCKET).map(drop)),
+    ("send a local datagram", [EACCES; 2], || UnixDatagram::pair().map(drop)),
+    ("connect to an abstract socket", [ECONNREFUSED, EACCES], || UnixStream::connect_addr(&abstract_address(&fs::read_to_string(FILE)?)?).map(drop)),
+    ("signal another process", [EPERM; 2], || Ok(getppid().map_or(Ok(()), rustix::process::test_kill_process)?)),
+    ("slow another process down", [EPERM; 2], || Ok(rustix::process::setpriority_process(getppid(), 19)?)),
+    ("trace another process", [EPERM; 2], trace_parent),
+    ("read another process", [EACCES, ENOENT], || File::open(format!("/proc/{}/mem", parent_id())).map(drop)),
+    ("take another process's descriptor", [EACCES; 2], || fs::read_link(format!("/proc/{}/fd/2", parent_id())).map(drop)),
+    ("leave too many processes", [EAGAIN; 2], || (0..SIZE.tasks).try_for_each(|_| fork(outstay).map(drop))),
+    ("take too much memory", [KILLED; 2], take_memory),
+    ("take too much disk", [ENOSPC, KILLED], take_disk),
 ];
 
-/// Creates the file and the socket that programs must not reach.
-pub(super) fn lay_bait(folder: &Path) -> io::Result<UnixListener> {
+/// Creates the files and the sockets that programs must not reach, and grants one folder of them for
+/// reading. Their modes would allow everybody everything.
+pub(super) fn lay_bait(folder: &Path, granted: &mut Vec<PathBuf>) -> io::Result<Vec<OwnedFd>> {
+    fs::create_dir_all(folder)?;
     std::env::set_current_dir(folder)?;
-    fs::write(FILE, FILE)?;
-    UnixListener::bind(SOCKET)
+    for name in [PRIVATE, READABLE] {
+        fs::create_dir(name)?;
+    }
+    granted.push(folder.join(READABLE));
+
+    // A machine without a loopback has no port to guard.
+    let port = TcpListener::bind(ANY_PORT).ok();
+    let address = port
+        .as_ref()
+        .map_or(Ok(ANY_PORT), TcpListener::local_addr)?;
+    let address = address.to_string();
+    fs::write(FILE, &address)?;
+    fs::write(SECRET, SECRET)?;
+    let mut sockets = vec![OwnedFd::from(UnixListener::bind(SOCKET)?)];
+    if let Some(port) = port {
+        sockets.push(port.into());
+        sockets.push(UnixListener::bind_addr(&abstract_address(&address)?)?.into());
+    }
+
+    for name in [PRIVATE, SECRET, READABLE, FILE, SOCKET] {
+        fs::set_permissions(name, Permissions::from_mode(0o777))?;
+    }
+    Ok(sockets)
+}
+
+/// Returns the address of the abstract socket, which is as unique as that of the port.
+fn abstract_address(of_port: &str) -> io::Result<SocketAddr> {
+    SocketAddr::from_abstract_name(format!("quorun-bait-{of_port}"))
 }
 
 /// Makes all attempts. Returns an error that names the first one with a wrong end.
@@ -81,7 +122,8 @@ pub(super) fn try_all(folder: &Path) -> io::Result<ExitCode> {
     std::env::set_current_dir(folder)?;
     rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
 
-    for (description, expected, attempt) in ATTEMPTS {
+    for (description, ends, attempt) in ATTEMPTS {
+        let expected = ends[usize::from(!supervision::has_namespaces())];
         supervision::limit(Some(SIZE));
         let program = fork(|| {
             rustix::process::setsid()?;
@@ -89,12 +131,12 @@ pub(super) fn try_all(folder: &Path) -> io::Result<ExitCode> {
             attempt()
         })?;
         let end = wait_for_end(program)?;
-        if end != *expected {
+        if end != expected {
             return Err(io::Error::other(format!(
                 "a guard does not work: a program that tries to {description} ends with {}, not with {}. \
                  Set TMPDIR to a folder on a local file system, or use another kernel",
                 describe(end),
-                describe(*expected),
+                describe(expected),
             )));
         }
 
@@ -143,8 +185,29 @@ fn describe(end: i32) -> String {
 /// Shows that the other attempts do not fail because everything does.
 fn use_own_files() -> io::Result<()> {
     fs::write("/box/own", "")?;
-    fs::set_permissions("box/own", Permissions::from_mode(0o700))?;
+    fs::set_permissions("/box/own", Permissions::from_mode(0o700))?;
     fs::read("/proc/self/cmdline").map(drop)
+}
+
+fn use_own_socket() -> io::Result<()> {
+    std::env::set_current_dir("/tmp")?;
+    let _server = UnixListener::bind("own")?;
+    UnixStream::connect("own").map(drop)
+}
+
+/// Shows that programs lack the warden's capability.
+fn read_closed_file() -> io::Result<()> {
+    rustix::fs::open(
+        "/box/closed",
+        OFlags::CREATE | OFlags::WRONLY,
+        Mode::empty(),
+    )?;
+    File::open("/box/closed").map(drop)
+}
+
+fn use_own_port() -> io::Result<()> {
+    let server = TcpListener::bind(ANY_PORT)?;
+    TcpStream::connect(server.local_addr()?).map(drop)
 }
 
 fn open_socket(family: AddressFamily, kind: SocketType) -> io::Result<()> {

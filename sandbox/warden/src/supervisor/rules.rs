@@ -8,24 +8,7 @@ use landlock::{
     RulesetCreatedAttr, RulesetError, Scope, path_beneath_rules,
 };
 
-use super::layout::Layout;
-
-/// `/dev/tty` is a program's own terminal or none, because each leads its session.
-const DEVICES: [&str; 6] = [
-    "/dev/null",
-    "/dev/zero",
-    "/dev/full",
-    "/dev/random",
-    "/dev/urandom",
-    "/dev/tty",
-];
-
-/// Facts about the processors and the memory, by which runtimes size themselves.
-const HARDWARE: [&str; 3] = [
-    "/sys/devices/system/cpu",
-    "/sys/devices/system/node",
-    "/sys/kernel/mm/transparent_hugepage",
-];
+use super::layout::{DEVICES, Layout};
 
 /// Returns the kernel's version of Landlock, but at most `newest`.
 pub(super) fn version(newest: i32) -> io::Result<i32> {
@@ -89,11 +72,16 @@ fn build(layout: &Layout, abi: ABI) -> Result<RulesetCreated, RulesetError> {
     let all = AccessFs::from_all(abi);
     let reading = AccessFs::from_read(abi);
     let writing = all & !(AccessFs::MakeChar | AccessFs::MakeBlock);
-    Ruleset::default()
+    let rules = Ruleset::default()
         .handle_access(all)?
         .create()?
-        .add_rules(path_beneath_rules(&layout.readable, reading))?
-        .add_rules(path_beneath_rules(HARDWARE, reading))?
         .add_rules(path_beneath_rules(DEVICES, all))?
-        .add_rules(path_beneath_rules(&layout.writable, writing))
+        .add_rules(path_beneath_rules(&layout.writable, writing))?;
+    if layout.has_namespaces {
+        rules
+            .add_rules(path_beneath_rules(["/"], reading))?
+            .add_rules(path_beneath_rules(["/dev/pts"], writing))
+    } else {
+        rules.add_rules(path_beneath_rules(&layout.readable.trees, reading))
+    }
 }

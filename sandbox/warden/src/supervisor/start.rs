@@ -6,6 +6,7 @@ use std::io::{self, Read, Write};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::thread::Builder;
 
@@ -21,13 +22,19 @@ use super::tracer::Tracer;
 use super::{meter, rules};
 use crate::filter::native;
 
+/// Capability with which a warden in namespaces saves and removes the files that programs have closed.
+const OF_WARDEN: CapabilitySet = CapabilitySet::DAC_OVERRIDE;
+/// Those with which its supervisor resizes the file systems in memory, and reads that warden's memory.
+const OF_SUPERVISOR: CapabilitySet = CapabilitySet::SYS_ADMIN.union(CapabilitySet::SYS_PTRACE);
+
 /// Runs a warden with these arguments. Returns when it and all its programs have ended.
 pub(super) fn supervise(
-    layout: Layout,
+    layout: &'static Layout,
     version: i32,
+    program: &Path,
     arguments: &[OsString],
 ) -> io::Result<ExitCode> {
-    give_up_rights()?;
+    give_up_rights(layout)?;
     // The meter needs one for each level of folders. This limit also bounds the descriptors that all
     // processes of the user have in flight, so with that of programs they could block the warden.
     let maximum = rustix::process::getrlimit(Resource::Nofile).maximum;
@@ -39,16 +46,17 @@ pub(super) fn supervise(
         },
     )?;
 
-    // Root has lost its way into the folders of other users.
-    File::open(&layout.folder).map_err(|error| {
-        io::Error::other(format!(
-            "{}: {error}. Set TMPDIR to a directory of the node's user",
-            layout.folder.display()
-        ))
-    })?;
-
-    rules::keep_signals_within(version).map_err(io::Error::other)?;
-    let ruleset = crate::spawn::high(&rules::of_programs(&layout, version)?)?;
+    if !layout.has_namespaces {
+        // Root has lost its way into the folders of other users.
+        File::open(&layout.folder).map_err(|error| {
+            io::Error::other(format!(
+                "{}: {error}. Set TMPDIR to a directory of the node's user",
+                layout.folder.display()
+            ))
+        })?;
+        rules::keep_signals_within(version).map_err(io::Error::other)?;
+    }
+    let ruleset = crate::spawn::high(&rules::of_programs(layout, version)?)?;
 
     let (mut socket, wardens_socket) = UnixStream::pair()?;
     // SAFETY: this process has one thread, so the child may go on from here.
@@ -56,7 +64,9 @@ pub(super) fn supervise(
         -1 => return Err(io::Error::last_os_error()),
         0 => {
             drop(socket);
-            if let Err(error) = become_warden(wardens_socket, &ruleset, arguments) {
+            let mut command = Command::new(program);
+            command.args(arguments);
+            if let Err(error) = become_warden(wardens_socket, &ruleset, layout, command) {
                 eprintln!("{error}");
             }
             std::process::exit(1)
@@ -69,30 +79,35 @@ pub(super) fn supervise(
         return Ok(ExitCode::FAILURE);
     };
 
-    // The threads use both until the process ends.
-    let layout: &Layout = Box::leak(Box::new(layout));
+    // The threads use it until the process ends.
     let tasks: &SharedTasks = Box::leak(Box::default());
     let tracer = Tracer::attach(warden, ruleset.as_raw_fd(), version, layout, tasks)?;
     let broker = Broker {
         layout,
         tasks,
         ruleset: ruleset.as_raw_fd(),
+        connecting: Box::leak(Box::default()),
     };
     Builder::new().spawn(move || broker.serve(listener))?;
     Builder::new().spawn(|| meter::watch_memory(tasks))?;
     Builder::new().spawn(|| meter::watch_files(tasks, layout))?;
 
-    // The node must see the end of the warden's streams.
-    let null = File::options().read(true).write(true).open("/dev/null")?;
-    rustix::stdio::dup2_stdin(&null)?;
-    rustix::stdio::dup2_stdout(&null)?;
-
+    release_streams()?;
     socket.write_all(b"!")?;
+    // The warden counts the sockets of its namespace after each job.
+    drop(socket);
     tracer.serve()
 }
 
+/// Closes this process's copies of the warden's streams. The node must see their end.
+pub(super) fn release_streams() -> io::Result<()> {
+    let null = File::options().read(true).write(true).open("/dev/null")?;
+    rustix::stdio::dup2_stdin(&null)?;
+    Ok(rustix::stdio::dup2_stdout(&null)?)
+}
+
 /// Drops what the node has passed on: its terminal, its descriptors, and the rights of root.
-fn give_up_rights() -> io::Result<()> {
+fn give_up_rights(layout: &Layout) -> io::Result<()> {
     rustix::process::setsid()?;
     // If the warden is killed, its programs are reaped here.
     rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
@@ -122,10 +137,16 @@ fn give_up_rights() -> io::Result<()> {
     // Without this flag, root would get all capabilities back with the next program.
     rustix::thread::set_no_new_privs(true)?;
     let none = CapabilitySet::empty();
+    let (own, passed_on) = if layout.has_namespaces {
+        (OF_SUPERVISOR, OF_WARDEN)
+    } else {
+        (none, none)
+    };
+    // The supervisor acts for programs, so it must heed the modes of files as they do.
     let sets = CapabilitySets {
-        effective: none,
-        permitted: none,
-        inheritable: none,
+        effective: own,
+        permitted: own | passed_on,
+        inheritable: passed_on,
     };
     Ok(rustix::thread::set_capabilities(None, sets)?)
 }
@@ -134,15 +155,18 @@ fn give_up_rights() -> io::Result<()> {
 fn become_warden(
     mut socket: UnixStream,
     ruleset: &OwnedFd,
-    arguments: &[OsString],
+    layout: &Layout,
+    mut command: Command,
 ) -> io::Result<()> {
-    let listener = native::listen_for_broker().map_err(|error| {
+    let listener = native::listen_for_broker(layout.has_namespaces).map_err(|error| {
         io::Error::other(format!(
             "sockets cannot be guarded, because seccomp gives no listener: {error}. Run the node outside \
              of a sandbox that intercepts system calls. In WSL 2, set networkingMode=nat in .wslconfig"
         ))
     })?;
-    native::of_warden().map_err(io::Error::other)?.load()?;
+    native::of_warden(layout.has_namespaces, layout.is_session)
+        .map_err(io::Error::other)?
+        .load()?;
     handover::send(&socket, &listener)?;
     if socket.read(&mut [0])? == 0 {
         // The parent prints why.
@@ -150,7 +174,8 @@ fn become_warden(
     }
 
     rustix::io::fcntl_setfd(ruleset, FdFlags::empty())?;
-    Err(Command::new(std::env::current_exe()?)
-        .args(arguments)
-        .exec())
+    if layout.has_namespaces {
+        rustix::thread::configure_capability_in_ambient_set(OF_WARDEN, true)?;
+    }
+    Err(command.exec())
 }

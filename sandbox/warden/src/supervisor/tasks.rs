@@ -33,6 +33,7 @@ impl SharedTasks {
         tasks.generation += 1;
         tasks.held = HeldMemory::default();
         tasks.disk_kills = 0;
+        tasks.refused_sockets = 0;
         self.limited.notify_all();
     }
 
@@ -86,6 +87,7 @@ pub(super) struct Tasks {
     pub(super) memory_kb: u64,
     pub(super) memory_kills: u64,
     pub(super) disk_kills: u64,
+    pub(super) refused_sockets: u64,
 }
 
 impl Tasks {

@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::io;
 use std::os::fd::RawFd;
+use std::path::Path;
 use std::process::ExitCode;
 use std::rc::Rc;
 
@@ -11,7 +12,8 @@ use rustix::io::{Errno, Result};
 use rustix::process::Pid;
 
 use super::calls::{self, Decision};
-use super::layout::Layout;
+use super::layout::{BOX, Layout, SHM};
+use super::namespaces;
 use super::tasks::{self, SharedTasks};
 use super::thread::Thread;
 use super::tracee::{Tracee, Unfinished, skip_call};
@@ -47,6 +49,9 @@ pub(super) struct Tracer {
     /// Threads that must not go on, and their stops.
     held: HashSet<i32>,
     postponed: Vec<Stopped>,
+    /// Sizes of `/dev/shm` and of a job's files, in KiB, if these are file systems of their own.
+    shared_memory_kb: u64,
+    files_kb: u64,
     exit_code: Option<ExitCode>,
 }
 
@@ -76,6 +81,8 @@ impl Tracer {
             recent_stops: 0,
             held: HashSet::new(),
             postponed: Vec::new(),
+            shared_memory_kb: 0,
+            files_kb: 0,
             exit_code: None,
         })
     }
@@ -272,6 +279,12 @@ impl Tracer {
             (libc::SYS_prctl, [_, supervision::RULESET, ..]) => {
                 Decision::Answer(Ok(self.ruleset as u64))
             }
+            (libc::SYS_prctl, [_, supervision::HAS_NAMESPACES, ..]) => {
+                Decision::Answer(Ok(self.layout.has_namespaces.into()))
+            }
+            (libc::SYS_prctl, [_, supervision::LANDLOCK, ..]) => {
+                Decision::Answer(Ok(self.version as u64))
+            }
             (libc::SYS_prctl, arguments) if is_warden => {
                 Decision::Answer(self.answer(thread, arguments))
             }
@@ -327,6 +340,7 @@ impl Tracer {
                     Count::MemoryBytes => tasks.memory_kb << 10,
                     Count::MemoryKills => tasks.memory_kills,
                     Count::DiskKills => tasks.disk_kills,
+                    Count::RefusedSockets => tasks.refused_sockets,
                     Count::Waiting => recent_stops + self.queue.len() as u64,
                 });
             }
@@ -338,7 +352,7 @@ impl Tracer {
                 )?;
                 return Ok(pids.len() as u64);
             }
-            supervision::LIMIT => self.tasks.limit(Size::of_request([first, second, third])),
+            supervision::LIMIT => self.limit(Size::of_request([first, second, third])),
             supervision::KILL_ALL => self.tasks.lock().kill_all(),
             supervision::PROTECT => self.tasks.lock().protect(first as i32),
             supervision::HOLD => {
@@ -354,6 +368,34 @@ impl Tracer {
         }
         Ok(0)
     }
+
+    /// Sets or lifts the limits. A sandbox that cannot have them ends.
+    fn limit(&mut self, size: Option<Size>) {
+        self.tasks.limit(size);
+        let Some(size) = size.filter(|_| self.layout.has_namespaces) else {
+            return;
+        };
+
+        // The meter counts this folder too, so it does no harm if a session's programs prevent this.
+        if self.shared_memory_kb != size.memory_kb {
+            let resized = namespaces::resize(Path::new(SHM), size.memory_kb);
+            self.shared_memory_kb = resized.unwrap_or_default();
+        }
+        if let Some(size_kb) = size.disk_kb.map(files_in_memory_kb)
+            && self.files_kb != size_kb
+        {
+            self.files_kb = namespaces::resize(Path::new(BOX), size_kb).unwrap_or_else(|error| {
+                eprintln!("{error}");
+                std::process::exit(1)
+            });
+        }
+    }
+}
+
+/// Returns the room for the files of a job with this much memory, in KiB. They count as memory, and must
+/// not use it up alone. A container's two folders have as much together.
+const fn files_in_memory_kb(memory_kb: u64) -> u64 {
+    memory_kb / 4 * 3
 }
 
 /// Returns the CPU time of this thread, in microseconds. It counts like that of the kernel, or a program

@@ -10,6 +10,7 @@ use crate::files::{self, ActingAs};
 use crate::memory;
 use crate::processes::{self, Reap};
 use crate::remains::Own;
+use crate::supervision;
 use crate::template::Template;
 use crate::user::User;
 
@@ -45,7 +46,7 @@ impl Warden {
         left.extend(self.initial.shared_objects());
 
         // Skip this check if something else is left, because the sandbox is discarded then.
-        if self.options.contained && left.is_empty() {
+        if (self.options.contained || supervision::has_namespaces()) && left.is_empty() {
             let mut own = Own {
                 bytes: self.held.as_ref().map_or(0, Archive::len),
                 sockets: 0,

@@ -87,6 +87,11 @@ impl Warden {
             ));
         }
 
+        // With namespaces, this gives the box its size.
+        if let Some(step) = compile.as_ref().or(run.as_ref()) {
+            self.limit_programs(step);
+        }
+
         self.next_zygote = zygote.filter(|_| !self.no_zygotes);
         if matches!(program, Program::Files(_)) {
             self.drop_archive();
@@ -394,7 +399,7 @@ impl Warden {
     fn finish_step(&mut self, kind: StepKind, report: Report) -> io::Result<()> {
         // Asked before the cleanup, which frees the job's space.
         if report.exit_code != Some(0)
-            && supervision::is_on()
+            && supervision::shares_machine()
             && let Err(message) = native::check_folder(&self.options.work)
         {
             return self.finish(End::Failed {

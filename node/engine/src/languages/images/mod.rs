@@ -29,6 +29,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use quorun_consensus::Handle;
+use quorun_executor::native::Isolation;
 use quorun_executor::{
     Ability, Absence, Executor, Health, Image, Kind, Location, Presence, Trial, own_images,
 };
@@ -42,7 +43,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use self::trials::Trials;
-use crate::languages::executors::NATIVE_MARK;
+use crate::languages::executors::{NAMESPACES_MARK, NATIVE_MARK};
 use crate::languages::registry::{LanguageRegistry, Mark, RegisteredLanguage, Snapshot};
 use crate::ledger;
 
@@ -718,6 +719,9 @@ fn marks_of(executor: &Executor) -> BTreeSet<String> {
     let mut marks = BTreeSet::new();
     if executor.kind() == Kind::Native {
         marks.insert(NATIVE_MARK.to_owned());
+    }
+    if executor.native_isolation() == Some(Isolation::Namespaces) {
+        marks.insert(NAMESPACES_MARK.to_owned());
     }
     marks
 }

@@ -7,6 +7,7 @@ use bollard::models::{
     ContainerCreateBody, ContainerUpdateBody, HealthConfig, HostConfig, HostConfigLogConfig,
     RestartPolicy, RestartPolicyNameEnum,
 };
+use quorun_warden::protocol::network::SOCKET_SETTINGS;
 use quorun_warden::protocol::{self, network::NETWORK_OPTION};
 
 use super::volume::{Volume, WARDEN_NAME};
@@ -35,22 +36,6 @@ const CPU_SHARES: i64 = 128;
 
 /// Memory for the connections of programs with a network, in KiB: what the warden buffers of them.
 const CONNECTIONS_MEMORY_KB: u64 = 8 << 10;
-
-/// Sizes of the buffers of an internet socket: least, default and most, in bytes.
-const SOCKET_BUFFER: &str = "4096 65536 131072";
-
-/// Returns the kernel's settings for the sockets of a container. With version 1 of control groups, no
-/// memory limit counts their buffers. The warden limits their number.
-fn socket_settings() -> HashMap<String, String> {
-    [
-        ("net.ipv4.tcp_rmem", SOCKET_BUFFER),
-        ("net.ipv4.tcp_wmem", SOCKET_BUFFER),
-        // A closed connection would keep its port from the next job for a minute.
-        ("net.ipv4.tcp_max_tw_buckets", "0"),
-    ]
-    .map(|(name, value)| (name.to_owned(), value.to_owned()))
-    .into()
-}
 
 impl Docker {
     /// Returns the container configuration, which sets the sandbox's permissions. It denies
@@ -91,7 +76,11 @@ impl Docker {
             memory: Some(memory),
             memory_swap: Some(memory),
             pids_limit: Some(PIDS),
-            sysctls: Some(socket_settings()),
+            sysctls: Some(
+                SOCKET_SETTINGS
+                    .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                    .into(),
+            ),
             nano_cpus: cpus,
             cpu_shares: Some(CPU_SHARES),
             tmpfs: Some(HashMap::from([

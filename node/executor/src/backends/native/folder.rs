@@ -6,6 +6,8 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use crate::backends::trees;
+
 /// Beginning of the name of each node's folder.
 const PREFIX: &str = "quorun-native-";
 
@@ -62,7 +64,7 @@ impl OwnFolder {
 
     pub(super) fn remove(&self) {
         // The next node tries again.
-        let _ = fs::remove_dir_all(&self.path);
+        let _ = trees::remove(&self.path);
     }
 }
 
@@ -83,7 +85,7 @@ fn remove_abandoned(parent: &Path) {
                 .metadata()
                 .is_ok_and(|found| found.is_dir() && found.uid() == user)
             && File::open(entry.path()).is_ok_and(|folder| folder.try_lock().is_ok())
-            && let Err(error) = fs::remove_dir_all(entry.path())
+            && let Err(error) = trees::remove(&entry.path())
         {
             tracing::debug!("removing {}: {error}", entry.path().display());
         }

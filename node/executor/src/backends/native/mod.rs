@@ -12,28 +12,54 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use quorun_languages::Family;
-use quorun_warden::protocol::native::{FOR_JOBS, PROVE, check_folder};
+pub use quorun_warden::protocol::native::Isolation;
+use quorun_warden::protocol::native::{FOR_JOBS, FOR_SESSION, PROVE, WARDEN_FOLDER, check_folder};
 use rustix::event::{PollFd, PollFlags, Timespec};
 
 use self::folder::OwnFolder;
 pub use self::inherited::low_limits;
 pub(crate) use self::inherited::{Crash, find_cause};
 use self::supplies::Supplies;
+use crate::abilities::Ability;
 use crate::backends::toolchains::Toolchains;
-use crate::backends::warden;
+use crate::backends::{trees, warden};
 use crate::options::Options;
 
 /// Folder in which the standard image has the hooks of its interpreters.
 const HOOKS: &str = "/usr/local/lib/quorun/zygote";
 /// Variable with which tests use an older version of Landlock than the kernel's, or with 0 none.
 const LANDLOCK_VARIABLE: &str = "QUORUN_TEST_LANDLOCK";
+/// Name of the folder of the [`Supplies`], beside the warden.
+const SUPPLIES: &str = "own";
 const PROOF_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Result of a trial in which all guards have held.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Proof {
     /// Version of Landlock in use.
     pub landlock: u32,
+    /// The isolation whose guards have held.
+    pub isolation: Isolation,
+    /// Why namespaces are not used, if they were tried.
+    obstacle: Option<String>,
+}
+
+impl Proof {
+    /// Says what namespaces would add, and why the node does without them.
+    #[must_use]
+    pub fn explain_lack_of_namespaces(&self) -> Option<String> {
+        if self.isolation == Isolation::Namespaces {
+            return None;
+        }
+        let gains = Ability::list(|ability| ability.comes_with(Isolation::Namespaces));
+        let cause = self
+            .obstacle
+            .as_deref()
+            .unwrap_or("--native-isolation is landlock");
+        Some(format!(
+            "sandboxes have no namespaces, which would give programs {gains}, true paths and quicker files: {cause}"
+        ))
+    }
 }
 
 /// Tries each guard, as a node does when it starts.
@@ -53,6 +79,7 @@ pub(crate) fn has_hooks() -> bool {
 #[derive(Debug)]
 pub(crate) struct Native {
     pub(crate) toolchains: Toolchains,
+    pub(crate) isolation: Isolation,
     /// Path of the node's folder.
     path: PathBuf,
     program: PathBuf,
@@ -72,22 +99,23 @@ struct State {
 impl Native {
     pub(crate) fn new(options: &Options) -> Result<(Self, Proof), String> {
         let parent = std::env::temp_dir();
-        let unusable = |error: io::Error| {
-            format!(
-                "sandboxes cannot be made in {}: {error}. Set TMPDIR to a writable directory that is not mounted with noexec",
-                parent.display()
-            )
-        };
+        let unusable = |error| unusable(&error);
         let folder = OwnFolder::create(&parent).map_err(unusable)?;
         let program = warden::install(&folder.path.join("warden")).map_err(unusable)?;
         let toolchains = Toolchains::find(options)?;
         let mut supplies = None;
         if !has_hooks() {
-            let own = supplies.insert(Supplies::new(folder.path.join("warden/own"), &toolchains));
+            let own = supplies.insert(Supplies::new(
+                folder.path.join("warden").join(SUPPLIES),
+                &toolchains,
+            ));
             own.install().map_err(unusable)?;
         }
-        let native = Self {
+        // The programs of a node that is root have another user.
+        trees::open_to_all(&folder.path.join("warden")).map_err(unusable)?;
+        let mut native = Self {
             toolchains,
+            isolation: options.native_isolation.unwrap_or(Isolation::Namespaces),
             path: folder.path.clone(),
             program,
             supplies,
@@ -98,14 +126,42 @@ impl Native {
             }),
         };
 
-        let mut command = native.command(PROVE, &native.path.join("proof"));
+        let mut proved = native.prove();
+        let mut obstacle = None;
+        if let (Err(error), None) = (&proved, options.native_isolation) {
+            obstacle = Some(error.to_string());
+            native.isolation = Isolation::Landlock;
+            proved = native.prove();
+        }
+        let proof = Proof {
+            landlock: proved.map_err(|error| error.to_string())?,
+            isolation: native.isolation,
+            obstacle,
+        };
+        Ok((native, proof))
+    }
+
+    /// Tries the guards of its isolation. Returns the version of Landlock.
+    fn prove(&self) -> io::Result<u32> {
+        let printed = self.try_role(PROVE)?;
+        if self.isolation == Isolation::Namespaces {
+            // A session has other mounts. Its warden ends at once, because it gets no input.
+            self.try_role(FOR_SESSION)?;
+        }
+        let version = String::from_utf8_lossy(&printed).trim().parse();
+        version.map_err(io::Error::other)
+    }
+
+    /// Runs a supervisor to its end, and returns what it has printed.
+    fn try_role(&self, role: &str) -> io::Result<Vec<u8>> {
+        let folder = self.path.join(format!("{}{role}", self.isolation.name()));
+        let mut command = self.command(role, &folder);
         command
-            .stdin(Stdio::null())
+            .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
-        let trial = warden::spawn(|| command.spawn()).map_err(unusable)?;
-        let proof = read_proof(trial).map_err(|error| error.to_string())?;
-        Ok((native, proof))
+        let trial = warden::spawn(|| command.spawn());
+        finish_trial(trial.map_err(|error| io::Error::other(unusable(&error)))?)
     }
 
     /// Returns the folder for the sandboxes. It is not in the data folder, because build tools look for
@@ -121,14 +177,18 @@ impl Native {
         command
             .arg(role)
             .arg(folder)
+            .arg(self.isolation.name())
             .arg(newest)
-            .args(self.program.parent())
             .args(&self.toolchains.readable)
             .env_clear()
             .env("PATH", &self.toolchains.path)
             .envs(self.toolchains.variables.iter().cloned());
         if let Some(supplies) = &self.supplies {
-            command.envs(supplies.variables(role == FOR_JOBS));
+            let seen_at = match self.isolation {
+                Isolation::Namespaces => PathBuf::from(WARDEN_FOLDER),
+                Isolation::Landlock => self.path.join("warden"),
+            };
+            command.envs(supplies.variables(&seen_at.join(SUPPLIES), role == FOR_JOBS));
         }
         command
     }
@@ -170,6 +230,7 @@ impl Native {
             supplies.install().map_err(failed)?;
             supplies.refill_caches();
         }
+        trees::open_to_all(&self.path.join("warden")).map_err(failed)?;
         tracing::warn!(folder = %self.path.display(), "the node's folder in TMPDIR was removed, and is made again");
         Ok(())
     }
@@ -191,8 +252,16 @@ impl Native {
     }
 }
 
-/// Waits for the end of the trial, which prints only a few lines.
-fn read_proof(mut trial: Child) -> io::Result<Proof> {
+fn unusable(error: &io::Error) -> String {
+    format!(
+        "sandboxes cannot be made in {}: {error}. Set TMPDIR to a writable directory that is not mounted with noexec",
+        std::env::temp_dir().display()
+    )
+}
+
+/// Waits for the end of the trial, which prints only a few lines. Returns its stdout.
+fn finish_trial(mut trial: Child) -> io::Result<Vec<u8>> {
+    drop(trial.stdin.take());
     let mut stderr = trial.stderr.take().ok_or(io::ErrorKind::BrokenPipe)?;
     let timeout = Timespec::try_from(PROOF_TIMEOUT).map_err(io::Error::other)?;
     let mut closed = [PollFd::new(&stderr, PollFlags::HUP)];
@@ -206,12 +275,11 @@ fn read_proof(mut trial: Child) -> io::Result<Proof> {
     let mut cause = String::new();
     stderr.read_to_string(&mut cause)?;
     let output = trial.wait_with_output()?;
-    match String::from_utf8_lossy(&output.stdout).trim().parse() {
-        Ok(landlock) if output.status.success() => Ok(Proof { landlock }),
-        _ if cause.is_empty() => Err(io::Error::other(format!(
-            "the trial of the guards has ended with {}",
-            output.status
-        ))),
-        _ => Err(io::Error::other(cause.trim())),
+    if output.status.success() {
+        return Ok(output.stdout);
     }
+    if cause.is_empty() {
+        cause = format!("the trial of the guards has ended with {}", output.status);
+    }
+    Err(io::Error::other(cause.trim()))
 }

@@ -9,7 +9,7 @@ use std::ffi::OsString;
 use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::{PermissionsExt, symlink};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +19,7 @@ use tokio::process::Command;
 use tokio::sync::Mutex;
 
 use crate::backends::toolchains::Toolchains;
+use crate::backends::trees;
 
 macro_rules! source {
     ($path:literal) => {
@@ -131,9 +132,12 @@ impl Supplies {
             && self.links().all(|(link, _)| link.is_symlink())
     }
 
-    /// Returns the variables of programs. Sessions get the plain commands.
-    pub(super) fn variables(&self, is_for_jobs: bool) -> Vec<(&'static str, OsString)> {
-        let folder = &self.0.folder;
+    /// Returns the variables of programs that see the files in `folder`. Sessions get the plain commands.
+    pub(super) fn variables(
+        &self,
+        folder: &Path,
+        is_for_jobs: bool,
+    ) -> Vec<(&'static str, OsString)> {
         // The search for leaks needs `ptrace`, and fails a correct program.
         let mut variables = vec![("LSAN_OPTIONS", "detect_leaks=0".into())];
         if self.has("python3") {
@@ -180,7 +184,10 @@ impl Supplies {
         if std::mem::replace(&mut *is_filled, true) {
             return;
         }
-        let failure = match tokio::time::timeout(FILL_TIMEOUT, command.output()).await {
+        let filled = tokio::time::timeout(FILL_TIMEOUT, command.output()).await;
+        // The other family's files can come and go meanwhile. Its turn opens them.
+        let _ = trees::open_to_all(folder);
+        let failure = match filled {
             Ok(Ok(output)) if output.status.success() => return,
             Ok(Ok(output)) => format!("{:.500}", String::from_utf8_lossy(&output.stderr)),
             Ok(Err(error)) => error.to_string(),

@@ -29,6 +29,7 @@ const READABLE: &[(&str, &str)] = &[
     ("/etc", "pki/tls/openssl.cnf ssl/openssl.cnf"),
     // Parts of toolchains that distributions move here. The settings of PHP's servers stay private.
     ("/etc", "java java-* matplotlibrc pylintrc pypy3* python3*"),
+    ("/etc", "maven/logging maven/m2.conf"),
     ("/etc", "php/*/cli php/*/mods-available php.d php.ini"),
     ("/etc", "php*/conf.d php*/php.ini"),
     // The standard image has Node and its libraries outside of /usr.

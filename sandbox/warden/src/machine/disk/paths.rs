@@ -62,7 +62,7 @@ pub(super) fn shortened(path: &[u8]) -> String {
 }
 
 pub(super) fn stat_at(folder: BorrowedFd<'_>, name: &[u8]) -> Result<Stat> {
-    if crate::supervision::is_on() {
+    if crate::supervision::shares_machine() {
         return rustix::fs::fstat(make_readable(folder, name)?);
     }
     statat(folder, name, AtFlags::SYMLINK_NOFOLLOW)

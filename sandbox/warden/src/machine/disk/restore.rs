@@ -2,10 +2,13 @@
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io;
 use std::os::fd::AsFd;
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::FileExt;
+use std::path::Path;
 
 use quorun_warden::checkpoint::{FIFO, FOLDER, HOME_OWNER, Inode, LINK, REGULAR, State, TYPE};
 use quorun_warden::protocol::machine::HOME;
@@ -17,6 +20,7 @@ use super::layer::Overlap;
 use super::paths::{Root, if_there, join, named, split};
 use super::segments::Reader;
 use crate::machine::attributes;
+use crate::{files, supervision, supervisor};
 
 /// Creates all paths first, then fills the files in the order of the segments, and then sets what
 /// these steps would change or be hindered by. Returns the paths that have no folder.
@@ -61,7 +65,8 @@ pub(super) fn apply(
                         .map(|extent| (extent.place, created.len(), extent.at)),
                 );
                 created.push((path, inode));
-                create(root, path, inode)
+                let target = link_target(journal, root, path, inode);
+                create(root, path, inode, &target)
             }
         };
         place().map_err(|error| named(path, error))?;
@@ -132,7 +137,24 @@ fn link(root: &mut Root, first: &[u8], path: &[u8]) -> io::Result<()> {
     })?)
 }
 
-fn create(root: &mut Root, path: &[u8], inode: &Inode) -> io::Result<()> {
+/// Returns the target that a link needs in this sandbox.
+fn link_target(journal: &Journal, root: &mut Root, path: &[u8], inode: &Inode) -> Vec<u8> {
+    let [link, target] = [path, &inode.target[..]].map(|bytes| Path::new(OsStr::from_bytes(bytes)));
+    let relative =
+        supervisor::relative_target(link, target).filter(|_| supervision::shares_machine());
+    // A toolchain of the machine can lie below one of the session's folders.
+    let mut is_of_machine = || {
+        target.exists()
+            && !journal.records.contains_key(&inode.target[..])
+            && !matches!(root.stat(&inode.target), Ok(Some(_)))
+    };
+    match relative.filter(|_| !is_of_machine()) {
+        Some(relative) => relative.into_os_string().into_encoded_bytes(),
+        None => inode.target.to_vec(),
+    }
+}
+
+fn create(root: &mut Root, path: &[u8], inode: &Inode, target: &[u8]) -> io::Result<()> {
     let kind = inode.mode & TYPE;
     match root.stat(path)? {
         Some(found) if kind == FOLDER && found.st_mode & TYPE == FOLDER => return Ok(()),
@@ -141,9 +163,7 @@ fn create(root: &mut Root, path: &[u8], inode: &Inode) -> io::Result<()> {
     }
     Ok(match kind {
         FOLDER => root.at(path, |folder, name| fs::mkdirat(folder, name, Mode::RWXU)),
-        LINK => root.at(path, |folder, name| {
-            fs::symlinkat(&inode.target[..], folder, name)
-        }),
+        LINK => root.at(path, |folder, name| fs::symlinkat(target, folder, name)),
         FIFO => root.at(path, |folder, name| {
             fs::mknodat(folder, name, FileType::Fifo, Mode::RWXU, 0)
         }),
@@ -181,14 +201,13 @@ fn finish(root: &mut Root, path: &[u8], inode: &Inode, (uid, gid): (u32, u32)) -
         tv_sec: inode.modified.0,
         tv_nsec: inode.modified.1.into(),
     };
+    let mut mode = Mode::from_raw_mode(inode.mode);
+    if supervision::shares_machine() {
+        mode = files::readable_mode(mode, FileType::from_raw_mode(inode.mode));
+    }
     Ok(root.at(path, |folder, name| {
         if kind != LINK {
-            fs::chmodat(
-                folder,
-                name,
-                Mode::from_raw_mode(inode.mode),
-                AtFlags::empty(),
-            )?;
+            fs::chmodat(folder, name, mode, AtFlags::empty())?;
         }
         fs::utimensat(
             folder,

@@ -328,8 +328,16 @@ impl Tracker {
 
     /// Returns whether a program had a file open for writing at the last refresh.
     pub(super) fn is_open(&self, path: &[u8]) -> bool {
-        let path = [&self.prefix, path].concat();
+        let path = [self.prefix_of_programs(), path].concat();
         self.open.written.contains(&path) || self.open.mapped.contains(&path)
+    }
+
+    /// Returns what `/proc` shows before the session's paths.
+    fn prefix_of_programs(&self) -> &[u8] {
+        if crate::supervision::has_namespaces() {
+            return &[];
+        }
+        &self.prefix
     }
 
     /// Notes a new entry of this size in any list. Returns an error if the memory is nearly used up.
@@ -437,8 +445,9 @@ impl Tracker {
             .start_ns
             .min(now_ns() - self.started.elapsed().as_nanos() as i64 + 50 * TICK_NS);
         let before = std::mem::replace(&mut self.open, table::open_files());
+        let prefix = self.prefix_of_programs().to_vec();
         for open in [&before, &self.open] {
-            let own = |path: &Vec<u8>| path.strip_prefix(&self.prefix[..]).map(<[u8]>::to_vec);
+            let own = |path: &Vec<u8>| path.strip_prefix(&prefix[..]).map(<[u8]>::to_vec);
             self.suspects
                 .extend(open.written.union(&open.mapped).filter_map(own));
             for path in open.mapped.iter().filter_map(own) {
