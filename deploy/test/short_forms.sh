@@ -4,7 +4,8 @@ declare -grA LEFT_TO_LONG=(
     [cluster]='the proof that chaos and simulation find planted bugs; most rounds of chaos, overload, damage and random input;
   a year of submissions'
     [sandbox]='repetitions with zygotes, without containers, in further languages and frameworks, and of the native attacks with
-  the newest Landlock; all poor toolchains but one; slow comparisons with other tools; three benchmarks; the extra images; cgroup v2'
+  the newest Landlock; contests and forks without namespaces; all poor toolchains but one;
+  slow comparisons with other tools; three benchmarks; the extra images; cgroup v2'
     [clients]='the adapters for agent benchmarks; slow comparisons with other systems; the generated TypeScript client; one revision of MCP;
   generated requests; most guides on native nodes'
     [deploy]='the Debian package, the archive and the Helm chart'

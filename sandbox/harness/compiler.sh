@@ -3,4 +3,5 @@
 set -e
 javac -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC -d /tmp Compiler.java
 rm Compiler.java
-exec java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData -cp /tmp Compiler
+# Without a control group, the JVM would size its heap by the whole machine.
+exec java -Xms8m -Xmx256m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData -cp /tmp Compiler

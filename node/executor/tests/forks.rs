@@ -8,13 +8,15 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use quorun_executor::{Executor, Labels, Task};
+use quorun_executor::native::Isolation;
+use quorun_executor::{Executor, Labels, Task, Trial};
 use quorun_harness::by_profile;
 use quorun_ledger::job::{JobResult, SourceFile};
 use quorun_ledger::language::Language;
 
 use crate::common::docker::{containers, with_labels, with_options, with_two};
 use crate::common::{self, seen};
+use crate::native::with_isolation;
 
 /// Returns a language whose hook is a preloaded library.
 fn hooked(name: &str, source: &str, compile: Option<&[&str]>, run: &[&str]) -> Language {
@@ -152,42 +154,92 @@ fn programs(language: &Language) -> Vec<PathBuf> {
 fn compare_forks(language: Language, count: usize) {
     with_options(
         |_| {},
-        move |executor| async move {
-            let programs = programs(&language);
-            assert!(programs.len() > count);
-            let mut different = Vec::new();
-            for path in programs {
-                let (mut task, printed) = task(&language, &path);
-                let name = path.file_name().unwrap().to_str().unwrap().to_owned();
-                // In the second round the template has imported its modules, too.
-                for _ in 0..by_profile(1, 2) {
-                    task.spec.fresh_interpreter = true;
-                    let result = run(&executor, &task, false).await;
-                    let plain = seen(&result);
-                    let stdout = String::from_utf8_lossy(&result.output.stdout);
-                    assert!(stdout.contains(&printed), "{name}: {plain}");
-                    task.spec.fresh_interpreter = false;
-                    let forked = seen(&run(&executor, &task, true).await);
-                    // Only a program that follows a forked one can find a spare.
-                    let again = seen(&run(&executor, &task, true).await);
-                    let [plain, forked, again] =
-                        [plain, forked, again].map(|text| common::without_addresses(&text));
-                    if let Some(forked) = [forked, again].iter().find(|text| **text != plain) {
-                        different.push(format!("=== {name}\n{plain}\n=== forked\n{forked}"));
-                        break;
-                    }
-                }
-            }
-            assert!(different.is_empty(), "{}", different.join("\n"));
-        },
+        move |executor| compare_forks_of(executor, language, count),
     );
+}
+
+async fn compare_forks_of(executor: Executor, language: Language, count: usize) {
+    let programs = programs(&language);
+    assert!(programs.len() > count);
+    let mut different = Vec::new();
+    for path in programs {
+        let (mut task, printed) = task(&language, &path);
+        let name = path.file_name().unwrap().to_str().unwrap().to_owned();
+        // In the second round the template has imported its modules, too.
+        for _ in 0..by_profile(1, 2) {
+            task.spec.fresh_interpreter = true;
+            let result = run(&executor, &task, false).await;
+            let plain = seen(&result);
+            let stdout = String::from_utf8_lossy(&result.output.stdout);
+            // The machine's Python can lack a library, or the image's deep recursion.
+            let is_of_machine = executor.native_isolation().is_some();
+            assert!(
+                is_of_machine || stdout.contains(&printed),
+                "{name}: {plain}"
+            );
+            task.spec.fresh_interpreter = false;
+            let forked = seen(&run(&executor, &task, true).await);
+            // Only a program that follows a forked one can find a spare.
+            let again = seen(&run(&executor, &task, true).await);
+            let [plain, forked, again] =
+                [plain, forked, again].map(|text| common::without_addresses(&text));
+            if let Some(forked) = [forked, again].iter().find(|text| **text != plain) {
+                different.push(format!("=== {name}\n{plain}\n=== forked\n{forked}"));
+                break;
+            }
+        }
+    }
+    assert!(different.is_empty(), "{}", different.join("\n"));
+}
+
+fn python() -> Language {
+    let mut python = common::python();
+    python.source = "main.py".into();
+    python
 }
 
 #[test]
 fn forked_python_is_indistinguishable() {
-    let mut python = common::python();
-    python.source = "main.py".into();
-    compare_forks(python, 100);
+    compare_forks(python(), 100);
+}
+
+#[test]
+fn python_of_the_machine_is_indistinguishable_with_namespaces() {
+    with_isolation(Isolation::Namespaces, compare_forks_of_the_machine);
+}
+
+#[test]
+fn python_of_the_machine_is_indistinguishable_with_landlock() {
+    with_isolation(Isolation::Landlock, compare_forks_of_the_machine);
+}
+
+async fn compare_forks_of_the_machine(executor: Executor) {
+    let mut python = python();
+    python.example = "print(1)".into();
+    assert_eq!(executor.try_example(&python).await.unwrap(), Trial::Passed);
+    compare_forks_of(executor, python, 100).await;
+}
+
+#[test]
+fn python_of_the_machine_starts_plainly_after_a_failed_trial() {
+    with_isolation(Isolation::Landlock, |executor| async move {
+        let mut python = python();
+        python.example = "print(1)".into();
+        assert_eq!(executor.try_example(&python).await.unwrap(), Trial::Passed);
+        let mut task = common::task(python, "import json; print(1)");
+        common::assert_prints(&run(&executor, &task, true).await, b"1\n");
+
+        // Without `site`, Python does not find the hook.
+        let mut without_hook = task.language.clone();
+        without_hook.run.insert(1, "-S".into());
+        assert_eq!(
+            executor.try_example(&without_hook).await.unwrap(),
+            Trial::Passed
+        );
+        common::assert_prints(&run(&executor, &task, true).await, b"1\n");
+        task.language = without_hook;
+        common::assert_prints(&run(&executor, &task, false).await, b"1\n");
+    });
 }
 
 #[test]

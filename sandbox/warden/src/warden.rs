@@ -95,6 +95,8 @@ pub(crate) struct Warden {
     templates: Vec<Template>,
     /// Set when a template has failed. From then on no program is forked.
     no_templates: bool,
+    /// Commands whose templates have not started.
+    failed_templates: Vec<Vec<String>>,
     /// Connections of programs to the network, if they may have any.
     network: Option<Network>,
     /// Set when the node has closed the connection or a signal told the warden to end.
@@ -247,6 +249,7 @@ impl Warden {
             late_zygotes: 0,
             templates: Vec::new(),
             no_templates: false,
+            failed_templates: Vec::new(),
             network,
             ending: false,
             buffer,

@@ -156,3 +156,36 @@ async fn go_compiles_only_the_program() {
         "{done}"
     );
 }
+
+fn has_jdk() -> Result<(), String> {
+    landlock()?;
+    if !Path::new("/usr/bin/javac").exists() {
+        return Err("needs a JDK in /usr/bin".to_owned());
+    }
+    Ok(())
+}
+
+#[test(needs = has_jdk())]
+async fn javac_keeps_running() {
+    let folder = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start(plan_with(&["java"], &[], folder.path())).await;
+    let compile = async |number: u32, is_fresh: bool| {
+        let source = format!(
+            "class Main {{ public static void main(String[] a) {{ System.out.print({number}); }} }}"
+        );
+        let job = json!({ "language": "java", "source": source, "fresh_interpreter": is_fresh });
+        let done = cluster.any().run(&job).await;
+        assert_eq!(done["stdout"], number.to_string(), "{done}");
+        done["compile"]["memory_kb"].as_u64().unwrap()
+    };
+
+    // The running one reports only its heap, which is a small part of a process. On a busy machine, its
+    // start can take so long that a job gets a compiler of its own.
+    let of_process_kb = compile(0, true).await;
+    for number in 1..5 {
+        if 2 * compile(number, false).await < of_process_kb {
+            return;
+        }
+    }
+    panic!("no compiler was kept running");
+}

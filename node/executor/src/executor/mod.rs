@@ -3,6 +3,7 @@
 mod blame;
 mod execution;
 mod images;
+mod template_trial;
 mod trials;
 
 use std::collections::BTreeMap;
@@ -164,11 +165,15 @@ fn start_with(
     let has_hooks =
         options.kind == Kind::Docker || options.kind == Kind::Native && native::has_hooks();
     // A template pays off with its second program.
-    let has_templates = options.templates && has_hooks && options.max_jobs_per_sandbox != Some(1);
+    let has_templates = options.templates
+        && matches!(options.kind, Kind::Docker | Kind::Native)
+        && options.max_jobs_per_sandbox != Some(1);
     let servers = has_templates.then(|| Servers::new(pool.clone()));
     let warm_starts = WarmStarts {
         zygotes: (options.zygotes && has_hooks).then(AtomicU64::default),
         forks: has_templates.then(AtomicU64::default),
+        has_hooks,
+        unfit: Default::default(),
     };
 
     let executor = Executor {

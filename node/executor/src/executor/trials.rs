@@ -186,7 +186,10 @@ impl Executor {
                     reason: result.outcome.message.unwrap_or_default(),
                 }),
                 // A limit can be the effect of load.
-                _ => Ok(Trial::Passed),
+                _ => self
+                    .try_own_template(language)
+                    .await
+                    .map(|()| Trial::Passed),
             }
         })
     }
@@ -310,7 +313,7 @@ impl Executor {
         Ok(())
     }
 
-    async fn run_trial(&self, task: Task) -> Result<JobResult, Unavailable> {
+    pub(super) async fn run_trial(&self, task: Task) -> Result<JobResult, Unavailable> {
         self.run_task(task, JobStreams::default(), CancellationToken::new())
             .await
     }

@@ -1,13 +1,16 @@
 //! A program on its way through sandboxes. It is compiled once, and every run starts from the
 //! content that the box had after that.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorun_languages::Family;
 use quorun_languages::runtime_errors;
 use quorun_ledger::job::{Compile, JobResult, Limits, Verdict};
-use quorun_ledger::{Content, SourceFile};
+use quorun_ledger::{Content, Language, SourceFile};
 use quorun_warden::protocol::{Collect, End, Program as BoxContent, Run, largest_stdin_file};
 use tokio_util::sync::CancellationToken;
 
@@ -65,14 +68,34 @@ pub(crate) struct WarmStarts {
     pub(crate) zygotes: Option<AtomicU64>,
     /// Programs that are forked from a template.
     pub(crate) forks: Option<AtomicU64>,
+    /// `false` if the interpreters are the machine's own. The node then brings a hook for Python.
+    pub(crate) has_hooks: bool,
+    /// The `run` commands with which that hook has failed its trial.
+    pub(crate) unfit: Mutex<BTreeSet<Vec<String>>>,
 }
 
 impl WarmStarts {
+    /// Returns whether the node's own hook serves a language.
+    pub(crate) fn has_own_hook(&self, language: &Language) -> bool {
+        let unfit = self.unfit.lock().unwrap_or_else(PoisonError::into_inner);
+        !self.has_hooks
+            && Family::of(language) == Some(Family::Python)
+            && !unfit.contains(&language.run)
+    }
+
+    /// Lets the programs of a language start plainly from now on.
+    pub(crate) fn withdraw_own_hook(&self, language: &Language) {
+        let mut unfit = self.unfit.lock().unwrap_or_else(PoisonError::into_inner);
+        unfit.insert(language.run.clone());
+    }
+
     /// Asks the warden for those that suit a run.
     fn add_to_request(&self, task: &Task, run: &mut Run) {
         let Some(step) = &run.run else { return };
-        if self.forks.is_some() {
-            run.template = request::template(task, &step.limits);
+        if self.forks.is_some() && self.has_hooks {
+            run.template = request::template(task, &step.limits, &task.language.zygote);
+        } else if self.forks.is_some() && self.has_own_hook(&task.language) {
+            run.template = request::template(task, &step.limits, &BTreeMap::new());
         }
 
         // A zygote has pipes for its output and a file as its stdin.

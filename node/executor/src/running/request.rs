@@ -1,5 +1,7 @@
 //! The requests to the warden that follow from a task: commands, limits and warm starts.
 
+use std::collections::BTreeMap;
+
 use std::path::Path;
 
 use quorun_ledger::job::{self, JobSpec};
@@ -194,12 +196,17 @@ pub(crate) fn zygote(task: &Task, run: &Step) -> Option<Zygote> {
     })
 }
 
-/// Returns the template from which the task's program can be forked.
+/// Returns the template from which the task's program can be forked. The variables of `hook` lead the
+/// interpreter to the code that makes it wait.
 ///
 /// Returns `None` if the language has none or the job does not want one. The same applies to jobs
 /// with environment variables or hidden files, because these may be meant for the start of the
 /// interpreter.
-pub(crate) fn template(task: &Task, limits: &Limits) -> Option<Template> {
+pub(crate) fn template(
+    task: &Task,
+    limits: &Limits,
+    hook: &BTreeMap<String, String>,
+) -> Option<Template> {
     let Task { language, spec, .. } = task;
     let (program, command) = language.run.split_last()?;
     let interpreter = command.first()?;
@@ -224,7 +231,7 @@ pub(crate) fn template(task: &Task, limits: &Limits) -> Option<Template> {
         ..allowance(task, limits)
     };
     let mut env = language.environment(allowance);
-    env.extend(language.zygote.clone());
+    env.extend(hook.clone());
 
     let mut preload = Vec::new();
     let mut needed = Vec::new();

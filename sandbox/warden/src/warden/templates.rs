@@ -43,6 +43,7 @@ impl Warden {
         };
         let cgroup = &self.meters.cgroup;
         if self.no_templates
+            || self.failed_templates.contains(&description.command)
             || self.options.uids.is_none() && self.restriction.is_none()
             || cgroup.cpu_us().is_none()
             || cgroup.oom_kills().is_none()
@@ -74,6 +75,7 @@ impl Warden {
             self.end_template(index)?;
         }
         let context = self.spawn_context(self.template_user(), &[None, None], &[], None);
+        let command = description.command.clone();
         match Template::start(&context, description, limit_kb) {
             Ok(template) => {
                 supervision::protect(template.pid());
@@ -82,7 +84,10 @@ impl Warden {
                 self.check_template()
             }
             Err(error) => {
-                self.disable_templates(&format!("cannot be started: {error:?}"))?;
+                // The interpreters of other languages can still work.
+                eprintln!("quorun-warden: the template {command:?} cannot be started: {error:?}");
+                self.failed_templates.push(command);
+                self.end_templates()?;
                 self.end_all()
             }
         }
@@ -206,6 +211,10 @@ impl Warden {
     pub(super) fn disable_templates(&mut self, reason: &str) -> io::Result<()> {
         eprintln!("quorun-warden: a template {reason}; there will be no more here");
         self.no_templates = true;
+        self.end_templates()
+    }
+
+    fn end_templates(&mut self) -> io::Result<()> {
         while !self.templates.is_empty() {
             self.end_template(0)?;
         }

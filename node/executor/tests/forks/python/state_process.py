@@ -1,5 +1,6 @@
 import os, resource, signal
-print(sorted(os.environ.items()), os.getcwd(), os.umask(0), os.getpid() == os.getsid(0) == os.getpgrp(), os.getppid())
+# Without a process namespace, the warden has another ID in each sandbox.
+print(sorted(os.environ.items()), os.getcwd(), os.umask(0), os.getpid() == os.getsid(0) == os.getpgrp(), min(os.getppid(), 3))
 print(os.getuid() == os.geteuid() == os.getgid() == os.getegid() and os.getuid() > 9999, os.getgroups(), os.nice(0), os.getresuid()[2] == os.getuid())
 print([(n, str(signal.getsignal(n))) for n in range(1, 65) if n not in (9, 19, 32, 33)], signal.pthread_sigmask(signal.SIG_BLOCK, []))
 print([resource.getrlimit(n) for n in range(16)], sorted(os.listdir("/proc/self/fd")), [os.readlink(f"/proc/self/fd/{n}").partition(":")[0] for n in range(3)])
