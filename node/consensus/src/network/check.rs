@@ -14,6 +14,9 @@ use tonic::{Request, Status};
 
 use crate::peer_access::Secrets;
 
+/// Metadata key of a refusal. Its presence means that the call has reached another node than its target.
+pub(super) const WRONG_NODE_KEY: &str = "quorun-wrong-node";
+
 /// Metadata that identifies the caller and the target of a call.
 #[derive(Clone, Debug)]
 pub struct Identity {
@@ -84,9 +87,15 @@ fn value<'a>(metadata: &'a MetadataMap, key: &str) -> Option<&'a str> {
 fn compare(metadata: &MetadataMap, key: &str, what: &str, expected: &str) -> Result<(), Status> {
     match value(metadata, key) {
         Some(found) if found == expected => Ok(()),
-        Some(found) => Err(refused(format!(
-            "this is {what} {expected}, but the call is for {what} {found}"
-        ))),
+        Some(found) => {
+            let mut status = refused(format!(
+                "this is {what} {expected}, but the call is for {what} {found}"
+            ));
+            status
+                .metadata_mut()
+                .insert(WRONG_NODE_KEY, MetadataValue::from(1));
+            Err(status)
+        }
         None => Err(refused(format!(
             "this is {what} {expected}, but the call does not say whom it is for ({key} is missing)"
         ))),

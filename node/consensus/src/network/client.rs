@@ -30,6 +30,7 @@ use tonic::transport::{Channel, Endpoint};
 use super::MAX_MESSAGE;
 use super::append::HeartbeatStream;
 use super::check::Identity;
+use super::link::Link;
 use crate::clock::Clocks;
 use crate::conversions;
 use crate::elections::{self, Elections};
@@ -51,7 +52,7 @@ const CONNECTION_WINDOW: u32 = 16 << 20;
 const CHUNKS: usize = 4;
 
 /// Connection to a peer that adds the caller's identity to each call.
-pub type PeerTransport = InterceptedService<Channel, Identity>;
+pub type PeerTransport = InterceptedService<Link, Identity>;
 /// Client for the Peer service of a node.
 pub type PeerClient = v1::peer_client::PeerClient<PeerTransport>;
 /// Client for the Files service of a node.
@@ -76,7 +77,7 @@ pub(super) enum Purpose {
 }
 
 /// Connections to the peers, one per peer and [`Purpose`]. Each is opened on first use and reopened
-/// after a failure.
+/// after a failure, or after it has led to another node.
 #[derive(Debug)]
 pub(crate) struct Peers {
     cluster: ClusterId,
@@ -87,7 +88,7 @@ pub(crate) struct Peers {
     access: PeerAccess,
     /// Decides when pre-votes may pass between this node and its peers.
     pub(crate) elections: Arc<Elections>,
-    channels: Mutex<BTreeMap<(NodeId, Purpose), (String, Channel)>>,
+    channels: Mutex<BTreeMap<(NodeId, Purpose), (String, Link)>>,
 }
 
 impl Peers {
@@ -126,15 +127,22 @@ impl Peers {
         let channel = match channels.get(&(target, purpose)) {
             Some((known, channel)) if known == address => channel.clone(),
             _ => {
-                // The connection must live on the runtime of consensus, whichever runtime the first
-                // caller uses.
-                let _entered = self.runtime.enter();
-                let channel = connect_lazy(&endpoint(purpose, address)?, self.access.tls.clone());
+                let channel = self.link(endpoint(purpose, address)?);
                 channels.insert((target, purpose), (address.to_owned(), channel.clone()));
                 channel
             }
         };
         Ok(InterceptedService::new(channel, identity))
+    }
+
+    fn link(&self, endpoint: Endpoint) -> Link {
+        let runtime = self.runtime.clone();
+        let tls = self.access.tls.clone();
+        Link::new(move || {
+            // The connection must live on the runtime of consensus, whichever runtime the caller uses.
+            let _entered = runtime.enter();
+            connect_lazy(&endpoint, tls.clone())
+        })
     }
 
     pub(crate) fn consensus(

@@ -7,6 +7,7 @@ mod check;
 pub(crate) mod chunks;
 mod client;
 mod exchange;
+mod link;
 mod server;
 mod socket;
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Calls that are cancelled while one direction of their connection is held up.
+//! Connections that are held up while calls are cancelled, and those that lead to the wrong node.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,10 +12,13 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tonic::transport::Server;
+use tonic::transport::server::TcpIncoming;
 
+use super::check::check;
 use super::client::{ConsensusClient, Peers, Purpose};
 use crate::fake_peer::Peer;
-use crate::peer_access::PeerAccess;
+use crate::peer_access::{PeerAccess, Secrets};
 
 /// Number of cancelled calls. It exceeds the default limits of h2.
 const CALLS: usize = 1500;
@@ -112,4 +115,43 @@ async fn late_replies_to_cancelled_calls_keep_the_connection() {
 async fn calls_that_arrive_cancelled_keep_the_connection() {
     let (requests, replies) = (Direction::new(None), Direction::new(None));
     outlive_cancelled_calls(&requests, &replies, &requests).await;
+}
+
+#[tokio::test]
+async fn connection_to_the_wrong_node_is_replaced() {
+    let cluster = ClusterId([1; 16]);
+    let relay = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = relay.local_addr().unwrap().to_string();
+    // The first connection leads to node 3, and the second to node 2.
+    tokio::spawn(async move {
+        for id in [3, 2] {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let target = listener.local_addr().unwrap();
+            let checked = check(cluster, id, Secrets::default());
+            let service =
+                v1::consensus_server::ConsensusServer::with_interceptor(Peer::default(), checked);
+            tokio::spawn(
+                Server::builder().serve_with_incoming(service, TcpIncoming::from(listener)),
+            );
+
+            let mut near = relay.accept().await.unwrap().0;
+            let mut far = TcpStream::connect(target).await.unwrap();
+            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut near, &mut far).await });
+        }
+    });
+
+    let peers = Peers::new(
+        cluster,
+        1,
+        Handle::current(),
+        BTreeMap::new(),
+        PeerAccess::default(),
+    );
+    let client = peers.consensus_in(Purpose::Snapshot, 2, &address).unwrap();
+    let refusal = call(client.clone()).await.unwrap_err();
+    assert_eq!(
+        refusal.message(),
+        "this is node 3, but the call is for node 2"
+    );
+    call(client).await.unwrap();
 }
