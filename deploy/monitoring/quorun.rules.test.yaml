@@ -54,6 +54,17 @@ tests:
           - { labels: '{alertname="QuorunNoLeader"}', value: 1 }
           - { labels: '{alertname="QuorunNodeMissing"}', value: 1 }
 
+  - name: voters are removed, beside a cluster that has one
+    interval: 30s
+    input_series:
+      - { series: 'quorun_raft_voters{job="q", instance="1"}', values: "3x9 1x40" }
+      - { series: 'quorun_raft_voters{job="single", instance="1"}', values: "1x50" }
+    promql_expr_test:
+      - { eval_time: 9m, expr: 'ALERTS{alertstate="firing"}' }
+      - eval_time: 11m
+        expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        exp_samples: [{ labels: '{alertname="QuorunFewVoters", job="q"}', value: 1 }]
+
   - name: all nodes vanish and return, and those of another cluster never answer
     interval: 30s
     input_series:

@@ -35,6 +35,15 @@ groups:
           summary: "{{ $labels.job }} has more members than nodes that answer"
           description: Start the missing node again, or remove it if it is gone for good (quorun cluster remove).
 
+      - alert: QuorunFewVoters
+        # A cluster that never had three is meant to be small.
+        expr: max by (job) (quorun_raft_voters) < 3 and max by (job) (max_over_time(quorun_raft_voters[7d])) >= 3
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} has only {{ $value }} voters left"
+          description: The next failure can stop the cluster. Add nodes (quorun serve --join).
+
       - alert: QuorunLedgerDiffers
         expr: quorun_diverged == 1
         labels: { severity: critical }

@@ -194,6 +194,38 @@ async fn job_of_a_killed_executor_runs_elsewhere() {
 }
 
 #[test]
+async fn leave_with_several_urls_needs_the_id() {
+    let mut cluster = Cluster::of_processes().await;
+    let node = join(&mut cluster, &[]).await;
+    let urls = [1, node]
+        .map(|id| cluster.client(id).url().to_owned())
+        .join(",");
+    let leave = async |id: Option<u64>| {
+        let mut command = quorun_tests::program::command();
+        command
+            .args(["cluster", "leave"])
+            .args(id.map(|id| id.to_string()))
+            .env("QUORUN_URL", &urls);
+        tokio::task::spawn_blocking(move || command.output().unwrap())
+            .await
+            .unwrap()
+    };
+
+    let refused = leave(None).await;
+    assert!(
+        String::from_utf8_lossy(&refused.stderr).contains("leave ID"),
+        "{refused:?}"
+    );
+    let left = leave(Some(node)).await;
+    assert!(left.status.success(), "{left:?}");
+    assert!(!cluster.node(node).ends().await.success());
+    assert_eq!(
+        ids(&cluster.client(1).cluster().await, "voter"),
+        [1, 2, 3].into()
+    );
+}
+
+#[test]
 async fn executor_leaves_after_its_jobs() {
     let mut cluster = Cluster::of_processes().await;
     let node = join(&mut cluster, &[]).await;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use anyhow::anyhow;
 use clap::Subcommand;
 use futures::future::LocalBoxFuture;
 use http::Method;
@@ -12,6 +13,7 @@ use quorun_api::cluster::{
     Removed, Settings,
 };
 use quorun_api::language::LanguageList;
+use quorun_client::error::usage;
 use quorun_client::parse;
 use quorun_client::target::Target;
 use serde::de::DeserializeOwned;
@@ -27,6 +29,8 @@ use super::table::{cell, table};
 const WIDE: usize = 60;
 /// Time for which `status` waits for the images of the nodes.
 const IMAGES_WITHIN: Duration = Duration::from_secs(2);
+/// Beginning of the random ID that a node without images reports for its machine's tools.
+const WITHOUT_IMAGE: &str = "process-";
 /// Interval at which a leaving node is asked for its running jobs.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -67,12 +71,14 @@ pub enum ClusterCommand {
         #[command(flatten)]
         target: Target,
     },
-    /// Remove the node at --url from the cluster and stop it, after its running jobs have finished
+    /// Remove a node from the cluster and stop it, after its running jobs have finished
     Leave {
+        /// ID of the node [default: the node at --url, if that is a single address]
+        node: Option<u64>,
         /// Time to wait for running jobs, in seconds. Jobs that take longer restart on other nodes
         #[arg(long, value_name = "S", default_value_t = 60)]
         wait_s: u64,
-        /// Node to remove.
+        /// Cluster to talk to.
         #[command(flatten)]
         target: Target,
     },
@@ -155,8 +161,16 @@ pub fn cluster(command: ClusterCommand) -> LocalBoxFuture<'static, anyhow::Resul
             ClusterCommand::Remove { node, target } => {
                 remove(&target, node).await?;
             }
-            ClusterCommand::Leave { wait_s, target } => {
-                let node = drained(&target, Duration::from_secs(wait_s)).await?;
+            ClusterCommand::Leave {
+                node,
+                wait_s,
+                target,
+            } => {
+                let node = match node {
+                    Some(node) => node,
+                    None => find_only_node(&target).await?,
+                };
+                drain(&target, node, Duration::from_secs(wait_s)).await?;
                 remove(&target, node).await?;
             }
             ClusterCommand::Drain { node, undo, target } => {
@@ -228,11 +242,21 @@ async fn remove(target: &Target, node: u64) -> anyhow::Result<()> {
     })
 }
 
-/// Drains the node that answers, waits until it runs no jobs or `timeout` is over, and returns its
-/// id.
-async fn drained(target: &Target, timeout: Duration) -> anyhow::Result<u64> {
+/// Returns the ID of the node at the target's address. With several addresses, whichever node
+/// answers first would be taken.
+async fn find_only_node(target: &Target) -> anyhow::Result<u64> {
+    if target.client()?.has_several_urls() {
+        return Err(usage(&anyhow!(
+            "several URLs are given, so name the node: quorun cluster leave ID"
+        )));
+    }
+    let status = ask(target, Method::GET, "/v1/cluster", None).await?;
+    Ok(parse::<Cluster>(&status)?.node)
+}
+
+/// Drains a node, and waits until it runs no jobs or `timeout` is over.
+async fn drain(target: &Target, node: u64, timeout: Duration) -> anyhow::Result<()> {
     let status = async || parse::<Cluster>(&ask(target, Method::GET, "/v1/cluster", None).await?);
-    let node = status().await?.node;
     let path = format!("/v1/cluster/nodes/{node}/drain");
     let request = json!(Drain { draining: true });
     ask(target, Method::POST, &path, Some(request)).await?;
@@ -246,7 +270,7 @@ async fn drained(target: &Target, timeout: Duration) -> anyhow::Result<u64> {
             break;
         }
     }
-    Ok(node)
+    Ok(())
 }
 
 /// Changes the given settings, and returns all settings.
@@ -305,7 +329,9 @@ fn different_images(all: &LanguageList) -> String {
     let mut images: BTreeMap<&str, BTreeMap<&str, BTreeSet<u64>>> = BTreeMap::new();
     for language in &all.languages {
         for node in &language.nodes {
-            if let Some(Some(id)) = &node.image_id {
+            if let Some(Some(id)) = &node.image_id
+                && !id.starts_with(WITHOUT_IMAGE)
+            {
                 let builds = images.entry(&language.image).or_default();
                 builds.entry(id).or_default().insert(node.node);
             }
@@ -442,6 +468,7 @@ mod tests {
         let languages = vec![
             language("same", ["a"; 3]),
             language("upgraded", ["sha256:a", "content:b", "content:b"]),
+            language("native", ["process-1", "process-2", "process-3"]),
             language("other", ["b", "c", "b"]),
         ];
         assert_eq!(

@@ -142,6 +142,11 @@ impl Client {
         &self.bases[self.current.load(Ordering::Relaxed) % self.bases.len()]
     }
 
+    /// Returns whether it has more than one node to ask.
+    pub fn has_several_urls(&self) -> bool {
+        self.bases.len() > 1
+    }
+
     /// Selects the next node as the one that is asked first, if there are several.
     pub fn next_node(&self) {
         self.current.fetch_add(1, Ordering::Relaxed);
