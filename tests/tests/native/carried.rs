@@ -66,15 +66,16 @@ with zipfile.ZipFile("seven-1-py3-none-any.whl", "w") as wheel:
 "#;
 
 /// Checks that pip installs into the home of a session, although the node's user owns this Python.
-async fn check_pip(bin: &Path, folder: &Path) {
-    let cluster = Cluster::start(plan_with(&["python", "bash"], &[bin], folder)).await;
+async fn check_pip(bin: &Path, folder: &Path, isolation: &str) {
+    let plan = plan_with(&["python", "bash"], &[bin], folder);
+    let cluster = Cluster::start(plan.env("QUORUN_NATIVE_ISOLATION", isolation)).await;
     let client = cluster.any();
     let runs = new_session(client).await;
     run_in(client, &runs, json!({ "code": WHEEL })).await;
     let installed = run_in(
         client,
         &runs,
-        json!({ "command": "python3 -m pip install --no-index *.whl" }),
+        json!({ "command": "pip3 install --no-index *.whl" }),
     )
     .await;
     assert_eq!(installed["verdict"], "accepted", "{installed}");
@@ -91,7 +92,7 @@ async fn check_pip(bin: &Path, folder: &Path) {
 #[test(needs = landlock())]
 async fn pip_installs_into_the_home_of_a_session() {
     let folder = tempfile::tempdir().unwrap();
-    check_pip(&of_conda(&OLDEST), folder.path()).await;
+    check_pip(&of_conda(&OLDEST), folder.path(), "auto").await;
 }
 
 #[test(needs = landlock())]
@@ -102,7 +103,9 @@ async fn pip_of_a_virtual_environment_does_so_too() {
         .args(["-m", "ensurepip"])
         .output();
     assert!(added.unwrap().status.success());
-    check_pip(&venv, folder.path()).await;
+    for isolation in ["auto", "landlock"] {
+        check_pip(&venv, folder.path(), isolation).await;
+    }
 }
 
 #[test(needs = landlock())]

@@ -163,6 +163,17 @@ async fn session_moves_between_isolations() {
             .push(("QUORUN_NATIVE_ISOLATION".to_owned(), next.to_owned()));
         node.restart().await;
 
+        let woken = run_in(cluster.any(), &runs, json!({ "command": "true" })).await;
+        let diff = cluster
+            .any()
+            .get(&runs.replace("runs", &format!("diff?from={}", run["run"])))
+            .await
+            .text();
+        assert!(
+            diff.contains("changes") && !diff.contains("/tmp/"),
+            "{next}: {diff} {woken}"
+        );
+
         let command =
             format!("chmod 700 shut{turn} && test -f shut{turn}/file && cat /workspace/*");
         let run = run_in(cluster.any(), &runs, json!({ "command": command })).await;

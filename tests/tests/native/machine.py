@@ -9,7 +9,7 @@ from pathlib import Path
 
 
 def use_loopback() -> None:
-    with socket.create_server(("127.0.0.1", 0)) as server:
+    with socket.create_server(("127.0.0.1", 80)) as server:
         client = socket.socket()
         client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         client.connect(("localhost", server.getsockname()[1]))

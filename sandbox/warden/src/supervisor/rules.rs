@@ -82,6 +82,12 @@ fn build(layout: &Layout, abi: ABI) -> Result<RulesetCreated, RulesetError> {
             .add_rules(path_beneath_rules(["/"], reading))?
             .add_rules(path_beneath_rules(["/dev/pts"], writing))
     } else {
-        rules.add_rules(path_beneath_rules(&layout.readable.trees, reading))
+        // pip lists the folder of its script, of which only the commands are granted.
+        let trees = &layout.readable.trees;
+        let settings = trees.iter().filter(|tree| tree.ends_with("pyvenv.cfg"));
+        let scripts = settings.map(|settings| settings.with_file_name("bin"));
+        rules
+            .add_rules(path_beneath_rules(trees, reading))?
+            .add_rules(path_beneath_rules(scripts, AccessFs::ReadDir))
     }
 }

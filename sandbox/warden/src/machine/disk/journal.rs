@@ -251,7 +251,7 @@ impl Journal {
         let inode = Inode {
             in_image: stamp.in_image,
             mode: found.st_mode,
-            owner: (found.st_uid, found.st_gid),
+            owner: self.owner_of(path, (found.st_uid, found.st_gid)),
             modified: match found.st_mtime_nsec as i32 {
                 // gVisor counts backwards before 1970.
                 before @ ..0 => (found.st_mtime - 1, (before + 1_000_000_000).cast_unsigned()),
@@ -263,6 +263,15 @@ impl Journal {
             Some((data, file)) => Found::File(file, data, inode),
             None => Found::Other(State::Present(inode)),
         })
+    }
+
+    /// Returns the owner to record. A native sandbox has one user, whose ID depends on the node. A move
+    /// to another node changes no file, so the recorded owner stays.
+    fn owner_of(&self, path: &[u8], found: (u32, u32)) -> (u32, u32) {
+        match self.records.get(path).map(|held| &held.state) {
+            Some(State::Present(inode)) if crate::supervision::is_on() => inode.owner,
+            _ => found,
+        }
     }
 
     /// Cuts the bytes that a file has from an offset on, writes the new chunks, and adds the extents.

@@ -37,6 +37,9 @@ const NAMESPACES: libc::c_int = libc::CLONE_NEWUSER
     | libc::CLONE_NEWIPC
     | libc::CLONE_NEWUTS;
 
+/// Setting that lets programs listen on all ports, as in a container.
+const LOW_PORTS: (&str, &str) = ("net.ipv4.ip_unprivileged_port_start", "0");
+
 /// A sandbox's share of what the kernel allots to the user, and so to all sandboxes together.
 const SHARES_OF_JOB: [(&str, &str); 2] = [
     ("user.max_inotify_instances", "2"),
@@ -114,7 +117,7 @@ fn enter(layout: &Layout, mut socket: UnixStream) -> io::Result<()> {
     } else {
         SHARES_OF_JOB
     };
-    for (name, value) in SOCKET_SETTINGS.into_iter().chain(shares) {
+    for (name, value) in SOCKET_SETTINGS.into_iter().chain([LOW_PORTS]).chain(shares) {
         let path = format!("/proc/sys/{}", name.replace('.', "/"));
         fs::write(&path, value).map_err(failed(&path))?;
     }
