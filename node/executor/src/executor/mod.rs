@@ -174,6 +174,7 @@ fn start_with(
         forks: has_templates.then(AtomicU64::default),
         has_hooks,
         unfit: Default::default(),
+        has_changed_python: false.into(),
     };
 
     let executor = Executor {

@@ -39,6 +39,18 @@ impl Executor {
         }
         Ok(())
     }
+
+    /// Stops forking the machine's Python after it has got a feature that it lacked. A template from
+    /// before could still fail the programs that now pass a trial.
+    pub(super) fn note_mended(&self, language: &Language) {
+        let starts = &self.runner.warm_starts;
+        if starts.has_own_hook(language) {
+            starts.has_changed_python.store(true, Ordering::Relaxed);
+            tracing::info!(
+                "the machine's Python has changed, so it has no template until the node restarts"
+            );
+        }
+    }
 }
 
 fn shown(result: &JobResult) -> (Verdict, Option<i32>, &[u8], &[u8]) {

@@ -309,6 +309,9 @@ impl Executor {
                 "a feature is withdrawn"
             );
         }
+        if let (Trial::Passed, Some(Trial::Failed(_))) = (&result, &entry.result) {
+            self.note_mended(&language);
+        }
         entry.result = Some(result);
         Ok(())
     }

@@ -2,7 +2,7 @@
 //! content that the box had after that.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -72,6 +72,8 @@ pub(crate) struct WarmStarts {
     pub(crate) has_hooks: bool,
     /// The `run` commands with which that hook has failed its trial.
     pub(crate) unfit: Mutex<BTreeSet<Vec<String>>>,
+    /// `true` once the machine's Python is known to have changed. Templates would keep its old state.
+    pub(crate) has_changed_python: AtomicBool,
 }
 
 impl WarmStarts {
@@ -79,6 +81,7 @@ impl WarmStarts {
     pub(crate) fn has_own_hook(&self, language: &Language) -> bool {
         let unfit = self.unfit.lock().unwrap_or_else(PoisonError::into_inner);
         !self.has_hooks
+            && !self.has_changed_python.load(Ordering::Relaxed)
             && Family::of(language) == Some(Family::Python)
             && !unfit.contains(&language.run)
     }
