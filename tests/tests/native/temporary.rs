@@ -5,6 +5,7 @@ use std::process::Command;
 use quorun_harness::landlock;
 use quorun_tests::toolchains::program_behind;
 use quorun_tests::{Client, Cluster, eventually};
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 use serde_json::json;
 
 use super::{new_session, plan_with, run_in};
@@ -93,15 +94,17 @@ async fn removed_folder_loses_no_session_and_the_node_returns() {
     let first = run_in(client, &runs, json!({ "command": "echo kept > work.txt" })).await;
     assert_eq!(first["verdict"], "accepted", "{first}");
 
-    // The node cannot make its folder again while this removes it.
+    // With a file in its place, nothing that the node has started can make the folder again.
     let removed = folder.path().join("removed");
-    std::fs::rename(&temporary, &removed).unwrap();
+    std::fs::write(&removed, "").unwrap();
+    renameat_with(CWD, &temporary, CWD, &removed, RenameFlags::EXCHANGE).unwrap();
     eventually("the folder is removed", async || {
         std::fs::remove_dir_all(&removed)
     })
     .await;
     assert!(readiness(client, 503).await.contains("TMPDIR"));
-    std::fs::create_dir(&temporary).unwrap();
+    std::fs::remove_file(&temporary).unwrap();
+    std::fs::create_dir_all(&temporary).unwrap();
     readiness(client, 200).await;
 
     let second = run_in(client, &runs, json!({ "command": "cat work.txt" })).await;
