@@ -1,10 +1,11 @@
 # Says what a run without --long has left out.
 
 declare -grA LEFT_TO_LONG=(
-    [cluster]='the proof that chaos and simulation find planted bugs; most rounds of chaos, overload, damage and random input;
+    [cluster]='the proof that chaos and simulation find planted bugs; chaos with every kind of fault;
+  most rounds of chaos, overload, damage and random input;
   a year of submissions'
-    [sandbox]='repetitions with zygotes, without containers, in further languages and frameworks, and of the native attacks with
-  the newest Landlock; contests and forks without namespaces; all poor toolchains but one;
+    [sandbox]='repetitions with zygotes, without containers, in further languages and frameworks, and of the attacks in native
+  sandboxes; a dead engine; grades in a backup; contests and forks without namespaces; all poor toolchains but one;
   slow comparisons with other tools; three benchmarks; the extra images; cgroup v2'
     [clients]='the adapters for agent benchmarks; slow comparisons with other systems; the generated TypeScript client; one revision of MCP;
   generated requests; most guides on native nodes'
