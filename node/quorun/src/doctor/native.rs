@@ -23,7 +23,8 @@ const WEAKNESSES: [(&str, &str); 2] = [
 ];
 
 fn report_guards(report: &mut Report, proof: &Proof) {
-    let (isolation, landlock) = (proof.isolation.name(), proof.landlock);
+    let isolation = proof.isolation.name();
+    let landlock = proof.landlock;
     report.ok(
         "guards",
         &format!("files, network, processes, memory and disk, with isolation {isolation} and Landlock {landlock}"),

@@ -125,7 +125,8 @@ fn enter(layout: &Layout, mut socket: UnixStream) -> io::Result<()> {
     // SAFETY: the call reads as many bytes as the name has.
     checked(unsafe { libc::sethostname(HOST_NAME.as_ptr().cast(), HOST_NAME.len()) })?;
 
-    let (uid, gid) = (Uid::from_raw(USER), Gid::from_raw(USER));
+    let uid = Uid::from_raw(USER);
+    let gid = Gid::from_raw(USER);
     rustix::thread::set_keep_capabilities(true)?;
     rustix::thread::set_thread_res_gid(gid, gid, gid)?;
     rustix::thread::set_thread_res_uid(uid, uid, uid)?;

@@ -105,8 +105,10 @@ fn mount(
     flags: c_ulong,
     options: &str,
 ) -> io::Result<()> {
-    let (from, to) = (c_string(source)?, c_string(target)?);
-    let (kind, options) = (CString::new(kind)?, CString::new(options)?);
+    let from = c_string(source)?;
+    let to = c_string(target)?;
+    let kind = CString::new(kind)?;
+    let options = CString::new(options)?;
     // SAFETY: the call only reads the strings.
     let result = unsafe {
         libc::mount(

@@ -274,7 +274,8 @@ impl Root<'_> {
         else {
             return false;
         };
-        let (own, place) = (self.place(own), self.place(path));
+        let own = self.place(own);
+        let place = self.place(path);
         let mut covers = self.covers.iter();
         !covers.any(|cover| cover.starts_with(&own) && place.starts_with(cover))
     }
