@@ -53,7 +53,8 @@
 //! # Snapshots
 //!
 //! A snapshot is built after a configured number of entries or once much of the ledger has changed,
-//! but not while a follower is catching up from an earlier one (`snapshot_policy`).
+//! but not while a follower is catching up from an earlier one (`snapshot_policy`). `reclaim`
+//! also builds them, to erase removed data from the disk.
 //!
 //! # Other modules
 //!
@@ -90,6 +91,7 @@ mod proposer;
 #[cfg(feature = "simulation")]
 mod raft_runtime;
 mod read;
+mod reclaim;
 mod repair;
 mod service;
 #[cfg(feature = "simulation")]
@@ -109,7 +111,7 @@ pub use network::{CompilationsClient, FilesClient, Identity, PeerClient, PeerTra
 pub use node::start;
 #[cfg(feature = "simulation")]
 pub use node::start_simulated;
-pub use options::Options;
+pub use options::{Options, Reclaim};
 pub use peer_access::{PeerAccess, Secrets};
 pub use peer_tls::{NAME as PEER_CERTIFICATE_NAME, PeerCertificates, PeerTls};
 // Types of the stores that are part of this crate's interface.

@@ -40,6 +40,8 @@ pub struct Options {
     /// Maximum size of the entries that the log keeps although a snapshot covers them, in bytes. It
     /// applies in addition to the limit on their number.
     pub log_kept: u64,
+    /// When removed data leaves the disk. With `None`, it does only when its place is needed.
+    pub reclaim: Option<Reclaim>,
     /// Number of this start of the node, counted from 1. Before the node takes part, it asks its
     /// peers whether they know of a later start or of more entries. With `None` it does not ask.
     pub incarnation: Option<u64>,
@@ -53,6 +55,15 @@ pub struct Options {
     pub access: PeerAccess,
     /// Replacement addresses by peer address. Tests use them to place a proxy between the nodes.
     pub dial: BTreeMap<String, String>,
+}
+
+/// Occasions on which a node rewrites its files without the data that was removed.
+#[derive(Clone, Copy, Debug)]
+pub struct Reclaim {
+    /// Interval between two routine rounds.
+    pub interval: Duration,
+    /// Free space below which rounds follow each other without that interval, in bytes.
+    pub min_free: u64,
 }
 
 impl Options {
@@ -82,6 +93,7 @@ impl Options {
             election_max: Duration::from_millis(300),
             snapshot_after: 20_000,
             log_kept: Self::LOG_KEPT,
+            reclaim: None,
             incarnation: None,
             form_incomplete: false,
             queue: None,

@@ -91,6 +91,13 @@ impl SnapshotTransfers {
         !followers.is_empty()
     }
 
+    /// Returns whether a follower is receiving a snapshot.
+    pub(crate) fn is_any_running(&self) -> bool {
+        let followers = self.inner.followers.lock();
+        let mut stages = followers.values();
+        stages.any(|stage| matches!(stage, Stage::Receiving(_)))
+    }
+
     /// Stops waiting for all followers except those that are receiving a snapshot.
     fn give_up(&self) {
         let mut followers = self.inner.followers.lock();

@@ -1,6 +1,7 @@
 //! Configuration of an executor.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use quorun_warden::protocol::native::Isolation;
 
@@ -68,6 +69,8 @@ pub struct Options {
     /// Size limit of the cache of compiled programs in the data folder, in bytes. 0 disables the
     /// cache.
     pub artefact_bytes: u64,
+    /// Time after its last use at which a compiled program leaves that cache.
+    pub artefacts_kept_for: Duration,
     /// Container runtime of the sandboxes, or `None` for the engine's default.
     pub runtime: Option<String>,
     /// Maximum number of sandboxes that are created in advance at the same time.
@@ -114,6 +117,7 @@ impl Options {
             images: Vec::new(),
             cpus_per_sandbox: 1.0,
             artefact_bytes: Self::ARTEFACT_BYTES,
+            artefacts_kept_for: Duration::from_mins(30),
             runtime: None,
             makers: Self::MAKERS,
             native_read: Vec::new(),

@@ -3,6 +3,14 @@
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::Path;
+use std::time::Duration;
+
+use rustix::io::Errno;
+
+/// Interval at which a writer checks whether a full disk has room again.
+pub(crate) const ROOM_PAUSE: Duration = Duration::from_millis(200);
+/// Free space that a write needs beyond its own size, in bytes: a few of sled's segments.
+const MARGIN: u64 = 8 << 20;
 
 /// Syncs a folder, which makes the names in it durable.
 pub(crate) fn sync_dir(path: &Path) -> io::Result<()> {
@@ -31,4 +39,20 @@ pub(crate) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
 pub fn free_bytes(folder: &Path) -> io::Result<u64> {
     let disk = rustix::fs::statvfs(folder)?;
     Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
+}
+
+/// Returns whether a write of this size is expected to fail for lack of space.
+pub(crate) fn lacks_room(folder: &Path, bytes: u64) -> bool {
+    // Some file systems report no blocks at all.
+    let disk = rustix::fs::statvfs(folder).ok();
+    disk.is_some_and(|disk| {
+        disk.f_blocks > 0 && disk.f_bavail.saturating_mul(disk.f_frsize) < bytes + MARGIN
+    })
+}
+
+/// Returns whether an error means that a folder is gone, or that no more files can be opened. Both
+/// can pass.
+pub(crate) fn is_unavailable(error: &io::Error) -> bool {
+    let number = Errno::from_io_error(error);
+    matches!(number, Some(Errno::NOENT | Errno::MFILE | Errno::NFILE))
 }

@@ -17,6 +17,8 @@
 //!   reveals at the next start if the disk has lost any of it ([`Error::Damaged`]).
 //! - The ledger does not wait for the disk. It applies only entries that the log has on disk, and
 //!   the log keeps them until the ledger's files cover them.
+//! - On a full disk, both wait for room instead of writing. The ledger also waits for its folder and
+//!   for descriptors.
 //! - After a failed write, a store accepts nothing more, and the process must exit (`failure`).
 //! - A damaged ledger is no failure. It waits for its repair ([`LedgerStore::damage`]).
 //!
@@ -48,7 +50,7 @@ pub use files::free_bytes;
 pub use history::{Difference, History, of_part};
 pub use ledger_store::{
     Backup, Group, LedgerMeta, LedgerSnapshot, LedgerStore, Origin, Received, SnapshotReader,
-    VerifiedFiles, ends_group, is_damage, oldest_ledger_read, snapshot_folder,
+    Urgency, VerifiedFiles, ends_group, is_damage, oldest_ledger_read, snapshot_folder,
 };
 pub use log_store::{Done, Location, LogRange, LogStore, READ_LIMIT};
 pub use restore::{RestoreTarget, Restored, Source, restore};

@@ -158,6 +158,7 @@ fn start_with(
     let folder = options.data_dir.join("artefacts");
     let artefacts = Artefacts::open(folder.clone(), options.artefact_bytes)
         .map_err(|source| Error::Folder { folder, source })?;
+    let expiry = artefacts.clone().expire(options.artefacts_kept_for);
     let config = pool_config(&backend, options);
     let health = HealthState::new();
     let pool = Pool::new(backend, config);
@@ -183,7 +184,13 @@ fn start_with(
         bytecode: Bytecode::default(),
         trials: Trials::default(),
     };
-    let upkeep = Box::pin(executor.clone().keep_up());
+    let keep_up = executor.clone().keep_up();
+    let upkeep = Box::pin(async {
+        tokio::select! {
+            () = keep_up => {}
+            () = expiry => {}
+        }
+    });
     Ok((executor, upkeep))
 }
 

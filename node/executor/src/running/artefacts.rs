@@ -6,13 +6,14 @@
 //! sandbox has access.
 //!
 //! Each file contains a hash of its content, so that damaged or foreign files are not used. When
-//! the cache is full, the least recently used artefacts are removed. Losing the whole folder costs
+//! the cache is full, the least recently used artefacts are removed. So are those that have not been
+//! used for some time, because their programs may have been erased. Losing the whole folder costs
 //! only time.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{fmt, io};
 
 use bytes::Bytes;
@@ -138,6 +139,7 @@ struct Index {
 struct Entry {
     bytes: u64,
     used: u64,
+    used_at: Instant,
 }
 
 impl Artefacts {
@@ -252,15 +254,31 @@ impl Artefacts {
 
     /// Removes the least recently used artefacts until the rest fits the capacity.
     fn shrink(&self) {
-        let capacity = self.shared.capacity;
+        self.evict_while(|index, _| index.bytes > self.shared.capacity);
+    }
+
+    /// Removes the artefacts that have not been used for `kept_for`. Never returns.
+    pub(crate) async fn expire(self, kept_for: Duration) {
+        loop {
+            tokio::time::sleep(kept_for / 6).await;
+            let artefacts = self.clone();
+            let evict =
+                move || artefacts.evict_while(|_, entry| entry.used_at.elapsed() > kept_for);
+            // It fails only when the node ends.
+            let _ = tokio::task::spawn_blocking(evict).await;
+        }
+    }
+
+    /// Removes the least recently used artefact for as long as it `must_go`.
+    fn evict_while(&self, must_go: impl Fn(&Index, &Entry) -> bool) {
         loop {
             let mut index = self.shared.index();
-            if index.bytes <= capacity {
-                return;
-            }
             let Some(key) = index.order.values().next().copied() else {
                 return;
             };
+            if !must_go(&index, &index.entries[&key]) {
+                return;
+            }
             index.remove(key);
             // Removed while the index is locked. Otherwise a new file with the same key could be
             // indexed in between and then be deleted.
@@ -284,7 +302,15 @@ impl Index {
         self.remove(key);
         let used = self.next;
         self.next += 1;
-        self.entries.insert(key, Entry { bytes, used });
+        let used_at = Instant::now();
+        self.entries.insert(
+            key,
+            Entry {
+                bytes,
+                used,
+                used_at,
+            },
+        );
         self.order.insert(used, key);
         self.bytes += bytes;
     }

@@ -105,11 +105,13 @@ impl LedgerStore {
         };
         let mut transaction = Transaction::after(&reads, heads);
         let mut changed = false;
+        let mut log_bytes = 0;
         for (Entry { id, payload }, decoded) in entries {
             meta.applied = Some(id);
             replies.push(match payload {
                 Payload::Blank(_) => Vec::new(),
                 Payload::Batch(batch) => {
+                    log_bytes += batch.len() as u64;
                     let batch = decoded.map_or_else(|| Batch::from_record(&batch), Ok);
                     let batch = batch.map_err(|error| {
                         let what = format!("the batch of entry {}: {error}", id.index);
@@ -136,7 +138,7 @@ impl LedgerStore {
         if !changed {
             writes.clear();
         }
-        self.commit(writes, &reads.chunks.into_inner(), meta)?;
+        self.commit(writes, &reads.chunks.into_inner(), meta, log_bytes)?;
         *self.inner.heads.lock() = Some(heads);
         Ok((replies, events))
     }

@@ -14,11 +14,13 @@ use crate::entry::next_index;
 
 impl LedgerStore {
     /// Adds the writes of a group of entries to the memtable, and records the position in the log.
+    /// `log_bytes` is the size of the entries.
     pub(super) fn commit(
         &self,
         writes: Writes,
         replaced: &ChunkCounts,
         meta: LedgerMeta,
+        log_bytes: u64,
     ) -> io::Result<()> {
         let next = next_index(meta.applied.as_ref());
         {
@@ -45,16 +47,17 @@ impl LedgerStore {
                         continue;
                     }
                 };
-                current.written.bytes += (key.len() + value.len()) as u64;
+                current.written.ledger_bytes += (key.len() + value.len()) as u64;
                 layers.memtable.insert(&key, value);
             }
             drop(emptied);
+            current.written.log_bytes += log_bytes;
             current.meta = meta;
             current.hash = hash;
             if let Some(last) = next.checked_sub(1) {
                 current.states.push(last, hash);
             }
-            if current.written.bytes >= SNAPSHOT_BYTES && !current.written.notified {
+            if current.written.bytes() >= SNAPSHOT_BYTES && !current.written.notified {
                 current.written.notified = true;
                 self.inner.snapshot_due.notify_one();
             }

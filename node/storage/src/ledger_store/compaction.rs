@@ -1,34 +1,40 @@
 //! Compaction: merges SSTables, so that they are few and hold little data that newer ones hide.
 //!
-//! Each written memtable adds an SSTable. An SSTable that is less than twice as large as all newer
-//! ones together is merged with them (the binary transform of Bentley and Saxe, 1980). This has
-//! three effects:
+//! Each written memtable adds a [tier](super::tier). A tier that is less than twice as large as all
+//! newer ones together is merged with them (the binary transform of Bentley and Saxe, 1980). This
+//! has three effects:
 //!
-//! - The number of SSTables is about the binary logarithm of the size of the ledger, measured in
+//! - The number of tiers is about the binary logarithm of the size of the ledger, measured in
 //!   memtables.
 //! - Each pair is rewritten once whenever the ledger doubles.
-//! - Removed records take at most about half as much space as live ones. For this, the size of an
-//!   SSTable includes the older values that its tombstones hide. The tombstones themselves are
-//!   dropped when the oldest SSTable is merged.
+//! - Removed records take at most about half as much space as live ones. For this, the size of a
+//!   tier includes the older values that its tombstones hide. The tombstones themselves are dropped
+//!   when the oldest tier is merged.
 //!
-//! Compaction runs on a thread of the lowest priority.
+//! Compaction runs on a thread of the lowest priority. It leaves out the old tiers for which the
+//! disk has no room; [`cleaning`](super::cleaning) still frees their space.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::layers::SsTables;
-use super::manifest;
-use super::sstable::{SsTable, SsTableWriter};
-use super::{LedgerStore, is_damage, value_chunks};
+use super::rewrite::{TierWriter, at_low_priority, is_full, is_temporary};
+use super::sstable::SsTable;
+use super::{LedgerStore, value_chunks};
+use crate::files::free_bytes;
 
-/// Returns the position of the first SSTable to merge; all newer ones are merged with it. Returns
+/// Disk space that compaction leaves free for everything else, in bytes.
+const RESERVE: u64 = 512 << 20;
+/// Size of tiers up to which they are merged even within the reserve, in bytes.
+const SMALL: u64 = 64 << 20;
+
+/// Returns the position of the first tier to merge; all newer ones are merged with it. Returns
 /// `None` if there are few enough.
 ///
-/// `tables` has the size of each SSTable and the size of what its tombstones hide, from the oldest
-/// to the newest.
+/// `tables` has the size of each tier and the size of what its tombstones hide, from the oldest to
+/// the newest.
 fn first_to_compact(tables: &[(u64, u64)]) -> Option<usize> {
     let mut newer = 0;
     let mut first = None;
@@ -48,9 +54,8 @@ pub(super) enum CompactionResult {
     Merged,
     /// There are few enough SSTables.
     NotNeeded,
-    /// Compaction is postponed: the node shuts down, a snapshot waits to be installed, the ledger
-    /// is damaged, or the disk has no space for both the old and the new SSTables. The next SSTable
-    /// triggers another attempt.
+    /// Compaction is postponed: the node shuts down, more urgent work waits, the ledger is damaged,
+    /// or the disk is full. The next SSTable triggers another attempt.
     Postponed,
 }
 
@@ -105,12 +110,7 @@ impl LedgerStore {
         }
     }
 
-    /// Returns whether compaction must give way to a shutdown or to a snapshot.
-    fn compaction_must_yield(&self) -> bool {
-        self.is_closed() || self.inner.installing.load(Ordering::Acquire)
-    }
-
-    /// Merges SSTables once, if there are too many.
+    /// Merges tiers once, if there are too many.
     pub(super) fn compact(&self) -> io::Result<CompactionResult> {
         let _only_one = self.inner.compactions.lock();
         if self.damage().is_some() {
@@ -119,137 +119,70 @@ impl LedgerStore {
         let Ok(tables) = self.tables() else {
             return Ok(CompactionResult::Postponed);
         };
-        let sizes = tables.list().iter();
-        let sizes: Vec<_> = sizes.map(|table| (table.size(), table.hidden())).collect();
-        let Some(first) = first_to_compact(&sizes) else {
+        let free = free_bytes(&self.inner.data_dir).unwrap_or(0);
+        let Some(first) = first_table_to_compact(&tables, free) else {
             return Ok(CompactionResult::NotNeeded);
         };
+
         let old = &tables.list()[first..];
-        let needed: u64 = old.iter().map(|table| table.bytes).sum();
-        if !has_room(&self.inner.data_dir, needed)? {
-            tracing::warn!(
-                needed,
-                "too little room on the disk to merge the runs of the ledger; they are merged when there is more"
-            );
-            return Ok(CompactionResult::Postponed);
-        }
-        let number = self.next_number();
-        let merged = match self.write_at_low_priority(old, first == 0, number) {
-            Ok(Some(merged)) => merged,
-            Ok(None) => return Ok(CompactionResult::Postponed),
-            // No data is lost: the old SSTables are still there.
-            Err(error) if is_full(&error) => {
-                tracing::warn!(%error, "the runs of the ledger are merged when there is more room");
-                return Ok(CompactionResult::Postponed);
-            }
-            Err(error) if is_damage(&error) => {
+        match at_low_priority(|| self.write_merged(old, first == 0)) {
+            Ok(merged) => match self.replace_tables(first..first + old.len(), merged) {
+                Err(_) if self.is_closed() => return Ok(CompactionResult::Postponed),
+                replaced => replaced?,
+            },
+            Err(error) if is_temporary(&error) => {
                 self.note_damage(&error);
+                if is_full(&error) {
+                    tracing::warn!(%error, "the runs of the ledger are merged when there is more room");
+                }
                 return Ok(CompactionResult::Postponed);
             }
             Err(error) => return Err(error),
-        };
-        let left = {
-            let mut manifest = self.inner.manifest.lock();
-            // A new SSTable may have been added meanwhile. None was removed, because that takes the
-            // lock `compactions`.
-            let Ok(tables) = self.tables() else {
-                return Ok(CompactionResult::Postponed);
-            };
-            let mut list = tables.list().to_vec();
-            list.splice(first..first + old.len(), merged.map(Arc::new));
-            let mut changed = manifest.clone();
-            changed.tables = list.iter().map(|table| table.number).collect();
-            changed.write(&self.inner.data_dir)?;
-            *manifest = changed;
-            let mut current = self.inner.current.write();
-            let Some(layers) = current.layers.as_mut() else {
-                return Ok(CompactionResult::Postponed);
-            };
-            layers.tables = layers.tables.with(list);
-            layers.tables.list().len()
-        };
-        for table in old {
-            super::remove(table.path());
         }
-        tracing::debug!(merged = old.len(), runs = left, "runs merged");
+        tracing::debug!(merged = old.len(), "runs merged");
         Ok(CompactionResult::Merged)
     }
 
-    /// Calls [`Self::write_compacted`] on a thread of the lowest priority. The calling thread keeps
-    /// its priority, because it takes locks afterwards.
-    fn write_at_low_priority(
-        &self,
-        old: &[Arc<SsTable>],
-        oldest: bool,
-        number: u64,
-    ) -> io::Result<Option<Option<SsTable>>> {
-        #[cfg(feature = "simulation")]
-        if crate::simulation::active() {
-            return self.write_compacted(old, oldest, number);
-        }
-        std::thread::scope(|scope| {
-            let writing = std::thread::Builder::new()
-                .name("ledger-merging".to_owned())
-                .spawn_scoped(scope, || {
-                    super::lower_priority();
-                    self.write_compacted(old, oldest, number)
-                })?;
-            writing
-                .join()
-                .unwrap_or_else(|_| Err(io::Error::other("a panic")))
-        })
-    }
-
-    /// Writes the SSTable that replaces `old`. `oldest` tells whether `old` includes the oldest
-    /// one.
-    ///
-    /// Returns `None` if compaction must give way, and `Some(None)` if no pair is left.
-    fn write_compacted(
-        &self,
-        old: &[Arc<SsTable>],
-        oldest: bool,
-        number: u64,
-    ) -> io::Result<Option<Option<SsTable>>> {
-        let path = manifest::table_path(&self.inner.data_dir, number);
-        let expected = old.iter().map(|table| table.pairs()).sum();
-        let mut writer = SsTableWriter::create(&path, expected)?;
+    /// Writes the tier that replaces `old`. `is_oldest` tells whether no SSTable is older.
+    fn write_merged(&self, old: &[Arc<SsTable>], is_oldest: bool) -> io::Result<Vec<Arc<SsTable>>> {
+        let mut writer = TierWriter::new(self, old);
         let mut merged = SsTables::merged(old)?;
-        let mut visited = 0_u64;
-        while let Some((key, value)) = merged.next()? {
-            visited += 1;
-            if visited.is_multiple_of(1024) && self.compaction_must_yield() {
-                return Ok(None);
-            }
-            if !(oldest && value_chunks::is_tombstone(&value)) {
-                writer.add(&key, &value)?;
-            }
+        while let Some(pair) = merged.next()? {
+            let hides_nothing = is_oldest && value_chunks::is_tombstone(&pair.1);
+            writer.visit(&pair, !hides_nothing)?;
         }
+        if is_oldest {
+            return writer.finish(0);
+        }
+
         let before: u64 = old.iter().map(|table| table.size()).sum();
         let hidden: u64 = old.iter().map(|table| table.hidden()).sum();
         // The size by which the pairs have shrunk was hidden by tombstones of the same SSTables.
-        let hidden = hidden.saturating_sub(before.saturating_sub(writer.size()));
-        writer
-            .finish(number, if oldest { 0 } else { hidden })
-            .map(Some)
+        let shrunk = before.saturating_sub(writer.size());
+        writer.finish(hidden.saturating_sub(shrunk))
     }
 }
 
-/// Disk space that compaction leaves free for everything else, in bytes.
-const RESERVE: u64 = 512 << 20;
+/// Returns the position of the first SSTable to merge on a disk with `free` bytes.
+fn first_table_to_compact(tables: &SsTables, free: u64) -> Option<usize> {
+    let room = free.saturating_sub(RESERVE).max(SMALL);
+    let mut needed = 0;
+    let mut fitting = Vec::new();
+    for tier in tables.tiers().rev() {
+        needed += tier.total(|table| table.bytes);
+        if needed > room {
+            break;
+        }
+        fitting.insert(0, tier);
+    }
 
-/// Returns whether the disk has space for `needed` more bytes.
-fn has_room(data_dir: &Path, needed: u64) -> io::Result<bool> {
-    let disk = rustix::fs::statvfs(data_dir)?;
-    let left = disk.f_bavail.saturating_mul(disk.f_frsize);
-    // Small SSTables are merged in any case: this frees more space than it takes.
-    Ok(needed < RESERVE / 8 || left > needed.saturating_add(RESERVE))
-}
-
-fn is_full(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
-    )
+    let sizes: Vec<_> = fitting
+        .iter()
+        .map(|tier| (tier.total(SsTable::size), tier.total(SsTable::hidden)))
+        .collect();
+    let merged = &fitting[first_to_compact(&sizes)?..];
+    let count: usize = merged.iter().map(|tier| tier.0.len()).sum();
+    Some(tables.list().len() - count)
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ use super::verify::MemtableVerifier;
 use super::{LedgerMeta, LedgerStore, closed, is_damage, value_chunks};
 use crate::blocking::blocking;
 use crate::entry::next_index;
+use crate::files;
 
 /// Memtable size at which it is written as an SSTable, in bytes. It bounds the memory that the
 /// memtable takes and the changes that are applied again after a crash.
@@ -104,7 +105,7 @@ impl LedgerStore {
         let below = self.tables()?;
         let hash_below = self.inner.manifest.lock().hash;
         let mut changes = MemtableVerifier::new(&frozen.memtable, &below, hash_below);
-        let mut writer = SsTableWriter::create(&path, frozen.memtable.len())?;
+        let mut writer = SsTableWriter::create(&path)?;
         let mut hidden = 0;
         for (key, value) in frozen.memtable.iter() {
             changes.take(key, value)?;
@@ -156,9 +157,39 @@ impl LedgerStore {
     /// the SSTable that is being written, and writes the next one if no one else has.
     pub(super) fn wait_for_room(&self) -> io::Result<()> {
         if !self.has_room() {
+            self.wait_for_disk();
             self.flush(MAX_UNFLUSHED * flush_bytes())?;
         }
         Ok(())
+    }
+
+    /// Returns an error if the memtable cannot be written now: the disk has no room, the folder is
+    /// gone, or the process may open no more files. A flush that fails ends the node.
+    pub fn check_disk(&self) -> io::Result<()> {
+        match manifest::check_folder(&self.inner.data_dir) {
+            Err(error) if files::is_unavailable(&error) => return Err(error),
+            // The flush reports any other error.
+            _ => {}
+        }
+        let needed = self.layers_of(|layers| layers.memtable.bytes());
+        if files::lacks_room(&self.inner.data_dir, needed.ok_or_else(closed)?) {
+            let what = "the disk of the data folder is full";
+            return Err(io::Error::new(io::ErrorKind::StorageFull, what));
+        }
+        Ok(())
+    }
+
+    /// Returns when the memtable can be written, or the ledger is closed.
+    pub(super) fn wait_for_disk(&self) {
+        let mut is_logged = false;
+        while let Err(error) = self.check_disk()
+            && !self.is_closed()
+        {
+            if !std::mem::replace(&mut is_logged, true) {
+                tracing::warn!(%error, "the ledger waits until it can be written");
+            }
+            std::thread::sleep(files::ROOM_PAUSE);
+        }
     }
 
     /// Returns whether the memtable can take more without a flush.
@@ -172,7 +203,11 @@ impl LedgerStore {
         while !self.is_closed() {
             self.inner.full.notified().await;
             let store = self.clone();
-            match blocking(move || store.flush(flush_bytes())).await {
+            let flushed = blocking(move || {
+                store.wait_for_disk();
+                store.flush(flush_bytes())
+            });
+            match flushed.await {
                 Ok(Ok(())) => {}
                 // The ledger will be repaired.
                 Ok(Err(error)) if is_damage(&error) => {}

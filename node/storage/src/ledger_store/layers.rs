@@ -7,24 +7,29 @@
 use std::cmp::Ordering;
 use std::collections::btree_map;
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use sled::IVec;
 
 use super::memtable::Memtable;
-use super::sstable::{BlockCache, RawPair, SsTable, SsTableIter};
+use super::sstable::{BlockCache, RawPair, SsTable};
+use super::tier::{Keys, Scan, Tier, TierIter, find_tiers};
 use super::value_chunks;
 
 /// The SSTables of the ledger, from the oldest to the newest, with their block cache.
 #[derive(Clone, Debug)]
 pub(super) struct SsTables {
     tables: Arc<Vec<Arc<SsTable>>>,
+    /// Positions of the tiers in `tables`.
+    tiers: Arc<[Range<usize>]>,
     cache: Arc<BlockCache>,
 }
 
 impl SsTables {
     pub(super) fn new(tables: Vec<Arc<SsTable>>, cache: Arc<BlockCache>) -> Self {
         Self {
+            tiers: find_tiers(&tables).into(),
             tables: Arc::new(tables),
             cache,
         }
@@ -39,14 +44,19 @@ impl SsTables {
         &self.tables
     }
 
+    /// Iterates over the tiers, from the oldest to the newest.
+    pub(super) fn tiers(&self) -> impl DoubleEndedIterator<Item = Tier<'_>> {
+        self.tiers.iter().map(|at| Tier(&self.tables[at.clone()]))
+    }
+
     fn may_have(&self, key: &[u8]) -> bool {
-        self.tables.iter().any(|table| table.may_have(key))
+        self.tiers().any(|tier| tier.table_of(key).may_have(key))
     }
 
     /// Returns the newest value of a key. It may be a tombstone.
     pub(super) fn get(&self, key: &[u8]) -> io::Result<Option<IVec>> {
-        for table in self.tables.iter().rev() {
-            if let Some(value) = table.get(&self.cache, key)? {
+        for tier in self.tiers().rev() {
+            if let Some(value) = tier.get(&self.cache, key)? {
                 return Ok(Some(value));
             }
         }
@@ -55,10 +65,10 @@ impl SsTables {
 
     /// Merges all pairs of the given SSTables, which are sorted from the oldest to the newest.
     /// Includes tombstones.
-    pub(super) fn merged(tables: &[Arc<SsTable>]) -> io::Result<MergeIter<'static>> {
-        let iters = tables.iter().rev();
-        let iters = iters.map(|table| SsTableIter::all(table).map(Source::SsTable));
-        MergeIter::new(iters.collect::<io::Result<_>>()?, Direction::Forward)
+    pub(super) fn merged(tables: &[Arc<SsTable>]) -> io::Result<MergeIter<'_>> {
+        let tiers = find_tiers(tables).into_iter().rev();
+        let sources = tiers.map(|at| Source::Tier(Tier(&tables[at]).iter(Scan::All)));
+        MergeIter::new(sources.collect(), Direction::Forward)
     }
 }
 
@@ -105,18 +115,24 @@ impl Layers {
         Ok(found.filter(|value| !value_chunks::is_tombstone(value)))
     }
 
-    fn merge(&self, from: &[u8], to: &[u8], direction: Direction) -> io::Result<MergeIter<'_>> {
+    fn merge<'a>(
+        &'a self,
+        from: &'a [u8],
+        to: &'a [u8],
+        direction: Direction,
+    ) -> io::Result<MergeIter<'a>> {
         let memtables = self.in_memory();
-        let memtables = memtables.map(|memtable| Ok(Source::Memory(memtable.range(from, to))));
-        let tables = self.tables.tables.iter().rev().map(|table| {
-            let iter = match direction {
-                Direction::Forward => SsTableIter::forward(table, &self.tables.cache, from, to),
-                Direction::Backward => SsTableIter::backward(table, &self.tables.cache, from, to),
-            };
-            iter.map(Source::SsTable)
-        });
-        let sources = memtables.chain(tables).collect::<io::Result<_>>()?;
-        MergeIter::new(sources, direction)
+        let memtables = memtables.map(|memtable| Source::Memory(memtable.range(from, to)));
+
+        let cache = &self.tables.cache;
+        let keys = Keys { from, to, cache };
+        let scan = match direction {
+            Direction::Forward => Scan::Forward(keys),
+            Direction::Backward => Scan::Backward(keys),
+        };
+        let tiers = self.tables.tiers().rev();
+        let tiers = tiers.map(|tier| Source::Tier(tier.iter(scan)));
+        MergeIter::new(memtables.chain(tiers).collect(), direction)
     }
 
     /// Returns the first pair in `[from, to)`, and whether tombstones precede it.
@@ -171,7 +187,7 @@ enum Direction {
 
 enum Source<'a> {
     Memory(btree_map::Range<'a, IVec, IVec>),
-    SsTable(SsTableIter),
+    Tier(TierIter<'a>),
 }
 
 impl Source<'_> {
@@ -179,8 +195,7 @@ impl Source<'_> {
         match (self, direction) {
             (Self::Memory(pairs), Direction::Forward) => Ok(pairs.next().map(owned)),
             (Self::Memory(pairs), Direction::Backward) => Ok(pairs.next_back().map(owned)),
-            (Self::SsTable(iter), Direction::Forward) => iter.next(),
-            (Self::SsTable(iter), Direction::Backward) => iter.next_back(),
+            (Self::Tier(pairs), _) => pairs.next(),
         }
     }
 }

@@ -158,6 +158,14 @@ pub(super) fn remove_unfinished(data_dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// Returns an error unless the ledger's folder is there, and the process has the descriptors for
+/// writing an SSTable.
+pub(super) fn check_folder(data_dir: &Path) -> io::Result<()> {
+    const DESCRIPTORS: usize = 4;
+    let opened = (0..DESCRIPTORS).map(|_| fs::File::open(root(data_dir)));
+    opened.collect::<io::Result<Vec<_>>>().map(drop)
+}
+
 /// Creates the ledger's folder.
 pub(super) fn create(data_dir: &Path) -> io::Result<()> {
     fs::create_dir_all(root(data_dir))?;

@@ -57,6 +57,7 @@ impl Memtable {
     }
 
     /// Returns the number of pairs, tombstones included.
+    #[cfg(test)]
     pub(super) fn len(&self) -> u64 {
         self.pairs.len() as u64
     }

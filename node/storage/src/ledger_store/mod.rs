@@ -13,6 +13,7 @@
 //! a snapshot is built, it is written as an SSTable and an empty memtable takes its place.
 //! [`compaction`] merges SSTables in the background. So the cost of a job, of a snapshot and of a
 //! start does not grow with the number of jobs, and removed records give their space back.
+//! [`cleaning`] removes the rest of them on request.
 //! [`layers`] presents all layers as one; the [`manifest`] lists the SSTables in use.
 //!
 //! # Opening
@@ -23,6 +24,7 @@
 //! need the snapshot of another node, as does [`damage`] that is found later.
 
 mod apply;
+mod cleaning;
 mod commit;
 mod compaction;
 mod damage;
@@ -34,10 +36,12 @@ mod memtable;
 mod meta;
 mod open;
 mod read;
+mod rewrite;
 pub(crate) mod salvage;
 mod snapshot;
 mod sstable;
 mod state_hashes;
+mod tier;
 mod value_chunks;
 mod verify;
 
@@ -53,6 +57,7 @@ use quorun_proto::v1;
 use tokio::sync::{Notify, watch};
 
 pub use self::apply::Group;
+pub use self::cleaning::Urgency;
 pub use self::damage::VerifiedFiles;
 use self::flush::FlushReason;
 pub use self::frames::is_damage;
@@ -69,8 +74,8 @@ use crate::cluster::Member;
 use crate::entry::LogId;
 use crate::failure;
 
-/// Bytes written since the newest snapshot at which the next one is due. A snapshot allows the log
-/// to be purged.
+/// Bytes written to the ledger or to the log since the newest snapshot at which the next one is due.
+/// A snapshot allows the log to be purged.
 const SNAPSHOT_BYTES: u64 = 64 << 20;
 
 /// The ledger's records as applied by this node. Cheap to clone. Reads may block for a moment.
@@ -93,14 +98,18 @@ struct Inner {
     manifest: Mutex<Manifest>,
     /// Held while the memtable is written as an SSTable, or a snapshot is installed.
     flushing: Mutex<()>,
-    /// Held during compaction.
+    /// Held during compaction and cleaning.
     compactions: Mutex<()>,
+    /// Held during cleaning that is urgent, so that a second one does not interrupt it.
+    urgent_cleaning: Mutex<()>,
     /// `true` while a compaction thread is running.
     compacting: AtomicBool,
     /// Tells the compaction thread to check once more before it ends.
     compact_again: AtomicBool,
-    /// Set while a snapshot waits to be installed. Compaction gives way to it.
-    installing: AtomicBool,
+    /// Number of threads that wait for `compactions`, and to which its holder gives way.
+    urgent: AtomicU64,
+    /// Size at which a rewrite begins another SSTable, in bytes.
+    table_bytes: AtomicU64,
     /// Index after the last entry covered by the SSTables, according to the manifest on disk.
     covered: watch::Sender<u64>,
     /// Number of the next SSTable.
@@ -139,9 +148,17 @@ struct Current {
 /// Amount written since the newest snapshot.
 #[derive(Clone, Copy, Debug, Default)]
 struct Written {
-    bytes: u64,
+    ledger_bytes: u64,
+    /// Size of the applied entries. Some change nothing, such as refused submissions.
+    log_bytes: u64,
     /// `true` once `snapshot_due` was notified.
     notified: bool,
+}
+
+impl Written {
+    fn bytes(&self) -> u64 {
+        self.ledger_bytes.max(self.log_bytes)
+    }
 }
 
 impl LedgerStore {
@@ -210,7 +227,7 @@ impl LedgerStore {
     /// Returns the number of bytes written since the newest snapshot as a multiple of
     /// [`SNAPSHOT_BYTES`].
     pub fn changed(&self) -> u64 {
-        self.inner.current.read().written.bytes / SNAPSHOT_BYTES
+        self.inner.current.read().written.bytes() / SNAPSHOT_BYTES
     }
 
     fn tables(&self) -> io::Result<SsTables> {

@@ -131,7 +131,7 @@ fn write(records: &MemoryStore, meta: LedgerMeta, data_dir: &Path) -> io::Result
     manifest::create(data_dir)?;
     let number = manifest::next_number(data_dir)?;
     let path = manifest::table_path(data_dir, number);
-    let mut writer = SsTableWriter::create(&path, pairs.len() as u64)?;
+    let mut writer = SsTableWriter::create(&path)?;
     for (key, value) in pairs {
         writer.add(&key, &value)?;
     }

@@ -339,6 +339,7 @@ pub(super) fn clean(data_dir: &Path) -> io::Result<()> {
 impl LedgerStore {
     /// Builds a snapshot of the current ledger.
     pub fn build(&self) -> io::Result<LedgerSnapshot> {
+        self.wait_for_disk();
         let _only_one = self.inner.flushing.lock();
         tracing::debug!("snapshot begun");
         let (meta, hash, tables) = self.flush_locked(FlushReason::Snapshot)?;
@@ -354,6 +355,7 @@ impl LedgerStore {
 
     /// Returns a snapshot of the current ledger that Raft does not learn of, and its state hash.
     pub fn copy(&self) -> io::Result<(LedgerSnapshot, StateHash)> {
+        self.check_disk()?;
         let _only_one = self.inner.flushing.lock();
         let (meta, hash, tables) = self.flush_locked(FlushReason::Memtable)?;
         self.compact_in_background();
@@ -397,9 +399,7 @@ impl LedgerStore {
 
     fn replace(&self, snapshot: &LedgerSnapshot, received: bool) -> io::Result<()> {
         let _only_one = self.inner.flushing.lock();
-        self.inner.installing.store(true, Ordering::Release);
-        let no_merge = self.inner.compactions.lock();
-        self.inner.installing.store(false, Ordering::Release);
+        let no_merge = self.interrupt_rewrites();
         let data_dir = &self.inner.data_dir;
         let meta = snapshot.meta.clone();
 

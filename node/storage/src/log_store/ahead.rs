@@ -121,6 +121,13 @@ impl WriteAhead {
         Ok(())
     }
 
+    /// Overwrites all records with zeros, and begins anew. The database must have everything on
+    /// disk.
+    pub(super) fn erase(&mut self) -> io::Result<()> {
+        self.restart()?;
+        self.files.iter().try_for_each(|file| file.zero(self.size))
+    }
+
     /// Returns the size up to which changes are best kept out of the database, in bytes. Larger
     /// ones wait for the database when the files are full.
     pub(super) const fn slack(&self) -> usize {

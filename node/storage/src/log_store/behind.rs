@@ -191,6 +191,52 @@ impl Behind {
         !extents.is_empty()
     }
 
+    /// Copies the log without its purged entries into an empty database. No change may be waiting.
+    /// Returns the records that differ there.
+    pub(super) fn copy(&self, from: &Disk, to: &Disk) -> io::Result<Changed> {
+        let next_purged = next_index(self.state.purged().as_ref());
+        let mut changed = Changed::new();
+        for (first, extent) in &self.records {
+            let read = read_record(from, *extent)?
+                .ok_or_else(|| io::Error::other(format!("record {first} is missing")))?;
+            let purged = read
+                .entries
+                .partition_point(|entry| entry.index < next_purged);
+            let (purged, kept) = read.entries.split_at(purged);
+            let mut chain = purged.iter().fold(read.before, record::chain);
+
+            let mut batch = Batch::default();
+            let extents = record::pack(kept, &mut chain, |key, value| {
+                batch.insert(key.as_slice(), value);
+            });
+            to.apply_in_order(batch)?;
+            if extents != [*extent] {
+                changed.insert(*first, None);
+                changed.extend(extents.iter().map(|extent| (extent.first, Some(*extent))));
+            }
+        }
+
+        let mut batch = Batch::default();
+        for key in [COMMITTED_KEY, HISTORY_KEY, STATE_KEY] {
+            if let Some(value) = from.get(key)? {
+                batch.insert(key, value);
+            }
+        }
+        to.apply_in_order(batch)?;
+        Ok(changed)
+    }
+
+    /// Continues with the database that [`copy`](Self::copy) has written.
+    pub(super) fn adopt_copy(&mut self, changed: &Changed) {
+        self.garbage.clear();
+        for (first, extent) in changed {
+            match extent {
+                Some(extent) => self.records.insert(*first, *extent),
+                None => self.records.remove(first),
+            };
+        }
+    }
+
     /// Writes all waiting changes to the database without waiting for the disk, and removes some
     /// purged records. Returns the changed records.
     pub(super) fn store(&mut self, disk: &Disk) -> io::Result<Changed> {

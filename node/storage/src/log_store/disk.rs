@@ -4,7 +4,7 @@ use std::fmt;
 use std::fs::{self, File};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -149,6 +149,7 @@ impl Disk {
             files::sync_parent(&unfinished)?;
             fs::create_dir(path)?;
         }
+        adopt_successor(path)?;
         // A killed process may have left writes that are not on disk, and the page table that sled
         // writes now will point to them.
         if path.join("db").try_exists()? {
@@ -186,6 +187,14 @@ impl Disk {
             files::sync_parent(path)?;
         }
         Ok(disk)
+    }
+
+    /// Creates an empty database that is to replace the one in a folder.
+    pub(super) fn create_successor(path: &Path) -> io::Result<Self> {
+        // A folder that is gone for the moment must not be made anew.
+        fs::metadata(path.join("db"))?;
+        remove_draft(path)?;
+        Self::open(&draft(path))
     }
 
     /// Returns the value of a key.
@@ -240,6 +249,51 @@ impl Batch {
     pub(super) fn only_adds(&self) -> bool {
         self.writes.iter().all(|(_, value)| value.is_some())
     }
+}
+
+/// Returns the folder in which the successor of a database is written.
+fn draft(path: &Path) -> PathBuf {
+    path.join("draft")
+}
+
+/// Removes an unfinished successor.
+pub(super) fn remove_draft(path: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(draft(path)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}
+
+/// Declares that the successor is complete and on disk. The next [`Disk::open`] opens it in place of
+/// the database, so nothing more may be written to either.
+pub(super) fn commit_successor(path: &Path) -> io::Result<()> {
+    fs::rename(draft(path), path.join("successor"))?;
+    files::sync_dir(path)
+}
+
+/// Replaces sled's file by that of a committed successor. After a crash, it can be repeated.
+///
+/// The folder itself stays, because it may be a mount point. sled needs no page table for a file
+/// that it has opened only once.
+fn adopt_successor(path: &Path) -> io::Result<()> {
+    let successor = path.join("successor");
+    if !successor.try_exists()? {
+        return Ok(());
+    }
+
+    if successor.join("db").try_exists()? {
+        for entry in fs::read_dir(path)? {
+            let entry = entry?;
+            if entry.file_name().as_encoded_bytes().starts_with(b"snap.") {
+                fs::remove_file(entry.path())?;
+            }
+        }
+        files::sync_dir(path)?;
+        fs::rename(successor.join("db"), path.join("db"))?;
+    }
+    files::sync_dir(path)?;
+    fs::remove_dir_all(&successor)?;
+    files::sync_dir(path)
 }
 
 /// Opens sled. Converts its panics, which some kinds of damage cause, into errors.

@@ -186,6 +186,14 @@ impl Inner {
         (last >= self.first).then_some(last)
     }
 
+    /// Returns an upper bound of the size of the records in the database, in bytes.
+    pub(super) fn stored_bytes(&self) -> u64 {
+        self.records
+            .values()
+            .map(|extent| extent.most_bytes())
+            .sum()
+    }
+
     /// Returns the part of a range that the log holds, as start and exclusive end.
     pub(super) fn clip(&self, range: &impl RangeBounds<u64>) -> (u64, u64) {
         let start = match range.start_bound() {

@@ -9,6 +9,9 @@
 //! sled follows [behind]: it gets the same changes later and in larger pieces, packed into
 //! [`record`]s. The next start repeats those that it lacks, and compares the result with the
 //! [`watermark`].
+//!
+//! sled never gives space back, and keeps removed values until it reuses their place. Both end with
+//! a [renewal](LogStore::renew), which moves the log into a new database.
 
 mod ahead;
 mod behind;
@@ -26,6 +29,7 @@ use std::ops::RangeBounds;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use parking_lot::{Mutex, RwLock};
@@ -44,8 +48,8 @@ use crate::blocking::blocking;
 use crate::cluster::ClusterId;
 use crate::entry::{Entry, LogId, Vote, next_index};
 use crate::error::Error;
-use crate::failure;
 use crate::history::History;
+use crate::{failure, files};
 
 /// Approximate size at which a read for replication should end, in bytes.
 pub const READ_LIMIT: usize = 1 << 20;
@@ -100,6 +104,10 @@ pub struct LogRange {
 
 #[derive(Debug)]
 struct Shared {
+    /// Folder of the database and of the write-ahead files.
+    folder: PathBuf,
+    /// Set when the writer must no longer wait for room.
+    is_closing: AtomicBool,
     /// `None` once the log is closed.
     disk: RwLock<Option<Disk>>,
     inner: Mutex<Inner>,
@@ -133,6 +141,8 @@ impl LogStore {
         );
 
         let shared = Arc::new(Shared {
+            folder: location.log(),
+            is_closing: AtomicBool::new(false),
             disk: RwLock::new(Some(disk)),
             durable: watch::Sender::new(next_index(inner.last.as_ref())),
             inner: Mutex::new(inner),
@@ -243,6 +253,7 @@ impl LogStore {
 
     /// Stops the writer after all pending operations, and closes the database.
     pub fn close(&self) {
+        self.shared.is_closing.store(true, Ordering::Release);
         // The writer may have ended already.
         let _ = self.ops.send(Op::Close);
         if let Some(writer) = self.writer.lock().take()
@@ -251,6 +262,38 @@ impl LogStore {
             tracing::error!("the log's writer has panicked");
         }
         self.shared.disk.write().take();
+    }
+
+    /// Returns how much more space sled's file takes than the entries that the log holds, in bytes.
+    pub fn wasted_bytes(&self) -> io::Result<u64> {
+        let taken = std::fs::metadata(self.shared.folder.join("db"))?.len();
+        Ok(taken.saturating_sub(self.shared.inner.lock().stored_bytes()))
+    }
+
+    /// Moves the log into a new database. Afterwards no file has the purged entries, and their space
+    /// is free. Appends wait meanwhile, so the log should be short. Calls must not overlap.
+    pub async fn renew(&self) -> io::Result<()> {
+        let renewed = async {
+            let folder = self.shared.folder.clone();
+            let successor = blocking(move || {
+                if files::lacks_room(&folder, 0) {
+                    return Err(io::ErrorKind::StorageFull.into());
+                }
+                Disk::create_successor(&folder)
+            });
+
+            let (sender, receiver) = oneshot::channel();
+            // The caller may have stopped waiting.
+            let done = Box::new(move |result| drop(sender.send(result)));
+            self.send_to_writer(Op::Renew(successor.await??, done))?;
+            receiver
+                .await
+                .map_err(|_| io::Error::other("the log is closed"))?
+        };
+        let renewed = renewed.await;
+
+        let folder = self.shared.folder.clone();
+        renewed.and(blocking(move || disk::remove_draft(&folder)).await?)
     }
 
     /// Returns an error if the writer has failed.
@@ -271,7 +314,7 @@ impl LogStore {
     pub async fn read(&self, range: impl RangeBounds<u64>, limit: usize) -> io::Result<Vec<Entry>> {
         let mut entries: Vec<Entry> = Vec::new();
         let mut truncations = None;
-        let mut missing_index = None;
+        let mut missing = None;
         loop {
             // The lock is not held while the disk is read, so each round checks the log anew.
             let (next, end, extents) = {
@@ -294,16 +337,19 @@ impl LogStore {
                     entries.extend(inner.read_tail(next, end, limit - size));
                     return Ok(entries);
                 }
-                if missing_index == Some(next) {
+                let extents = inner.extents(next, end);
+                if missing == Some((next, extents.first().copied())) {
                     return Err(missing_entry(next));
                 }
-                (next, end.min(inner.tail_first()), inner.extents(next, end))
+                (next, end.min(inner.tail_first()), extents)
             };
 
             let shared = self.shared.clone();
+            let first = extents.first().copied();
             let read = blocking(move || shared.read_records(&extents, next, end, limit)).await??;
             if read.is_empty() {
-                missing_index = Some(next); // unless it was purged meanwhile
+                // It may have been purged meanwhile, or moved to another record by a renewal.
+                missing = Some((next, first));
             }
             entries.extend(read);
         }
@@ -423,12 +469,16 @@ impl Shared {
         end: u64,
         limit: usize,
     ) -> io::Result<Vec<Entry>> {
-        let disk = self.disk()?;
+        // The lock keeps a renewal from replacing the files of a database that is in use.
+        let disk = self.disk.read();
+        let disk = disk
+            .as_ref()
+            .ok_or_else(|| io::Error::other("the log is closed"))?;
         let mut entries = Vec::new();
         let mut size = 0;
         let mut next = start;
         for extent in extents {
-            let Some(record) = read_record(&disk, *extent)? else {
+            let Some(record) = read_record(disk, *extent)? else {
                 break;
             };
             for encoded in record.entries {

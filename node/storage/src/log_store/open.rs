@@ -11,7 +11,7 @@ use quorun_ledger::codec;
 use super::ahead::WriteAhead;
 use super::behind::{Behind, COMMITTED_KEY, HISTORY_KEY, STATE_KEY};
 use super::change::Changes;
-use super::disk::{Batch, Disk};
+use super::disk::{Batch, Disk, remove_draft};
 use super::memory::Inner;
 use super::record::{self, Extent};
 use super::watermark::{State, Watermark};
@@ -103,6 +103,7 @@ pub(super) fn open(location: &Location) -> Result<Opened, Error> {
 
     let written = || {
         remove_unfinished(&disk, stored)?;
+        remove_draft(&path)?;
         let mut ahead = match ahead {
             Some(ahead) => ahead,
             None => {

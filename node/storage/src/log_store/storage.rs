@@ -33,11 +33,17 @@ impl Storage {
             .create(true)
             .truncate(true)
             .open(path)?;
+        let file = Self::File(file);
+        file.zero(size)?;
+        Ok(file)
+    }
+
+    /// Writes `size` zeros, and returns when they are on disk.
+    pub(super) fn zero(&self, size: usize) -> io::Result<()> {
         for at in (0..size).step_by(PAGE) {
-            file.write_all_at(&[0; PAGE][..PAGE.min(size - at)], at as u64)?;
+            self.write(at, &[0; PAGE][..PAGE.min(size - at)])?;
         }
-        file.sync_all()?;
-        Ok(Self::File(file))
+        self.sync()
     }
 
     /// Opens a file of at least `size` bytes.

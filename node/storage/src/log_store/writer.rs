@@ -1,6 +1,7 @@
 //! The writer: the only thread that writes the log.
 
 use std::io;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
@@ -10,10 +11,12 @@ use quorun_metrics::Operation;
 
 use super::Shared;
 use super::ahead::WriteAhead;
-use super::behind::Behind;
+use super::behind::{Behind, Changed};
 use super::change::{Change, Changes};
+use super::disk::{self, Disk};
 use super::watermark::Watermark;
 use crate::entry::{LogId, next_index};
+use crate::files;
 
 /// Maximum number of operations that are written together.
 const MAX_OPS: usize = 4096;
@@ -31,6 +34,8 @@ pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
 /// Operation for the writer.
 pub(super) enum Op {
     Change(Change, Option<Done>),
+    /// Moves the log into this empty database.
+    Renew(Disk, Done),
     Close,
 }
 
@@ -135,6 +140,8 @@ impl Writer {
             } else {
                 let pause = if self.is_syncing() {
                     SYNC_PAUSE
+                } else if self.lacks_room() {
+                    files::ROOM_PAUSE
                 } else {
                     Duration::ZERO
                 };
@@ -160,8 +167,16 @@ impl Writer {
 
             let idle = ops.is_empty();
             let close = ops.iter().any(|op| matches!(op, Op::Close));
+            let renewals: Vec<_> = ops
+                .extract_if(.., |op| matches!(op, Op::Renew(..)))
+                .collect();
             let written = self.write_batch(ops);
             self.sync_and_acknowledge(written);
+            for renewal in renewals {
+                if let Op::Renew(successor, done) = renewal {
+                    done(self.renew(successor));
+                }
+            }
             self.update_database(idle, close);
             if close {
                 return;
@@ -348,7 +363,17 @@ impl Writer {
             return;
         }
 
-        let followed = if close {
+        let is_due = close || idle || self.behind.pending_bytes() >= self.ahead.slack();
+        let followed = if !is_due {
+            Ok(())
+        } else if self.lacks_room() {
+            // The write-ahead files have everything, and their space is allocated.
+            if close {
+                self.wait_for_sync().and_then(|()| self.watermark.sync())
+            } else {
+                Ok(())
+            }
+        } else if close {
             self.behind.committed = self.newly_committed().or(self.behind.committed);
             self.write_to_database()
                 .and_then(|()| self.wait_for_sync())
@@ -358,14 +383,66 @@ impl Writer {
             // sled reuses the space of old data as soon as it has written their new version. So at most
             // one write to it is not on disk.
             Ok(())
-        } else if idle || self.behind.pending_bytes() >= self.ahead.slack() {
-            self.write_to_database().and_then(|()| self.start_sync())
         } else {
-            Ok(())
+            self.write_to_database().and_then(|()| self.start_sync())
         };
         if let Err(error) = followed {
             self.fail(&error);
         }
+    }
+
+    /// Returns whether the disk is too full for the changes that wait. sled cannot continue after a
+    /// write has failed.
+    fn lacks_room(&self) -> bool {
+        files::lacks_room(&self.shared.folder, 2 * self.behind.pending_bytes() as u64)
+    }
+
+    /// Returns when the disk has room for the changes that wait, or the log is being closed.
+    fn wait_for_room(&self) -> io::Result<()> {
+        if self.lacks_room() {
+            tracing::warn!("the log waits until its disk has room");
+        }
+        while self.lacks_room() {
+            if self.shared.is_closing.load(Ordering::Acquire) {
+                return Err(io::ErrorKind::StorageFull.into());
+            }
+            thread::sleep(files::ROOM_PAUSE);
+        }
+        Ok(())
+    }
+
+    /// Moves the log into an empty database, and erases the write-ahead files. If only the copy
+    /// fails, the log continues in the old database.
+    fn renew(&mut self, successor: Disk) -> io::Result<()> {
+        let held = self.shared.inner.lock().stored_bytes() + self.behind.pending_bytes() as u64;
+        if self.failed {
+            return Err(io::Error::other("the log's writer has failed before"));
+        }
+        if files::lacks_room(&self.shared.folder, 3 * held) {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        self.sync_database(self.behind.state.change)
+            .inspect_err(|error| self.fail(error))?;
+
+        let changed = self.behind.copy(&self.shared.disk()?, &successor)?;
+        successor.sync()?;
+        drop(successor);
+
+        self.switch_database(changed)
+            .inspect_err(|error| self.fail(error))
+    }
+
+    fn switch_database(&mut self, changed: Changed) -> io::Result<()> {
+        // Readers wait until the new records are known.
+        let mut database = self.shared.disk.write();
+        *database = None;
+        disk::commit_successor(&self.shared.folder)?;
+        *database = Some(Disk::open(&self.shared.folder)?);
+        self.behind.adopt_copy(&changed);
+        self.shared.inner.lock().update_records(changed);
+        drop(database);
+
+        self.ahead.erase()
     }
 
     /// Writes all changes to the database, without waiting for the disk.
@@ -421,6 +498,7 @@ impl Writer {
         self.wait_for_sync()?;
         if self.synced < needed {
             if self.stored < needed {
+                self.wait_for_room()?;
                 self.write_to_database()?;
             }
             self.shared.disk()?.sync()?;

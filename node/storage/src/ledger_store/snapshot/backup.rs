@@ -18,7 +18,7 @@ use quorun_ledger::{StateHash, StoreError, Transaction, codec};
 use serde::{Deserialize, Serialize};
 
 use super::super::flush::flush_bytes;
-use super::super::{ChunkCounts, LedgerMeta, LedgerStore, manifest};
+use super::super::{ChunkCounts, LedgerMeta, LedgerStore, Urgency, manifest};
 use super::frames::{FrameReader, FrameWriter, cut_short, invalid};
 use super::manifest::Manifest;
 use super::{Header, SnapshotReader, check};
@@ -178,7 +178,15 @@ pub(crate) fn unpack_unverified(mut reader: impl Read, data_dir: &Path) -> io::R
 
 impl LedgerStore {
     /// Makes a backup of the current ledger. Sets the position and the state hash in `origin`.
+    /// The backup has no record that was removed before this call.
     pub fn back_up(&self, origin: Origin) -> io::Result<Backup> {
+        self.check_disk()?;
+        self.flush(0)?;
+        self.clean(Urgency::Urgent).map_err(|error| {
+            let what = format!("removed records cannot be left out of the backup: {error}");
+            io::Error::new(error.kind(), what)
+        })?;
+
         let (snapshot, state_hash) = self.copy()?;
         let origin = Origin {
             entries: next_index(snapshot.meta.applied.as_ref()),
@@ -242,7 +250,7 @@ impl LedgerStore {
                 replaced.insert(key.clone(), chunks);
             }
         }
-        self.commit(writes, &replaced, meta)?;
+        self.commit(writes, &replaced, meta, 0)?;
         Ok(changed)
     }
 }

@@ -117,6 +117,8 @@ pub(crate) struct SsTable {
     /// First key and offset of each block.
     index: Vec<(Box<[u8]>, u64)>,
     index_at: u64,
+    /// `None` if the last block cannot be read. Whoever needs that block gets the error.
+    last_key: Option<Vec<u8>>,
     filter: BloomFilter,
     summary: Summary,
 }
@@ -194,25 +196,33 @@ impl SsTable {
         if !whole {
             return Err(invalid(path, "its index is not one"));
         }
-        Ok(Self {
+        let mut table = Self {
             number,
             path: path.to_owned(),
             file,
             bytes,
             index,
             index_at,
+            last_key: None,
             filter: BloomFilter(filter),
             summary,
-        })
+        };
+        let last = table.read_block(table.index.len() - 1).ok();
+        table.last_key = last.map(|block| block.key(block.pairs.len() - 1).to_vec());
+        Ok(table)
+    }
+
+    pub(super) fn first_key(&self) -> &[u8] {
+        &self.index[0].0
+    }
+
+    /// Returns whether all keys are known to be less than `key`.
+    pub(super) fn ends_before(&self, key: &[u8]) -> bool {
+        self.last_key.as_deref().is_some_and(|last| last < key)
     }
 
     pub(super) fn path(&self) -> &Path {
         &self.path
-    }
-
-    /// Returns the number of pairs.
-    pub(super) const fn pairs(&self) -> u64 {
-        self.summary.pairs
     }
 
     /// Returns the uncompressed size of the pairs, in bytes.

@@ -40,16 +40,16 @@ pub(crate) struct SsTableWriter {
     synced: u64,
     block: Vec<u8>,
     first: Vec<u8>,
+    last: Vec<u8>,
     index: Vec<(Box<[u8]>, u64)>,
-    filter: BloomFilter,
-    pairs: u64,
+    /// Hashes of the keys, for the filter.
+    hashes: Vec<u64>,
     size: u64,
 }
 
 impl SsTableWriter {
-    /// Begins an SSTable. `pairs` is the approximate number of pairs and determines the size of the
-    /// filter.
-    pub(crate) fn create(path: &Path, pairs: u64) -> io::Result<Self> {
+    /// Begins an SSTable.
+    pub(crate) fn create(path: &Path) -> io::Result<Self> {
         let temporary = TemporaryFile(path.with_extension("building"));
         let mut file = BufWriter::new(File::create(&temporary.0)?);
         file.write_all(MAGIC)?;
@@ -62,9 +62,9 @@ impl SsTableWriter {
             synced: 0,
             block: Vec::with_capacity(BLOCK + BLOCK / 2),
             first: Vec::new(),
+            last: Vec::new(),
             index: Vec::new(),
-            filter: BloomFilter::for_keys(pairs),
-            pairs: 0,
+            hashes: Vec::new(),
             size: 0,
         })
     }
@@ -74,10 +74,10 @@ impl SsTableWriter {
         if self.block.is_empty() {
             self.first = key.to_vec();
         }
+        key.clone_into(&mut self.last);
         put(&mut self.block, key);
         put(&mut self.block, value);
-        self.filter.add(key);
-        self.pairs += 1;
+        self.hashes.push(BloomFilter::hash(key));
         self.size += (key.len() + value.len()) as u64;
         if self.block.len() >= BLOCK {
             self.end_block()?;
@@ -110,6 +110,11 @@ impl SsTableWriter {
         self.size
     }
 
+    /// Returns the length of the file so far, in bytes.
+    pub(crate) const fn bytes(&self) -> u64 {
+        self.at
+    }
+
     /// Completes the SSTable, and returns when it is on disk under its final name. `hidden` is the
     /// approximate size of what its tombstones hide, in bytes.
     ///
@@ -122,12 +127,13 @@ impl SsTableWriter {
             return Ok(None);
         }
         let index_at = self.at;
+        let filter = BloomFilter::of_hashes(&self.hashes);
         let summary = Summary {
-            pairs: self.pairs,
+            pairs: self.hashes.len() as u64,
             size: self.size,
             hidden,
             blocks: self.index.len() as u64,
-            filter: self.filter.0.len() as u64,
+            filter: filter.0.len() as u64,
         };
         self.frame(&quorun_ledger::codec::encode(&summary))?;
         let mut body = Vec::new();
@@ -142,8 +148,7 @@ impl SsTableWriter {
         if !body.is_empty() {
             self.frame(&body)?;
         }
-        let filter = std::mem::take(&mut self.filter.0);
-        for piece in filter.chunks(FRAME) {
+        for piece in filter.0.chunks(FRAME) {
             self.frame(piece)?;
         }
         let mut trailer = index_at.to_be_bytes().to_vec();
@@ -163,7 +168,8 @@ impl SsTableWriter {
             path: self.path,
             index,
             index_at,
-            filter: BloomFilter(filter),
+            last_key: Some(self.last),
+            filter,
             summary,
         }))
     }

@@ -1,5 +1,6 @@
 //! Tests of the ledger store, each in a temporary folder.
 
+mod cleaning;
 mod damage;
 mod flush;
 mod recovery;

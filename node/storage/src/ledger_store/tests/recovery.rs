@@ -200,7 +200,7 @@ fn newer_format_is_rejected() {
             let mut manifest = Manifest::read(dir).unwrap().unwrap();
             manifest.tables.push(100);
             let path = manifest::table_path(dir, 100);
-            let mut table = SsTableWriter::create(&path, 1).unwrap();
+            let mut table = SsTableWriter::create(&path).unwrap();
             table.add(keys::COUNTERS, &later).unwrap();
             table.finish(100, 0).unwrap();
             manifest.write(dir).unwrap();

@@ -5,6 +5,7 @@ mod damage;
 mod page_tables;
 #[cfg(feature = "simulation")]
 mod power;
+mod renewal;
 
 use std::fs;
 use std::path::Path;
