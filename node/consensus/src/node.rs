@@ -25,6 +25,7 @@ use crate::log_storage::LogStorage;
 use crate::metrics::Metrics;
 use crate::network::{Connections, MAX_MESSAGE, PeerServer, Peers, incoming};
 use crate::options::Options;
+use crate::reclaim::Reclaimer;
 use crate::repair::{Repairer, open_stores};
 use crate::service::Service;
 use crate::snapshot_policy::SnapshotTransfers;
@@ -236,6 +237,18 @@ where
     let (status_tx, status) = watch::channel(Status::default());
     watch_stores(&log, &ledger, &fatal_tx);
     let (progress_tx, progress) = watch::channel(Progress::default());
+    if let Some(settings) = options.reclaim {
+        let reclaimer = Reclaimer {
+            settings,
+            data_dir: options.data_dir.clone(),
+            raft: raft.clone(),
+            progress: progress.clone(),
+            transfers: transfers.clone(),
+            log: log.clone(),
+            ledger: ledger.clone(),
+        };
+        tokio::spawn(reclaimer.run());
+    }
     tokio::spawn(snapshot_policy::run(
         raft.clone(),
         progress,
@@ -464,9 +477,8 @@ fn run_after(
         None => raft.run(),
         Some(startup_check) => {
             tokio::spawn(async move {
-                match startup_check.run().await {
-                    Ok(()) => raft.run(),
-                    Err(error) => drop(fatal.send_replace(Some(error.to_string()))),
+                if let Err(error) = startup_check.run(&raft).await {
+                    fatal.send_replace(Some(error.to_string()));
                 }
             });
         }

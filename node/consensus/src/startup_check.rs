@@ -12,22 +12,23 @@
 //! A node with an empty folder waits until every member on its list has answered. It forms a
 //! cluster only if all of them are empty too, because a silent one may hold the jobs of a cluster
 //! whose other disks were lost. If a cluster exists, answers from most members are enough: at least
-//! one of them has seen any decision that the node's vote contributed to. Any other node asks once
-//! and continues without the silent ones, because a cluster must be able to start after all nodes
-//! were down.
+//! one of them has seen any decision that the node's vote contributed to. Any other node needs one
+//! answer and continues without the silent ones, because a cluster must be able to start after all
+//! nodes were down. Until that answer it is in quarantine, however late the network comes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use parking_lot::Mutex;
 use quorun_ledger::{NodeId, StoreError};
 use quorun_proto::v1::{RecallReply, RecallRequest, Standing};
 use quorun_storage::{Member, blocking};
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::error::Error;
 use crate::history_guard::{HistoryGuard, different};
@@ -39,6 +40,9 @@ use crate::types::next_index;
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// Delay before silent peers are asked again.
 const RETRY: Duration = Duration::from_millis(200);
+/// Time after which a member stops waiting for its former peers, if it is in touch with nodes that are
+/// empty or that it does not know.
+const PEERS_GONE: Duration = Duration::from_secs(60);
 
 /// Peer progress: how far each node has applied the log, as far as it has reported. Kept in memory
 /// only.
@@ -93,7 +97,12 @@ pub(crate) async fn answer(
     let view = guard.ledger.view();
     let record = blocking(move || view.node(node))
         .await
-        .map_err(|error| StoreError::Io(error.to_string()))??;
+        .map_err(|error| StoreError::Io(error.to_string()))?;
+    // The repair of a damaged ledger can need the caller's vote, which needs this answer.
+    let record = match record {
+        Err(_) if guard.ledger.damage().is_some() => None,
+        record => record?,
+    };
     let metrics = raft.metrics();
     let replication = metrics.borrow_watched().replication.clone();
     let matched = replication.and_then(|progress| progress.get(&node).copied().flatten());
@@ -134,24 +143,59 @@ pub(crate) struct StartupCheck {
 }
 
 impl StartupCheck {
-    /// Runs the check. Returns once this node may take part.
-    pub(crate) async fn run(mut self) -> Result<(), Error> {
+    /// Runs the check, and starts Raft. Returns once this node takes part.
+    pub(crate) async fn run(mut self, raft: &Raft) -> Result<(), Error> {
         self.members.remove(&self.id);
-        let exists = *self.formation.borrow() == Formation::Exists;
-        let mut logged = None;
+        if *self.formation.borrow() == Formation::Exists {
+            self.check_member(raft).await?;
+        } else {
+            self.check_empty_node().await?;
+        }
+        self.peers.quarantine.set(false);
+        raft.run();
+        Ok(())
+    }
+
+    async fn check_member(&self, raft: &Raft) -> Result<(), Error> {
+        let began = Instant::now();
+        let mut is_running = false;
         loop {
-            let asked = self
-                .members
-                .iter()
-                .map(|(id, member)| self.ask(*id, member));
-            let answers: BTreeMap<_, _> = join_all(asked).await.into_iter().flatten().collect();
-            for (id, reply) in &answers {
-                self.compare(*id, reply)?;
-            }
-            self.compare_histories(&answers)?;
-            if exists {
+            let answers = self.ask_all().await;
+            self.compare_all(&answers)?;
+            let knows_nothing = |answer: &RecallReply| answer.standing() == Standing::Empty;
+            if !answers.values().all(knows_nothing) || answers.len() == self.members.len() {
                 return Ok(());
             }
+
+            // The network works, so the silent peers may be gone for good.
+            let mut callers = self.peers.quarantine.callers().into_iter();
+            let has_stranger = callers.any(|caller| !self.members.contains_key(&caller));
+            if (has_stranger || !answers.is_empty()) && began.elapsed() > PEERS_GONE {
+                return Ok(());
+            }
+
+            if !std::mem::replace(&mut is_running, true) {
+                let nodes: Vec<_> = self.members.keys().collect();
+                tracing::info!(
+                    ?nodes,
+                    "this node takes part once it reaches one of these nodes"
+                );
+                self.peers.quarantine.set(true);
+                raft.run();
+            }
+            tokio::time::sleep(RETRY).await;
+            // Only a single voter can be elected in quarantine.
+            if raft.metrics().borrow_watched().state == ServerState::Leader {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn check_empty_node(&self) -> Result<(), Error> {
+        let mut logged = None;
+        loop {
+            let answers = self.ask_all().await;
+            self.compare_all(&answers)?;
             let formation = self.formation(&answers);
             self.formation.send_replace(formation.clone());
             let Formation::WaitsFor(nodes) = formation else {
@@ -166,6 +210,19 @@ impl StartupCheck {
             }
             tokio::time::sleep(RETRY).await;
         }
+    }
+
+    async fn ask_all(&self) -> BTreeMap<NodeId, RecallReply> {
+        let asked = self.members.iter();
+        let asked = asked.map(|(id, member)| self.ask(*id, member));
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    fn compare_all(&self, answers: &BTreeMap<NodeId, RecallReply>) -> Result<(), Error> {
+        for (id, reply) in answers {
+            self.compare(*id, reply)?;
+        }
+        self.compare_histories(answers)
     }
 
     /// Decides from the answers whether an empty node may form a cluster.
@@ -194,7 +251,7 @@ impl StartupCheck {
     }
 
     async fn ask(&self, id: NodeId, member: &Member) -> Option<(NodeId, RecallReply)> {
-        let mut client = self.peers.consensus(id, &member.peer).ok()?;
+        let mut client = self.peers.recall(id, &member.peer).ok()?;
         let request = RecallRequest { node: self.id };
         let reply = timeout(TIMEOUT, client.recall(request)).await.ok()?.ok()?;
         Some((id, reply.into_inner()))

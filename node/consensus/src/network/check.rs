@@ -5,6 +5,8 @@
 //! the cluster id and both node ids. It is rejected before it reaches its service if they do not
 //! match.
 
+use std::sync::Arc;
+
 use quorun_ledger::NodeId;
 use quorun_proto::{CLUSTER_KEY, FROM_KEY, PROOF_KEY, TARGET_KEY};
 use quorun_storage::ClusterId;
@@ -12,6 +14,7 @@ use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
+use super::quarantine::Quarantine;
 use crate::peer_access::Secrets;
 
 /// Metadata key of a refusal. Its presence means that the call has reached another node than its target.
@@ -24,6 +27,8 @@ pub struct Identity {
     from: MetadataValue<Ascii>,
     target: MetadataValue<Ascii>,
     proof: Option<MetadataValue<Ascii>>,
+    /// Keeps calls from being made. `None` for those that end the quarantine.
+    pub(super) quarantine: Option<Arc<Quarantine>>,
 }
 
 impl Identity {
@@ -41,12 +46,16 @@ impl Identity {
                     proof.set_sensitive(true);
                     proof
                 }),
+            quarantine: None,
         }
     }
 }
 
 impl Interceptor for Identity {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
+        if let Some(quarantine) = &self.quarantine {
+            quarantine.check()?;
+        }
         let metadata = request.metadata_mut();
         metadata.insert(CLUSTER_KEY, self.cluster.clone());
         metadata.insert(FROM_KEY, self.from.clone());

@@ -31,6 +31,7 @@ use super::MAX_MESSAGE;
 use super::append::HeartbeatStream;
 use super::check::Identity;
 use super::link::Link;
+use super::quarantine::Quarantine;
 use crate::clock::Clocks;
 use crate::conversions;
 use crate::elections::{self, Elections};
@@ -88,6 +89,7 @@ pub(crate) struct Peers {
     access: PeerAccess,
     /// Decides when pre-votes may pass between this node and its peers.
     pub(crate) elections: Arc<Elections>,
+    pub(crate) quarantine: Arc<Quarantine>,
     channels: Mutex<BTreeMap<(NodeId, Purpose), (String, Link)>>,
 }
 
@@ -106,6 +108,7 @@ impl Peers {
             dial,
             access,
             elections: Arc::default(),
+            quarantine: Arc::new(Quarantine::of(id)),
             channels: Mutex::new(BTreeMap::new()),
         }
     }
@@ -121,7 +124,23 @@ impl Peers {
         target: NodeId,
         address: &str,
     ) -> Result<PeerTransport, Error> {
+        let mut identity = Identity::new(self.cluster, self.id, target, &self.access.secrets);
+        if target != self.id {
+            identity.quarantine = Some(self.quarantine.clone());
+        }
+        let link = self.find_link(purpose, target, address)?;
+        Ok(InterceptedService::new(link, identity))
+    }
+
+    /// Returns a client for the startup check, which works during a quarantine.
+    pub(crate) fn recall(&self, target: NodeId, address: &str) -> Result<ConsensusClient, Error> {
         let identity = Identity::new(self.cluster, self.id, target, &self.access.secrets);
+        let link = self.find_link(Purpose::Consensus, target, address)?;
+        let transport = InterceptedService::new(link, identity);
+        Ok(ConsensusClient::new(transport))
+    }
+
+    fn find_link(&self, purpose: Purpose, target: NodeId, address: &str) -> Result<Link, Error> {
         let address = self.dial.get(address).map_or(address, String::as_str);
         let mut channels = self.channels.lock();
         let channel = match channels.get(&(target, purpose)) {
@@ -132,7 +151,7 @@ impl Peers {
                 channel
             }
         };
-        Ok(InterceptedService::new(channel, identity))
+        Ok(channel)
     }
 
     fn link(&self, endpoint: Endpoint) -> Link {

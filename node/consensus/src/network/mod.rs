@@ -8,6 +8,7 @@ pub(crate) mod chunks;
 mod client;
 mod exchange;
 mod link;
+mod quarantine;
 mod server;
 mod socket;
 #[cfg(test)]

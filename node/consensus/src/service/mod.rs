@@ -74,6 +74,11 @@ impl Service {
         }
     }
 
+    /// Rejects a call whose answer would count towards a majority, while this node is in quarantine.
+    fn admit<T>(&self, request: &Request<T>) -> Result<(), Status> {
+        self.confirmer.peers.quarantine.admit(request)
+    }
+
     /// Rejects a snapshot that would replace entries that it does not contain. Otherwise adopts the
     /// history of the snapshot.
     fn check_history(
@@ -130,6 +135,7 @@ impl v1::consensus_server::Consensus for Service {
         &self,
         request: Request<Streaming<v1::AppendRequest>>,
     ) -> Result<Response<AppendReplies>, Status> {
+        self.admit(&request)?;
         Ok(append::answer(
             &self.raft,
             &self.metrics,
@@ -142,6 +148,7 @@ impl v1::consensus_server::Consensus for Service {
         &self,
         request: Request<v1::VoteRequest>,
     ) -> Result<Response<v1::VoteReply>, Status> {
+        self.admit(&request)?;
         let message = request.into_inner();
         let mut request = VoteRequest::new(
             conversions::vote_from_proto(message.vote)?,
@@ -169,6 +176,7 @@ impl v1::consensus_server::Consensus for Service {
         &self,
         request: Request<Streaming<v1::SnapshotChunk>>,
     ) -> Result<Response<v1::SnapshotReply>, Status> {
+        self.admit(&request)?;
         let Ok(_only_one) = self.receiving.clone().try_acquire_owned() else {
             return Err(Status::resource_exhausted("a snapshot is being received"));
         };
@@ -206,6 +214,7 @@ impl v1::consensus_server::Consensus for Service {
         &self,
         request: Request<v1::TransferLeaderRequest>,
     ) -> Result<Response<v1::TransferLeaderReply>, Status> {
+        self.admit(&request)?;
         let message = request.into_inner();
         let request = TransferLeaderRequest::new(
             conversions::vote_from_proto(message.from_leader)?,
@@ -265,6 +274,7 @@ impl v1::consensus_server::Consensus for Service {
         &self,
         request: Request<v1::ConfirmTermRequest>,
     ) -> Result<Response<v1::ConfirmTermReply>, Status> {
+        self.admit(&request)?;
         let term = request.into_inner().term;
         let confirmed = self.confirmer.log.voted_term() <= term;
         Ok(Response::new(v1::ConfirmTermReply { confirmed }))
