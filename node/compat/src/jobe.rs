@@ -74,7 +74,7 @@ pub fn refuse(status: StatusCode, why: &Explanation, path: &str) -> Response {
         {
             Json(outcome(OVERLOAD, "", "", "")).into_response()
         }
-        StatusCode::UNPROCESSABLE_ENTITY | StatusCode::PAYLOAD_TOO_LARGE => {
+        _ if crate::is_validation(status, why) => {
             (StatusCode::BAD_REQUEST, Json(&why.detail)).into_response()
         }
         status => (status, Json(&why.detail)).into_response(),
@@ -204,6 +204,8 @@ async fn run(
         let hash = found.ok_or_else(|| Refusal::own(StatusCode::NOT_FOUND, missing.into()))?;
         draft.files.push(DraftFile::new(name, Data::Stored(hash)));
     }
+    // Its memory is reserved only until the job is accepted.
+    drop(request);
     let language = draft.language.clone();
     let mut accepted = submissions
         .submit(&caller, admission.place, draft, None)

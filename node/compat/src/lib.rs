@@ -261,6 +261,14 @@ fn set_token(headers: &mut HeaderMap, token: &[u8]) {
     }
 }
 
+/// Returns whether the other systems would report an error as an invalid request. Too many values are
+/// no fault of any field.
+fn is_validation(status: StatusCode, why: &Explanation) -> bool {
+    let is_about_values = why.field.as_deref() == Some(quorun_http::request::values::FIELD);
+    status == StatusCode::UNPROCESSABLE_ENTITY
+        || (status == StatusCode::PAYLOAD_TOO_LARGE && !is_about_values)
+}
+
 /// Reason why a request gets no result: an error of Quorun, or an answer that only this API has.
 #[derive(Debug)]
 enum Refusal {

@@ -187,8 +187,19 @@ impl AdmissionControl {
         resource: Resource,
         amount: u64,
     ) -> Result<Permit, LimitExceeded> {
+        self.extend(client, resource, amount, 0)
+    }
+
+    /// Reserves an amount for a request that holds `held` already.
+    fn extend(
+        &self,
+        client: Client,
+        resource: Resource,
+        amount: u64,
+        held: u64,
+    ) -> Result<Permit, LimitExceeded> {
         let inner = &self.inner;
-        let (for_all, for_one) = inner.bounds.of(resource);
+        let (_, for_one) = inner.bounds.of(resource);
         let full = |scope, value, limit| LimitExceeded {
             resource,
             scope,
@@ -196,16 +207,8 @@ impl AdmissionControl {
             limit,
             retry_s: inner.retry_s(resource),
         };
-        if amount > for_all {
-            return Err(full(Scope::Node, amount, for_all));
-        }
+        inner.add_to_node(resource, amount)?;
         let all = &inner.node[resource as usize];
-        let before = all.fetch_add(amount, Ordering::Relaxed);
-        let value = before.saturating_add(amount);
-        if value > for_all {
-            all.fetch_sub(amount, Ordering::Relaxed);
-            return Err(full(Scope::Node, value, for_all));
-        }
 
         let address = Account::Address(client.address);
         if let Err(value) = inner.add(address, resource, amount, for_one) {
@@ -215,7 +218,7 @@ impl AdmissionControl {
 
         // The last request may exceed the share, so that one of any size is possible.
         let share = (for_one / END_USER_PART).max(FEW_REQUESTS);
-        let most = share + amount - 1;
+        let most = share + held + amount - 1;
         if let Some(end_user) = client.end_user
             && amount > 0
             && let Err(value) = inner.add(Account::EndUser(end_user), resource, amount, most)
@@ -229,6 +232,7 @@ impl AdmissionControl {
             client,
             resource,
             amount,
+            beyond: 0,
         })
     }
 
@@ -281,6 +285,30 @@ impl Inner {
         }
     }
 
+    /// Adds an amount to that of all clients, unless the sum would exceed the node's limit.
+    fn add_to_node(&self, resource: Resource, amount: u64) -> Result<(), LimitExceeded> {
+        let (limit, _) = self.bounds.of(resource);
+        let full = |value| LimitExceeded {
+            resource,
+            scope: Scope::Node,
+            value,
+            limit,
+            retry_s: self.retry_s(resource),
+        };
+        if amount > limit {
+            return Err(full(amount));
+        }
+        let all = &self.node[resource as usize];
+        let value = all
+            .fetch_add(amount, Ordering::Relaxed)
+            .saturating_add(amount);
+        if value > limit {
+            all.fetch_sub(amount, Ordering::Relaxed);
+            return Err(full(value));
+        }
+        Ok(())
+    }
+
     /// Adds an amount to an account. Returns the sum as an error if it would exceed `limit`.
     fn add(
         &self,
@@ -319,9 +347,34 @@ pub struct Permit {
     client: Client,
     resource: Resource,
     amount: u64,
+    /// Further amount that counts only for the node.
+    beyond: u64,
 }
 
 impl Permit {
+    /// Reserves more. A permit counts for at most three quarters of its client's limit and of the
+    /// node's, so that the largest request is possible beside small ones.
+    ///
+    /// # Errors
+    /// Returns an error if the amount would exceed a limit.
+    pub fn grow(&mut self, by: u64) -> Result<(), LimitExceeded> {
+        if by == 0 {
+            return Ok(());
+        }
+        let (for_all, for_one) = self.admission.inner.bounds.of(self.resource);
+        let own = by.min((for_one / 4 * 3).saturating_sub(self.amount));
+        let mut more = self
+            .admission
+            .extend(self.client, self.resource, own, self.amount)?;
+
+        let room = (for_all / 4 * 3).saturating_sub(self.amount + own + self.beyond);
+        let beyond = room.min(by - own);
+        self.admission.inner.add_to_node(self.resource, beyond)?;
+        self.amount += std::mem::take(&mut more.amount);
+        self.beyond += beyond;
+        Ok(())
+    }
+
     /// Reduces the reserved amount to `to`. Does nothing if it is lower already.
     pub fn shrink(&mut self, to: u64) {
         if let Some(rest) = self.amount.checked_sub(to) {
@@ -335,6 +388,10 @@ impl Permit {
 impl Drop for Permit {
     fn drop(&mut self) {
         self.shrink(0);
+        if self.beyond > 0 {
+            let all = &self.admission.inner.node[self.resource as usize];
+            all.fetch_sub(self.beyond, Ordering::Relaxed);
+        }
     }
 }
 
@@ -352,6 +409,27 @@ mod tests {
 
     fn client(address: &str) -> Client {
         Client::from(SocketAddr::new(address.parse().unwrap(), 1))
+    }
+
+    #[test]
+    fn permit_grows_up_to_three_quarters_of_the_limits() {
+        let admission = AdmissionControl::new(BOUNDS);
+        let one = client("10.0.0.1").with_end_user("owner", "name");
+        let mut large = admission.acquire(one, Resource::BodyBytes, 10).unwrap();
+        large.grow(1_000).unwrap();
+        assert_eq!(admission.now(Resource::BodyBytes), 75);
+
+        let small = admission.acquire(client("10.0.0.1"), Resource::BodyBytes, 10);
+        let mut small = small.unwrap();
+        assert_eq!(small.grow(5).unwrap_err().scope, Scope::Client);
+        assert_eq!(admission.now(Resource::BodyBytes), 85);
+        let other = admission.acquire(client("10.0.0.2"), Resource::BodyBytes, 1);
+        assert_eq!(other.unwrap().grow(20).unwrap_err().scope, Scope::Node);
+        drop((large, small));
+        assert_eq!(
+            (admission.now(Resource::BodyBytes), known(&admission)),
+            (0, 0)
+        );
     }
 
     fn known(admission: &AdmissionControl) -> usize {

@@ -15,7 +15,7 @@ const COMPRESSED: u8 = 1;
 /// Flag of the last frame.
 const LAST: u8 = 2;
 /// Length of what precedes a message.
-const HEAD: usize = 5;
+pub const HEAD: usize = 5;
 
 /// Returns the word for an error with this status.
 pub const fn code(status: StatusCode) -> &'static str {

@@ -8,7 +8,6 @@ use http::{HeaderMap, StatusCode};
 use quorun_http::app::Shutdown;
 use quorun_http::error::quoted;
 use quorun_http::render::json::Json;
-use quorun_http::request::body;
 use quorun_http::v1::sessions::SessionClient;
 use quorun_ledger::action::{FileAction, FileCall};
 use serde::Deserialize;
@@ -55,8 +54,7 @@ pub async fn call(
     body: Body,
 ) -> Answer {
     let request: Request = if call == "WatchDir" {
-        let limit = client.requester.largest_body();
-        connect::read(&body::whole(&headers, body, limit).await?)?
+        connect::read(&client.read_bytes(&headers, body, connect::HEAD).await?)?
     } else {
         client.read(&headers, body).await?
     };

@@ -29,7 +29,6 @@ use super::{Answer, Failure, connect, inside};
 use crate::home::absolute;
 use quorun_http::error::{ApiError, quoted};
 use quorun_http::render::json::Json;
-use quorun_http::request::body;
 use quorun_http::v1::sessions::SessionClient;
 
 const SIGTERM: i32 = 15;
@@ -108,8 +107,7 @@ pub async fn call(
     body: Body,
 ) -> Answer {
     let request: Request = if matches!(call.as_str(), "Start" | "Connect" | "StreamInput") {
-        let limit = client.requester.largest_body();
-        connect::read(&body::whole(&headers, body, limit).await?)?
+        connect::read(&client.read_bytes(&headers, body, connect::HEAD).await?)?
     } else {
         client.read(&headers, body).await?
     };

@@ -72,7 +72,7 @@ pub fn refuse(status: StatusCode, why: &Explanation, accepts_json: bool) -> Resp
             let body = json!({ "error": "queue is full", "detail": why.detail });
             (StatusCode::SERVICE_UNAVAILABLE, Json(body)).into_response()
         }
-        StatusCode::UNPROCESSABLE_ENTITY | StatusCode::PAYLOAD_TOO_LARGE => {
+        _ if crate::is_validation(status, why) => {
             let errors = invalid(why.field.as_deref(), &why.detail);
             (StatusCode::UNPROCESSABLE_ENTITY, Json(errors)).into_response()
         }

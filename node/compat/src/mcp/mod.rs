@@ -29,7 +29,7 @@ use quorun_http::access::Caller;
 use quorun_http::error::ApiError;
 use quorun_http::render::json::Json;
 use quorun_http::render::values;
-use quorun_http::request::{body, idempotency};
+use quorun_http::request::idempotency;
 use quorun_http::v1::sessions::SessionClient;
 use request::{Fault, LEGACY, Request, TASKS};
 use tools::{Call, Services, Tool};
@@ -51,12 +51,7 @@ pub async fn serve(
     body: Body,
 ) -> Result<Response, ApiError> {
     let waits = client.requester.waiting_slot()?;
-    let bytes = body::whole(
-        &headers,
-        body,
-        services.submissions.ceilings().largest_json(),
-    )
-    .await?;
+    let bytes = client.read_bytes(&headers, body, 0).await?;
     let Ok(message) = serde_json::from_slice::<Value>(&bytes) else {
         let fault = Fault::new(StatusCode::BAD_REQUEST, -32700, "the body is not JSON");
         return Ok(fault.answer(&Value::Null));
@@ -79,6 +74,7 @@ pub async fn serve(
         key = idempotency::idempotency(&headers, || message["params"].clone())?;
         token = message["params"]["_meta"].get("progressToken").cloned();
     }
+    drop(message);
     let result = match begin(services.clone(), client, request, key) {
         Ok(result) => match token {
             Some(token) => return Ok(with_progress(result, id, token, waits)),

@@ -80,8 +80,7 @@ impl Request {
         let method = method.filter(|_| message["jsonrpc"] == "2.0");
         let method = method.ok_or_else(|| bad(-32600, "not a JSON-RPC request".to_owned()))?;
         let params = message.get("params").and_then(Value::as_object);
-        let params = params.cloned().unwrap_or_default();
-        let meta = params.get("_meta").and_then(Value::as_object);
+        let meta = params.and_then(|params| params.get("_meta")?.as_object());
         let version = meta
             .and_then(|meta| meta.get(VERSION))
             .and_then(Value::as_str);
@@ -89,7 +88,7 @@ impl Request {
         let named = header("mcp-protocol-version");
         let request = |modern| Self {
             method: method.to_owned(),
-            params: params.clone(),
+            params: params.cloned().unwrap_or_default(),
             modern,
         };
         let Some(version) = version else {

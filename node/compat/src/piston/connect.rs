@@ -2,12 +2,15 @@
 
 use std::time::Duration;
 
+use axum::Extension;
 use axum::extract::State;
-use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code};
+use axum::extract::ws::{WebSocketUpgrade, close_code};
 use axum::response::Response;
 use futures::StreamExt as _;
-use http::StatusCode;
+use http::{HeaderMap, StatusCode};
+use hyper::upgrade::OnUpgrade;
 use quorun_api::submission::LimitsRequest;
+use quorun_engine::admission::Resource;
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent};
 use quorun_engine::jobs::{Details, Jobs};
 use quorun_engine::languages::Catalogue;
@@ -18,8 +21,11 @@ use quorun_executor::Stream as Std;
 use quorun_ledger::{Commands, JobId, JobState, NodeId, Verdict};
 use serde_json::{Map, Value, json};
 use tokio::sync::{mpsc, watch};
+use tokio_tungstenite::tungstenite::Message;
+use tokio_tungstenite::tungstenite::protocol::CloseFrame;
 
 use super::request::Request;
+use super::socket::{self, Socket};
 use super::{Runtime, TIMEOUT, runtimes};
 use crate::Refusal;
 use crate::ended::{Ended, signal_name, signal_number};
@@ -55,18 +61,28 @@ pub async fn connect(
     State(submissions): State<Submissions>,
     State(jobs): State<Jobs>,
     requester: Requester,
-    upgrade: WebSocketUpgrade,
-) -> Response {
+    headers: HeaderMap,
+    upgrade: Option<Extension<OnUpgrade>>,
+    _is_valid: WebSocketUpgrade,
+) -> Result<Response, Refusal> {
     let limit = requester.largest_body();
-    let upgrade = upgrade.max_message_size(limit).max_frame_size(limit);
+    let memory = requester
+        .acquire(Resource::BodyBytes, 0)
+        .map_err(ApiError::from)?;
     let connection = Connection {
         requester,
         catalogue,
         submissions,
         jobs,
     };
-    upgrade.on_upgrade(move |socket| async move {
-        let mut socket = socket;
+    tokio::spawn(async move {
+        let Some(Extension(upgrade)) = upgrade else {
+            return;
+        };
+        let Ok(upgraded) = upgrade.await else {
+            return;
+        };
+        let mut socket = Socket::new(upgraded, limit, memory).await;
         let served = tokio::select! {
             served = serve(&connection, &mut socket) => served,
             _ = connection.requester.token_ended() => Ok((close_code::POLICY, "Invalid Token")),
@@ -84,13 +100,13 @@ pub async fn connect(
             }
         };
         let frame = CloseFrame {
-            code,
+            code: code.into(),
             reason: reason.into(),
         };
-        let _ = socket.send(Message::Close(Some(frame))).await;
-        let rest = async { while let Some(Ok(_)) = socket.next().await {} };
-        let _ = tokio::time::timeout(INIT, rest).await;
-    })
+        socket.send(Message::Close(Some(frame))).await;
+        let _ = tokio::time::timeout(INIT, socket.drain()).await;
+    });
+    Ok(socket::accept(&headers))
 }
 
 /// Reason why a connection ends early.
@@ -108,31 +124,22 @@ impl<E: Into<Refusal>> From<E> for Stopped {
 
 type End = (u16, &'static str);
 
-async fn send(socket: &mut WebSocket, message: &Value) -> Result<(), Stopped> {
+async fn send(socket: &mut Socket, message: &Value) -> Result<(), Stopped> {
     let sent = socket.send(Message::text(message.to_string())).await;
-    sent.map_err(|_| Stopped::Gone)
+    if sent { Ok(()) } else { Err(Stopped::Gone) }
 }
 
 /// Returns the next message of the client.
-async fn receive(socket: &mut WebSocket) -> Result<Map<String, Value>, Stopped> {
-    loop {
-        let message = socket.next().await.and_then(Result::ok);
-        let message = match message.ok_or(Stopped::Gone)? {
-            Message::Text(text) => serde_json::from_str(&text),
-            Message::Binary(bytes) => serde_json::from_slice(&bytes),
-            Message::Ping(_) | Message::Pong(_) => continue,
-            Message::Close(_) => return Err(Stopped::Gone),
-        };
-        return message.map_err(|error| {
-            let reason =
-                json!({ "message": format!("a message should be a JSON object: {error}") });
-            Refusal::own(StatusCode::BAD_REQUEST, reason).into()
-        });
-    }
+async fn receive(socket: &mut Socket) -> Result<Map<String, Value>, Stopped> {
+    let message = socket.receive().await?.ok_or(Stopped::Gone)?;
+    serde_json::from_slice(&message).map_err(|error| {
+        let reason = json!({ "message": format!("a message should be a JSON object: {error}") });
+        Refusal::own(StatusCode::BAD_REQUEST, reason).into()
+    })
 }
 
 /// Returns the first message, or `None` if the client sends input before it.
-async fn init(socket: &mut WebSocket) -> Result<Option<Map<String, Value>>, Stopped> {
+async fn init(socket: &mut Socket) -> Result<Option<Map<String, Value>>, Stopped> {
     loop {
         let message = receive(socket).await?;
         match message.get("type").and_then(Value::as_str) {
@@ -143,7 +150,7 @@ async fn init(socket: &mut WebSocket) -> Result<Option<Map<String, Value>>, Stop
     }
 }
 
-async fn serve(connection: &Connection, socket: &mut WebSocket) -> Result<End, Stopped> {
+async fn serve(connection: &Connection, socket: &mut Socket) -> Result<End, Stopped> {
     let Ok(first) = tokio::time::timeout(INIT, init(socket)).await else {
         return Ok((INIT_TIMEOUT, "Initialization Timeout"));
     };
@@ -205,7 +212,7 @@ async fn compile(
     connection: &Connection,
     runtime: &Runtime,
     draft: Draft,
-    socket: &mut WebSocket,
+    socket: &mut Socket,
 ) -> Result<bool, Stopped> {
     send(socket, &json!({ "type": "stage", "stage": "compile" })).await?;
     let language = connection.submissions.rules().languages;
@@ -256,7 +263,7 @@ fn data(stream: &str, text: &[u8]) -> Value {
 }
 
 /// Forwards input and output until the program has ended.
-async fn talk(jobs: &Jobs, job: JobId, socket: &mut WebSocket) -> Result<End, Stopped> {
+async fn talk(jobs: &Jobs, job: JobId, socket: &mut Socket) -> Result<End, Stopped> {
     let (to_program, from_client) = mpsc::channel(MESSAGES);
     let (runs, place) = watch::channel::<Option<(NodeId, u32)>>(None);
     let mut input = std::pin::pin!(attach::forward_input(jobs, job, place, from_client));

@@ -3,6 +3,7 @@
 mod connect;
 mod contest;
 mod request;
+mod socket;
 
 use std::time::{Duration, Instant};
 
@@ -55,9 +56,7 @@ pub fn refuse_request(status: StatusCode, why: &Explanation) -> Response {
         StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED => {
             (StatusCode::NOT_FOUND, "Not Found")
         }
-        StatusCode::UNPROCESSABLE_ENTITY | StatusCode::PAYLOAD_TOO_LARGE => {
-            (StatusCode::BAD_REQUEST, why.detail.as_str())
-        }
+        _ if crate::is_validation(status, why) => (StatusCode::BAD_REQUEST, why.detail.as_str()),
         status => (status, why.detail.as_str()),
     };
     (status, Json(json!({ "message": message }))).into_response()
@@ -162,6 +161,8 @@ async fn execute(
     let runtime = request.runtime(&runtimes, &submissions.rules().languages)?;
     let most = &submissions.ceilings().limits;
     let mut draft = request.draft(runtime, most)?;
+    // Its memory is reserved only until the job is accepted.
+    drop(request);
     match runtime.contest {
         Some(contest) => contest.judge(&runtime.name, &mut draft, most)?,
         None => (draft.output_order, draft.buffered) = (true, true),
@@ -310,8 +311,20 @@ struct Package {
 
 /// Answers a request to change a package. All languages of the cluster are installed, and its
 /// administrators change them.
-async fn package(catalogue: &Catalogue, body: &[u8], text: impl Fn(&str) -> String) -> Refusal {
-    let Package { language, version } = serde_json::from_slice(body).unwrap_or_default();
+async fn package(
+    catalogue: &Catalogue,
+    headers: &HeaderMap,
+    body: Body,
+    text: impl Fn(&str) -> String,
+) -> Refusal {
+    /// Maximum size of the body, in bytes.
+    const MAX_BODY: usize = 64 << 10;
+
+    let body = match quorun_http::request::body::whole(headers, body, MAX_BODY).await {
+        Ok(body) => body,
+        Err(error) => return error.into(),
+    };
+    let Package { language, version } = serde_json::from_slice(&body).unwrap_or_default();
     let name = format!("{language}-{version}");
     let runtimes = runtimes(catalogue).await;
     let mut called = runtimes.iter().filter(|known| known.is_called(&language));
@@ -327,14 +340,17 @@ async fn package(catalogue: &Catalogue, body: &[u8], text: impl Fn(&str) -> Stri
     refuse(StatusCode::NOT_FOUND, message)
 }
 
-async fn install(State(catalogue): State<Catalogue>, body: bytes::Bytes) -> Refusal {
-    package(&catalogue, &body, |_| "Already installed".to_owned()).await
+async fn install(State(catalogue): State<Catalogue>, headers: HeaderMap, body: Body) -> Refusal {
+    package(&catalogue, &headers, body, |_| {
+        "Already installed".to_owned()
+    })
+    .await
 }
 
-async fn uninstall(State(catalogue): State<Catalogue>, body: bytes::Bytes) -> Refusal {
+async fn uninstall(State(catalogue): State<Catalogue>, headers: HeaderMap, body: Body) -> Refusal {
     let text =
         |name: &str| format!("{name} belongs to the cluster; an administrator can disable it");
-    package(&catalogue, &body, text).await
+    package(&catalogue, &headers, body, text).await
 }
 
 #[cfg(test)]

@@ -10,11 +10,15 @@ use crate::base64_text;
 
 /// Names of files with this text are placeholders.
 const IGNORED: &str = "IGNORE_THIS_FILE";
+/// Size of a request up to which errors have the wrong value as `input`, in bytes.
+const MAX_QUOTED: usize = 1 << 20;
 
 /// Fields of a request, and what is wrong with them.
 pub struct Fields {
     fields: Map<String, Value>,
     errors: Vec<Value>,
+    /// True if the request is too large to be repeated in each error.
+    is_large: bool,
 }
 
 impl Fields {
@@ -33,6 +37,7 @@ impl Fields {
         Ok(Self {
             fields,
             errors: Vec::new(),
+            is_large: body.len() > MAX_QUOTED,
         })
     }
 
@@ -47,12 +52,17 @@ impl Fields {
             return;
         }
         let place = [&["body".into()][..], place].concat();
+        let left_out = "(left out, because the request is large)".into();
+        let input = if self.is_large { &left_out } else { input };
         self.errors
             .push(json!({ "type": kind, "loc": place, "msg": message, "input": input }));
     }
 
     fn missing(&mut self, name: &str) {
-        let input = self.fields.clone().into();
+        let input = match self.is_large {
+            true => Value::Null,
+            false => self.fields.clone().into(),
+        };
         self.wrong("missing", &[name.into()], "Field required", &input);
     }
 

@@ -37,8 +37,8 @@ use languages::{RUNNERS, Runner};
 use quorun_http::app::App;
 use quorun_http::error::{ApiError, ErrorType};
 use quorun_http::render::json::Json;
-use quorun_http::request::Requester;
 use quorun_http::request::admission::Admission;
+use quorun_http::request::{Requester, values};
 use quorun_http::v1::jobs::Waiter;
 
 /// Maximum size of the files in an answer, in bytes.
@@ -215,6 +215,14 @@ async fn read(
     };
     let bytes = quorun_http::request::body::whole(headers, body, limit).await?;
     memory.shrink(bytes.len() as u64);
+
+    let parsed = values::check(&bytes, values::MOST)?;
+    while memory.grow(parsed).is_err() {
+        if Instant::now() >= deadline {
+            return Err(too_late());
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
     Ok((memory, bytes))
 }
 

@@ -104,9 +104,9 @@ impl SubmissionPermit {
         self.owner = owner;
     }
 
-    /// Sets the actual size of the body, in bytes, once the body has been read.
-    pub fn set_body_size(&mut self, bytes: usize) {
-        self.body.shrink(bytes as u64);
+    /// Returns the reservation for the body, to adjust it once the body has been read.
+    pub const fn memory(&mut self) -> &mut Permit {
+        &mut self.body
     }
 
     /// Sets the actual number of jobs in the request, once it is known.

@@ -112,11 +112,11 @@ error_types! {
         example r#"{"detail": "the source is empty; send the program's text as the body", "field": "source"}"#
 
     TooLarge "too-large" PAYLOAD_TOO_LARGE "The request is too large"
-        means "The request body, source code, stdin, test data or atomic batch exceeds its size limit."
+        means "The request body, source code, stdin, test data or atomic batch exceeds its size limit, or the body has [too many values](api.md#large-requests)."
         remedy "Send less, or ask the operator to raise [the limit](configuration.md)."
-        member "field" "`body`, `source`, `stdin`, `tests`, `tests[N].stdin` or `batch`"
-        member "value" "its size in bytes, if the request announced it"
-        member "limit" "the maximum size in bytes"
+        member "field" "`body`, `source`, `stdin`, `tests`, `tests[N].stdin`, `batch` or `values`"
+        member "value" "its size in bytes, if the request announced it, or the number of values"
+        member "limit" "the maximum size in bytes, or the maximum number of values"
         example r#"{"detail": "source is larger than 65536 bytes, the limit of this cluster (--max-source-kb)", "field": "source", "limit": 65536, "value": 70000}"#
 
     EncodedBody "encoded-body" UNSUPPORTED_MEDIA_TYPE "The body is compressed"

@@ -7,12 +7,13 @@ use axum::extract::{ConnectInfo, FromRequestParts};
 use bytes::Bytes;
 use http::HeaderMap;
 use http::request::Parts;
+use http_body::Body as _;
 use quorun_engine::admission::{Client, LimitExceeded, Permit, Resource};
 use quorun_engine::caller::Principal;
 use quorun_engine::jobs::SubmissionPermit;
 use quorun_engine::submission::check_end_user;
 
-use super::body;
+use super::{body, values};
 use crate::access::Caller;
 use crate::access::authenticator::Denial;
 use crate::app::App;
@@ -122,8 +123,10 @@ impl Requester {
         waits: bool,
     ) -> Result<(Admission, Bytes), ApiError> {
         let limit = self.largest_body();
-        let (admission, body) = self.admit(headers, body, limit, waits).await?;
-        with_body(admission, body::read(headers, body, limit).await)
+        let (mut admission, body) = self.admit(headers, body, limit, waits).await?;
+        let read = body::as_utf8(headers, body, limit).await;
+        let bytes = self.with_values(admission.place.memory(), read, values::MOST_WITH_TESTS)?;
+        Ok((admission, bytes))
     }
 
     /// Admits a submission and reads its body, whatever content type it has.
@@ -134,24 +137,67 @@ impl Requester {
         waits: bool,
     ) -> Result<(Admission, Bytes), ApiError> {
         let limit = self.largest_body();
-        let (admission, body) = self.admit(headers, body, limit, waits).await?;
-        with_body(admission, body::whole(headers, body, limit).await)
+        let (mut admission, body) = self.admit(headers, body, limit, waits).await?;
+        let read = body::whole(headers, body, limit).await;
+        let bytes = self.with_values(admission.place.memory(), read, values::MOST)?;
+        Ok((admission, bytes))
     }
 
     /// Reads a JSON body that may be as large as a submission, but takes no place in the queue.
-    /// Returns it with the permit for its memory.
+    /// Returns it with the permit for its memory, which includes up to `most` values.
     pub async fn read_json(
         &self,
         headers: &HeaderMap,
         body: Body,
+        most: u64,
     ) -> Result<(Permit, Bytes), ApiError> {
-        let limit = self.largest_body();
-        let memory = match self.acquire(Resource::BodyBytes, expected_size(headers, limit)) {
-            Ok(memory) => memory,
-            Err(full) => return Err(body::reject(full.into(), headers, body).await),
-        };
-        let bytes = body::read(headers, body, limit).await;
-        Ok((memory, bytes.map_err(|error| error.set_by(JSON_SETTINGS))?))
+        let (mut memory, body) = self.reserve_body(headers, body).await?;
+        let read = body::as_utf8(headers, body, self.largest_body()).await;
+        let bytes = self.with_values(&mut memory, read, most)?;
+        Ok((memory, bytes))
+    }
+
+    /// Does the same as [`read_json`](Self::read_json) for a body of any content type. Returns it as
+    /// it is. Its values begin behind `head` bytes.
+    pub async fn read_bytes(
+        &self,
+        headers: &HeaderMap,
+        body: Body,
+        head: usize,
+    ) -> Result<(Permit, Bytes), ApiError> {
+        let (mut memory, body) = self.reserve_body(headers, body).await?;
+        let bytes = body::whole(headers, body, self.largest_body()).await?;
+        let values = bytes.slice(head.min(bytes.len())..);
+        self.with_values(&mut memory, Ok(values), values::MOST)?;
+        Ok((memory, bytes))
+    }
+
+    async fn reserve_body(
+        &self,
+        headers: &HeaderMap,
+        body: Body,
+    ) -> Result<(Permit, Body), ApiError> {
+        let announced = body.size_hint().upper().unwrap_or(u64::MAX);
+        let size = announced.min(expected_size(headers, self.largest_body()));
+        match self.acquire(Resource::BodyBytes, size) {
+            Ok(memory) => Ok((memory, body)),
+            Err(full) => Err(body::reject(full.into(), headers, body).await),
+        }
+    }
+
+    /// Checks the values of a body that was read, and makes `memory` cover the body with them.
+    fn with_values(
+        &self,
+        memory: &mut Permit,
+        read: Result<Bytes, ApiError>,
+        most: u64,
+    ) -> Result<Bytes, ApiError> {
+        let bytes = read.map_err(|error| error.set_by(JSON_SETTINGS))?;
+        let parsed = values::check(&bytes, most)?;
+        memory.shrink(bytes.len() as u64);
+        let grown = memory.grow(parsed);
+        grown.inspect_err(|full| self.app.metrics.refused(full))?;
+        Ok(bytes)
     }
 
     /// Reserves a slot for a request that waits for a job or follows one.
@@ -196,14 +242,4 @@ impl Requester {
 /// it is read.
 fn expected_size(headers: &HeaderMap, limit: usize) -> u64 {
     body::length(headers).map_or(limit as u64, |length| length.min(limit as u64))
-}
-
-/// Releases the memory that an admitted body has not needed.
-fn with_body(
-    mut admission: Admission,
-    read: Result<Bytes, ApiError>,
-) -> Result<(Admission, Bytes), ApiError> {
-    let bytes = read.map_err(|error| error.set_by(JSON_SETTINGS))?;
-    admission.place.set_body_size(bytes.len());
-    Ok((admission, bytes))
 }

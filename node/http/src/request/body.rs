@@ -19,7 +19,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 use serde_path_to_error::Segment;
 
-use super::suggestions;
+use super::{suggestions, values};
 use crate::error::{ApiError, ErrorType, cut};
 
 /// Number of bytes and time for which a rejected body is still read. A client that sends its whole
@@ -36,8 +36,19 @@ const SMALL_TIME: Duration = Duration::from_secs(1);
 /// Maximum time for a body to arrive. It limits how long a slow client can hold memory.
 const BODY_TIME: Duration = Duration::from_secs(30);
 
-/// Reads a JSON body and converts it to UTF-8 from any Unicode encoding.
+/// Reads a small JSON body, for which no memory is reserved, and converts it to UTF-8.
 pub async fn read(headers: &HeaderMap, body: Body, limit: usize) -> Result<Bytes, ApiError> {
+    let bytes = as_utf8(headers, body, limit).await?;
+    values::check(&bytes, values::MOST)?;
+    Ok(bytes)
+}
+
+/// Reads a JSON body and converts it to UTF-8 from any Unicode encoding.
+pub(super) async fn as_utf8(
+    headers: &HeaderMap,
+    body: Body,
+    limit: usize,
+) -> Result<Bytes, ApiError> {
     let bytes = raw(headers, body, limit).await?;
     // RFC 8259 gives `charset` no meaning for JSON. It only improves the error message.
     let decoded = text::decode(&bytes, None).map_err(|error| {
@@ -112,7 +123,8 @@ pub async fn raw(headers: &HeaderMap, body: Body, limit: usize) -> Result<Bytes,
     Ok(bytes)
 }
 
-/// Reads a body of at most `limit` bytes. A larger body is rejected and not kept in memory.
+/// Reads a body of at most `limit` bytes. A larger body is rejected and not kept in memory. Whoever
+/// parses it must check its [`values`] first.
 pub async fn whole(headers: &HeaderMap, mut body: Body, limit: usize) -> Result<Bytes, ApiError> {
     let too_large = |size: Option<u64>| {
         let problem = ApiError::too_large("body", limit as u64);

@@ -9,5 +9,6 @@ pub(crate) mod path_parameters;
 pub(crate) mod query;
 pub(crate) mod schemas;
 pub(crate) mod suggestions;
+pub mod values;
 
 pub use admission::Requester;

@@ -126,7 +126,7 @@ pub async fn run(
     let bytes = body::raw(&headers, body, limit)
         .await
         .map_err(|problem| problem.set_by(SOURCE_SETTING))?;
-    place.set_body_size(bytes.len());
+    place.memory().shrink(bytes.len() as u64);
     if bytes.is_empty() {
         return Err(empty_source().into());
     }

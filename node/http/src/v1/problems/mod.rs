@@ -28,6 +28,7 @@ use crate::render::values;
 use crate::render::yardstick::yardstick;
 use crate::request::path_parameters::path;
 use crate::request::query::{Parameters, RawQuery, allows_stale};
+use crate::request::values::MOST_WITH_TESTS;
 use crate::request::{Requester, body, cursor, draft, schemas};
 
 /// Default number of problems on a page.
@@ -65,7 +66,7 @@ pub async fn put(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, ApiError> {
-    let (_memory, bytes) = requester.read_json(&headers, body).await?;
+    let (_memory, bytes) = requester.read_json(&headers, body, MOST_WITH_TESTS).await?;
     let name = valid_name("name", path(name)?)?;
     let draft = draft::problem(body::json(&bytes)?)?;
     drop(bytes);

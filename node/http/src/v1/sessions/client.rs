@@ -1,16 +1,20 @@
 //! The sender of a request about a session.
 
+use std::sync::{Arc, OnceLock};
+
 use axum::body::Body;
 use axum::extract::FromRequestParts;
+use bytes::Bytes;
 use http::HeaderMap;
 use http::request::Parts;
+use quorun_engine::admission::Permit;
 use quorun_ledger::session::Session;
 use quorun_sessions::{Sessions, User};
 use serde::de::DeserializeOwned;
 
 use crate::app::App;
 use crate::error::ApiError;
-use crate::request::{Requester, body};
+use crate::request::{Requester, body, values};
 
 /// Memory for the bytes that a machine may send before the client has taken them.
 pub(super) const STREAM_MEMORY: u64 = 512 << 10;
@@ -24,6 +28,8 @@ pub struct SessionClient {
     pub user: User,
     /// The sender, for the resources of its request.
     pub requester: Requester,
+    /// Memory of the body. What was parsed from it lives as long as the handler.
+    memory: Arc<OnceLock<Permit>>,
 }
 
 impl FromRequestParts<App> for SessionClient {
@@ -38,6 +44,7 @@ impl FromRequestParts<App> for SessionClient {
                 client: requester.client,
             },
             requester,
+            memory: Arc::default(),
         })
     }
 }
@@ -54,7 +61,23 @@ impl SessionClient {
         headers: &HeaderMap,
         body: Body,
     ) -> Result<T, ApiError> {
-        let (_memory, bytes) = self.requester.read_json(headers, body).await?;
+        let (memory, bytes) = self
+            .requester
+            .read_json(headers, body, values::MOST)
+            .await?;
+        self.memory.get_or_init(|| memory);
         body::json(if bytes.is_empty() { b"{}" } else { &bytes })
+    }
+
+    /// Reads a body that has JSON behind `head` bytes, and returns it as it is.
+    pub async fn read_bytes(
+        &self,
+        headers: &HeaderMap,
+        body: Body,
+        head: usize,
+    ) -> Result<Bytes, ApiError> {
+        let (memory, bytes) = self.requester.read_bytes(headers, body, head).await?;
+        self.memory.get_or_init(|| memory);
+        Ok(bytes)
     }
 }

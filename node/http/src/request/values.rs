@@ -1,0 +1,153 @@
+//! The number of values in a body, which bounds the memory that it takes once it is parsed.
+//!
+//! The size alone does not: `{"":0}` has six bytes, and takes several hundred as a tree. So the values
+//! are counted before any parser sees them, each with a weight for the memory of its kind.
+
+use std::borrow::Cow;
+
+use crate::error::{ApiError, ErrorType};
+
+/// Maximum for jobs, batches and problems, whose test cases can have long lists of arguments.
+pub const MOST_WITH_TESTS: u64 = 8_000_000;
+/// Maximum for all other bodies and messages.
+pub const MOST: u64 = 500_000;
+
+/// `field` of the error for too many values.
+pub const FIELD: &str = "values";
+
+/// Memory of one parsed value, in bytes.
+const VALUE_BYTES: u64 = 32;
+/// Memory that values may take without a reservation, in bytes. The connection's buffers are larger.
+const FREE_BYTES: u64 = 16 << 10;
+/// Weights: how many values each of these counts as.
+const STRING: u64 = 2;
+const LIST: u64 = 5;
+const OBJECT: u64 = 20;
+/// Upper bound of the weight of one byte. A bracket opens an object, and another closes it.
+const MOST_PER_BYTE: u64 = OBJECT / 2;
+
+/// Returns whether a string, given from behind its opening quote, is the key whose value `serde_json`
+/// parses as JSON again.
+fn is_raw_value_key(string: &[u8]) -> bool {
+    const KEY: &str = "$serde_json::private::RawValue";
+    // An escape makes a character six times as long.
+    if !matches!(string, [b'$' | b'\\', ..]) || string.len() > 6 * KEY.len() + 1 {
+        return false;
+    }
+    serde_json::from_slice::<String>(&[b"\"", string].concat()).is_ok_and(|key| key == KEY)
+}
+
+/// Returns the weighted number of values in JSON, or an upper bound for what a parser reads of a
+/// text before its first error.
+fn count_json(text: &[u8]) -> u64 {
+    let mut count = 1;
+    let mut bytes = text.iter();
+    while let Some(byte) = bytes.next() {
+        // Each value but the outermost follows a comma or a bracket, which counts its 1.
+        match byte {
+            b',' => count += 1,
+            b'[' => count += LIST,
+            b'{' => count += OBJECT,
+            b':' => count += 1,
+            b'"' => {
+                let rest = bytes.as_slice();
+                while let Some(end) = bytes.find(|byte| matches!(byte, b'"' | b'\\')) {
+                    if *end == b'"' {
+                        break;
+                    }
+                    bytes.next();
+                }
+                count += STRING - 1;
+                if is_raw_value_key(&rest[..rest.len() - bytes.len()]) {
+                    return count + bytes.len() as u64 * MOST_PER_BYTE;
+                }
+            }
+            _ => {}
+        }
+    }
+    count
+}
+
+/// Returns the weighted number of values in JSON or in a form.
+fn count_text(text: &[u8]) -> u64 {
+    let as_json = count_json(text);
+    if matches!(text.trim_ascii_start(), [b'{' | b'[', ..]) {
+        return as_json;
+    }
+    let pairs = text.split(|byte| *byte == b'&').count() as u64;
+    as_json.max(pairs * 2 * STRING)
+}
+
+/// Returns the weighted number of values in a body, in whichever encoding a parser reads it.
+fn count(body: &[u8]) -> u64 {
+    match quorun_text::decode(body, None) {
+        Ok(Cow::Borrowed(text)) => count_text(text.as_bytes()),
+        Ok(Cow::Owned(text)) => count_text(text.as_bytes()).max(count_text(body)),
+        Err(_) => count_text(body),
+    }
+}
+
+/// Returns the memory that the values of a body take beyond its size, in bytes. Returns an error if
+/// there are more than `most`.
+pub fn check(body: &[u8], most: u64) -> Result<u64, ApiError> {
+    let count = count(body);
+    if count > most {
+        let detail = format!(
+            "the body has {count} values, but the limit is {most}; a string counts as {STRING}, a list as {LIST} and an object as {OBJECT}"
+        );
+        let error = ApiError::new(ErrorType::TooLarge, detail).with("field", FIELD);
+        return Err(error.with("value", count).with("limit", most));
+    }
+    Ok((count * VALUE_BYTES).saturating_sub(FREE_BYTES))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_counted_by_their_kind() {
+        assert_eq!(count(b"[1,2,3]"), LIST + 3);
+        assert_eq!(count(b"[[1],[2]]"), 3 * LIST + 2);
+        assert_eq!(count(br#"{"a":0,"b":"c"}"#), OBJECT + 3 * STRING + 1);
+        assert_eq!(count(b"a=1&b=2&c"), 3 * 2 * STRING);
+    }
+
+    #[test]
+    fn text_in_strings_does_not_count() {
+        let plain = count(br#"{"source":"x"}"#);
+        assert_eq!(count(br#"{"source":"[{,:&\"[{,\\"}"#), plain);
+        assert_eq!(count(br#"["\\",[]]"#), count(br#"["x",[]]"#));
+    }
+
+    #[test]
+    fn no_encoding_hides_values() {
+        let text = format!(r#"["\"",{}0]"#, "{},".repeat(100));
+        let wide: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let marked = format!("\u{feff}{text}").into_bytes();
+        let broken = [text.as_bytes(), b"\xff"].concat();
+        for body in [wide, marked, broken] {
+            assert!(count(&body) > 100 * OBJECT, "{body:?}");
+        }
+    }
+
+    #[test]
+    fn json_in_a_string_counts_where_it_is_parsed() {
+        let inner = serde_json::json!(format!("[{}0]", "{},".repeat(100)));
+        for first in ["$", r"\u0024"] {
+            let body = format!(r#"{{"{first}serde_json::private::RawValue":{inner}}}"#);
+            let parsed: serde_json::Value = serde_json::from_str(&body).unwrap();
+            assert_eq!(parsed.as_array().map(Vec::len), Some(101));
+            assert!(count(body.as_bytes()) > 100 * OBJECT, "{body}");
+        }
+    }
+
+    #[test]
+    fn too_many_values_are_named() {
+        assert_eq!(check(b"[1,2,3]", 8).unwrap(), 0);
+        let error = check(b"[1,2,3,4]", 8).unwrap_err();
+        assert_eq!(error.status(), 413);
+        let error = error.to_json();
+        assert_eq!((&error["value"], &error["limit"]), (&9.into(), &8.into()));
+    }
+}
