@@ -9,5 +9,9 @@ scrape_configs:
     # a token of any role (quorun token new --role read); leave this out if the nodes have none, or --open-metrics
     authorization:
       credentials_file: /etc/prometheus/quorun-token
+    # for nodes with --tls-cert; ca_file only with a private CA
+    # scheme: https
+    # tls_config:
+    #   ca_file: /etc/prometheus/quorun-ca.pem
     static_configs:
       - targets: [host1:8080, host2:8080, host3:8080]

@@ -855,6 +855,33 @@ async fn tls_serves_newest_certificate() {
     .await;
     let (shown, said) = run(&["cluster", "status"]);
     assert!(shown && said.contains("leader"), "{said}");
+
+    // A joining node that does not trust the CA names the option that it lacks.
+    let ports = quorun_tests::ports::free(2, &[]);
+    let mut settings = node.settings().clone();
+    settings.http = ports;
+    settings.data = folder.path().join("joining");
+    settings.join = Some(quorun_tests::node::Join {
+        urls: format!("https://localhost:{port}"),
+        peer: ports + 1,
+    });
+    settings.env = vec![("QUORUN_TOKEN".to_owned(), admin.clone())];
+    let mut joining = quorun_tests::Node::new(settings, folder.path().join("joining.log"));
+    for logged in ["--ca-file for a private CA", "admitted id="] {
+        joining.start();
+        eventually(logged, async || {
+            let log = joining.log();
+            log.contains(logged).then_some(()).ok_or(log)
+        })
+        .await;
+        joining.kill();
+        assert!(!joining.log().contains("quorun up"), "{}", joining.log());
+        joining
+            .settings()
+            .args
+            .push(option("ca-file", &ca.path("ca.pem")));
+    }
+
     let program = folder.path().join("hello.sh");
     std::fs::write(&program, "echo over TLS").expect("write");
     let (ran, said) = run(&["run", &program.display().to_string()]);

@@ -64,7 +64,7 @@ impl Nodes {
     /// Creates a client that shares `shared` HTTP/2 connections to each node, or one like
     /// [`new`](Self::new) if that is `None`.
     pub fn sharing(urls: &[String], shared: Option<usize>) -> anyhow::Result<Self> {
-        let credentials = target::environment_credentials()?;
+        let credentials = target::environment_credentials(None)?;
         let nodes: anyhow::Result<Vec<Node>> = urls
             .iter()
             .map(|url| Node::new(url, shared, &credentials))

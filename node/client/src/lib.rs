@@ -107,7 +107,7 @@ pub type Answer = Response<hyper::body::Incoming>;
 impl Client {
     /// Creates a client of the node at `url`, with the credentials that the environment names.
     pub fn new(url: &str) -> anyhow::Result<Self> {
-        Self::of(&[url.to_owned()], &target::environment_credentials()?)
+        Self::of(&[url.to_owned()], &target::environment_credentials(None)?)
     }
 
     /// Creates a client of the nodes at these URLs, with the same credentials for all of them.

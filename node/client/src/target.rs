@@ -72,12 +72,16 @@ struct ResolvedTarget {
 }
 
 /// Returns the credentials that the environment names. Used where there is no configuration file:
-/// by a node that joins a cluster, and by the load generator.
+/// by a node that joins a cluster, and by the load generator. `ca_file` overrides its variable.
 ///
 /// # Errors
 /// Returns an error if a file cannot be read or the token is invalid.
-pub fn environment_credentials() -> anyhow::Result<Credentials> {
-    let found = Target::default().resolve(|name| std::env::var(name).ok(), File::default())?;
+pub fn environment_credentials(ca_file: Option<PathBuf>) -> anyhow::Result<Credentials> {
+    let target = Target {
+        ca_file,
+        ..Target::default()
+    };
+    let found = target.resolve(|name| std::env::var(name).ok(), File::default())?;
     Credentials::new(found.token.as_deref(), found.ca)
 }
 

@@ -32,7 +32,7 @@ use rustls::RootCertStore;
 use self::labels::labels;
 use self::limits::{bounds, ceilings, file_limits, objects};
 use self::peers::{PeerSettings, advertised_http, parse_dial};
-use crate::join::NodeIdentity;
+use crate::join::{Members, NodeIdentity};
 use crate::settings::{PullPolicy, Settings};
 
 /// Complete and checked configuration of a node: its settings, and what follows from them.
@@ -46,8 +46,8 @@ pub struct Config {
     pub peers: String,
     /// Nodes of the list.
     pub members: BTreeMap<NodeId, Member>,
-    /// URLs of members, for a node that joins.
-    pub join: Vec<String>,
+    /// Members, for a node that joins.
+    pub join: Members,
     /// Id of the cluster. It is derived from the cluster's name and the list. A node that joins
     /// receives it from the cluster.
     pub cluster: ClusterId,
@@ -157,7 +157,10 @@ impl Config {
             listed: None,
             peers: peer_settings.peers,
             members: peer_settings.members,
-            join: peer_settings.join,
+            join: Members {
+                urls: peer_settings.join,
+                ca_file: settings.ca_file.clone(),
+            },
             peer: peer_settings.peer,
             advertise_peer: peer_settings.advertise_peer,
             advertise_http: advertised_http(&settings, &own_host)?,
@@ -217,6 +220,7 @@ impl Config {
         options.session_layer_bytes = sessions::layer_cache_mb(settings) << 20;
         options.allows_hosts = !self.network.allow.is_empty();
         options.artefact_bytes = settings.artefact_cache_mb.saturating_mul(1 << 20);
+        options.artefacts_kept_for = Duration::from_secs(settings.reclaim_interval_s);
         options.runtime.clone_from(&settings.runtime);
         options.native_read.clone_from(&settings.native_read);
         options.native_isolation = executor::isolation(settings.native_isolation);
@@ -304,7 +308,7 @@ mod tests {
             ..Settings::default()
         };
         let config = Config::new(joining()).unwrap();
-        assert_eq!(config.join, ["http://a:8080", "http://b:8080"]);
+        assert_eq!(config.join.urls, ["http://a:8080", "http://b:8080"]);
         assert_eq!(config.advertise_peer, "10.0.0.4:7000");
         assert!(config.members.is_empty());
         for (wrong, words) in [
@@ -452,7 +456,7 @@ mod tests {
             ..settings(2, "1=a:7000,2=b:7000")
         })
         .unwrap();
-        assert_eq!(config.join, ["http://a:8080"]);
+        assert_eq!(config.join.urls, ["http://a:8080"]);
         assert_eq!(config.advertise_peer, "b:7000");
         assert_eq!(config.members.len(), 2);
     }

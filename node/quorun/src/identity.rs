@@ -286,7 +286,7 @@ pub fn claim(folder: &DataFolder, config: &Config) -> anyhow::Result<u64> {
                     left.display()
                 );
             }
-            if !config.peers.is_empty() && config.join.is_empty() {
+            if !config.peers.is_empty() && config.join.urls.is_empty() {
                 check_not_misplaced(dir)?;
             }
             1
@@ -339,13 +339,13 @@ fn check_not_misplaced(dir: &Path) -> anyhow::Result<()> {
 /// Returns an error if the record cannot be read.
 pub fn is_listed(folder: &DataFolder, config: &Config) -> anyhow::Result<bool> {
     Ok(match read(&folder.dir.join(FILE))? {
-        None => config.join.is_empty(),
+        None => config.join.urls.is_empty(),
         Some(record) if record.peers.is_empty() => {
             // A node that replaces a removed one may be started with the list that contained the
             // removed node.
             let cluster = config.cluster.to_string();
             let was_in_list = record.cluster == cluster || record.listed == Some(cluster);
-            !was_in_list && config.join.is_empty()
+            !was_in_list && config.join.urls.is_empty()
         }
         Some(_) => !config.peers.is_empty(),
     })
@@ -475,7 +475,7 @@ mod tests {
         let folder = lock(dir.path()).unwrap();
         assert!(is_listed(&folder, &listed).unwrap());
         let mut joining = listed.clone();
-        joining.join = vec!["http://a:1".to_owned()];
+        joining.join.urls = vec!["http://a:1".to_owned()];
         assert!(!is_listed(&folder, &joining).unwrap());
         let identity = NodeIdentity {
             id: 4,

@@ -5,14 +5,15 @@
 //! before it has announced itself gets the same id, so a lost answer does no harm.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, bail, ensure};
 use http::{Method, StatusCode};
 use quorun_api::cluster::{Admission, Cluster};
 use quorun_api::words::Role;
-use quorun_client::Client;
-use quorun_client::error::problem;
+use quorun_client::error::{NoAnswer, problem};
+use quorun_client::{Client, target};
 use quorun_consensus::{ClusterId, Member};
 use quorun_engine::cluster::liveness::Liveness;
 use quorun_ledger::NodeId;
@@ -39,16 +40,41 @@ pub struct NodeIdentity {
     pub cluster: ClusterId,
 }
 
+/// The members that a joining node asks.
+#[derive(Clone, Debug)]
+pub struct Members {
+    pub urls: Vec<String>,
+    /// File of the CA that has signed their certificates.
+    pub ca_file: Option<PathBuf>,
+}
+
+impl Members {
+    /// Creates a client of one member. It reads the token and the CA anew.
+    pub fn client(&self, url: &str) -> anyhow::Result<Client> {
+        let credentials = target::environment_credentials(self.ca_file.clone())?;
+        Client::of(&[url.to_owned()], &credentials)
+    }
+}
+
+/// Returns why a request to a member has failed, with the remedy for a node instead of a client's.
+fn explain(error: &anyhow::Error) -> String {
+    if error.is::<NoAnswer>() {
+        let cause = error.root_cause();
+        return format!("no response: {cause}; check --join, and --ca-file for a private CA");
+    }
+    format!("{error:#}")
+}
+
 /// Asks the members in turn, repeatedly, until one admits the node.
 ///
 /// # Errors
 /// Returns an error if a member refuses this node, or if the node is told to end.
 pub async fn join(
     admission: Admission,
-    members: &[String],
+    members: &Members,
     stop: &CancellationToken,
 ) -> anyhow::Result<NodeIdentity> {
-    info!(?members, peer = admission.peer, "joining a cluster");
+    info!(members = ?members.urls, peer = admission.peer, "joining a cluster");
     let (path, request) = ("/v1/cluster/nodes", json!(admission));
     let identity = ask(
         members,
@@ -68,7 +94,7 @@ pub async fn join(
 ///
 /// # Errors
 /// Returns an error if the members want tokens, or in the same cases as [`join`].
-pub async fn require_open(members: &[String], stop: &CancellationToken) -> anyhow::Result<()> {
+pub async fn require_open(members: &Members, stop: &CancellationToken) -> anyhow::Result<()> {
     let has_name = |token: &Value| Some(!token.get("name")?.is_null());
     ensure!(
         !ask(members, Method::GET, "/v1/token", None, has_name, stop).await?,
@@ -79,16 +105,16 @@ pub async fn require_open(members: &[String], stop: &CancellationToken) -> anyho
 
 /// Returns the id of the cluster to which the addresses of the members lead. That is `own` if any of
 /// them does. Another cluster counts only if it has a leader.
-async fn find_cluster(own: ClusterId, members: &[String]) -> Option<ClusterId> {
+async fn find_cluster(own: ClusterId, members: &Members) -> Option<ClusterId> {
     let status = async |url: &String| {
-        let client = Client::new(url).ok()?;
+        let client = members.client(url).ok()?;
         let call = client.json(Method::GET, "/v1/cluster", None);
         let (_, body) = tokio::time::timeout(TIMEOUT, call).await.ok()?.ok()?;
         Cluster::deserialize(&body).ok()
     };
 
     let mut other = None;
-    for url in members {
+    for url in &members.urls {
         match status(url).await {
             Some(found) if found.cluster_id == own.to_string() => return Some(own),
             Some(found) if found.leader.is_some() => other = found.cluster_id.parse().ok(),
@@ -105,7 +131,7 @@ async fn find_cluster(own: ClusterId, members: &[String]) -> Option<ClusterId> {
 /// Returns an error in the same cases as [`join`].
 pub async fn is_replaced(
     own: ClusterId,
-    members: &[String],
+    members: &Members,
     stop: &CancellationToken,
 ) -> anyhow::Result<bool> {
     loop {
@@ -127,7 +153,7 @@ pub async fn is_replaced(
 
 /// Returns the error with which an executor node ends, once another cluster has taken the place of
 /// its own. It asks only while the node reaches no leader.
-pub async fn replacement(own: ClusterId, members: &[String], liveness: &Liveness) -> anyhow::Error {
+pub async fn replacement(own: ClusterId, members: &Members, liveness: &Liveness) -> anyhow::Error {
     loop {
         tokio::time::sleep(REPLACEMENT_POLL).await;
         if !liveness.in_touch()
@@ -149,7 +175,7 @@ pub async fn replacement(own: ClusterId, members: &[String], liveness: &Liveness
 pub async fn upstreams(
     NodeIdentity { id, cluster }: NodeIdentity,
     peer: &str,
-    members: &[String],
+    members: &Members,
     stop: &CancellationToken,
 ) -> anyhow::Result<BTreeMap<NodeId, Member>> {
     let parse = |body: &Value| Cluster::deserialize(body).ok();
@@ -182,7 +208,7 @@ pub async fn upstreams(
 
 /// Asks the members in turn, repeatedly, until one answers with success.
 async fn ask<T>(
-    members: &[String],
+    members: &Members,
     method: Method,
     path: &str,
     request: Option<&Value>,
@@ -191,8 +217,8 @@ async fn ask<T>(
 ) -> anyhow::Result<T> {
     let started = Instant::now();
     loop {
-        for url in members {
-            let client = Client::new(url)?;
+        for url in &members.urls {
+            let client = members.client(url)?;
             let asked = tokio::select! {
                 asked = client.json(method.clone(), path, request) => asked,
                 () = tokio::time::sleep(TIMEOUT) => Err(anyhow!("no response within {TIMEOUT:?}")),
@@ -207,7 +233,7 @@ async fn ask<T>(
                     bail!("{url} refuses this node: {}", problem(&body))
                 }
                 Ok((status, body)) => warn!(url, %status, "not admitted yet: {}", problem(&body)),
-                Err(error) => warn!(url, "not admitted yet: {error:#}"),
+                Err(error) => warn!(url, "not admitted yet: {}", explain(&error)),
             }
         }
         tokio::select! {

@@ -96,7 +96,7 @@ pub async fn serve(args: ServeArgs) -> anyhow::Result<ExitCode> {
 /// probably meant.
 fn unknown_variables(variables: impl Iterator<Item = (OsString, OsString)>) -> Vec<String> {
     /// Variables of other commands, which may be set for the whole machine.
-    const OF_CLIENTS: [&str; 5] = ["URL", "CLIENT_CONFIG", "TOKEN", "TOKEN_FILE", "CA_FILE"];
+    const OF_CLIENTS: [&str; 4] = ["URL", "CLIENT_CONFIG", "TOKEN", "TOKEN_FILE"];
     let mistake = |(name, _): (OsString, OsString)| {
         let name = name.into_string().ok()?;
         let setting = name.strip_prefix("QUORUN_")?;
@@ -138,16 +138,17 @@ mod tests {
     /// - The setting is for a single start after an accident.
     /// - It would publish the cluster without tokens.
     /// - Its value differs between nodes.
-    /// - It enables TLS for clients, which the file's health check does not support.
+    /// - It is about TLS for clients, which the file's health check does not support.
     /// - It is pointless, because the file has a cluster secret, or three nodes that vote.
     /// - It is only for tests.
-    const LEFT_OUT: [&str; 11] = [
+    const LEFT_OUT: [&str; 12] = [
         "QUORUN_FORM_INCOMPLETE",
         "QUORUN_EXECUTOR_ONLY",
         "QUORUN_OPEN",
         "QUORUN_ADVERTISE_PEER",
         "QUORUN_TLS_CERT",
         "QUORUN_TLS_KEY",
+        "QUORUN_CA_FILE",
         "QUORUN_CLUSTER_SECRET_OPTIONAL",
         "QUORUN_CALLBACK_BACKOFF_MS",
         "QUORUN_FILE_SWEEP_S",

@@ -62,6 +62,9 @@ pub struct Settings {
     /// node belongs.
     #[arg(long, value_name = "URLS")]
     pub join: Option<String>,
+    /// CA certificate (PEM) for verifying the nodes of --join over HTTPS
+    #[arg(long, value_name = "FILE")]
+    pub ca_file: Option<PathBuf>,
     /// Only run jobs, without voting or storing the cluster's log and ledger; requires --join
     ///
     /// Use this for large or autoscaled pools of workers. The node fetches the data that it needs
@@ -144,6 +147,9 @@ pub struct Settings {
     /// Number of log entries between two snapshots of the ledger
     #[arg(long, value_name = "N", default_value_t = 20_000)]
     pub snapshot_after: u64,
+    /// Interval at which removed data is erased from the ledger, the log and the cache of compiled programs, in seconds
+    #[arg(long, value_name = "S", value_parser = value_parser!(u64).range(1..=LONGEST_S), default_value_t = 1_800)]
+    pub reclaim_interval_s: u64,
     /// Maximum rate at which the ledger and stored files are checked for damage, in MiB per second
     #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(1..=10_000), default_value_t = 8)]
     pub scrub_mb_per_s: u64,

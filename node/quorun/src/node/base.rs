@@ -171,6 +171,7 @@ async fn upstreams(
 /// Returns the options of the consensus, as far as they follow from the settings.
 pub fn consensus_options(config: &Config) -> quorun_consensus::Options {
     let election = Duration::from_millis(config.settings.election_ms);
+    let min_free_mb = config.settings.min_free_mb;
     quorun_consensus::Options {
         id: config.id,
         cluster: config.cluster,
@@ -184,6 +185,13 @@ pub fn consensus_options(config: &Config) -> quorun_consensus::Options {
         election_max: election * 2,
         snapshot_after: config.settings.snapshot_after.max(10),
         log_kept: quorun_consensus::Options::LOG_KEPT,
+        reclaim: Some(quorun_consensus::Reclaim {
+            interval: Duration::from_secs(config.settings.reclaim_interval_s),
+            // Rounds begin before admission stops, so that it does not stop for removed data.
+            min_free: min_free_mb
+                .saturating_add(min_free_mb.min(256))
+                .saturating_mul(1 << 20),
+        }),
         incarnation: None,
         form_incomplete: config.settings.form_incomplete,
         queue: Some(config.ceilings.queue),

@@ -8,7 +8,6 @@ use std::path::Path;
 
 use anyhow::{Context, ensure};
 use quorun_cli::local::ExecutorKind;
-use quorun_client::Client;
 use quorun_executor::{Kind, Labels, native};
 use rustix::fs::{Access, access};
 use tokio::net::TcpSocket;
@@ -62,8 +61,8 @@ pub fn check(config: &Config) -> anyhow::Result<()> {
     }
     // A member that has its place no longer uses --join.
     if settings.executor_only || identity::of_folder(&settings.data)?.is_none() {
-        for url in &config.join {
-            Client::new(url).context("--join")?;
+        for url in &config.join.urls {
+            config.join.client(url).context("--join")?;
         }
     }
     Ok(consensus_options(config).check()?)
