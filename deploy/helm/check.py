@@ -9,6 +9,7 @@ import base64
 import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -37,7 +38,7 @@ Objects = dict[str, Any]
 
 RUNNING: Values = {
     "settings": {"executor": "process", "election-ms": 1000, "node-timeout-ms": 5000, "max-queue": 1000000, "log-json": False},
-    "tokens": [{"name": "judge", "role": "submit", "sha256": "a" * 64, "max_jobs": 500}],
+    "tokens": [{"name": "judge", "role": "submit", "sha256": "a" * 64, "max_jobs": 500, "end_user_limits": {"max_jobs": 2}}],
     "executors": {"settings": {"label": "executor", "slots": 1}},
     "autoscaling": {"kind": "keda", "prometheus": "http://prometheus:9090"},
     "podMonitor": {"enabled": True},
@@ -299,12 +300,39 @@ def run_native(release: Release) -> None:
     assert job.get("stdout") == "42\n", job
 
 
+def restore(release: Release) -> None:
+    """Restores a backup into empty volumes, with the manual's command."""
+    manual = (HERE.parents[1] / "docs/operating/kubernetes.md").read_text()
+    (command,) = re.findall(r"sh -c '(.*quorun restore.*)'", manual)
+    backup = release.folder / "quorun.backup"
+
+    def start(is_restored: bool) -> list[Pod]:
+        release.objects |= {name: item for name, item in render(RUNNING | {"voters": {"restore": is_restored}}).items() if "Stateful" in name}
+        voters = [Pod(release, "voter", index) for index in (1, 2, 3)]
+        for voter in voters if is_restored else []:
+            assert voter.execute(["sh", "-c", f"exec < {backup}; {command}"]).wait(PATIENCE_S) == 0, f"{voter.name} is not restored"
+        for voter in voters:
+            voter.wait_until_ready()
+        return voters
+
+    old = start(is_restored=False)
+    job = old[0].ask("/v1/jobs?wait=50", {"language": "bash", "source": "echo kept", "limits": {"wall_ms": 60000}})
+    assert old[0].execute(["quorun", "cluster", "backup", str(backup), f"--url=http://{old[0].address}"]).wait(PATIENCE_S) == 0
+    for voter in old:
+        voter.process.kill()
+        voter.process.wait()
+        shutil.rmtree(voter.env["QUORUN_DATA"])
+
+    for voter in start(is_restored=True):
+        assert voter.ask(f"/v1/jobs/{job['id']}")["stdout"] == "kept\n", f"{voter.name} lacks the job"
+
+
 def main() -> None:
     if len(sys.argv) != 5:
         sys.exit(__doc__)
     validate()
     validate_native()
-    for values, scenario in ((RUNNING, scale), (NATIVE, run_native)):
+    for values, scenario in ((RUNNING, scale), (NATIVE, run_native), (RUNNING, restore)):
         with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder, ExitStack() as cleanup:
             try:
                 scenario(Release(values, Path(sys.argv[1]).resolve(), sys.argv[2:], Path(folder), cleanup))
@@ -312,7 +340,8 @@ def main() -> None:
                 for log in sorted(Path(folder).glob("*.log")):
                     print(log.stem, *log.read_text().splitlines()[-6:], sep="\n  ", file=sys.stderr)
                 raise
-    print("the chart is valid, its pods form a cluster, the autoscalers see the queue, a scale-in drains first, and native pods run jobs")
+    print("the chart is valid, its pods form a cluster and restore a backup, the autoscalers see the queue,")
+    print("a scale-in drains first, and native pods run jobs")
 
 
 if __name__ == "__main__":

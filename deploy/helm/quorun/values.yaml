@@ -28,6 +28,8 @@ voters:
   replicas: 3
   # Lets a voter with an empty volume join the running cluster. A new cluster does not form with it.
   rejoin: false
+  # Lets a voter with an empty volume wait until a backup is restored into it.
+  restore: false
   # Size and class cannot change after the installation. To grow a volume, edit its claim.
   storage: 20Gi
   storageClass: ""

@@ -68,7 +68,11 @@ containers:
   - name: node
     image: {{ $registry }}/{{ $native | ternary "native" "node" }}:{{ $tag }}
     {{- if $voter }}
+    {{- if .group.restore }}
+    command: [sh, -c, 'trap exit TERM; until [ -d "$QUORUN_DATA" ]; do sleep 1; done; exec quorun serve']
+    {{- else }}
     command: [quorun, serve]
+    {{- end }}
     lifecycle:
       preStop:
         exec:

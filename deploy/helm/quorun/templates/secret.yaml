@@ -10,7 +10,14 @@
 {{- range concat (list $admin $metrics) .Values.tokens }}
 {{- $tokens = print $tokens "[[token]]\n" }}
 {{- range $key, $value := . }}
+{{- /* TOML reads the scalars and lists of JSON, but not its objects. */}}
+{{- if kindIs "map" $value }}
+{{- range $inner, $limit := $value }}
+{{- $tokens = printf "%s%s.%s = %s\n" $tokens $key $inner (toJson $limit) }}
+{{- end }}
+{{- else }}
 {{- $tokens = printf "%s%s = %s\n" $tokens $key (toJson $value) }}
+{{- end }}
 {{- end }}
 {{- end }}
 apiVersion: v1
