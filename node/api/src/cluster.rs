@@ -139,6 +139,9 @@ pub struct ClusterNode {
     #[serde(default)]
     #[schema(required = true)]
     pub disk_short: bool,
+    /// Number of stored files that the node is not permitted to read. A new node gets no vote until it has a copy of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unreadable_files: Option<u64>,
     /// Stored files of which the node has an undamaged copy. It should have all files, unless there is an object
     /// storage.
     #[serde(default)]

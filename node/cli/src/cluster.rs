@@ -402,6 +402,12 @@ fn status(cluster: &Cluster) -> String {
         } else {
             "ready".to_owned()
         };
+        if let Some(count) = node.unreadable_files {
+            notes.push_str(&format!(
+                "node {}: stored files that it is not permitted to read: {count}; a new node gets no vote without them. Check the owner and mode of its directory `files`\n",
+                node.id
+            ));
+        }
         rows.push(vec![
             node.id.to_string(),
             if leads {

@@ -70,6 +70,8 @@ struct Entry {
     /// Time of the last use.
     used: Instant,
     damaged: bool,
+    /// True if the last attempt to open it has failed for lack of permission.
+    forbidden: bool,
 }
 
 impl Entry {
@@ -80,6 +82,7 @@ impl Entry {
             uploaded: now,
             used: now,
             damaged: false,
+            forbidden: false,
         }
     }
 }
@@ -228,6 +231,12 @@ impl FileStore {
         totals
     }
 
+    /// Returns the number of files that this process was not permitted to open when it last tried.
+    #[must_use]
+    pub fn count_forbidden(&self) -> u64 {
+        self.files().values().filter(|file| file.forbidden).count() as u64
+    }
+
     /// Opens a file. Returns `None` if it is not here, or was reported as damaged.
     ///
     /// # Errors
@@ -246,7 +255,20 @@ impl FileStore {
     async fn reader(&self, hash: FileHash) -> io::Result<Option<Reader>> {
         let path = self.path(hash);
         let operations = self.inner.operations.clone();
-        let opened = blocking(move || Reader::open(&path, operations)).await;
+        let store = self.clone();
+        let opened = blocking(move || {
+            let opened = Reader::open(&path, operations);
+            // Without its folder, a file is not lost: both can come back.
+            if opened.is_err() {
+                store.check_folder()?;
+            }
+            opened
+        });
+        let opened = opened.await;
+        if let Some(file) = self.files().get_mut(&hash) {
+            let kind = opened.as_ref().err().map(io::Error::kind);
+            file.forbidden = kind == Some(io::ErrorKind::PermissionDenied);
+        }
         match opened {
             Ok(reader) => Ok(Some(reader)),
             // It was removed a moment ago.
@@ -333,8 +355,18 @@ impl FileStore {
         File::open(&self.inner.folder)?.sync_all()
     }
 
+    /// Returns an error, and records it as a failure, if the folder is gone. Blocks the thread.
+    fn check_folder(&self) -> io::Result<()> {
+        if self.inner.folder.is_dir() {
+            return Ok(());
+        }
+        let what = format!("the directory {} is gone", self.inner.folder.display());
+        self.observed(|| Err(io::Error::other(what)))
+    }
+
     /// Returns an error if the disk has too little free space. Blocks the thread.
     pub(crate) fn check_free_space(&self) -> io::Result<()> {
+        self.check_folder()?;
         let disk = rustix::fs::statvfs(&self.inner.folder)?;
         if disk.f_bavail.saturating_mul(disk.f_frsize) < self.inner.keep_free {
             return Err(io::ErrorKind::StorageFull.into());

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorun_warden::protocol::machine::MACHINE_OPTION;
-use quorun_warden::protocol::native::{FOR_JOBS, FOR_SESSION};
+use quorun_warden::protocol::native::{FOR_JOBS, FOR_SESSION, check_folder};
 use quorun_warden::protocol::network::NETWORK_OPTION;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
@@ -78,6 +78,16 @@ impl Processes {
         }
     }
 
+    /// Checks that the folder of the sandboxes has room.
+    pub(crate) fn check_folder(&self) -> Result<(), String> {
+        if let Some(native) = self.as_native() {
+            return native.check();
+        }
+        let data_dir = self.folder.parent().unwrap_or(&self.folder);
+        check_folder(data_dir)
+            .map_err(|_| "the data folder, which has the sandboxes, is full or gone".to_owned())
+    }
+
     /// Returns an image id that is valid until the node restarts. The machine's own tools have no
     /// id, and may have changed by the next start.
     pub(crate) fn image_id(&self) -> String {
@@ -103,9 +113,7 @@ impl Processes {
         network: bool,
         is_machine: bool,
     ) -> io::Result<SandboxHandle> {
-        if let Some(native) = self.as_native() {
-            native.check().map_err(io::Error::other)?;
-        }
+        self.check_folder().map_err(io::Error::other)?;
         tokio::fs::create_dir_all(folder.join("box")).await?;
         tokio::fs::create_dir_all(folder.join("tmp")).await?;
         let mut command = match &self.isolation {

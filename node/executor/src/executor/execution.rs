@@ -54,8 +54,8 @@ impl Executor {
         })
     }
 
-    /// Runs a task. If it fails while the folder of native sandboxes is full or was removed, it
-    /// has no result.
+    /// Runs a task. If it fails while the folder of sandboxes without containers is full or was
+    /// removed, it has no result.
     pub(super) async fn run_task(
         &self,
         task: Task,
@@ -66,11 +66,13 @@ impl Executor {
         let repairs = native.map(Native::repairs);
         let result = self.choose_path(task, streams, cancel).await?;
 
-        if let Some(native) = native.filter(|_| has_failed(&result)) {
-            native
-                .check()
+        if let Backend::Process(processes) = self.runner.pool.backend()
+            && has_failed(&result)
+        {
+            processes
+                .check_folder()
                 .map_err(|reason| self.runner.health.set_unavailable(reason))?;
-            if Some(native.repairs()) != repairs {
+            if native.map(Native::repairs) != repairs {
                 let reason = "the job's sandbox was removed from TMPDIR".to_owned();
                 return Err(Unavailable { reason });
             }

@@ -143,6 +143,7 @@ impl Membership {
                     files,
                     bytes,
                     store,
+                    unreadable: there.count_forbidden(),
                 }
             }),
         }

@@ -112,6 +112,9 @@ fn render_node(overview: &Overview, id: NodeId, address: &str) -> ClusterNode {
         sandboxes: report.map(|r| sandboxes(&r.sandboxes)),
         disk_free_mb: report.map(|r| r.disk_free_mib).filter(|free| *free > 0),
         disk_short: report.is_some_and(|r| r.disk_short || r.disk_low),
+        unreadable_files: report
+            .and_then(|r| Some(r.files.as_ref()?.unreadable))
+            .filter(|count| *count > 0),
         files: report.and_then(|r| r.files.as_ref()).map(|held| FilesHeld {
             files: held.files,
             bytes: held.bytes,
