@@ -156,6 +156,12 @@ async fn end_user_cannot_raise_limits() {
     let file = Tokens::new();
     let cluster = start(&file, 1, &["--session-root=all"]).await;
     let site = cluster.any();
+    let negative = json!({ "end_user": "ada", "limits": { "cpus": -1 } });
+    let refused = site.post_json("/v1/tokens/temporary", &negative).await;
+    assert_eq!(
+        refused.problem(422, "invalid-request")["field"],
+        "limits.cpus"
+    );
     let brief = mint(site, json!({ "expires_in_s": 1 })).await;
     let ada = mint(site, json!({ "languages": ["bash"], "limits": { "cpu_ms": 900 }, "max_jobs": 1, "scopes": ["jobs", "sessions"] })).await;
     let checker = with(bash("true"), &json!({ "type": "program" }));

@@ -79,6 +79,10 @@ impl Rules<'_> {
     /// # Errors
     /// Returns an error if no job could have them.
     pub fn check_token_limits(&self, maxima: &LimitsRequest) -> Result<(), Invalid> {
+        if let Some(cpus) = maxima.cpus.filter(|cpus| *cpus <= 0.0) {
+            let detail = "limits.cpus should be more than 0";
+            return Err(Invalid::new("limits.cpus", detail).with_value(cpus));
+        }
         let of_jobs = LimitsRequest {
             disk_mb: None,
             cpus: None,

@@ -236,7 +236,7 @@ impl MachineSupply {
         let current = self.0.images.provide(docker, image, may_pull).await;
         if !saved.is_empty()
             && !current.as_ref().is_ok_and(|build| build.is(saved))
-            && let Some(earlier) = docker.find_build(saved).await
+            && let Some(earlier) = docker.find_build(saved).await?
             && may_stay_with(&earlier, image)
         {
             return Ok(earlier);

@@ -128,23 +128,28 @@ impl Docker {
         Ok(builds)
     }
 
-    /// Returns the build that a reference stands for, if the engine shows one.
-    pub(crate) async fn find_build(&self, reference: &str) -> Option<Build> {
+    /// Returns the build that a reference stands for, or `None` if the engine does not have it.
+    /// Returns the reason if the engine does not say.
+    pub(crate) async fn find_build(&self, reference: &str) -> Result<Option<Build>, String> {
+        let find = async |name: &str| match self.look_up(name).await {
+            Ok(found) => Ok(Some(Build::of(&found))),
+            Err(NotShown::Missing(_)) => Ok(None),
+            Err(NotShown::Unknown(reason)) => Err(reason),
+        };
         if !reference.starts_with(CONTENT_PREFIX) {
-            return self.build(reference).await;
+            return find(reference).await;
         }
-        if let Some(held) = self.build(&self.hold_name(reference)).await {
-            return Some(held);
+        if let Some(held) = find(&self.hold_name(reference)).await? {
+            return Ok(Some(held));
         }
-        let builds = self.builds().await.ok()?;
+
+        let builds = self.builds().await.map_err(|error| error.to_string())?;
         // Of equal builds, only one with its name shows which of Quorun's own images it is.
         let equal = builds.into_iter().filter(|build| build.is(reference));
-        self.build(
-            &equal
-                .max_by_key(|build| build.names().any(|name| own_images::is_own(name)))?
-                .id,
-        )
-        .await
+        match equal.max_by_key(|build| build.names().any(|name| own_images::is_own(name))) {
+            Some(build) => find(&build.id).await,
+            None => Ok(None),
+        }
     }
 
     fn hold_tag(&self, reference: &str) -> String {

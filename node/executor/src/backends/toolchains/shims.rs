@@ -23,9 +23,13 @@ const QUERIES: &[(&str, &str)] = &[
     ("perl", r#""$0" -e 'print $^X'"#),
     ("php", r#""$0" -r 'echo PHP_BINARY;'"#),
     ("go", r#"root=$("$0" env GOROOT) && echo "$root/bin/go""#),
+    // rustup without settings has no toolchain, and would create them.
     (
         "rustc",
-        r#"root=$("$0" --print sysroot) && echo "$root/bin/rustc""#,
+        r#"case $0 in */shims/* | /snap/*) ;; *)
+            [ ! "$0" -ef "${0%/*}/rustup" ] || [ -e "${RUSTUP_HOME:-$HOME/.rustup}/settings.toml" ] || exit
+        esac
+        root=$("$0" --print sysroot) && echo "$root/bin/rustc""#,
     ),
     (
         "java",
@@ -105,6 +109,26 @@ fn query(shim: &Path, script: &str, timeout: Duration) -> Option<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn rustup_without_settings_is_not_asked() {
+        use std::os::unix::fs::{PermissionsExt as _, symlink};
+
+        let folder = tempfile::tempdir().unwrap();
+        let rustup = folder.path().join("rustup");
+        std::fs::write(&rustup, "#!/bin/sh\ntouch \"$0.asked\"").unwrap();
+        std::fs::set_permissions(&rustup, std::fs::Permissions::from_mode(0o755)).unwrap();
+        let rustc = folder.path().join("rustc");
+        symlink(&rustup, &rustc).unwrap();
+        let (_, script) = QUERIES.iter().find(|query| query.0 == "rustc").unwrap();
+        let script = format!("RUSTUP_HOME=${{0%/*}}; {script}");
+
+        query(&rustc, &script, TIMEOUT);
+        assert!(!rustc.with_extension("asked").exists());
+        std::fs::write(folder.path().join("settings.toml"), "").unwrap();
+        query(&rustc, &script, TIMEOUT);
+        assert!(rustc.with_extension("asked").exists());
+    }
 
     #[test]
     fn slow_shim_is_given_up() {
