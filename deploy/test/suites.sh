@@ -15,11 +15,12 @@ declare -grA SUITE_TESTS=(
         | test(/^(attacks|attacks_zygotes|calls|class|docker|engine_faults|engines|environments)::/)
         | test(/^(jobs::problems|languages|native|network|sessions|starting)::/)
         | test(language_without_image_takes_no_jobs) | test(invariants_hold_in_containers) | test(sick::broken_engine)
+        | test(resources::engine_returns)
         | test(port_forward_carries_both_directions)'
     [cluster]='kind(lib)
-        | test(/^(access|backup|bad_input|bench|chaos|collector|dev|dialogues|disk_full|divergence|end_users)::/)
+        | test(/^(access|backup|bad_input|bench|bodies|chaos|collector|dev|dialogues|disk_full|divergence|end_users)::/)
         | test(/^(executor_nodes|federation|files|jobs|keeping|labels|load|membership|metrics|native_nodes|objects|observability)::/)
-        | test(/^(operator|outputs|overload|owners|rejudging|settings|shim|short_of_disk|sick|stalls|storage|submissions|tokens)::/)'
+        | test(/^(operator|outputs|overload|owners|rejudging|resources|settings|shim|short_of_disk|sick|stalls|storage|submissions|tokens)::/)'
 )
 
 # Succeeds if one of these suites is to run.

@@ -639,3 +639,34 @@ async fn command_line_stores_and_returns_files() {
         assert_eq!(code, Some(2), "{errors}");
     }
 }
+
+#[test(needs = crate::resources::small_disks::can_mount())]
+async fn unreadable_file_is_named_in_the_status() {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    // Root reads any file.
+    let folder = tempfile::tempdir().expect("a folder");
+    let as_user = "exec unshare --map-user=1234 --map-group=1234";
+    let behind = quorun_tests::toolchains::program_behind(as_user, folder.path());
+    let mut cluster = Cluster::start(plan().nodes(1).program(behind)).await;
+    let client = cluster.any().clone();
+    put(&client, b"only copy").await.expect(201);
+    let file = cluster
+        .node(1)
+        .data()
+        .join("files")
+        .join(sha256(b"only copy"));
+
+    for (mode, unreadable) in [(0o000, json!(1)), (0o600, Value::Null)] {
+        std::fs::set_permissions(&file, std::fs::Permissions::from_mode(mode))
+            .expect("set the mode");
+        client.get(&path(b"only copy")).await;
+        eventually("the status has the count", async || {
+            let node = client.cluster().await["nodes"][0].take();
+            (node["unreadable_files"] == unreadable)
+                .then_some(())
+                .ok_or(node)
+        })
+        .await;
+    }
+}

@@ -324,7 +324,7 @@ async fn node_without_data_rejoins_as_new() {
 }
 
 /// Copies a folder as a backup would.
-fn copy(from: &Path, to: &Path) {
+pub fn copy(from: &Path, to: &Path) {
     let status = Command::new("cp").arg("-a").args([from, to]).status();
     assert!(status.expect("start cp").success());
 }

@@ -3,7 +3,7 @@
 mod identity;
 mod outage;
 mod requests;
-mod server;
+pub mod server;
 
 use quorun_tests::{Answer, Client, Cluster, Executor, Node, Plan, eventually};
 use reqwest::Method;

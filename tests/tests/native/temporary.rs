@@ -1,7 +1,5 @@
 //! `TMPDIR` belongs to the node: no program is blamed if it is full or gone.
 
-use std::process::Command;
-
 use quorun_harness::landlock;
 use quorun_tests::toolchains::program_behind;
 use quorun_tests::{Client, Cluster, eventually};
@@ -9,6 +7,7 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use serde_json::json;
 
 use super::{new_session, plan_with, run_in};
+use crate::resources::small_disks::can_mount;
 
 /// Waits until `/readyz` has this status, and returns its text.
 async fn readiness(client: &Client, status: u16) -> String {
@@ -23,17 +22,7 @@ async fn readiness(client: &Client, status: u16) -> String {
     .await
 }
 
-fn can_mount() -> Result<(), String> {
-    landlock()?;
-    let mut mount = Command::new("unshare");
-    mount.args(["-Urm", "mount", "-t", "tmpfs", "none", "/tmp"]);
-    let has_mounted = mount.output().is_ok_and(|output| output.status.success());
-    has_mounted
-        .then_some(())
-        .ok_or("needs user namespaces".to_owned())
-}
-
-#[test(needs = can_mount())]
+#[test(needs = landlock().and(can_mount()))]
 async fn full_folder_makes_the_node_sick_until_it_has_room() {
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::start(plan_with(&["bash"], &[], folder.path())).await;

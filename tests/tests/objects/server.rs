@@ -44,7 +44,7 @@ type Answer = Response<UnsyncBoxBody<Bytes, Box<dyn std::error::Error + Send + S
 #[derive(Debug)]
 pub struct S3 {
     folder: TempDir,
-    port: u16,
+    pub port: u16,
     fault: watch::Sender<Fault>,
     server: JoinHandle<()>,
 }
