@@ -13,8 +13,8 @@ Docker and the standard image. PORTS can name nine free ports.
 Without options, the Python examples of two guides then run on native nodes. For all examples there, set EXECUTOR=native and
 pass -k test_guides; that needs sqlite3.
 
-Without options, the client tests of the last release follow, against the same packages and PROGRAM. They come from the
-history of git. One may fail only if clients/corrected.toml names the wrong result that it expects.
+With FORM=long and no options, the client tests of the last release follow, against the same packages and PROGRAM. They come
+from the history of git. One may fail only if clients/corrected.toml names the wrong result that it expects.
 END
     exit
 fi
@@ -90,6 +90,7 @@ run_tests "$PWD" "$WORK/new" "$@"
 (($# == 0)) || exit 0
 say "testing the Python of the two guides for agents on native nodes; TypeScript and the other guides are left to --long"
 EXECUTOR=native run_tests "$PWD" "$WORK/native" -k 'test_examples_print_the_shown_output[agent and -python]'
+[[ ${FORM-} == long ]] || exit 0
 if has_last_release; then
     say "testing with the tests of the last release"
     run_released_tests

@@ -107,8 +107,8 @@ prepare_nodes() {
 run_scripted_steps() { # PROGRAM
     ! wants clients || beside "clients: console" test_console
     ! wants deploy || beside "deploy: one machine" try_deployment
-    ! wants clients || step "clients: Python and TypeScript" clients/test.sh "$1"
-    if wants clients && ! has_last_release; then
+    ! wants clients || step "clients: Python and TypeScript" env FORM="$TEST_PROFILE" clients/test.sh "$1"
+    if wants clients && [[ $TEST_PROFILE == long ]] && ! has_last_release; then
         echo "client tests of the last release: $NO_LAST_RELEASE" >> "$WORK/skipped-tests"
     fi
     if wants deploy; then
