@@ -307,7 +307,8 @@ def restore(release: Release) -> None:
     backup = release.folder / "quorun.backup"
 
     def start(is_restored: bool) -> list[Pod]:
-        release.objects |= {name: item for name, item in render(RUNNING | {"voters": {"restore": is_restored}}).items() if "Stateful" in name}
+        name = "StatefulSet/quorun-voter"
+        release.objects[name] = render(RUNNING | {"voters": {"restore": is_restored}})[name]
         voters = [Pod(release, "voter", index) for index in (1, 2, 3)]
         for voter in voters if is_restored else []:
             assert voter.execute(["sh", "-c", f"exec < {backup}; {command}"]).wait(PATIENCE_S) == 0, f"{voter.name} is not restored"
