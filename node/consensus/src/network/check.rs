@@ -27,7 +27,7 @@ pub struct Identity {
     from: MetadataValue<Ascii>,
     target: MetadataValue<Ascii>,
     proof: Option<MetadataValue<Ascii>>,
-    /// Keeps calls from being made. `None` for those that end the quarantine.
+    /// Keeps calls from being made. `None` for those that cannot harm consensus.
     pub(super) quarantine: Option<Arc<Quarantine>>,
 }
 

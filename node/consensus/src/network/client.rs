@@ -124,19 +124,14 @@ impl Peers {
         target: NodeId,
         address: &str,
     ) -> Result<PeerTransport, Error> {
-        let mut identity = Identity::new(self.cluster, self.id, target, &self.access.secrets);
-        if target != self.id {
-            identity.quarantine = Some(self.quarantine.clone());
-        }
+        let identity = Identity::new(self.cluster, self.id, target, &self.access.secrets);
         let link = self.find_link(purpose, target, address)?;
         Ok(InterceptedService::new(link, identity))
     }
 
     /// Returns a client for the startup check, which works during a quarantine.
     pub(crate) fn recall(&self, target: NodeId, address: &str) -> Result<ConsensusClient, Error> {
-        let identity = Identity::new(self.cluster, self.id, target, &self.access.secrets);
-        let link = self.find_link(Purpose::Consensus, target, address)?;
-        let transport = InterceptedService::new(link, identity);
+        let transport = self.transport(Purpose::Consensus, target, address)?;
         Ok(ConsensusClient::new(transport))
     }
 
@@ -192,7 +187,10 @@ impl Peers {
         target: NodeId,
         address: &str,
     ) -> Result<ConsensusClient, Error> {
-        let transport = self.transport(purpose, target, address)?;
+        let mut identity = Identity::new(self.cluster, self.id, target, &self.access.secrets);
+        identity.quarantine = Some(self.quarantine.clone());
+        let transport =
+            InterceptedService::new(self.find_link(purpose, target, address)?, identity);
         Ok(ConsensusClient::new(transport)
             .max_decoding_message_size(MAX_MESSAGE)
             .max_encoding_message_size(MAX_MESSAGE))

@@ -1,7 +1,7 @@
 //! Quarantine of a member that no peer has vouched for since its start.
 //!
 //! Its data folder may be an old copy, which only a peer can tell
-//! ([`startup_check`](crate::startup_check)). Until one has answered, the node calls nobody else and
+//! ([`startup_check`](crate::startup_check)). Until one has answered, the node proposes nothing and
 //! takes no part in elections or replication. Raft runs meanwhile, so that the node can show its state.
 
 use std::collections::BTreeSet;
@@ -34,7 +34,7 @@ impl Quarantine {
         self.is_active.store(is_active, Ordering::Release);
     }
 
-    /// Returns an error if this node may not call a peer.
+    /// Returns an error if this node may not call the consensus of a peer.
     pub(super) fn check(&self) -> Result<(), Status> {
         if self.is_active.load(Ordering::Acquire) {
             let id = self.id;
