@@ -70,7 +70,8 @@ async fn fill(cluster: &mut Cluster, first_seed: u64, victim: u64) -> Vec<(Strin
 #[test(needs = can_mount())]
 async fn purging_frees_full_disks() {
     let plan = Plan::new(Executor::Noop).arg("--min-free-mb=128");
-    let (disks, mut cluster) = SmallDisks::start(plan, by_profile(220, 420)).await;
+    let disk_mib = by_profile(220, 420);
+    let (disks, mut cluster) = SmallDisks::start(plan, disk_mib).await;
     let mut kept = Vec::new();
     for round in 0..by_profile(1, 5) {
         let victim = round % 3 + 1;
@@ -95,13 +96,20 @@ async fn purging_frees_full_disks() {
         }
         cluster.node(victim % 3 + 1).start();
 
+        // Nodes free space up to twice their reserve. The log and the indexes take some too.
+        let kept_mib = ((kept.len() * SOURCE_BYTES) >> 20) as u64;
+        let expected_mib = (disk_mib - kept_mib - 80).min(250);
         let began = Instant::now();
         let deadline = by_profile(LONG, Duration::from_secs(30));
         within(deadline, "all nodes have room again", async || {
             for node in cluster.nodes() {
                 node.ready().await?;
+                let free_mib = disks.free_mib(node.id());
+                if free_mib < expected_mib {
+                    return Err(format!("{free_mib} MiB are free, not {expected_mib}"));
+                }
             }
-            Ok::<_, String>(())
+            Ok(())
         })
         .await;
         let free = [1, 2, 3].map(|node| disks.free_mib(node));
