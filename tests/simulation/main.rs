@@ -24,6 +24,7 @@ mod cluster;
 mod executor;
 mod faults;
 mod history;
+mod late_events;
 mod node;
 mod pairs;
 #[cfg(feature = "bugs")]

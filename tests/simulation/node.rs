@@ -68,6 +68,8 @@ pub(super) struct Node {
     pub(super) has_ended: Cell<bool>,
     /// True if it is to overlook its next assignment, which its audit must find.
     pub(super) overlooks: Cell<bool>,
+    /// True while its services get no events, and keep reading the ledger instead.
+    pub(super) holds_events: Cell<bool>,
     pub(super) incarnation: Cell<u64>,
     /// Consensus of the node's process. `None` if there is no process.
     pub(super) handle: RefCell<Option<Handle>>,
@@ -89,6 +91,7 @@ impl Node {
             stop: RefCell::default(),
             has_ended: Cell::new(false),
             overlooks: Cell::new(false),
+            holds_events: Cell::new(false),
             incarnation: Cell::new(0),
             handle: RefCell::default(),
             unready: RefCell::default(),

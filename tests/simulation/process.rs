@@ -340,6 +340,11 @@ async fn dispatch(
     history: Shared,
 ) {
     while let Some(mut notice) = notices.recv().await {
+        while node.holds_events.get() {
+            dispatcher.notice(LedgerChange::Resumed).await.unwrap();
+            let pause_ms = if dispatcher.worker.busy() > 0 { 1 } else { 100 };
+            tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+        }
         if let LedgerChange::Events(events, _) = &mut notice {
             events.retain(|event| observe(&node, &dispatcher.consensus, &history, event));
         }

@@ -51,9 +51,9 @@ fn submission(number: u128) -> Box<Command> {
     Box::new(client::submission(id, spec, &number.to_string()))
 }
 
-struct Scenario<'a> {
-    sim: Sim<'a>,
-    nodes: Vec<Rc<Node>>,
+pub(super) struct Scenario<'a> {
+    pub(super) sim: Sim<'a>,
+    pub(super) nodes: Vec<Rc<Node>>,
 }
 
 impl Scenario<'_> {
@@ -64,7 +64,11 @@ impl Scenario<'_> {
     }
 
     /// Runs the simulation until `found` returns a value.
-    fn until<T>(&mut self, what: &str, mut found: impl FnMut(&[Rc<Node>]) -> Option<T>) -> T {
+    pub(super) fn until<T>(
+        &mut self,
+        what: &str,
+        mut found: impl FnMut(&[Rc<Node>]) -> Option<T>,
+    ) -> T {
         let deadline = self.sim.elapsed() + TIMEOUT;
         loop {
             if let Some(found) = found(&self.nodes) {
@@ -76,7 +80,7 @@ impl Scenario<'_> {
     }
 
     /// Submits a job through a node, and retries until it is acknowledged.
-    fn submit(&mut self, node: usize, number: u128) -> JobId {
+    pub(super) fn submit(&mut self, node: usize, number: u128) -> JobId {
         loop {
             let (reply, mut replied) = oneshot::channel();
             self.nodes[node].ask(Request::Submit {
@@ -121,7 +125,7 @@ impl Scenario<'_> {
         self.nodes[node].last_log()
     }
 
-    fn steps(&mut self, count: usize) {
+    pub(super) fn steps(&mut self, count: usize) {
         for _ in 0..count {
             self.step();
         }

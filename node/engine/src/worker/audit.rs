@@ -77,13 +77,18 @@ impl Inner {
     async fn compare(&self) -> Option<Difference> {
         let node = self.node;
         let incarnation = self.incarnation;
+        // An attempt that ends during the read can be newer than what the read shows.
+        let ended = self.ended().clone();
         let assigned = ledger::read(&self.consensus, move |view| {
             let is_known = view
                 .node(node)?
                 .is_some_and(|n| n.incarnation == incarnation);
             is_known.then(|| view.attempts(node)).transpose()
         });
-        let assigned = assigned.await.ok()??.into_iter().collect();
+        let assigned = BTreeSet::from_iter(assigned.await.ok()??);
+        self.ended()
+            .retain(|attempt| assigned.contains(attempt) || !ended.contains(attempt));
+
         let running = self.running();
         let running = running.iter().map(|(job, (attempt, _))| (*job, *attempt));
         Some(Difference::of(&assigned, &running.collect()))

@@ -15,6 +15,10 @@
 //!   the slot after it, see `storing`.
 //! - It waits for an image only while that is on its way, and without its slot, see `image`.
 //! - `audit` gives back what the ledger has assigned and nothing runs.
+//!
+//! No attempt runs twice, although this node's ledger can lag behind its reports, and the events
+//! behind the ledger. An attempt starts only if the ledger shows it, and one that has ended is
+//! remembered for as long as the ledger shows it.
 
 mod audit;
 mod execution;
@@ -26,7 +30,7 @@ mod reporting;
 mod storing;
 mod supervision;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -144,6 +148,8 @@ struct Inner {
     metrics: Metrics,
     /// Running attempts: the attempt's number and the token that cancels it, by job.
     running: Mutex<HashMap<JobId, (u32, CancellationToken)>>,
+    /// Attempts that have ended here, until `audit` finds that the ledger has let them go.
+    ended: Mutex<BTreeSet<Attempt>>,
     waiting_results: WaitingResults,
     vacated: image::Vacated,
     /// Places for interactive jobs without a slot.
@@ -208,6 +214,7 @@ impl Drop for Entry<'_> {
     fn drop(&mut self) {
         let Self(inner, (job, attempt)) = self;
         let mut running = inner.running();
+        inner.ended().insert((*job, *attempt));
         if running.get(job).is_some_and(|(known, _)| known == attempt) {
             running.remove(job);
         }
@@ -257,6 +264,7 @@ impl Worker {
                 images: parts.images,
                 metrics: parts.metrics,
                 running: Mutex::default(),
+                ended: Mutex::default(),
                 waiting_results: WaitingResults::default(),
                 vacated: image::Vacated::default(),
                 prompts: tokio::sync::Semaphore::new(parts.max_prompts.into()),
@@ -341,13 +349,13 @@ impl Worker {
         self.inner.running().len()
     }
 
-    /// Spawns the task of an attempt, unless that attempt or a later one runs already.
+    /// Spawns the task of an attempt, unless it has ended, or it or a later one runs already.
     fn start_attempt(&self, job: JobId, attempt: u32, seen_at: Instant) {
         let mut running = self.inner.running();
-        if running
+        let is_running = running
             .get(&job)
-            .is_some_and(|(known, _)| *known >= attempt)
-        {
+            .is_some_and(|(known, _)| *known >= attempt);
+        if is_running || self.inner.ended().contains(&(job, attempt)) {
             return;
         }
 
@@ -390,6 +398,10 @@ impl Inner {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn ended(&self) -> std::sync::MutexGuard<'_, BTreeSet<Attempt>> {
+        self.ended.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Gives back an attempt that has a slot in the ledger, but does not run.
     fn release_idle_attempt(self: &Arc<Self>, (job, attempt): Attempt, reason: &str) {
         let release = Command::Release {
@@ -407,7 +419,8 @@ impl Inner {
     async fn handle_assignment(&self, mut assignment: Assignment) {
         debug!("attempt started");
         let spec = match self.read_spec(&assignment).await {
-            Ok(spec) => spec,
+            Ok(Some(spec)) => spec,
+            Ok(None) => return debug!("the attempt is over already"),
             Err(report) => return self.send_report(&assignment, report).await,
         };
 
@@ -421,12 +434,19 @@ impl Inner {
         self.send_report(&assignment, report).await;
     }
 
-    /// Reads the submission of an attempt from this node's ledger.
-    async fn read_spec(&self, assignment: &Assignment) -> Result<JobSpec, Report> {
-        let (job, _) = assignment.attempt;
-        let reason = match ledger::read_few(&self.consensus, move |view| view.spec(job)).await {
-            Ok(Some(spec)) => return Ok(spec),
-            Ok(None) => "its submission is not in the ledger".to_owned(),
+    /// Reads the submission of an attempt from this node's ledger. Returns `None` if the ledger has
+    /// let the attempt go.
+    async fn read_spec(&self, assignment: &Assignment) -> Result<Option<JobSpec>, Report> {
+        let (job, attempt) = assignment.attempt;
+        let node = self.node;
+        let read = ledger::read_few(&self.consensus, move |view| {
+            let is_assigned = view.attempt(node, job)? == Some(attempt);
+            Ok((is_assigned, view.spec(job)?))
+        });
+        let reason = match read.await {
+            Ok((false, _)) => return Ok(None),
+            Ok((true, Some(spec))) => return Ok(Some(spec)),
+            Ok((true, None)) => "its submission is not in the ledger".to_owned(),
             Err(error) => {
                 assignment.cancel.cancel();
                 error.to_string()
