@@ -93,10 +93,7 @@ impl Reclaimer {
 
     /// Erases all that the entries below `end` have removed.
     async fn run_routine_round(&mut self, end: u64) -> io::Result<()> {
-        // A follower that lacks purged entries needs a whole snapshot, so it gets some time.
-        let has_all = |now: &Progress| now.matched.values().all(|matched| *matched >= end);
-        let _ = timeout(self.settings.interval / 6, self.progress.wait_for(has_all)).await;
-
+        self.wait_for_followers(end).await;
         self.build_snapshot(end).await?;
         // The log goes first, while it has few newer entries to copy.
         let renewed = match self.purge_log(end - 1).await {
@@ -106,6 +103,18 @@ impl Reclaimer {
         self.clean_ledger(Urgency::Routine).await.and(renewed)?;
         tracing::info!(entries = end, "removed data was erased from the disk");
         Ok(())
+    }
+
+    /// Gives followers some time to get the entries below `end`, because one that lacks purged entries
+    /// needs a whole snapshot. A disk that is short of space ends the wait.
+    async fn wait_for_followers(&mut self, end: u64) {
+        let deadline = Instant::now() + self.settings.interval / 6;
+        let has_all = |now: &Progress| now.matched.values().all(|matched| *matched >= end);
+        while Instant::now() < deadline && !self.is_short().await {
+            if timeout(TICK, self.progress.wait_for(has_all)).await.is_ok() {
+                return;
+            }
+        }
     }
 
     /// Frees the space of what the entries below `end` have removed.

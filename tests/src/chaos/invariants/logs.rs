@@ -30,6 +30,10 @@ const ALLOWED: &[(&str, &str)] = &[
         "the warden does not end by itself",
         "a node was paused while it waited for that",
     ),
+    (
+        "removed data stays on the disk for now",
+        "a snapshot was on its way, or the node was ending",
+    ),
     ("No space left on device", "a disk was full"),
     ("repairing it from another member", "a ledger was damaged"),
     ("the ledger is repaired", "a ledger was damaged"),
