@@ -4,9 +4,13 @@ import java.io.*;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.Paths;
 import java.util.*;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
 import org.junit.platform.engine.FilterResult;
 import org.junit.platform.engine.TestExecutionResult;
+import org.junit.platform.engine.TestSource;
 import org.junit.platform.engine.UniqueId;
 import org.junit.platform.engine.discovery.*;
 import org.junit.platform.engine.support.descriptor.MethodSource;
@@ -17,9 +21,11 @@ import org.junit.runners.Suite;
 /**
  * Runs the classes of the files that are its arguments with JUnit, and prints TAP. The calls of a method with
  * parameters and the tests of a factory are subtests, because their number is not known in advance.
+ *
+ * <p>This is Java 8, because it is compiled with the arguments of the job, which can name that release.
  */
 public class Unit implements TestExecutionListener {
-    private final PrintStream out = new PrintStream(System.out, true, StandardCharsets.UTF_8);
+    private final PrintWriter out = new PrintWriter(new OutputStreamWriter(System.out, StandardCharsets.UTF_8), true);
     private final Map<UniqueId, String> pending = new LinkedHashMap<>();
     /** Failures of classes that belong to none of their tests, as after `@AfterAll`. */
     private final Map<String, String> late = new LinkedHashMap<>();
@@ -34,7 +40,7 @@ public class Unit implements TestExecutionListener {
         Set<String> sources = new HashSet<>();
         for (String file : files) sources.add(file.replaceAll(".*/", ""));
         LauncherDiscoveryRequestBuilder request = LauncherDiscoveryRequestBuilder.request()
-                .selectors(DiscoverySelectors.selectClasspathRoots(Set.of(Path.of("").toAbsolutePath())))
+                .selectors(DiscoverySelectors.selectClasspathRoots(Collections.singleton(Paths.get("").toAbsolutePath())))
                 .filters((ClassNameFilter) name -> FilterResult.includedIf(sources.contains(sourceOf(name)) && !isSuite(name)))
                 // A process that goes on after a crash needs the same order.
                 .configurationParameter("junit.jupiter.execution.order.random.seed", "1")
@@ -45,7 +51,7 @@ public class Unit implements TestExecutionListener {
         if (begun == 0) {
             listener.pending.values().forEach(name -> listener.out.println("# test: " + name));
         } else {
-            Set<UniqueId> over = new HashSet<>(listener.pending.keySet().stream().limit(begun).toList());
+            Set<UniqueId> over = listener.pending.keySet().stream().limit(begun).collect(Collectors.toSet());
             PostDiscoveryFilter rest = test -> FilterResult.includedIf(!over.contains(test.getUniqueId()));
             listener.collect(launcher.discover(request.filters(rest).build()));
             listener.pending.keySet().removeAll(over);
@@ -60,7 +66,7 @@ public class Unit implements TestExecutionListener {
     /** Returns the name of the source file that the compiler has recorded in a class, or else the usual one. */
     private static String sourceOf(String name) {
         String source = name.replaceAll(".*\\.|\\$.*", "") + ".java";
-        Path path = Path.of(name.replace('.', '/') + ".class");
+        Path path = Paths.get(name.replace('.', '/') + ".class");
         try (DataInputStream in = new DataInputStream(new ByteArrayInputStream(Files.readAllBytes(path)))) {
             in.skipBytes(8); // magic number and version
             String[] texts = readConstants(in);
@@ -85,14 +91,21 @@ public class Unit implements TestExecutionListener {
         String[] texts = new String[in.readUnsignedShort()];
         for (int index = 1; index < texts.length; index++) {
             switch (in.readUnsignedByte()) {
-                case 1 -> texts[index] = in.readUTF();
-                case 5, 6 -> {
+                case 1:
+                    texts[index] = in.readUTF();
+                    break;
+                case 5: case 6:
                     in.skipBytes(8);
                     index++;
-                }
-                case 7, 8, 16, 19, 20 -> in.skipBytes(2);
-                case 15 -> in.skipBytes(3);
-                default -> in.skipBytes(4);
+                    break;
+                case 7: case 8: case 16: case 19: case 20:
+                    in.skipBytes(2);
+                    break;
+                case 15:
+                    in.skipBytes(3);
+                    break;
+                default:
+                    in.skipBytes(4);
             }
         }
         return texts;
@@ -124,7 +137,9 @@ public class Unit implements TestExecutionListener {
     }
 
     private void collect(TestIdentifier test) {
-        if (test.getSource().orElse(null) instanceof MethodSource method) {
+        TestSource source = test.getSource().orElse(null);
+        if (source instanceof MethodSource) {
+            MethodSource method = (MethodSource) source;
             pending.put(test.getUniqueIdObject(), classOf(test, method) + "." + method.getMethodName());
         } else {
             plan.getChildren(test).forEach(this::collect);
@@ -135,7 +150,7 @@ public class Unit implements TestExecutionListener {
     private static String classOf(TestIdentifier test, MethodSource method) {
         StringJoiner name = new StringJoiner("$").setEmptyValue(method.getClassName());
         for (UniqueId.Segment segment : test.getUniqueIdObject().getSegments()) {
-            if (Set.of("class", "nested-class").contains(segment.getType())) name.add(segment.getValue());
+            if (Arrays.asList("class", "nested-class").contains(segment.getType())) name.add(segment.getValue());
         }
         return name.toString();
     }
@@ -195,7 +210,7 @@ public class Unit implements TestExecutionListener {
 
     private void print(String name, String reason) {
         out.println((reason == null ? "ok - " : "not ok - ") + name);
-        if (reason != null) reason.lines().limit(30).forEach(line -> out.println("# | " + line));
+        if (reason != null) lines(reason).limit(30).forEach(line -> out.println("# | " + line));
     }
 
     private void printSubtest(TestIdentifier subtest, String reason) {
@@ -204,6 +219,10 @@ public class Unit implements TestExecutionListener {
         name = name.replaceAll("(/0x\\p{XDigit}+)?@\\p{XDigit}{5,8}\\b", "");
         out.println((reason == null ? "# subtest: ok - " : "# subtest: not ok - ") + name);
         if (reason == null) return;
-        reason.substring(0, Math.min(reason.length(), 500)).lines().forEach(line -> out.println("# | " + line));
+        lines(reason.substring(0, Math.min(reason.length(), 500))).forEach(line -> out.println("# | " + line));
+    }
+
+    private static Stream<String> lines(String text) {
+        return new BufferedReader(new StringReader(text)).lines();
     }
 }

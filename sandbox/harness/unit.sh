@@ -2,10 +2,18 @@
 # Builds and runs unit tests. The first argument names a function below. Reports go to stdout, and all else to stderr.
 exec 3>&1 >&2
 programs=() names=() marked='' harnesses=$(cd "${0%/*}" && pwd)
+begun=0 results=0 has_timeout=0
 
 escaped() {
     local name=${1//\\/\\\\}
     printf %s "${name//#/\\#}"
+}
+
+# Prints the result of a test. A harness that needs the earlier results creates the file for them.
+pass_on() { # LINE
+    is_running=0 results=$((results + 1))
+    printf '%s\n' "$1" >&3
+    [[ ! -e $harnesses/reported ]] || printf '%s\n' "$1" >> "$harnesses/reported"
 }
 
 # Passes on the report of a harness until that ends. Fails if a test has used its time.
@@ -23,10 +31,15 @@ follow() { # PID [WALL_MS]
         ((status == 0)) || return 0
 
         case $line in
-            '# begin: '*) current=${line#'# begin: '} is_running=1 begun=$((begun + 1)) ;;
+            '# begin: '*)
+                # A test that pauses gives its place to the next one.
+                current=${line#'# begin: '} begun=$((begun + ! is_running)) is_running=1
+                printf '# begin: %s %s\n' $begun "$current" >&3
+                ;;
             '# late') return 1 ;;
+            '# spent') is_spent=1 ;;
             '# end') is_complete=1 ;;
-            'ok '* | 'not ok '*) is_running=0 results=$((results + 1)) ;;&
+            'ok '* | 'not ok '*) pass_on "$line" ;;
             *) printf '%s\n' "$line" >&3 ;;
         esac
     done
@@ -35,10 +48,10 @@ follow() { # PID [WALL_MS]
 # Runs a harness, and again after each test that has ended it or used its time. The harness prints `# begin: NAME` before a
 # test and `# end` after the last one, and passes over the first $QUORUN_BEGUN tests.
 supervise() { # LIMIT_MS LIMIT_MS_AFTER_A_TIMEOUT COMMAND...
-    local limit_ms=$1 pid is_late code
-    begun=0 results=0 is_complete=0
-    while true; do
-        is_running=0
+    local limit_ms pid is_late code
+    is_complete=0 is_spent=0
+    while ((! is_spent)); do
+        is_running=0 limit_ms=$((has_timeout ? $2 : $1))
         # An image without Python gets a limit of wall-clock time. `timeout` only gives the harness a process group.
         local timer=(python3 -IS "$harnesses/unit_timer.py" "$limit_ms") wall_ms=()
         command -v python3 > /dev/null || timer=(timeout 1d) wall_ms=("$limit_ms")
@@ -51,19 +64,26 @@ supervise() { # LIMIT_MS LIMIT_MS_AFTER_A_TIMEOUT COMMAND...
         code=$?
         ((is_running)) || break
 
-        echo "not ok - $current"
+        pass_on "not ok - $current"
         if ((is_late)); then
             printf '# timeout\n# | it took more than %s ms\n' "$limit_ms"
-            limit_ms=$2
+            has_timeout=1
         elif ((code > 128)); then
             printf '# crash\n# | ended by signal %s\n' $((code - 128))
         else
             printf '# crash\n# | the program exited with code %s\n' $code
         fi
-        results=$((results + 1))
     done >&3
+    ((! is_spent)) || echo '# spent' >&3
     ((! is_complete)) || echo "1..$results" >&3
     exit $code
+}
+
+# Goes on where another sandbox has ended.
+resume() { # BEGUN RESULTS HAS_TIMEOUT LINES_OF_THE_RESULTS COMMAND...
+    begun=$1 results=$2 has_timeout=$3
+    [[ ! $4 ]] || printf '%s\n' "$4" > "$harnesses/reported"
+    "${@:5}"
 }
 
 # Adds the tests of a program, whose names are the lines of stdin.
@@ -84,16 +104,19 @@ with_subtests() { # FRAMEWORK COMMAND...
     if [[ $QUORUN_SUBTESTS ]]; then python3 -I "$harnesses/unit_subtests.py" "$@"; else "${@:2}"; fi
 }
 
+# Passes on the beginning and the end of a long output.
+shortened() { head -c 1000000 && tail -c 1000000; }
+
 # Runs each test in a process of its own. It must print its success, because a submission can exit with 0. The lines of
 # `marked` are the tests that their own files skip.
 each() { # FUNCTION SUCCESS NOISE
     for ((n = QUORUN_BEGUN; n < ${#names[@]}; n++)); do
         name=$(escaped "${names[n]}")
         echo "# begin: $name"
-        output=$("$1" "${programs[n]}" "${names[n]}" $((n + 1)) 2>&1 3>&-)
+        output=$(set -o pipefail && "$1" "${programs[n]}" "${names[n]}" $((n + 1)) 2>&1 3>&- | shortened)
         code=$? subtests=''
         # The submission can print such a line too, but not behind the list.
-        if [[ $QUORUN_SUBTESTS && $1 == one_of_@(go|catch2|doctest) ]] && grep -aqx '# subtests' <<< "$output"; then
+        if [[ $QUORUN_SUBTESTS && $1 == one_of_@(catch2|doctest) ]] && grep -aqx '# subtests' <<< "$output"; then
             subtests=$(tac <<< "$output" | sed '/^# subtests$/,$d' | tac | grep -aE '^# (subtest:|\|) ')
             output=$(sed '/^# subtests$/,$d' <<< "$output")
         fi
@@ -133,18 +156,27 @@ build_go() { # [ARGUMENT_OF_GO...] -- FILE...
     done
 }
 
-one_of_go() { cd "${1%/*}" && with_subtests go ./quorun.test -test.v -test.run "^$2\$"; }
+one_of_go() { cd "${1%/*}" && ./quorun.test -test.v -test.run "^$2\$"; }
 
 run_go() { # FILE...
     shopt -s globstar
     for program in ./**/quorun.test; do
         # GOPATH has a link to this folder.
         [[ $program != ./__quorun__/* ]] || continue
-        listed=$("$program" -test.list . | grep -E '^(Test|Example|Fuzz)\S*$') || stop
+        # TestMain can print lines of its own.
+        listed=$(cd "${program%/*}" && ./quorun.test -test.list . | grep -E '^(Test|Example|Fuzz)([^a-z[:space:][:punct:]]|_|$)([^[:space:][:punct:]]|_)*$') || stop
         announce "$program" <<< "$listed"
     done
     marked=$(beginning_with '\w+\.Skip(f|Now)?\(' "$@")
-    each one_of_go '--- PASS: [^/ ]+ \(' '^=== |--- PASS|^FAIL$'
+
+    if ! command -v python3 > /dev/null; then
+        each one_of_go '--- PASS: [^/ ]+ \(' '^=== |--- PASS|^FAIL$'
+        return
+    fi
+    local tests=()
+    for n in "${!names[@]}"; do tests+=("${programs[n]}" "${names[n]}"); done
+    : >> "$harnesses/reported"
+    QUORUN_MARKED=$marked exec python3 -IS -X utf8 "$harnesses/unit_go.py" "$harnesses/reported" "${tests[@]}" >&3 3>&-
 }
 
 # Ends a run whose tests cannot all be listed.
@@ -215,7 +247,8 @@ run_unity() { # FILE...
     announce ./main < <(sed -nE 's/^\s*RUN_TEST\s*\(\s*(\w+).*/\1/p' "$@")
     marked=$(beginning_with TEST_IGNORE "$@")
     set -o pipefail
-    stdbuf -oL ./main 3>&- | while IFS= read -r line; do
+    # Bash reads slowly, so it gets only the lines that may be Unity's.
+    stdbuf -oL ./main 3>&- | LC_ALL=C stdbuf -oL sed -E -e '/:(PASS|FAIL|IGNORE)|# begin: | Failures/b' -e 'w /dev/stderr' -e d | while IFS= read -r line; do
         if [[ $line =~ :[0-9]+:([^:]+):(PASS|FAIL|IGNORE):?(.*) ]]; then
             name=${BASH_REMATCH[1]}
             case ${BASH_REMATCH[2]} in

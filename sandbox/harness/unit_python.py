@@ -108,16 +108,21 @@ class Test:
         report.write(f"# begin: {self.name}\n")
 
     def report_end(self) -> None:
-        share = None
-        if self.gradescope.get("weight") and "set_score" in self.gradescope:
-            share = self.gradescope["set_score"] / self.gradescope["weight"]
-            if share < 1:
-                self.failures.append(f"{self.gradescope['set_score']} of {self.gradescope['weight']} points")
+        weight = self.gradescope.get("weight", 0)
+        points = self.gradescope.get("set_score")
+        share = points / weight if points is not None and weight > 0 else None
+        if points is None:
+            points = 0 if self.failures or self.is_left_out else weight
+        elif points < weight:
+            self.failures.append(f"{points} of {weight} points")
 
         directive = " # TODO" if self.is_left_out and not self.failures else ""
         lines = [f"{'not ' if self.failures else ''}ok - {self.name}{directive}"]
         if share is not None:
             lines.append(f"# score: {min(max(share, 0), 1)}")
+        # Gradescope adds up all points, also a penalty or a bonus.
+        if extra := points - max(min(points, weight), 0):
+            lines.append(f"# extra: {extra}")
         lines += [f"# | {line}" for line in "\n".join(self.failures)[:2000].splitlines()]
 
         if share is None and not self.failures:

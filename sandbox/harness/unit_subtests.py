@@ -1,6 +1,6 @@
-"""Runs one test of Go, Catch2 or doctest. Prints its output, and behind a line `# subtests` the result of each subtest.
+"""Runs one test of Catch2 or doctest. Prints its output, and behind a line `# subtests` the result of each subtest.
 
-Usage: unit_subtests.py go|catch2|doctest COMMAND...
+Usage: unit_subtests.py catch2|doctest COMMAND...
 
 Those results are left out if the test has failed by itself, because it may not have reached all of its subtests.
 """
@@ -14,32 +14,6 @@ from xml.etree import ElementTree
 
 # The name of each subtest, with its message if it has failed.
 Subtests = list[tuple[str, "str | None"]]
-
-
-def go(command: list[str]) -> tuple[int, Subtests]:
-    # In this form, ^V stands before each line of the framework, and ^O before each error.
-    ran = subprocess.run([*command, "-test.v=test2json"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
-    output = ran.stdout.decode(errors="replace")
-    print(re.sub("[\x0e\x0f\x16]", "", output))
-    texts: dict[str, str] = {}
-    ends: dict[str, str] = {}
-    for part in output.split("\x16"):
-        found = re.match(r"(?:===|---) (\w+):? +[^/\s]*/?(\S*).*\n", part)
-        event, name = found.groups() if found else ("", "")
-        text = part[found.end() :] if found else ""
-        if not name:
-            if "\x0f" in text:
-                return ran.returncode, []
-            continue
-        # A name can have slashes of its own.
-        outer = next((own for own in texts if own not in ends and name.startswith(f"{own}/")), name)
-        texts[outer] = texts.get(outer, "") + re.sub("[\x0e\x0f]", "", text)
-        if event in ("PASS", "FAIL", "SKIP") and outer == name:
-            ends[name] = event
-    if ran.returncode not in (0, 1) or not re.search(r"\x16(PASS|FAIL)\n", output):
-        return ran.returncode, []
-    messages = {"PASS": None, "SKIP": "skipped"}
-    return ran.returncode, [(name, messages.get(ends.get(name, ""), text)) for name, text in texts.items()]
 
 
 def failures(element: ElementTree.Element, *, is_deep: bool) -> Iterator[str]:
@@ -84,7 +58,7 @@ def cpp(command: list[str], *, is_doctest: bool) -> tuple[int, Subtests]:
 
 
 def main(framework: str, *command: str) -> int:
-    code, subtests = go([*command]) if framework == "go" else cpp([*command], is_doctest=framework == "doctest")
+    code, subtests = cpp([*command], is_doctest=framework == "doctest")
     print("\n# subtests")
     for name, message in subtests:
         title = re.sub(r"[\\#]", r"\\\g<0>", name).replace("\n", " ")

@@ -4,19 +4,26 @@ Usage: unit_timer.py LIMIT_MS COMMAND...
 
 A test's time is what it computes and what it sleeps, in all of its processes. The wait for a processor does not count, so
 that load changes no verdict. No timer of the kernel measures that sum, so a test that lasts is sampled.
+
+A failed test can leave no files, processes or descriptors for the others. Then it prints `# spent`, and they get a new sandbox.
 """
 
 from __future__ import annotations
 
 import contextlib
 import os
+import re
 import select
 import signal
 import subprocess
 import sys
+import threading
 import time
+from pathlib import Path
 
 STEP_MS = 100
+MIN_FREE_BYTES = 1 << 16
+MIN_FREE_DESCRIPTORS = 4
 TICK_MS = 1000 // os.sysconf("SC_CLK_TCK")
 
 
@@ -68,8 +75,36 @@ class Clock:
         self.due = time.monotonic() + STEP_MS / 1000
 
 
+def is_spent(pid: int) -> bool:
+    """Returns whether the sandbox, or the harness with this id, has used up something that tests need."""
+    for folder in ".", os.environ.get("TMPDIR", "/tmp"):
+        with contextlib.suppress(OSError):
+            room = os.statvfs(folder)
+            if (room.f_blocks and room.f_bavail * room.f_frsize < MIN_FREE_BYTES) or (room.f_files and not room.f_favail):
+                return True
+
+    with contextlib.suppress(OSError):
+        limit = re.search(rb"open files +(\d+)", Path(f"/proc/{pid}/limits").read_bytes())
+        if limit and int(limit[1]) - len(os.listdir(f"/proc/{pid}/fd")) < MIN_FREE_DESCRIPTORS:
+            return True
+
+    try:
+        probe = threading.Thread(target=int)
+        probe.start()
+        probe.join()
+    except RuntimeError:
+        return True
+    return False
+
+
+def end(harness: subprocess.Popen[bytes], *lines: str) -> None:
+    Tree(harness.pid).kill()
+    print(*lines, sep="\n", flush=True)
+
+
 def follow(harness: subprocess.Popen[bytes], report: int, limit_ms: int) -> None:
     clock = None
+    has_failed = False
     unfinished = b""
     while True:
         # This comes before the pipe is read, so that no last line is lost. A process that the harness has left can keep it open.
@@ -77,25 +112,30 @@ def follow(harness: subprocess.Popen[bytes], report: int, limit_ms: int) -> None
         if select.select([report], [], [], 0 if has_ended else STEP_MS / 1000)[0]:
             received = os.read(report, 1 << 16)
             if not received:
-                return
+                break
             *lines, unfinished = (unfinished + received).split(b"\n")
             for line in lines:
-                sys.stdout.buffer.write(line + b"\n")
                 if line.startswith(b"# begin: "):
+                    if has_failed and is_spent(harness.pid):
+                        sys.stdout.buffer.flush()
+                        return end(harness, "# spent")
                     clock = Clock()
                 elif line.startswith((b"ok ", b"not ok ")):
                     clock = None
+                    has_failed = line.startswith(b"not")
+                sys.stdout.buffer.write(line + b"\n")
             sys.stdout.buffer.flush()
         elif has_ended:
-            return
+            break
 
         if clock and time.monotonic() >= clock.due:
-            tree = Tree(harness.pid)
-            clock.sample(tree)
+            clock.sample(Tree(harness.pid))
             if clock.used_ms > limit_ms:
-                tree.kill()
-                print("# late", flush=True)
-                return
+                return end(harness, *(["# spent"] if is_spent(harness.pid) else []), "# late")
+
+    if clock and is_spent(harness.pid):
+        print("# spent", flush=True)
+    return None
 
 
 def main(limit_ms: str, *command: str) -> int:

@@ -50,8 +50,11 @@ class Capture(io.TextIOWrapper):
     def write(self, text: str) -> int:
         # A loop that prints must not use the memory of the other tests.
         if self.content.tell() > MAX_OUTPUT:
-            raise OSError(f"the test has printed more than {MAX_OUTPUT >> 20} MiB")
-        return super().write(text)
+            return len(text)
+        length = super().write(text)
+        if self.content.tell() > MAX_OUTPUT:
+            super().write(f"\nquorun: the output is cut after {MAX_OUTPUT >> 20} MiB\n")
+        return length
 
     def getvalue(self) -> str:
         return "" if self.closed else self.content.getvalue().decode(errors="replace")

@@ -167,7 +167,7 @@ async fn last_result_reaches_a_supervisor_that_had_to_wait() {
     let ran = tokio::process::Command::new("bash")
         .args([script, "supervise", "60000", "60000", "bash", "-c", harness])
         .output();
-    assert_eq!(ran.await.unwrap().stdout, b"ok - a\n1..1\n");
+    assert_eq!(ran.await.unwrap().stdout, b"# begin: 1 a\nok - a\n1..1\n");
 }
 
 #[test]
@@ -179,7 +179,7 @@ async fn sleeping_test_is_ended_with_and_without_python() {
             .args(["-c", &format!("{prelude}; exec bash \"$@\""), "bash"])
             .args([script, "supervise", "200", "200", "bash", "-c", harness])
             .output();
-        let expected = b"not ok - a\n# timeout\n# | it took more than 200 ms\n1..1\n";
+        let expected = b"# begin: 1 a\nnot ok - a\n# timeout\n# | it took more than 200 ms\n1..1\n";
         assert_eq!(ran.await.unwrap().stdout, expected);
     }
 }

@@ -120,6 +120,21 @@ async fn junit_is_run() {
 }
 
 #[test]
+async fn junit_runs_for_an_older_release_of_java() {
+    let cluster = SharedCluster::with_containers().await;
+    let test = "public class OwnTest { @org.junit.Test public void a() { new Own(); } }";
+    let request = json!({
+        "language": "java",
+        "files": files(&[("Own.java", "class Own {}")]),
+        "unit_tests": { "files": files(&[("OwnTest.java", test)]) },
+        "compile_args": ["--release=8"],
+        "limits": { "wall_ms": 60_000 },
+    });
+    let job = cluster.any().run(&request).await;
+    assert!(job["tests_total"] == 1 && job["score"] == 1.0, "{job:#}");
+}
+
+#[test]
 async fn suite_of_junit_repeats_no_test() {
     let cluster = SharedCluster::with_containers().await;
     let test = "public class OwnTest { @org.junit.Test public void a() { new Own(); } }";
@@ -488,4 +503,78 @@ class T(unittest.TestCase):\n def test_a(self): own.f(); self.assertTrue(seen.ge
     let own = [("own.py", "def f(): print()")];
     let job = judged(cluster.any(), "python", &own, &tests).await;
     assert_eq!(job["score"], 1.0, "{job:#}");
+}
+
+#[test]
+async fn penalty_and_bonus_of_gradescope_are_added() {
+    let cluster = SharedCluster::with_containers().await;
+    let tests = "import unittest, work
+from gradescope_utils.autograder_utils.decorators import partial_credit, weight
+class T(unittest.TestCase):
+    @weight(8)
+    def test_a(self): assert work.a
+    @partial_credit(2)
+    def test_b(self, set_score): set_score(work.b)
+    @partial_credit(0)
+    def test_c(self, set_score): set_score(work.c)";
+    let tests = json!({ "files": files(&[("test_work.py", tests)]) });
+    for (values, score) in [
+        ("1, 2, -3", 0.7),
+        ("0, 2, 2", 0.4),
+        ("0, 3, 0", 0.3),
+        ("1, -1, 0", 0.7),
+    ] {
+        let source = format!("a, b, c = {values}");
+        let job = judged(cluster.any(), "python", &[("work.py", &source)], &tests).await;
+        assert_eq!(
+            json!([job["verdict"], job["score"]]),
+            json!(["wrong_answer", score]),
+            "{job:#}"
+        );
+    }
+}
+
+#[test]
+async fn group_of_tap_shares_its_weight() {
+    let cluster = SharedCluster::with_containers().await;
+    let report = "1..2\n    1..1\n    not ok 1 - a\nnot ok 1 - hard\n    1..3\n    ok 1 - b\n    ok 2 - c\n    ok 3 - d\nok 2 - easy\n";
+    for (weights, score) in [
+        (json!({}), 0.75),
+        (json!({ "hard": 9, "easy": 1 }), 0.1),
+        (json!({ "hard": 9 }), 0.1),
+        (json!({ "hard": 5, "easy": 2, "d": 3 }), 0.5),
+    ] {
+        let tests = json!({ "files": files(&[("report", report)]), "command": ["cat", "report"], "weights": weights });
+        let job = judged(cluster.any(), "bash", &[("work.sh", "true")], &tests).await;
+        assert_eq!(job["score"], score, "{job:#}");
+    }
+}
+
+#[test]
+async fn tests_of_go_share_a_process_until_one_ends_it() {
+    let cluster = SharedCluster::with_containers().await;
+    let tests = r#"package own
+import ("fmt"; "os"; "testing")
+var count int
+func expect(t *testing.T, n int) { if count++; count != n { t.Fail() } }
+func TestMain(m *testing.M) { fmt.Println("Testing..."); os.Exit(m.Run()) }
+func TestLate(t *testing.T) { t.Parallel(); expect(t, 2) }
+func TestFirst(t *testing.T) { expect(t, 1) }
+func TestSecond(t *testing.T) { expect(t, 2) }
+func TestPanic(t *testing.T) { panic("broken") }
+func TestMemory(t *testing.T) { for kept := []string{}; ; { kept = append(kept, fmt.Sprintf("%99999d", 1)) } }
+func TestAnew(t *testing.T) { expect(t, 1) }"#;
+    let tests = json!({ "files": files(&[("own_test.go", tests)]) });
+    let job = judged(cluster.any(), "go", &[("own.go", "package own")], &tests).await;
+    let results = job["tests"].as_array().unwrap().iter();
+    let results = Value::from_iter(results.map(|test| json!([test["name"], test["verdict"]])));
+    let expected = json!([
+        ["TestFirst", "accepted"],
+        ["TestSecond", "accepted"],
+        ["TestPanic", "wrong_answer"],
+        ["TestMemory", "memory_limit"],
+        ["TestAnew", "accepted"],
+        ["TestLate", "accepted"],
+    ]);
+    assert_eq!(results, expected, "{job:#}");
 }

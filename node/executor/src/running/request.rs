@@ -12,6 +12,7 @@ use quorun_warden::protocol::{
 };
 
 use super::task::Task;
+use super::work::Work;
 use crate::attempt::files::announced;
 use crate::attempt::input;
 use crate::backends::folders::box_bytes;
@@ -100,7 +101,7 @@ pub(crate) fn compile_and_run(task: &Task, limits: &job::Limits, program: Progra
     let Task { language, spec, .. } = task;
     let room = box_bytes(limits.memory_kb);
     let output_bytes = limits.output_kb.saturating_mul(1024);
-    let run = Limits {
+    let mut run = Limits {
         cpu_us: limits.cpu_ms.saturating_mul(1000),
         wall_us: limits.wall_ms.saturating_mul(1000),
         memory_kb: limits.memory_kb,
@@ -126,6 +127,11 @@ pub(crate) fn compile_and_run(task: &Task, limits: &job::Limits, program: Progra
         stack_bytes: limits.stack_kb.max(COMPILE_STACK_KB).min(compile_memory_kb) * 1024,
         ..run
     };
+    if task.work == Work::UnitTests {
+        // Their stdout is a report, which can have other output between its lines.
+        run.stdout_bytes = output_bytes.max(MOST_COMPARED);
+        run.printed_bytes = u64::MAX;
+    }
 
     let language_env = |limits| language.environment(allowance(task, limits)).into_iter();
     let mut argv = language.run_command(&spec.entrypoint, &spec.files, allowance(task, &run));

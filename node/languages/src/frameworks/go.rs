@@ -5,6 +5,7 @@ use quorun_ledger::Language;
 use super::control::Control;
 use super::declared::Syntax;
 use super::{Framework, Sources, base_name, script};
+use crate::harness::harness;
 use crate::{Family, Plan};
 
 const SYNTAX: Syntax = Syntax {
@@ -32,6 +33,10 @@ impl Framework for Go {
         self.is_evident(sources) && sources.mention(&["func Test", "func Example", "func Fuzz"])
     }
 
+    fn resumes_by_name(&self) -> bool {
+        true
+    }
+
     fn syntax(&self) -> Option<&'static Syntax> {
         Some(&SYNTAX)
     }
@@ -41,6 +46,7 @@ impl Framework for Go {
     }
 
     fn prepare(&self, Plan { language, spec }: &mut Plan, sources: &Sources<'_>) {
+        spec.files.push(harness!("unit_go.py").file());
         language.compile = Some(script(&["build_go"]));
         language.run = script(&["run_go"]);
         spec.compile_args.push("--".to_owned());

@@ -31,11 +31,13 @@ mod mocha;
 mod native;
 mod node;
 pub mod pairing;
+mod progress;
 mod pytest;
 mod python;
 pub mod report;
 mod runner;
 mod sources;
+mod strays;
 #[cfg(test)]
 mod tests;
 mod unittest;
@@ -46,6 +48,7 @@ use quorun_ledger::{Language, SourceFile, UnitTests};
 pub use self::cargo::inline_tests;
 pub use self::declared::Declared;
 pub use self::fault::Fault;
+pub use self::progress::{Ending, Progress};
 use self::report::Report;
 pub use self::runner::{Prepared, Runner};
 use self::sources::Sources;
@@ -98,6 +101,11 @@ trait Framework: Sync {
 
     /// Returns whether it finds its tests before these submitted files can hide any.
     fn lists_tests_first(&self, _submitted: &[SourceFile]) -> bool {
+        false
+    }
+
+    /// Returns whether its harness needs the names of the tests that have run, and not only their number.
+    fn resumes_by_name(&self) -> bool {
         false
     }
 

@@ -21,15 +21,15 @@ pub(super) const SYNTAX: Syntax = Syntax {
     generator: r"\b(?:TEST_P|TYPED_TEST|TEMPLATE_\w+|TEST_CASE_\w+)\s*\(",
 };
 
+pub(super) fn is_header(name: &str) -> bool {
+    let extensions = [".h", ".hh", ".hpp", ".hxx"];
+    extensions.iter().any(|end| name.ends_with(end))
+}
+
 /// Returns the test sources together with their headers.
 fn with_headers<'a>(sources: &Sources<'a>) -> Sources<'a> {
-    let is_header = |file: &&SourceFile| {
-        [".h", ".hh", ".hpp", ".hxx"]
-            .iter()
-            .any(|end| file.name.ends_with(end))
-    };
     let mut code = sources.code.clone();
-    code.extend(sources.files.iter().filter(is_header));
+    code.extend(sources.files.iter().filter(|file| is_header(&file.name)));
     Sources { code, ..*sources }
 }
 
@@ -112,11 +112,12 @@ pub(super) fn prepare(
     }
     spec.files.append(&mut moved);
 
-    let folders = spec
-        .files
-        .iter()
-        .map(|file| file.name.rsplit_once('/').map_or("", |(folder, _)| folder));
-    let folders = BTreeSet::from_iter(folders);
+    // A header in one of the solution's folders comes before its backup in another.
+    let folder_of = |name: &str| name.rsplit_once('/').unwrap_or_default().0.to_owned();
+    let known = BTreeSet::from_iter(sources.tests.layout().iter().map(|name| folder_of(name)));
+    let folders = BTreeSet::from_iter(spec.files.iter().map(|file| folder_of(&file.name)));
+    let mut folders = Vec::from_iter(folders);
+    folders.sort_by_key(|folder| !(folder.is_empty() || known.contains(folder)));
     arguments.extend(folders.iter().map(|folder| format!("-iquote./{folder}")));
     // Optimizing the macros of these frameworks takes far longer than running them.
     arguments.push("-O0".to_owned());

@@ -141,7 +141,7 @@ impl<'a> Runner<'a> {
             .push(file(TEST_FILES, String::from_iter(names)));
 
         self.framework.prepare(plan, sources);
-        if self.tests.command.is_empty() {
+        if self.is_supervised() {
             self.supervise(plan);
         }
     }

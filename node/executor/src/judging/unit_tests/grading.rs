@@ -1,16 +1,19 @@
 //! The cases and the score that follow from the reports of a job's rounds.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use quorun_languages::TooLarge;
 use quorun_languages::frameworks::pairing::pair_names;
-use quorun_languages::frameworks::report::{End, MAX_TESTS, Report, ReportedTest};
+use quorun_languages::frameworks::report::{End, Group, MAX_TESTS, Report, ReportedTest};
 use quorun_ledger::job::{
     Cause, JobResult, Notice, Outcome, Output, Party, Points, Reason, Score, TestCase, TestResult,
     TestRun, UnitTests, Verdict, Yardstick,
 };
 use quorun_text::report::{is_named, is_test_file};
 
-use super::run::Run;
+use super::run::{Restarts, Run};
+use super::sandboxes::MAX_FURTHER_TIME;
 use super::sheet::{Entry, MAX_MESSAGE, Sheet, count, cut, share};
 use crate::judging::cases::{MAX_CASE_OUTPUT, beginning, is_unjudged};
 
@@ -25,6 +28,7 @@ const MAX_NAMED: usize = 5;
 struct Listed {
     name: String,
     weight: f64,
+    group: Option<Group>,
     is_hidden: bool,
     /// Indices of its cases: its own, or those of its subtests.
     cases: Vec<usize>,
@@ -53,6 +57,9 @@ pub(crate) struct Grading<'a> {
     replaced: Vec<String>,
     /// Score that the last report states in place of that of its tests.
     stated_score: Option<Score>,
+    restarts: Restarts,
+    /// Submitted sources without which the tests have compiled.
+    unbuilt: Vec<String>,
 }
 
 impl<'a> Grading<'a> {
@@ -73,6 +80,8 @@ impl<'a> Grading<'a> {
             has_failed_run: false,
             replaced: Vec::new(),
             stated_score: None,
+            restarts: Restarts::default(),
+            unbuilt: Vec::new(),
         }
     }
 
@@ -131,6 +140,8 @@ impl<'a> Grading<'a> {
             mut outcome,
             output,
             report,
+            restarts,
+            unbuilt,
         } = run;
         if self.cases.is_empty() && self.replaced.is_empty() {
             self.replaced = left_out;
@@ -140,6 +151,11 @@ impl<'a> Grading<'a> {
                 replaced: std::mem::take(&mut self.replaced),
                 ..Self::new(self.tests)
             };
+        }
+
+        self.restarts.add(restarts);
+        if !unbuilt.is_empty() {
+            self.unbuilt = unbuilt;
         }
 
         // A failure that no test explains must not leave the full score.
@@ -240,10 +256,11 @@ impl<'a> Grading<'a> {
         let index = self.listed.len();
         let is_split = self.tests.subtests && !test.subtests.is_empty();
         let name = printable(&test.name);
-        let weight = self.weight(test, &test.name, "");
+        let weight = self.weight(test, test.weighed_name(), "");
         self.listed.push(Listed {
             name: name.clone(),
             weight,
+            group: test.weighed_group(&self.tests.weights),
             is_hidden: hidden,
             cases: Vec::new(),
             is_split,
@@ -311,6 +328,7 @@ impl<'a> Grading<'a> {
             End::Passed => accepted(),
             End::Failed => unexplained(Reason::WrongAnswer),
             End::TimedOut => unexplained(Reason::CpuTime),
+            End::OutOfMemory => unexplained(Reason::Memory),
             End::Crashed => unexplained(Reason::EndedEarly),
             End::LeftOut => TestResult::skipped(&TestCase::default()).outcome,
             End::NotReached => not_reached(run),
@@ -351,6 +369,24 @@ impl<'a> Grading<'a> {
             let all: f64 = test.cases.iter().map(|n| self.cases[*n].points).sum();
             for n in test.cases.iter().filter(|_| all > 0.0) {
                 self.cases[*n].points *= test.weight / all;
+            }
+        }
+    }
+
+    /// Divides the weight of each group of TAP among its tests, if `weights` names any group.
+    fn share_points_of_groups(&mut self) {
+        let mut groups = BTreeMap::<&Group, Vec<usize>>::new();
+        for test in &self.listed {
+            if let Some(group) = &test.group {
+                let counting = test.cases.iter().filter(|n| !self.cases[**n].is_skipped);
+                groups.entry(group).or_default().extend(counting);
+            }
+        }
+        if groups.keys().any(|group| matches!(group, Group::Named(_))) {
+            for cases in groups.values() {
+                for n in cases {
+                    self.cases[*n].points /= f64::from(count(cases.len()));
+                }
             }
         }
     }
@@ -435,10 +471,6 @@ impl<'a> Grading<'a> {
 
     /// Returns what matters to the grade, although no test's verdict shows it.
     fn notes(&self, sheet: &Sheet) -> Vec<String> {
-        let list = |names: &[&str]| {
-            let more = if names.len() > MAX_NAMED { ", …" } else { "" };
-            names[..names.len().min(MAX_NAMED)].join(", ") + more
-        };
         let mut notes = Vec::new();
 
         let skipped = sheet.entries.iter().filter(|entry| entry.is_skipped);
@@ -509,10 +541,34 @@ impl<'a> Grading<'a> {
         notes
     }
 
+    /// Returns how the runs differ from one plain run of the submitted files.
+    fn notes_on_runs(&self) -> Vec<String> {
+        let mut notes = Vec::new();
+        if !self.unbuilt.is_empty() {
+            let names = Vec::from_iter(self.unbuilt.iter().map(String::as_str));
+            notes.push(format!(
+                "it compiles only without these sources, which the solution lacks: {}",
+                list(&names)
+            ));
+        }
+        if self.restarts.count > 0 {
+            notes.push("after a limit, the tests went on in a new sandbox".to_owned());
+        }
+        if self.restarts.is_given_up {
+            let seconds = MAX_FURTHER_TIME.as_secs();
+            notes.push(format!("further sandboxes have used their {seconds} s"));
+        }
+        if self.result.output.stderr_truncated {
+            notes.push("the output of the tests is cut".to_owned());
+        }
+        notes
+    }
+
     pub(crate) fn finish(mut self) -> JobResult {
         self.share_points();
+        self.share_points_of_groups();
         let sheet = self.sheet();
-        let notes = self.notes(&sheet);
+        let notes = [self.notes(&sheet), self.notes_on_runs()].concat();
         let failure = self.failure(&sheet);
         let total = self
             .differing_total(&sheet)
@@ -552,6 +608,11 @@ impl<'a> Grading<'a> {
     }
 }
 
+fn list(names: &[&str]) -> String {
+    let more = if names.len() > MAX_NAMED { ", …" } else { "" };
+    names[..names.len().min(MAX_NAMED)].join(", ") + more
+}
+
 /// Returns the index of each name among those of the visible run. Hidden files can give a test other
 /// parameters, so only equal names are the same test.
 fn find_repeated(names: &[String], earlier: &[&str]) -> Vec<Option<usize>> {
@@ -589,7 +650,7 @@ fn correct(outcome: &mut Outcome, report: &Report, is_truncated: bool) {
     let ends = || report.tests.iter().map(|test| test.end);
 
     if report.is_too_long || is_truncated {
-        let reason = format!("the report has more than {MAX_TESTS} tests, or more than output_kb");
+        let reason = format!("the report has more than {MAX_TESTS} tests, or is too long");
         outcome.fail(Party::Program.failed(Reason::Output), reason);
     } else if let Some(error) = &report.error {
         let reason = format!("the report cannot be read: {error}");

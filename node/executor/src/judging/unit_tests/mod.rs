@@ -12,14 +12,18 @@ mod grading;
 mod modes;
 mod round;
 mod run;
+mod sandboxes;
 mod sheet;
 
 use quorun_languages::frameworks::Runner;
-use quorun_ledger::job::JobResult;
+use quorun_ledger::job::{JobResult, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use self::grading::Grading;
 use self::round::{Round, refusal};
+use self::run::Run;
+use self::sandboxes::Sandboxes;
+use crate::judging::cases::is_unjudged;
 use crate::running::runner::ProgramRunner;
 use crate::running::task::Task;
 use crate::sandboxes::health::Unavailable;
@@ -40,17 +44,22 @@ pub(crate) async fn judge_unit_tests(
     };
 
     let rounds = Round::all(&task, tests, framework);
-    let mut result = run_rounds(runner, rounds, Grading::new(tests), cancel).await?;
+    let sandboxes = Sandboxes {
+        programs: runner,
+        framework,
+        cancel,
+    };
+    let mut result = Box::pin(run_rounds(sandboxes, rounds, Grading::new(tests))).await?;
     result.output.framework = Some(framework.name().into());
     Ok(result)
 }
 
 async fn run_rounds(
-    runner: &ProgramRunner,
+    sandboxes: Sandboxes<'_>,
     rounds: Vec<Round<'_>>,
     mut grading: Grading<'_>,
-    cancel: &CancellationToken,
 ) -> Result<JobResult, Unavailable> {
+    let runner = sandboxes.programs;
     for round in rounds {
         let (whole, left_out) = match round.whole() {
             Ok(prepared) => prepared,
@@ -59,28 +68,64 @@ async fn run_rounds(
                 break;
             }
         };
-        let run = round.read(runner.run_unwatched(&whole, cancel).await?);
+        let run = sandboxes.run_tests(&whole).await?;
 
         // A run without the submission shows whether the tests themselves are broken.
         if let Some(control) = round.control(&run) {
-            let control = runner.run_unwatched(&control, cancel).await?;
+            let control = runner.run_unwatched(&control, sandboxes.cancel).await?;
             if let Some(refusal) = round.refusal(&run, control, runner.pool.backend().kind()) {
                 return Ok(refusal);
             }
         }
 
-        // If the files do not load together, each gets a run of its own.
-        let mut parts = Vec::new();
-        for part in round.parts(&run, &left_out) {
-            let result = runner.run_unwatched(&part.task, cancel).await?;
-            parts.push((part, round.read(result)));
+        let has_yardstick = grading.has_yardstick();
+        let mut run = run_parts(sandboxes, &round, run, &left_out, has_yardstick).await?;
+        if run.outcome.verdict == Verdict::CompileError && run.is_unloaded() {
+            let without_strays = run_without_strays(sandboxes, &round, has_yardstick).await?;
+            run = without_strays.unwrap_or(run);
         }
-
-        let run = run.with_parts(parts, grading.has_yardstick());
         grading.add(run, left_out, round.is_hidden);
         if grading.is_settled() {
             break;
         }
     }
     Ok(grading.finish())
+}
+
+/// Gives each test file a run of its own, if they have not loaded together in the run `whole`.
+async fn run_parts(
+    sandboxes: Sandboxes<'_>,
+    round: &Round<'_>,
+    whole: Run,
+    left_out: &[String],
+    has_yardstick: bool,
+) -> Result<Run, Unavailable> {
+    let mut parts = Vec::new();
+    for part in round.parts(&whole, left_out) {
+        let run = sandboxes.run_tests(&part.task).await?;
+        parts.push((part, run));
+    }
+    Ok(whole.with_parts(parts, has_yardstick))
+}
+
+/// Returns the first run that compiles without some of the sources that the solution lacks.
+async fn run_without_strays(
+    sandboxes: Sandboxes<'_>,
+    round: &Round<'_>,
+    has_yardstick: bool,
+) -> Result<Option<Run>, Unavailable> {
+    for strays in round.strays() {
+        let task = round.task_without(&strays);
+        let round = round.with_task(&task);
+        let Ok((whole, left_out)) = round.whole() else {
+            continue;
+        };
+        let run = sandboxes.run_tests(&whole).await?;
+        let mut run = run_parts(sandboxes, &round, run, &left_out, has_yardstick).await?;
+        if !run.report.tests.is_empty() || is_unjudged(run.outcome.verdict) {
+            run.unbuilt = strays;
+            return Ok(Some(run));
+        }
+    }
+    Ok(None)
 }

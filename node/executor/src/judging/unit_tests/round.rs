@@ -1,7 +1,7 @@
 //! The tasks that run one set of test files: all at once, without the submission, and file by file.
 
-use quorun_languages::TooLarge;
 use quorun_languages::frameworks::{Fault, Runner};
+use quorun_languages::{Family, TooLarge};
 use quorun_ledger::SourceFile;
 use quorun_ledger::job::{JobResult, Outcome, Output, TestCase, TestResult, UnitTests};
 
@@ -54,13 +54,32 @@ impl<'a> Round<'a> {
         Ok((self.task.with_plan(prepared.plan), prepared.left_out))
     }
 
-    /// Reads the result of that task, or of a part.
-    pub(crate) fn read(&self, JobResult { outcome, output }: JobResult) -> Run {
-        let report = self.runner.read_report(&output.stdout);
-        Run {
-            outcome,
-            output,
-            report,
+    /// Returns the sets of submitted sources without which it may compile.
+    pub(crate) fn strays(&self) -> Vec<Vec<String>> {
+        self.runner.strays(&self.task.spec.files)
+    }
+
+    pub(crate) fn task_without(&self, names: &[String]) -> Task {
+        let mut task = self.task.clone();
+        let spec = &mut task.spec;
+        spec.files.retain(|file| !names.contains(&file.name));
+        if names.contains(&spec.entrypoint) {
+            let mut sources = spec.files.iter().map(|file| &file.name);
+            let source = sources.find(|name| Family::of_file(name).is_some());
+            spec.entrypoint = source.cloned().unwrap_or_default();
+        }
+        task
+    }
+
+    /// Returns the same round for other submitted files.
+    pub(crate) fn with_task<'b>(&self, task: &'b Task) -> Round<'b>
+    where
+        'a: 'b,
+    {
+        Round {
+            task,
+            files: self.files.clone(),
+            ..*self
         }
     }
 

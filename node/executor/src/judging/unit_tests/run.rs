@@ -16,6 +16,24 @@ pub(crate) struct Run {
     pub(super) outcome: Outcome,
     pub(super) output: Output,
     pub(super) report: Report,
+    pub(super) restarts: Restarts,
+    /// Submitted sources that it has left out, because it did not compile with them.
+    pub(super) unbuilt: Vec<String>,
+}
+
+/// The further sandboxes that tests have got after limits.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Restarts {
+    pub(super) count: usize,
+    /// True if tests were left when their time was over.
+    pub(super) is_given_up: bool,
+}
+
+impl Restarts {
+    pub(super) const fn add(&mut self, other: Self) {
+        self.count += other.count;
+        self.is_given_up |= other.is_given_up;
+    }
 }
 
 /// One test file with all files that have no tests.
@@ -72,6 +90,7 @@ impl Run {
                 });
                 tests.append(&mut found);
                 stderr.extend_from_slice(&run.output.stderr);
+                self.restarts.add(run.restarts);
                 outcomes.push(run.outcome);
             } else if has_yardstick && !is_unjudged(run.outcome.verdict) {
                 tests.push(ReportedTest {

@@ -34,6 +34,10 @@ pub struct ReportedTest {
     pub weight: Option<f64>,
     /// Share of its weight that it has earned, if the test says so itself.
     pub score: Option<f64>,
+    /// Points that it gives beyond its weight, or takes away.
+    pub extra: f64,
+    /// Full names of the groups of TAP around it, the outermost first.
+    pub groups: Vec<String>,
     /// True if its own file hides it.
     pub is_hidden: bool,
     /// All of its subtests, or none if it has failed by itself: their number is then unknown.
@@ -48,14 +52,32 @@ impl ReportedTest {
         if self.end == End::LeftOut {
             return 0.0;
         }
-        let fitting = weights
-            .iter()
-            .filter(|(key, _)| is_named(name, key) && !is_named(parent, key));
-        // The last part of a name is the most specific.
-        let given =
-            fitting.max_by_key(|(key, _)| (name.rfind(*key).map(|at| at + key.len()), key.len()));
-        let weight = given.map(|(_, weight)| f64::from(*weight));
+        let weight = best_key(weights, name, parent).map(|key| f64::from(weights[key]));
         weight.or(self.weight).unwrap_or(1.0)
+    }
+
+    /// Returns the name that the keys of weights are compared with. A test that the run has not
+    /// reached has only that of its group.
+    #[must_use]
+    pub fn weighed_name(&self) -> &str {
+        match self.groups.last() {
+            Some(group) if self.name.is_empty() => group,
+            _ => &self.name,
+        }
+    }
+
+    /// Returns the group of TAP that its weight belongs to.
+    #[must_use]
+    pub fn weighed_group(&self, weights: &BTreeMap<String, u32>) -> Option<Group> {
+        let Some(key) = best_key(weights, self.weighed_name(), "") else {
+            return self.groups.first().cloned().map(Group::Unnamed);
+        };
+        let own_part = self.name.strip_prefix(self.groups.last()?);
+        if is_named(own_part.unwrap_or_default(), key) {
+            return None;
+        }
+        let group = self.groups.iter().find(|group| is_named(group, key));
+        group.cloned().map(Group::Named)
     }
 
     /// Keeps the subtests only if they explain the result. A skipped one fails its test.
@@ -69,6 +91,26 @@ impl ReportedTest {
     }
 }
 
+/// Returns the key that gives a name its weight. The last part of a name is the most specific.
+fn best_key<'a>(
+    weights: &'a BTreeMap<String, u32>,
+    name: &str,
+    parent: &str,
+) -> Option<&'a String> {
+    let keys = weights.keys();
+    let fitting = keys.filter(|key| is_named(name, key) && !is_named(parent, key));
+    fitting.max_by_key(|key| (name.rfind(*key).map(|at| at + key.len()), key.len()))
+}
+
+/// A group of TAP, by its full name.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Group {
+    /// A key of the weights names it.
+    Named(String),
+    /// It is the outermost group of a test that no key names.
+    Unnamed(String),
+}
+
 /// End of a test.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum End {
@@ -78,6 +120,8 @@ pub enum End {
     Failed,
     /// It has used its time.
     TimedOut,
+    /// It has used the memory of the run.
+    OutOfMemory,
     /// It has ended the process.
     Crashed,
     /// Its own file skips it, or expects its failure. It does not count.
@@ -91,7 +135,10 @@ impl End {
     /// Returns whether the test has run and failed.
     #[must_use]
     pub const fn is_failure(self) -> bool {
-        matches!(self, Self::Failed | Self::TimedOut | Self::Crashed)
+        matches!(
+            self,
+            Self::Failed | Self::TimedOut | Self::OutOfMemory | Self::Crashed
+        )
     }
 }
 

@@ -6,7 +6,8 @@
 //! Quorun's own harnesses write TAP with further lines:
 //!
 //! - `# test: NAME` announces a test before any has run. `# weight: NUMBER` and `# hidden` can follow it.
-//! - `# timeout`, `# crash`, `# score: SHARE` and `# | LINE OF A MESSAGE` follow a result.
+//! - `# timeout`, `# out of memory`, `# crash`, `# score: SHARE`, `# extra: POINTS` and
+//!   `# | LINE OF A MESSAGE` follow a result.
 //! - `# subtest: RESULT` follows a result that is only the sum of its subtests, and has its own message.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -272,6 +273,7 @@ impl Parser {
             }
         }
         apply_announcements(&mut report.tests, self.announced);
+        report.score = score_with_extras(&report.tests);
 
         if let Some(line) = self.bail_out
             && report.tests.iter().all(|test| test.end != End::NotReached)
@@ -419,9 +421,12 @@ impl Point {
                 test.end = group.end;
                 test.message = format!("{:.1000}", group.message);
             }
-            if !test.name.is_empty() {
-                test.name = format!("{:.200}.{}", group.name, test.name);
+            let outer = format!("{:.200}", group.name);
+            let names = test.groups.iter_mut().chain([&mut test.name]);
+            for name in names.filter(|name| !name.is_empty()) {
+                *name = format!("{outer}.{name}");
             }
+            test.groups.insert(0, outer);
         }
     }
 }
@@ -440,6 +445,22 @@ fn apply_announcements(tests: &mut [ReportedTest], mut announced: Vec<ReportedTe
     for (test, announcement) in missing.zip(announced) {
         *test = announcement;
     }
+}
+
+/// Returns the share of all points, if tests with announced weights give a penalty or a bonus.
+fn score_with_extras(tests: &[ReportedTest]) -> Option<f64> {
+    let mut maximum = 0.0;
+    let mut earned = 0.0;
+    let mut extra = 0.0;
+    for test in tests.iter().filter(|test| test.end != End::LeftOut) {
+        if let Some(weight) = test.weight {
+            maximum += weight.max(0.0);
+            earned += weight.max(0.0) * test.score.unwrap_or(f64::from(test.end == End::Passed));
+            extra += test.extra;
+        }
+    }
+    (extra != 0.0 && extra.is_finite() && maximum > 0.0)
+        .then(|| ((earned + extra) / maximum).clamp(0.0, 1.0))
 }
 
 /// Returns the number of tests, if the line is a plan.
@@ -512,12 +533,15 @@ impl ReportedTest {
             subtest.read_detail(line);
         } else if let Some(share) = line.strip_prefix("# score: ") {
             self.score = share.parse().ok();
+        } else if let Some(points) = line.strip_prefix("# extra: ") {
+            self.extra = points.parse().unwrap_or_default();
         } else if self.end.is_failure() && self.message != SKIPPED {
             let text = ["# | ", "#", "  "]
                 .iter()
                 .find_map(|mark| line.strip_prefix(mark));
             match (line, text) {
                 ("# timeout", _) => self.end = End::TimedOut,
+                ("# out of memory", _) => self.end = End::OutOfMemory,
                 ("# crash", _) => self.end = End::Crashed,
                 (_, None | Some("---" | "...")) => {}
                 (_, Some(text)) => self.message.extend([text, "\n"]),

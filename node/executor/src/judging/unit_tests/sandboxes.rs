@@ -1,0 +1,109 @@
+//! Runs one task of unit tests in as many sandboxes as its tests need.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorun_languages::frameworks::{Ending, Progress, Runner};
+use quorun_ledger::job::{JobResult, Outcome};
+use tokio_util::sync::CancellationToken;
+
+use super::run::{Restarts, Run};
+use crate::judging::cases::is_unjudged;
+use crate::running::runner::ProgramRunner;
+use crate::running::task::Task;
+use crate::running::work::Work;
+use crate::sandboxes::health::Unavailable;
+
+/// Time of all further sandboxes after which no other one is started.
+pub(super) const MAX_FURTHER_TIME: Duration = Duration::from_secs(120);
+/// Least time with which a sandbox counts.
+const SANDBOX_TIME: Duration = Duration::from_millis(500);
+
+/// The means to run the tasks of one job.
+#[derive(Clone, Copy)]
+pub(super) struct Sandboxes<'a> {
+    pub(super) programs: &'a ProgramRunner,
+    pub(super) framework: Runner<'a>,
+    pub(super) cancel: &'a CancellationToken,
+}
+
+impl Sandboxes<'_> {
+    /// Runs a prepared task until each of its tests has run.
+    pub(super) async fn run_tests(self, task: &Task) -> Result<Run, Unavailable> {
+        let mut result = self.run_once(task.clone()).await?;
+        let mut restarts = Restarts::default();
+        if self.framework.is_supervised() {
+            restarts = self.run_remaining(task, &mut result).await?;
+        }
+        Ok(Run {
+            report: self.framework.read_report(&result.output.stdout),
+            outcome: result.outcome,
+            output: result.output,
+            restarts,
+            unbuilt: Vec::new(),
+        })
+    }
+
+    /// Runs the tests that the first sandbox has not reached, and adds them to its `result`. Its
+    /// outcome becomes the first that has failed a test, or else the last.
+    async fn run_remaining(
+        self,
+        task: &Task,
+        result: &mut JobResult,
+    ) -> Result<Restarts, Unavailable> {
+        let mut progress = Progress::default();
+        let mut restarts = Restarts::default();
+        let mut used = Duration::ZERO;
+        let mut ending = progress.add(&result.output.stdout, &result.outcome);
+        let mut has_failed_test = false;
+
+        while ending != Ending::Final
+            && !is_unjudged(result.outcome.verdict)
+            && !result.output.stdout_truncated
+        {
+            if used >= MAX_FURTHER_TIME {
+                restarts.is_given_up = true;
+                break;
+            }
+            has_failed_test |= ending == Ending::FailedTest;
+            let plan = self.framework.resume(task.plan(), &progress);
+            let next = self.run_once(task.with_plan(plan)).await?;
+
+            ending = progress.add(&next.output.stdout, &next.outcome);
+            restarts.count += 1;
+            used += Duration::from_micros(next.outcome.wall_us).max(SANDBOX_TIME);
+            join(result, &next, has_failed_test, task.spec.limits.output_kb);
+        }
+
+        result.output.stdout = progress.into_report().into();
+        Ok(restarts)
+    }
+
+    async fn run_once(self, mut task: Task) -> Result<JobResult, Unavailable> {
+        // No output ends a run of this kind.
+        task.work = Work::UnitTests;
+        self.programs.run_unwatched(&task, self.cancel).await
+    }
+}
+
+/// Adds the result of the next sandbox, with the larger of each measurement.
+fn join(result: &mut JobResult, next: &JobResult, keeps_verdict: bool, output_kb: u64) {
+    let JobResult { outcome, output } = result;
+    let deciding = match keeps_verdict && !is_unjudged(next.outcome.verdict) {
+        true => &*outcome,
+        false => &next.outcome,
+    };
+    *outcome = Outcome {
+        cpu_us: outcome.cpu_us.max(next.outcome.cpu_us),
+        wall_us: outcome.wall_us.max(next.outcome.wall_us),
+        memory_kb: outcome.memory_kb.max(next.outcome.memory_kb),
+        ..deciding.clone()
+    };
+
+    let mut stderr = [&output.stderr[..], &next.output.stderr].concat();
+    let kept = usize::try_from(output_kb.saturating_mul(1024)).unwrap_or(usize::MAX);
+    output.stderr_truncated |= next.output.stderr_truncated || stderr.len() > kept;
+    output.stdout_truncated |= next.output.stdout_truncated;
+    stderr.truncate(kept);
+    output.stderr = Bytes::from(stderr);
+}
