@@ -1,5 +1,11 @@
 //! Names of unit tests and of their files.
 
+use std::sync::LazyLock;
+
+use regex_lite::Regex;
+
+use crate::pattern::fixed;
+
 /// Returns whether the name of a test has the key of a weight as whole words.
 #[must_use]
 pub fn is_named(name: &str, key: &str) -> bool {
@@ -14,4 +20,18 @@ pub fn is_named(name: &str, key: &str) -> bool {
 pub fn is_test_file(path: &str) -> bool {
     let path = path.to_lowercase();
     path.contains("test") || path.contains("spec")
+}
+
+/// Returns whether the path of a file suggests that it is another version of the file `original`, as
+/// `old/calc.c` and `calc (1).c` do.
+#[must_use]
+pub fn is_copy_of(path: &str, original: &str) -> bool {
+    static MARKS: LazyLock<Regex> = LazyLock::new(|| {
+        fixed(concat!(
+            r"(?i)^(?:copy of |old_|backup_)",
+            r"|(?:[ _.-]*(?:\(\d+\)|backup|bak|copy|final|new|old|orig|v?\d+))+(\.\w+)$",
+        ))
+    });
+    let [name, other] = [path, original].map(|path| path.rsplit('/').next().unwrap_or(path));
+    path != original && (name == other || MARKS.replace_all(name, "$1") == other)
 }

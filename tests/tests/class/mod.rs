@@ -6,6 +6,8 @@ mod exports;
 mod frameworks;
 mod handins;
 mod language_cluster;
+mod limits;
+mod litter;
 mod modes;
 pub(crate) mod oracle;
 mod records;

@@ -4,7 +4,11 @@
 //! The assignment has two parts, each a function that returns its argument. The tests `one` and `two`
 //! call the first, and `three` the second. They are worth 1, 2 and 5 points, so that a score shows
 //! which have passed. Only the first part is damaged.
+//!
+//! With a framework, a limit costs only the test that exceeds it, at each position.
 
+use quorun_harness::by_profile;
+use quorun_tests::Client;
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -122,6 +126,13 @@ impl Assignment {
         let own_failure = self.test_file("extra", "second", &[("a", 4, 5)]);
         let eased = self.test_file("first", "first", &[("one", 1, 1), ("two", 2, 0)]);
         let notes = json!({ "name": "notes/todo.txt", "content": LIKE_A_REPORT });
+        let copy = |from: &str, to: &str| {
+            let mut file = with(wrong);
+            file["name"] = json!(fill(&file["name"], &[(from, to)]));
+            file
+        };
+        let probe = "build/CMakeFiles/3.31/CompilerIdC/probe";
+        let litter = ["first_old", "backup/first", probe].map(|name| copy("first", name));
         let mut windows = with("");
         windows["content"] = json!(fill(&windows["content"], &[("\n", "\r\n")]));
 
@@ -156,7 +167,75 @@ impl Assignment {
             ("own_failed_test", vec![with(""), own_failure], 8),
             ("output", vec![with(&print)], 8),
             ("notes_and_line_ends", vec![windows, notes], 8),
+            ("litter", [&litter[..], &[with("")]].concat(), 8),
         ]
+    }
+
+    /// Judges four tests, of which one takes all memory, one prints for ever, and one prints much.
+    async fn check_limits(&self, client: &Client, library: &[Value]) {
+        let code = |name: &str| self.language[name].as_str().unwrap();
+        let body = [("3", "grow"), ("4", "flood"), ("5", "loud")].map(|(argument, name)| {
+            let values = [("ARGUMENT", argument), ("CODE", code(name))];
+            fill(&self.language["when"], &values)
+        });
+        let mut source = self.source("first", "f", "", &body.concat());
+        let for_all = [("n == 2", "n > 2"), ("n === 2", "n > 2")];
+        source["content"] = json!(fill(&source["content"], &for_all));
+
+        let mut arguments = [3, 1, 4, 5];
+        for _ in 0..by_profile(1, arguments.len()) {
+            // Unity's helper names the tests.
+            let [a, b, c, d] = arguments;
+            let first = [
+                ("one", a, a),
+                ("other", b, b),
+                ("three", c, c),
+                ("two", d, d),
+            ];
+            let mut files = library.to_vec();
+            files.push(self.test_file("first", "first", &first));
+            let other = [
+                ("test_one(void), ", "test_one(void), test_other(void), "),
+                (
+                    "RUN_TEST(test_one);",
+                    "RUN_TEST(test_one);\nRUN_TEST(test_other);",
+                ),
+            ];
+            files.extend(self.tester.get("helper").map(|helper| file(helper, &other)));
+
+            let mut request = self.handin(vec![source.clone()]);
+            request["unit_tests"] = json!({ "files": files });
+            // The start of JUnit takes seconds.
+            let cpu_ms = if self.tester["language"] == "java" {
+                7000
+            } else {
+                3000
+            };
+            request["limits"] = json!({ "cpu_ms": cpu_ms, "memory_kb": 256 << 10 });
+            let job = client.run(&request).await;
+
+            let tests = job["tests"].as_array().unwrap();
+            for (title, argument, _) in first {
+                let is_it = |test: &&Value| {
+                    test["name"]
+                        .as_str()
+                        .unwrap()
+                        .ends_with(&format!("_{title}"))
+                };
+                let has_passed = tests
+                    .iter()
+                    .find(is_it)
+                    .map(|test| test["verdict"] == "accepted");
+                assert_eq!(
+                    has_passed,
+                    Some(matches!(argument, 1 | 5)),
+                    "{arguments:?}: {}",
+                    json!([job["message"], tests])
+                );
+            }
+            assert_eq!(job["score"], 0.5, "{arguments:?}: {}", job["message"]);
+            arguments.rotate_left(1);
+        }
     }
 }
 
@@ -171,6 +250,10 @@ async fn check(name: &str, library: Vec<Value>) {
 
     let cluster = LanguageCluster::offering(&language_name).await;
     let client = cluster.any();
+    if !is_command {
+        assignment.check_limits(client, &library).await;
+    }
+
     let problem_name = format!("oracle-{}", fastrand::u64(..));
     let path = format!("/v1/problems/{problem_name}");
     let solution = assignment.handin(vec![assignment.source("first", "f", "", "")]);

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
+use anyhow::anyhow;
 use http::Method;
 use quorun_api::job::Job;
 use quorun_api::language::Language;
@@ -15,6 +16,7 @@ use quorun_problems::handins::{self, Tree};
 use quorun_text::report::is_test_file;
 use serde_json::{Value, json};
 
+use super::handin_language::Task;
 use super::job::{LANGUAGES, Languages, ProgramFiles};
 use super::layout::{self, Project, path_of_argument};
 use super::{RunArgs, UnfinishedJobs, cases, handin, job, submit_and_wait, totals};
@@ -32,6 +34,7 @@ pub struct Grader<'a> {
     pub sent: Value,
     pub uploads: Uploads<'a>,
     languages: Languages,
+    task: Task,
     /// The tests and the layout of the solution, after its trial.
     pub yardstick: OnceLock<Yardstick>,
 }
@@ -63,15 +66,43 @@ impl<'a> Grader<'a> {
         let uploads = Uploads::new(client);
         let mut sent = judging.clone();
         uploads.replace_large(&mut sent).await?;
-        Ok(Self {
+        let mut grader = Self {
             client,
             args,
             judging,
             sent,
             uploads,
             languages: Languages::new_with(Some(parse(&languages)?)),
+            task: Task::default(),
             yardstick: OnceLock::new(),
-        })
+        };
+
+        grader.task = grader.read_task();
+        // The trial says so if the solution cannot be read.
+        if let Ok(solution) = grader.project(grader.read(&args.solution), &mut Vec::new()) {
+            let paths = solution.files.iter().map(|(path, _)| job::name_of(path));
+            grader.task.layout = paths.flatten().collect();
+        }
+        Ok(grader)
+    }
+
+    /// Returns what the tests say about a hand-in.
+    fn read_task(&self) -> Task {
+        let tests = &self.judging["unit_tests"];
+        let mut test_names = Vec::from_iter(self.test_files().map(|(name, _)| name.to_owned()));
+        if test_names.iter().any(|name| is_test_file(name)) {
+            test_names.retain(|name| is_test_file(name));
+        }
+        // Tests in Python that name their framework can be for a program in any language.
+        let framework = tests["framework"].as_str();
+        if !tests["command"].is_null() || matches!(framework, Some("pytest" | "unittest")) {
+            test_names.clear();
+        }
+        Task {
+            layout: self.layout(),
+            test_names,
+            texts: Vec::from_iter(self.test_files().filter_map(|(_, text)| text)).join("\n"),
+        }
     }
 
     pub fn languages(&self) -> &[Language] {
@@ -140,9 +171,8 @@ impl<'a> Grader<'a> {
 
     /// Finds the program among the files of a hand-in.
     pub fn project(&self, mut files: Tree, notes: &mut Vec<String>) -> anyhow::Result<Project> {
-        let tests = Vec::from_iter(self.test_files().filter_map(|(_, text)| text)).join("\n");
-        handin::restore_names(&mut files, &tests, self.languages(), notes);
-        handin::program(files, self.args, self.languages(), notes)
+        handin::restore_names(&mut files, &self.task.texts, self.languages(), notes);
+        handin::program(files, self.args, &self.task, self.languages(), notes)
             .map_err(|error| errors::usage(&error))
     }
 
@@ -214,9 +244,31 @@ impl<'a> Grader<'a> {
         })
     }
 
-    /// Judges a project, once if the layout is known. `empty` is the result of an empty submission,
-    /// if there is one.
+    /// Judges a project. `empty` is the result of an empty submission, if there is one. A project
+    /// that can be read in two ways is refused if it earns nothing in the likelier one.
     pub async fn judge(
+        &self,
+        project: &Project,
+        empty: Option<&Job>,
+        unfinished: &UnfinishedJobs,
+    ) -> anyhow::Result<Graded> {
+        let graded = self.judge_in_place(project, empty, unfinished).await;
+        let is_lost = match &graded {
+            Ok(graded) => earns_nothing(&graded.job, empty),
+            Err(error) => self.is_of_handin(error),
+        };
+        match &project.doubt {
+            Some(doubt) if is_lost && self.args.each => Err(errors::usage(&anyhow!("{doubt}"))),
+            Some(doubt) if is_lost => graded.map(|mut graded| {
+                graded.notes.push(doubt.clone());
+                graded
+            }),
+            _ => graded,
+        }
+    }
+
+    /// Judges a project, once if the layout is known.
+    async fn judge_in_place(
         &self,
         project: &Project,
         empty: Option<&Job>,

@@ -4,17 +4,23 @@ use std::path::{Path, PathBuf};
 
 use anyhow::bail;
 use quorun_api::language::Language;
+use quorun_api::submission::MAX_FILES;
 use quorun_problems::handins::Tree;
 use quorun_text::pattern::fixed;
+use quorun_text::report::{is_copy_of, is_test_file};
 
-use super::RunArgs;
+use super::handin_language::{self, Task};
 use super::job::{beside, find};
-use super::layout::Project;
+use super::layout::{Project, is_header};
+use super::{RunArgs, litter};
 
 /// Extensions of documents and of what compilers make. No program needs such files.
 const UNNEEDED: [&str; 11] = [
     "class", "doc", "docx", "exe", "mov", "mp4", "o", "obj", "odt", "pdf", "pptx",
 ];
+
+/// Names that several sources of one project can have.
+const COMMON_STEMS: [&str; 4] = ["__init__", "index", "main", "mod"];
 
 /// Gives sources the names that they have lost on the student's machine: Notepad adds `.txt`, browsers
 /// number their downloads, and Windows ignores letter case. `tests` are the sources of the unit tests.
@@ -68,16 +74,14 @@ pub fn restore_names(
     }
 }
 
-/// Returns the files that the program needs, and finds the one that is run.
-pub fn program(
+/// Returns the files that can be a part of a program, and adds to `causes` why the others cannot.
+fn usable(
     handed_in: Tree,
     args: &RunArgs,
-    languages: &[Language],
-    notes: &mut Vec<String>,
-) -> anyhow::Result<Project> {
+    causes: &mut Vec<String>,
+) -> anyhow::Result<Vec<(PathBuf, Vec<u8>)>> {
     let is_alone = handed_in.len() == 1;
     let mut files = Vec::new();
-    let mut causes = Vec::new();
     for (path, content) in handed_in {
         let is = |extension: &str| quorun_text::document::is(Path::new(&path), extension);
         let cause = match content {
@@ -94,39 +98,37 @@ pub fn program(
         };
         causes.push(cause);
     }
+    Ok(files)
+}
+
+/// Returns the files that the program needs, and finds the one that is run.
+pub fn program(
+    mut handed_in: Tree,
+    args: &RunArgs,
+    task: &Task,
+    languages: &[Language],
+    notes: &mut Vec<String>,
+) -> anyhow::Result<Project> {
+    let is_alone = handed_in.len() == 1;
+    litter::remove_generated(&mut handed_in, notes);
+    let mut causes = Vec::new();
+    let mut files = usable(handed_in, args, &mut causes)?;
     notes.extend_from_slice(&causes);
-    let language_of = |path: &Path| {
-        find(languages, None, path)
-            .ok()
-            .flatten()
-            .map(|language| &language.name)
-    };
-    // A dialect has no extensions of its own.
-    let asked = args
-        .lang
-        .as_deref()
-        .and_then(|name| find(languages, Some(name), Path::new("")).ok()?)
-        .and_then(|language| language_of(Path::new(&language.source)));
-    let of_entrypoint = args.entrypoint.as_deref().and_then(language_of);
-    let size = |name: &&String| {
-        files
-            .iter()
-            .filter(|(path, _)| language_of(path) == Some(*name))
-            .map(|(_, content)| content.len())
-            .sum::<usize>()
-    };
-    let language = files
-        .iter()
-        .filter_map(|(path, _)| language_of(path))
-        // A script beside a program usually builds or starts it.
-        .max_by_key(|name| {
-            (
-                Some(*name) == asked,
-                Some(*name) == of_entrypoint,
-                *name != "bash",
-                size(name),
-            )
-        });
+
+    let language_of = |path: &Path| handin_language::language_of(languages, path);
+    let choice = handin_language::choose(&files, args, task, languages);
+    let language = choice.as_ref().map(|choice| choice.name);
+    let with = beside(&args.with)?;
+    if language.is_some() {
+        let is_code = |path: &Path| {
+            let mut wanted = task.layout.iter().map(|name| Path::new(name).file_name());
+            language_of(path) == language
+                || is_header(path)
+                || wanted.any(|name| name == path.file_name())
+        };
+        let most = MAX_FILES.saturating_sub(with.len());
+        litter::trim(&mut files, is_code, &task.texts, most, notes);
+    }
     for (path, _) in &files {
         if language_of(path).is_some_and(|name| Some(name) != language) && !args.tests.has_command()
         {
@@ -172,10 +174,10 @@ pub fn program(
             one.display(),
             other.display()
         ),
-        [] if args.is_library
-            || beside(&args.with)?
-                .iter()
-                .any(|(name, _)| args.starts_with(Path::new(name))) =>
+        [] if args.is_library => *first,
+        [] if with
+            .iter()
+            .any(|(name, _)| args.starts_with(Path::new(name))) =>
         {
             *first
         }
@@ -192,7 +194,40 @@ pub fn program(
     let start = start.to_owned();
     let sources = Vec::from_iter(sources.iter().map(|(path, _)| path.to_path_buf()));
     files.sort_by_key(|(path, _)| *path != start);
-    Ok(Project::new(files, &sources, args.is_library))
+    let mut project = Project::new(files, &sources, args.is_library);
+
+    // A command finds its files itself.
+    if let Some(choice) = choice.filter(|_| !args.tests.has_command()) {
+        let versions = versions(&sources).filter(|_| args.is_library && task.layout.is_empty());
+        let languages = choice.rival.map(|rival| {
+            let name = choice.name;
+            format!("it can be in {name} or in {rival}; choose with --lang or --entrypoint")
+        });
+        project.doubt = languages.or(versions);
+    }
+    Ok(project)
+}
+
+/// Says which two sources look like versions of one, if any do.
+fn versions(sources: &[PathBuf]) -> Option<String> {
+    let is_telling = |path: &&PathBuf| {
+        let stem = path.file_stem().unwrap_or_default().to_string_lossy();
+        !COMMON_STEMS.contains(&&*stem) && !is_test_file(&stem)
+    };
+    let names = Vec::from_iter(
+        sources
+            .iter()
+            .filter(is_telling)
+            .map(|path| path.to_string_lossy()),
+    );
+    // A job with more files is refused anyway.
+    let names = &names[..names.len().min(MAX_FILES)];
+    names.iter().find_map(|copy| {
+        let original = names.iter().find(|original| is_copy_of(copy, original))?;
+        Some(format!(
+            "both {original} and {copy} can be the work; show its path with --solution or --submitted-file"
+        ))
+    })
 }
 
 /// Returns the source that starts a program. Each sign that some have rules out the others.

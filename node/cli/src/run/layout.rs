@@ -7,6 +7,7 @@
 use std::cmp::Reverse;
 use std::path::{Component, Path, PathBuf};
 
+use quorun_text::pattern::fixed;
 use serde_json::Value;
 
 use super::job::{FileContent, ProgramFiles};
@@ -22,16 +23,20 @@ pub struct Project {
     pub root: PathBuf,
     /// Other possible roots, the outermost first.
     pub other_roots: Vec<PathBuf>,
+    /// Another way to read the files, with the remedy. A 0 would then be a guess.
+    pub doubt: Option<String>,
+}
+
+pub fn is_header(path: &Path) -> bool {
+    path.extension()
+        .is_some_and(|end| end == "h" || end == "hpp")
 }
 
 impl Project {
     /// Finds the roots among the folders that have all `sources` and headers.
     pub fn new(files: Vec<(PathBuf, Vec<u8>)>, sources: &[PathBuf], has_unit_tests: bool) -> Self {
         let paths = files.iter().map(|(path, _)| path);
-        let headers = paths.filter(|path| {
-            path.extension()
-                .is_some_and(|end| end == "h" || end == "hpp")
-        });
+        let headers = paths.filter(|path| is_header(path));
         let code = Vec::from_iter(sources.iter().chain(headers));
 
         // The innermost folder comes first.
@@ -62,6 +67,7 @@ impl Project {
             files,
             root,
             other_roots,
+            doubt: None,
         }
     }
 
@@ -105,6 +111,7 @@ impl Project {
         }
 
         // Of equally good places, the outer one is more likely the work than a copy of it.
+        let backup = fixed(r"(?i)backup|copy|(?:^|[^a-z])(?:bak|build|old|orig)(?:$|[^a-z])");
         let best = places.into_iter().min_by_key(|(root, folder)| {
             let inside = sources().filter_map(|path| path.strip_prefix(root).ok());
             let fitting = inside.filter(|path| {
@@ -113,6 +120,7 @@ impl Project {
             });
             (
                 Reverse(fitting.count()),
+                backup.find_iter(&root.to_string_lossy()).count(),
                 folder.iter().count(),
                 root.iter().count(),
             )
@@ -220,6 +228,7 @@ mod tests {
             (&["src/a.py"], "a.py", "src", ""),
             (&["week/a.py"], "shapes/a.py", "week", "shapes"),
             (&["week/old/a.py", "week/a.py"], "a.py", "week", ""),
+            (&["backup/a.py", "week/a.py"], "a.py", "week", ""),
             (&["shapes/b.go"], "shapes/a.go", "shapes", "shapes"),
         ] {
             let sources = Vec::from_iter(names.iter().map(PathBuf::from));

@@ -1,0 +1,174 @@
+//! Files of a hand-in that its program does not need: what tools have generated, and what exceeds
+//! the limits of a job.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use quorun_problems::handins::Tree;
+
+/// Folders that only tools write.
+const GENERATED: [&str; 3] = ["CMakeFiles", "htmlcov", "lcov-report"];
+/// Content of a virtual environment of Python, which can share its folder with the work.
+const OF_ENVIRONMENT: [&str; 7] = [
+    "bin/", "include/", "Include/", "lib/", "Lib/", "lib64", "Scripts/",
+];
+/// Size of a hand-in above which files that nothing names are left out, in bytes. A sandbox keeps
+/// its files in the program's memory.
+const MAX_BYTES: usize = 16 << 20;
+/// Maximum number of files that a note names.
+const MAX_NAMED: usize = 10;
+
+/// Removes build folders, virtual environments and coverage reports.
+pub fn remove_generated(files: &mut Tree, notes: &mut Vec<String>) {
+    let mut prefixes = BTreeSet::new();
+    for path in files.keys() {
+        let (folder, name) = path.split_at(path.rfind('/').map_or(0, |at| at + 1));
+        let is_project = || files.contains_key(&format!("{folder}CMakeLists.txt"));
+        match name {
+            "CMakeCache.txt" if is_project() => drop(prefixes.insert(path.clone())),
+            "CACHEDIR.TAG" | "CMakeCache.txt" if !folder.is_empty() => {
+                prefixes.insert(folder.to_owned());
+            }
+            "pyvenv.cfg" => prefixes.extend(OF_ENVIRONMENT.map(|part| format!("{folder}{part}"))),
+            _ => {}
+        }
+
+        let mut length = 0;
+        for part in folder.split_terminator('/') {
+            length += part.len() + 1;
+            if GENERATED.contains(&part) {
+                prefixes.insert(path[..length].to_owned());
+            }
+        }
+    }
+
+    // An outer folder comes first, and leaves nothing of those within it.
+    for prefix in prefixes {
+        let count = files.len();
+        files.retain(|path, _| !path.starts_with(&prefix));
+        if files.len() < count {
+            notes.push(format!("{prefix} is left out: a tool has generated it"));
+        }
+    }
+}
+
+/// How likely a program needs a file, from the most to the least.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Need {
+    Code,
+    Named,
+    InNamedFolder,
+    Unnamed,
+}
+
+/// Leaves out the files that are least likely needed, until the others fit into a job with `most`
+/// files. `texts` are those of the tests, which can name files as the program's own `code` can.
+pub fn trim(
+    files: &mut Vec<(PathBuf, Vec<u8>)>,
+    is_code: impl Fn(&Path) -> bool,
+    texts: &str,
+    most: usize,
+    notes: &mut Vec<String>,
+) {
+    // A node refuses a name that looks like an option.
+    let is_refused = |path: &Path| path.iter().any(|part| part.as_encoded_bytes()[0] == b'-');
+    let mut bytes: usize = files.iter().map(|(_, content)| content.len()).sum();
+    let mut count = files.len();
+    if count <= most && bytes <= MAX_BYTES && !files.iter().any(|(path, _)| is_refused(path)) {
+        return;
+    }
+
+    let mut texts = texts.to_owned();
+    for (_, content) in files.iter().filter(|(path, _)| is_code(path)) {
+        texts += &String::from_utf8_lossy(content);
+    }
+    let is_named = |path: &Path| {
+        let name = path.file_name().and_then(|name| name.to_str());
+        name.is_some_and(|name| texts.contains(name))
+    };
+    let need = |path: &Path| match path {
+        _ if is_code(path) => Need::Code,
+        _ if is_named(path) => Need::Named,
+        _ if path.parent().is_some_and(is_named) => Need::InNamedFolder,
+        _ => Need::Unnamed,
+    };
+    let ranked = files
+        .iter()
+        .map(|(path, content)| (need(path), content.len(), path));
+    let ranked = BTreeSet::from_iter(ranked);
+
+    let mut left_out = BTreeSet::new();
+    for (need, size, path) in ranked.into_iter().rev() {
+        let is_surplus = match need {
+            Need::Code => false,
+            Need::Named | Need::InNamedFolder => count > most,
+            Need::Unnamed => count > most || bytes > MAX_BYTES || is_refused(path),
+        };
+        if is_surplus {
+            left_out.insert(path.clone());
+            count -= 1;
+            bytes -= size;
+        }
+    }
+    if left_out.is_empty() {
+        return;
+    }
+
+    files.retain(|(path, _)| !left_out.contains(path));
+    let names = left_out
+        .iter()
+        .take(MAX_NAMED)
+        .map(|path| path.to_string_lossy());
+    let mut names = Vec::from_iter(names).join(", ");
+    if left_out.len() > MAX_NAMED {
+        names += &format!(" and {} more", left_out.len() - MAX_NAMED);
+    }
+    notes.push(format!("left out to fit into a job: {names}"));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn generated_folders_go_and_the_work_beside_them_stays() {
+        let work = ["CMakeLists.txt", "calc.c", "pyvenv.cfg", "src/bin/a.rs"];
+        let generated = [
+            "CMakeCache.txt",
+            "CMakeFiles/3/probe.c",
+            "bin/activate_this.py",
+            "debug/CMakeCache.txt",
+            "debug/_deps/library.c",
+            "target/CACHEDIR.TAG",
+        ];
+        let paths = work.iter().chain(&generated);
+        let mut files = Tree::from_iter(paths.map(|path| ((*path).to_owned(), Ok(Vec::new()))));
+        let mut notes = Vec::new();
+        remove_generated(&mut files, &mut notes);
+        assert_eq!(Vec::from_iter(files.into_keys()), work);
+        assert_eq!(notes.len(), 5, "{notes:?}");
+    }
+
+    #[test]
+    fn files_that_nothing_names_go_first() {
+        let files = [
+            ("a.py", "open('large.txt'); listdir('data')"),
+            ("data/1.txt", "1"),
+            ("large.txt", "a long text"),
+            ("out/1.txt", ""),
+        ];
+        for (most, expected) in [(3, 3), (2, 2), (0, 1)] {
+            let mut kept = Vec::from(files.map(|(name, text)| (name.into(), text.into())));
+            trim(
+                &mut kept,
+                |path| path.ends_with("a.py"),
+                "",
+                most,
+                &mut Vec::new(),
+            );
+            let by_need = ["a.py", "large.txt", "data/1.txt"].map(PathBuf::from);
+            let kept = BTreeSet::from_iter(kept.iter().map(|(path, _)| path));
+            assert_eq!(kept, BTreeSet::from_iter(&by_need[..expected]));
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! What students send beside their work changes no score.
+
+use super::exports::graded;
+
+/// Runs a script with tests in Python. Its `scores` grades the folder `x`.
+async fn scored(script: &str) -> String {
+    let setup = r#"put test_calc.py 'import unittest, calc\nclass T(unittest.TestCase):\n  def test(self): assert calc.two() == 2'
+        right='def two(): return 2' wrong='def two(): return 3'; put solution/calc.py "$right"; large=$(seq 500)
+        scores() { "$0" run --each --csv --unit-tests test_calc.py "$@" x | tail -n +2 | cut -d , -f 1,4; }"#;
+    graded(&format!("{setup}\n{script}")).await
+}
+
+#[test]
+async fn litter_costs_no_points() {
+    let script = r#"for name in build data outputs report venv; do put x/$name/calc.py "$right"; done
+        put x/build/build/lib/calc.py "$wrong"; put x/data/schema.sql "$large"; put x/data/-o text
+        for n in {1..120}; do put x/outputs/runs/$n.txt $n; put x/venv/env/lib/$n.py; done; put x/venv/env/pyvenv.cfg
+        put x/outputs/calc.py 'def two(): return int(open("runs/2.txt").read())'; put x/report/docs/search.js "$large"
+        put x/wrong/calc.py "$wrong"; put x/wrong/schema.sql "$large"
+        scores --solution solution; scores
+        "$0" run --each --json --unit-tests test_calc.py x | jq -r 'select(.file == "venv").notes[0]'"#;
+    let rows = "build,1\ndata,1\noutputs,1\nreport,1\nvenv,1\nwrong,0\n".repeat(2);
+    let note = "env/lib/ is left out: a tool has generated it\n";
+    assert_eq!(scored(script).await, rows + note);
+}
+
+#[test]
+async fn backup_needs_a_solution_to_be_told_from_the_work() {
+    let script = r#"put x/a/backup/calc.py "$wrong"; put x/a/week/calc.py "$right"; put x/b/calc.py "$right"
+        scores --solution solution; scores
+        "$0" run --each --unit-tests test_calc.py x | grep -o 'can be the work.*--solution'"#;
+    let remedy = "can be the work; show its path with --solution\n";
+    assert_eq!(scored(script).await, format!("a,1\nb,1\na,\nb,1\n{remedy}"));
+}
+
+#[test]
+async fn solution_decides_between_two_languages() {
+    let script = r#"put x/a/twice.py "$right"; put x/a/chart.js "// $(seq -s ' ' 99)"; put x/b/twice.py "$right"
+        put solution.py "$right"; grade --solution solution.py x; grade x"#;
+    let rows = "a,accepted\nb,accepted\na,not judged\nb,accepted\n";
+    assert_eq!(graded(script).await, rows);
+}
