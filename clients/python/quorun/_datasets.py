@@ -17,6 +17,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from ._formats import Format
 from ._prompt import Prompt
 from ._syntax import defined_names, facts, prepended, words
 from .markdown import best_block, dedented, extract_code, family, with_helpers
@@ -46,6 +47,9 @@ class Tests:
     language: str
     readings: list[Fields] = field(default_factory=list)
     """Fields of a job for each way to read the tests. Only the form of APPS can have two."""
+    format: Format = Format.TESTS_ALONE
+    ignored: tuple[str, ...] = field(default=(), repr=False)
+    """Columns of the row that its format does not read."""
     prompt: str = ""
     closing: str = ""
     """Code before and behind the body of a function."""
@@ -69,6 +73,18 @@ class Tests:
 
     def read_prompt(self) -> Prompt:
         return Prompt(self.prompt, self.entry_point, family(self.language))
+
+    def lacks_prompt_of(self, answer: str) -> bool:
+        """Returns whether an answer is the body of a function, although the row has no known prompt."""
+        first = next(filter(str.strip, answer.splitlines()), "")
+        return self.format is Format.ASSERTIONS and first.startswith(("  ", "\t")) and "```" not in answer
+
+    def bare_prompt(self) -> str:
+        """Returns the prompt as a program whose function does nothing, if it is in Python."""
+        if family(self.language) != "python" or not self.read_prompt().function:
+            return ""
+        prompt = self.prompt.rstrip()
+        return self.source(f"{prompt}{' pass' if prompt.endswith(':') else ''}\n")
 
     @property
     def can_become_plain(self) -> bool:
@@ -150,6 +166,7 @@ def read(value: object, options: Fields) -> Tests:
         row = _with_test_list(_row(plain(value)))
         tests = Tests(_language(row, options["language"]))
         own = _benchmark(row, tests)
+        tests.ignored = tests.format.ignored(row)
         if own is None:
             own = _cases({name: item for name, item in row.items() if name not in DESCRIPTIONS}, tests, options["language"])
         tests.solutions = _texts(tests.solutions) or _texts([row.get("solution") or row.get("canonical_solution")])
@@ -272,16 +289,20 @@ def _benchmark(row: Fields, tests: Tests) -> Fields | None:
     if "plus_input" in row:
         raise ValueError("plus_input has no expected values; take the file that EvalPlus publishes as OriginFmt")
     if "public_test_cases" in row:
+        tests.format = Format.LIVE_CODE_BENCH
         _live_code_bench(row, tests)
     elif "public_tests" in row:
+        tests.format = Format.CODE_CONTESTS
         _code_contests(row, tests)
     elif row.keys() & {"test", "test_code", "test_list"} or row.keys() >= {"tests", "stop_tokens"}:
         _assertions(row, tests)
     elif row.keys() >= {"code", "input", "output"}:
+        tests.format = Format.CRUXEVAL
         tests.is_value = True
         tests.solutions = [row["output"]]
         tests.readings = [{"tests": [{"assertion": f"assert answer == (\n{row['output']}\n)"}]}]
     elif inner := row.get("verification_info") or row.get("input_output"):
+        tests.format = Format.APPS
         tests.solutions = _texts(row.get("solution") or row.get("canonical_solution")) or _listed_solutions(row, tests.language)
         own = _cases(_row(inner) | own, tests, tests.language)
         if "verification_info" not in row:
@@ -309,6 +330,10 @@ def _assertions(row: Fields, tests: Tests) -> None:
     if is_humaneval_x and family(tests.language) == "rust" and not defined_names(prompt, "rust"):
         prompt = declaration + prompt
 
+    tests.format = Format.TEST_LIST if "test_list" in row else Format.CONTINUATION if prompt else Format.ASSERTIONS
+
+    # In HumanEval-Infilling, a completion fills a gap.
+    tests.closing = row.get("suffix", "")
     if "stop_tokens" in row and test.lstrip().startswith("}"):
         # MultiPL-E's tests close the function of a completion.
         test = test.lstrip()[1:]
@@ -324,7 +349,7 @@ def _assertions(row: Fields, tests: Tests) -> None:
         tests.preamble = prompt + "\n"
         tests.solutions = _texts(row.get("completion"))
     else:
-        line_end = "\n" if "signature" in row or prompt.endswith(('"""', "'''")) else ""
+        line_end = "\n" if ("signature" in row or prompt.endswith(('"""', "'''"))) and "suffix" not in row else ""
         tests.prompt = prompt + line_end
         tests.entry_point = entry_point
         completed = [tests.prompt + body + tests.closing for body in _texts(row.get("canonical_solution"))]
@@ -332,8 +357,9 @@ def _assertions(row: Fields, tests: Tests) -> None:
 
     # ClassEval lists the imports that its harness adds.
     tests.preamble += "".join(f"{line}\n" for line in _embedded(row.get("import_statement")) or [])
-    if is_humaneval_x or "buggy_solution" in row:
-        tests.preamble += known.get("usual_imports", "")
+    # The last column is that of DeepSeek-Coder's contests.
+    if is_humaneval_x or row.keys() & {"buggy_solution", "prompt_sft"}:
+        tests.preamble += known.get("usual_imports", "") + ("from functools import *\n" if "prompt_sft" in row else "")
         tests.has_numpy = family(tests.language) == "python"
     if standard := "|".join(known.get("standard_crates", ())):
         tests.crate_imports = re.findall(rf"^[ \t]*(use (?!(?:{standard})[:;]).*;)[ \t\r]*$", prompt, re.MULTILINE)

@@ -1,7 +1,7 @@
 """Decides once for all answers to a row whether their failures count.
 
 An answer can show that a row is sound, by passing. It cannot show that one is broken: that takes the row's own solutions, a stand-in, the
-prompt's imports, or tests that do not compile. `quorun eval` does the same in node/cli/src/eval/trial.rs.
+prompt, or tests that do not compile. `quorun eval` does the same in node/cli/src/eval/trial.rs.
 """
 
 import hashlib
@@ -30,7 +30,7 @@ def digest(row: Tests) -> bytes:
     return hashlib.sha256(repr(row).encode()).digest()
 
 
-def is_invalid(error: QuorunError | None) -> bool:
+def _is_invalid(error: QuorunError | None) -> bool:
     """Returns whether the tests are refused or do not compile. In any other way, a wrong answer could have made them fail."""
     if isinstance(error, JobError):
         return error.job.cause is not None and error.job.cause.reason == "not_compiled"
@@ -44,9 +44,15 @@ class Trials:
         self._trust_tests = trust_tests
         self._decided: dict[bytes, Failures] = {}
         self._passed: set[bytes] = set()
+        self.has_passed = False
+        """Whether any solution or answer has passed a row."""
 
     def note_pass(self, key: bytes) -> None:
         """Remembers that a program has passed the row with this digest."""
+        self.has_passed = True
+        self._remember(key)
+
+    def _remember(self, key: bytes) -> None:
         if len(self._passed) >= _MAX_REMEMBERED:
             self._passed.clear()
             self._decided.clear()
@@ -75,7 +81,7 @@ class Trials:
             return Failures.COUNT
 
         for fault in faults:
-            if isinstance(fault, JobError) and is_invalid(fault):
+            if isinstance(fault, JobError) and _is_invalid(fault):
                 raise fault
         if faults and (error := (await self._judge.reward([row.stand_in(False)], row, True)).error):
             raise error
@@ -85,6 +91,7 @@ class Trials:
         if row.doubt:
             raise RowError(row.doubt)
         await self._try_imports(row)
+        await self.try_prompt(row)
         if solution and not has_earned:
             detail = solution.message or solution.reason
             raise RowError(f"its own solution fails too (job {solution.job}): {detail}; trust_tests=True skips this")
@@ -128,16 +135,27 @@ class Trials:
         return reward if is_rejected else None
 
     async def _try_imports(self, row: Tests) -> None:
-        """Raises if the prompt imports a missing library. The job has an assertion like an answer's, so it gets the same libraries."""
+        """Raises if the prompt imports a missing library."""
         imports = row.read_prompt().imports()
+        if failure := await self._try_to_load(row, "\n".join(imports), "compile_error", "runtime_error"):
+            raise RowError(f"its prompt needs a library that {row.language} lacks here (job {failure.job}): {', '.join(imports)}")
+
+    async def try_prompt(self, row: Tests) -> None:
+        """Raises if a row has no solution, and its prompt raises an error by itself. One that does not compile can be prose."""
+        if not row.solutions and (failure := await self._try_to_load(row, row.bare_prompt(), "runtime_error")):
+            raise RowError(f"its prompt fails by itself (job {failure.job}): {failure.message}; add what it assumes to the prompt")
+
+    async def _try_to_load(self, row: Tests, source: str, *reasons: str) -> Reward | None:
+        """Returns how a source fails for one of these reasons. It runs with an assertion, so that it gets the libraries of an answer."""
         assertion = facts(family(row.language)).get("true_assertion")
-        if not imports or not assertion:
-            return
-        trial = Tests(row.language, [row.readings[0] | {"setup": "", "tests": [{"assertion": assertion}]}], solutions=["\n".join(imports)])
+        if not source or not assertion:
+            return None
+        trial = Tests(row.language, [row.readings[0] | {"setup": "", "tests": [{"assertion": assertion}]}], solutions=[source])
         if digest(trial) in self._passed:
-            return
+            return None
 
         reward = await self._judge.reward(trial.solutions, trial, True)
-        if reward.reason in ("compile_error", "runtime_error"):
-            raise RowError(f"its prompt needs a library that {row.language} lacks here (job {reward.job}): {', '.join(imports)}")
-        self.note_pass(digest(trial))
+        if reward.reason in reasons:
+            return reward
+        self._remember(digest(trial))
+        return None

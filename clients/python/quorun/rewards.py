@@ -1,6 +1,7 @@
 """Rewards for a model's answers. A reward is about the answer: a failure of the cluster raises, and a bad row has no score."""
 
 import asyncio
+import logging
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from copy import copy
@@ -12,10 +13,11 @@ from typing_extensions import Unpack
 from ._batch import CONCURRENCY
 from ._client import RETRY_S, TIMEOUT_S, AsyncClient
 from ._datasets import Fields, Tests, plain, read
+from ._formats import Format
 from ._judge import Judge
 from ._loop import block
 from ._transport import log
-from ._trial import Failures, Trials, digest, is_invalid
+from ._trial import Failures, Trials, digest
 from .errors import JobError, QuorunError, RequestError, RowError
 from .markdown import bare_code, extract_code
 from .options import JobOptions
@@ -61,11 +63,13 @@ class Scorer:
         self._markdown = markdown
         self._trials = Trials(self._judge, binary, trust_tests)
         self._concurrency = concurrency
+        self._recognized: set[tuple[Format, tuple[str, ...]]] = set()
+        self._has_warned = False
 
     def score(self, answers: Iterable[str], tests: Iterable[object]) -> list[float]:
-        """Returns the score of each answer for the tests at the same position. It never raises because of an answer.
+        """Returns the score of each answer for the tests at the same position.
 
-        It raises for tests that cannot be read or compiled. A row that cannot be passed keeps its scores, with a warning in the log.
+        It raises for tests that cannot be read or decide nothing. A row whose solution fails keeps its scores, with a warning in the log.
         """
         return block(self.score_async(list(answers), list(tests)))
 
@@ -76,10 +80,10 @@ class Scorer:
         """Returns rewards for a caller that cannot skip a row. One that cannot be passed must not end its training."""
         found, doubts = await self._judge_all(answers, tests)
         for index, doubt in doubts.items():
-            if is_invalid(doubt):
-                found[index] = doubt
-            else:
+            if isinstance(doubt, RowError):
                 log.warning("row %d of the batch keeps its score, but may be impossible to pass: %s", index, doubt.args[0])
+            else:
+                found[index] = doubt
         rewards = self._counted(found)
         for reward in rewards:
             if reward.error:
@@ -101,11 +105,15 @@ class Scorer:
         if len(answers) != len(tests):
             raise ValueError(f"there are {len(answers)} answers, but tests for {len(tests)}")
         rewards_by_row: dict[bytes, dict[int, Reward]] = {}
+        doubts: dict[int, QuorunError] = {}
 
         async def judge(index: int) -> Reward:
-            row = read(tests[index], self._options)
+            row = self._read(tests[index])
             key = digest(row)
             reward = await self._reward(answers[index], row)
+            if not reward.score and row.lacks_prompt_of(answers[index]):
+                doubts[index] = RowError("the answer continues a function, but its row has no `prompt`; give the whole program")
+                doubts[index].index = index
             rewards_by_row.setdefault(key, {})[index] = reward
             if reward.score == 1:
                 self._trials.note_pass(key)
@@ -123,21 +131,40 @@ class Scorer:
                 for index in failures:
                     found[index] = replace(await self._reward(answers[index], row.with_plain_assertions()), error=None)
 
-        doubts = {}
         for first, error in enumerate(await self._each(tests, settle)):
             if error:
                 for index in groups[first]:
                     doubts[index] = copy(error)
                     doubts[index].index = index
+
+        failures = [item for item in found if isinstance(item, Reward)]
+        if failures and not self._trials.has_passed and not any(reward.score for reward in failures):
+            [(failure, _)] = Counter(reward.message or reward.reason for reward in failures).most_common(1)
+            self._warn_of_no_pass(f"The most frequent failure: {failure}")
         return found, doubts
 
-    async def _reward(self, answer: str, row: Tests) -> Reward:
-        if not self._markdown:
-            return await self._judge.reward([answer], row, self._binary)
+    def _read(self, value: object) -> Tests:
+        """Reads a row, and logs each format once."""
+        row = read(value, self._options)
+        if (row.format, row.ignored) not in self._recognized:
+            self._recognized.add((row.format, row.ignored))
+            level = logging.WARNING if row.ignored else logging.INFO
+            log.log(level, "rows are read as %s; ignored columns: %s", row.format.title, ", ".join(row.ignored) or "none")
+        return row
 
-        blocks = row.programs_in_blocks(answer)
-        reward = await self._judge.reward([*blocks, bare_code(answer)], row, self._binary)
-        is_prose = not blocks and reward.reason == "compile_error"
+    def _warn_of_no_pass(self, detail: str) -> None:
+        if not self._has_warned:
+            self._has_warned = True
+            log.warning("no solution and no answer has passed so far, so nothing shows that the rows are read right. %s", detail)
+
+    async def _reward(self, answer: str, row: Tests) -> Reward:
+        blocks = row.programs_in_blocks(answer) if self._markdown else []
+        programs = [*blocks, bare_code(answer)] if self._markdown else [answer]
+        reward = await self._judge.reward(programs, row, self._binary)
+        if reward.score != 1 and (reason := next(filter(None, (row.lacks_crate(row.source(code)) for code in programs)), None)):
+            raise RowError(reason)
+
+        is_prose = self._markdown and not blocks and reward.reason == "compile_error"
         return replace(reward, reason="no_program") if is_prose else reward
 
     def _counted(self, found: list[Reward | QuorunError]) -> list[Reward]:
@@ -158,13 +185,14 @@ class Scorer:
             raise ValueError(f"there are {len(solutions)} solutions, but tests for {len(tests)}")
 
         async def check(index: int) -> str | None:
-            row = read(tests[index], self._options)
+            row = self._read(tests[index])
             given = solutions[index] if solutions else None
             row.solutions = [given] if given else row.solutions[:1]
             if row.solutions:
                 reward = await Trials(self._judge, binary=True, trust_tests=False).try_solutions(row)
                 if not reward.score:
                     return f"its solution fails: {reward.message or reward.reason}"
+                self._trials.has_passed = True
                 if reward.plain_assertions:
                     return "it has plain assertions, which an always equal program can pass"
 
@@ -174,9 +202,12 @@ class Scorer:
                     return f"{name} program passes"
                 if reward.error and not row.solutions:
                     raise reward.error
+            await self._trials.try_prompt(row)
             return None if row.solutions else row.doubt
 
         found = await self._each(tests, check)
+        if tests and not self._trials.has_passed:
+            self._warn_of_no_pass("Pass `solutions` for some of them")
         return {index: item if isinstance(item, str) else item.args[0] for index, item in enumerate(found) if item}
 
     async def _each(self, tests: Sequence[object], work_on: Callable[[int], Awaitable[T]]) -> list[T | QuorunError]:

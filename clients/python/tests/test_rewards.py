@@ -31,6 +31,9 @@ def test_shared_example_gets_its_results(example: dict[str, Any]) -> None:
     rewards = Scorer(binary=True).judge(expected, [row] * len(expected))
     assert [reward.score for reward in rewards] == list(expected.values()), rewards
     assert any(reward.plain_assertions for reward in rewards) == example.get("plain", False)
+    for answer, words in example.get("no_score", {}).items():
+        [reward] = Scorer().judge([answer], [row])
+        assert reward.score is None and words in str(reward.error)
     if (error := example.get("refused", example.get("unscored"))) is not None:
         [reward] = Scorer(markdown=False).judge(["def f(n): return 1"], [row])
         assert (reward.score, reward.reason) == (None, "bad_row") and error in str(reward.error)
@@ -107,14 +110,37 @@ def test_refused_argument_is_no_bad_row() -> None:
         ({"tests": [{}], "checker": {"type": "program", "language": "bash", "source": 'grep -q 1 "$2" || exit 99'}}, "print(1)"),
     ],
 )
-def test_answer_that_breaks_the_tests_ends_no_training(row: object, right: str, caplog: pytest.LogCaptureFixture) -> None:
+def test_tests_that_decide_nothing_give_no_score_until_one_passes(row: object, right: str) -> None:
     scorer = Scorer(limits=LIMITS)
-    assert scorer.score(["def f(): pass"], [row]) == [0]
-    assert "internal_error" in caplog.text
+    with pytest.raises(JobError, match="internal_error"):
+        scorer.score(["def f(): pass"], [row])
     assert isinstance(scorer.judge(["def f(): pass"], [row])[0].error, JobError)
 
     assert scorer.score([right], [row]) == [1]
     assert [(reward.score, reward.error) for reward in scorer.judge(["def f(): pass"], [row])] == [(0, None)]
+
+
+@pytest.mark.parametrize(
+    "row",
+    [
+        {"tests": [{}], "checker": {"type": "program", "language": "bash", "source": "no-such-tool"}},
+        {"test": "def check(f): assert f(2, 2) == 4"},
+    ],
+)
+def test_right_answer_gets_no_zero_from_broken_tests(row: object) -> None:
+    with pytest.raises(JobError):
+        Scorer(limits=LIMITS).score([RIGHT], [row])
+
+
+def test_log_says_what_is_read_and_that_nothing_has_passed(caplog: pytest.LogCaptureFixture) -> None:
+    row = {"id": 1, "question": "def f(a, b):", "test_code": ASSERTIONS[1]}
+    scorer = Scorer(limits=LIMITS)
+    assert scorer.score([HALF, HALF], [row, row]) == [0, 0]
+    assert caplog.text.count("without a prompt; ignored columns: question") == 1
+    assert caplog.text.count("no solution and no answer has passed") == 1
+    caplog.clear()
+    assert Scorer(limits=LIMITS).score([HALF, RIGHT], [row, row]) == [0, 1]
+    assert "has passed" not in caplog.text
 
 
 def test_tuple_can_stand_for_a_list() -> None:

@@ -153,6 +153,10 @@ async fn check_examples(client: &Client, list: &str) {
             samples.push(json!({ "task_id": row["task_id"], "solution": code }));
             expected.push(result);
         }
+        for (code, words) in example["no_score"].as_object().into_iter().flatten() {
+            samples.push(json!({ "task_id": row["task_id"], "completion": code }));
+            expected.push(words.clone());
+        }
     }
     let rows = Vec::from_iter(examples(list).into_iter().map(|(_, row)| row));
     write(&folder.path().join("problems"), &rows);
@@ -306,4 +310,42 @@ async fn failure_counts_only_if_the_problem_can_be_passed() {
             .eq([1, 3])
     );
     assert_eq!(outcome("--reference problems").await, json!([1, 3, 1]));
+}
+
+#[test]
+async fn nothing_is_confirmed_or_trusted_until_something_passes() {
+    let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
+    let folder = tempfile::tempdir().unwrap();
+    let problem = json!({ "id": 1, "helpers": "def g(): return 1", "test": "assert f() == 1" });
+    write(&folder.path().join("problems"), &[problem]);
+    let evaluate = async |solutions: &[&str]| {
+        let sample = json!({ "id": 1, "solution": solutions });
+        write(&folder.path().join("samples"), &[sample]);
+        let output = eval(cluster.any(), folder.path()).output().await.unwrap();
+        let stderr = String::from_utf8(output.stderr).unwrap();
+        assert!(stderr.contains("ignored columns: helpers\n"), "{stderr}");
+        let has_warning = stderr
+            .lines()
+            .last()
+            .unwrap()
+            .starts_with("warning: no solution");
+        let is_confirmed = results(folder.path())[0]["confirmed"] == true;
+        (output.status.code(), has_warning, is_confirmed)
+    };
+    let misread = "def f(): return g()";
+    assert_eq!(evaluate(&[misread]).await, (Some(1), true, false));
+    assert_eq!(
+        evaluate(&[misread, "def f(): return 1"]).await,
+        (Some(0), false, true)
+    );
+
+    let mut command = Command::from(program::command());
+    command.args(["eval", "--check", "problems", "--url", cluster.any().url()]);
+    let output = command.current_dir(folder.path()).output().await.unwrap();
+    let stdout = String::from_utf8(output.stdout).unwrap();
+    assert!(
+        stdout.starts_with("1 of 1") && !stdout.contains("trusted"),
+        "{stdout}"
+    );
+    assert_eq!(output.status.code(), Some(1));
 }

@@ -14,6 +14,7 @@ use serde_json::{Map, Value, json};
 
 use super::numbers;
 use super::problem::{COMPARE_AS_APPS, COMPARE_LINES, Problem};
+use super::recognition::Format;
 
 type Fields = Map<String, Value>;
 
@@ -67,7 +68,10 @@ pub fn read(record: &Value, language: &str, limits: &Fields) -> anyhow::Result<P
         ),
         ..Problem::default()
     };
-    let own = match benchmark(&row, &mut problem)? {
+    let own = benchmark(&row, &mut problem)?;
+    let ignored = row.keys().filter(|name| !problem.format.reads(name));
+    problem.ignored = ignored.cloned().collect();
+    let own = match own {
         Some(own) => own,
         None => {
             row.retain(|name, _| !is_among(DESCRIPTIONS, name));
@@ -253,8 +257,10 @@ fn benchmark(fields: &Fields, problem: &mut Problem) -> anyhow::Result<Option<Fi
         .into_iter()
         .filter_map(|name| fields.get(name));
     if has("public_test_cases") {
+        problem.format = Format::LiveCodeBench;
         live_code_bench(fields, problem)?;
     } else if has("public_tests") {
+        problem.format = Format::CodeContests;
         code_contests(fields, problem)?;
     } else if has("test")
         || has("test_code")
@@ -265,10 +271,12 @@ fn benchmark(fields: &Fields, problem: &mut Problem) -> anyhow::Result<Option<Fi
     } else if has("code") && has("input") && has("output") {
         let output = text(fields, &["output"]).context("output should be code")?;
         let assertion = format!("assert answer == (\n{output}\n)");
+        problem.format = Format::CruxEval;
         problem.is_value = true;
         problem.solutions = vec![output.to_owned()];
         problem.readings = vec![json!({ "tests": [{ "assertion": assertion }] })];
     } else if let Some(inner) = wrapped.find(|inner| *inner != "") {
+        problem.format = Format::Apps;
         if problem.solutions.is_empty() {
             problem.solutions = listed_solutions(fields, &problem.language);
         }
@@ -310,12 +318,22 @@ fn assertions(row: &Fields, problem: &mut Problem) -> anyhow::Result<()> {
         prompt.insert_str(0, text(row, &["declaration"]).unwrap_or_default());
     }
 
+    problem.format = match prompt.is_empty() {
+        _ if row.contains_key("test_list") => Format::TestList,
+        true => Format::Assertions,
+        false => Format::Continuation,
+    };
+
+    // In HumanEval-Infilling, a completion fills a gap.
+    text(row, &["suffix"])
+        .unwrap_or_default()
+        .clone_into(&mut problem.closing);
     if row.contains_key("stop_tokens")
         && let Some(rest) = test.trim_start().strip_prefix('}')
     {
         // MultiPL-E's tests close the function of a completion.
         test = rest;
-        problem.closing = "\n}";
+        "\n}".clone_into(&mut problem.closing);
     }
     let mut test = test.to_owned();
     if language == "python" {
@@ -339,8 +357,9 @@ fn assertions(row: &Fields, problem: &mut Problem) -> anyhow::Result<()> {
         problem.preamble = format!("{prompt}\n");
         problem.solutions = solutions(row.get("completion"));
     } else {
+        let ends_with_docstring = prompt.ends_with("\"\"\"") || prompt.ends_with("'''");
         let lacks_line_end =
-            row.contains_key("signature") || prompt.ends_with("\"\"\"") || prompt.ends_with("'''");
+            (row.contains_key("signature") || ends_with_docstring) && !row.contains_key("suffix");
         problem.prompt = format!("{prompt}{}", if lacks_line_end { "\n" } else { "" });
         problem.context = Prompt::new(&problem.prompt, entry_point, &language);
         let bodies = solutions(row.get("canonical_solution"));
@@ -356,10 +375,14 @@ fn assertions(row: &Fields, problem: &mut Problem) -> anyhow::Result<()> {
     for line in imports.iter().filter_map(Value::as_str) {
         problem.preamble.extend([line, "\n"]);
     }
-    if is_humaneval_x || row.contains_key("buggy_solution") {
+    // The last column is that of DeepSeek-Coder's contests.
+    if is_humaneval_x || row.contains_key("buggy_solution") || row.contains_key("prompt_sft") {
         problem.has_numpy = language == "python";
         problem.ends_with_function = is_humaneval_x && language == "python";
         problem.preamble += &syntax.usual_imports;
+        if row.contains_key("prompt_sft") {
+            problem.preamble += "from functools import *\n";
+        }
     }
     problem.crate_imports = syntax.crate_imports(&prompt);
     if let Some(reason) = problem.lacks_crate(&test) {

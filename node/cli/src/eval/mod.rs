@@ -4,11 +4,12 @@ mod forms;
 mod judge;
 mod numbers;
 mod problem;
+mod recognition;
 mod records;
 mod results;
 mod trial;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -28,6 +29,7 @@ use sha2::{Digest as _, Sha256};
 
 use self::judge::NotJudged;
 use self::problem::{Code, Problem};
+use self::recognition::Recognized;
 use self::records::Record;
 use self::results::{Counts, Results, Scored};
 use self::trial::{Failures, Trial};
@@ -111,10 +113,13 @@ struct Evaluation<'a> {
     not_scored: RefCell<Vec<usize>>,
     /// Keys of the results that say nothing, because their problem cannot be passed here.
     withdrawn: RefCell<Vec<String>>,
+    recognized: RefCell<Recognized>,
+    /// True if a solution has passed in the trial of a problem.
+    has_passed: Cell<bool>,
 }
 
 /// Scores the samples. The exit code is 1 if any of them could not be scored, if a reference
-/// solution fails, or if a check has found a problem that cannot be trusted.
+/// solution fails, if a check has found a problem that cannot be trusted, or if nothing has passed.
 pub fn eval(args: EvalArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
     Box::pin(async move {
         let client = args.target.client()?;
@@ -134,6 +139,8 @@ pub fn eval(args: EvalArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>>
             bar: progress::counter("samples"),
             not_scored: RefCell::default(),
             withdrawn: RefCell::default(),
+            recognized: RefCell::default(),
+            has_passed: Cell::new(false),
         };
 
         let mut samples = evaluation.by_problem(samples)?;
@@ -144,7 +151,7 @@ pub fn eval(args: EvalArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>>
         );
         let all = evaluation.score_all(problems, &mut samples).await;
         evaluation.bar.finish_and_clear();
-        let (all, without_samples) = all?;
+        let (mut all, without_samples) = all?;
         for (id, samples) in &samples {
             evaluation.leave_out(
                 samples,
@@ -152,9 +159,16 @@ pub fn eval(args: EvalArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>>
             );
         }
 
+        let recognized = evaluation.recognized.take();
+        recognized.print();
+        let has_evidence = evaluation.has_evidence(&all);
+        for scored in &mut all {
+            scored.confirmed &= has_evidence;
+        }
+
         let not_scored = evaluation.not_scored.take();
         let is_complete = not_scored.is_empty() && !all.is_empty();
-        let mut is_good = is_complete;
+        let mut is_good = is_complete && (has_evidence || args.trust_tests);
         if args.reference {
             for scored in all.iter().filter(|scored| !scored.passed) {
                 let detail = scored.message.as_ref().unwrap_or(&scored.verdict);
@@ -164,7 +178,7 @@ pub fn eval(args: EvalArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>>
             }
         }
         if args.check {
-            is_good &= args.report_check(&all, &not_scored);
+            is_good &= args.report_check(&all, &not_scored, has_evidence);
         } else {
             args.report(&all, not_scored.len(), without_samples);
         }
@@ -172,8 +186,11 @@ pub fn eval(args: EvalArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>>
         for key in evaluation.withdrawn.take() {
             evaluation.results.earlier.remove(&key);
         }
-        evaluation.results.finish(all, is_complete)?;
+        evaluation.results.finish(all.clone(), is_complete)?;
         eprintln!("results are in {}", path.display());
+        if !has_evidence && !all.is_empty() {
+            recognized.warn_of_no_pass(&all, args.check);
+        }
         Ok(ExitCode::from(u8::from(!is_good)))
     })
 }
@@ -246,7 +263,7 @@ impl EvalArgs {
     }
 
     /// Lists the problems that cannot be trusted, and returns whether there is none.
-    fn report_check(&self, all: &[Scored], not_scored: &[usize]) -> bool {
+    fn report_check(&self, all: &[Scored], not_scored: &[usize], has_evidence: bool) -> bool {
         let unscored = |line: &usize| (*line, "it cannot be scored".to_owned());
         let mut doubts = BTreeMap::from_iter(not_scored.iter().map(unscored));
         let mut results = Vec::from_iter(all);
@@ -270,16 +287,21 @@ impl EvalArgs {
         let problems = BTreeSet::from_iter(lines).len();
         let solutions = all.iter().filter(|scored| scored.sample == 0).count();
         if self.target.json {
-            let summary =
-                json!({ "problems": problems, "solutions": solutions, "untrusted": doubts });
+            let summary = json!({
+                "problems": problems, "solutions": solutions, "untrusted": doubts, "has_passed": has_evidence,
+            });
             println!("{summary}");
         } else {
             for (line, doubt) in &doubts {
                 println!("{}", records::at(&self.samples, *line, doubt));
             }
             let trusted = problems - doubts.len();
+            let finding = match has_evidence {
+                true => "can be trusted",
+                false => "reject an empty program, but none is known to accept a right one",
+            };
             println!(
-                "{trusted} of {problems} problems can be trusted; {solutions} have run a solution of their own"
+                "{trusted} of {problems} problems {finding}; {solutions} have run a solution of their own"
             );
         }
         doubts.is_empty()
@@ -287,6 +309,17 @@ impl EvalArgs {
 }
 
 impl Evaluation<'_> {
+    /// Returns whether any solution or sample has passed, also in an earlier part of the evaluation.
+    fn has_evidence(&self, all: &[Scored]) -> bool {
+        let is_stand_in = |scored: &Scored| self.args.check && scored.sample > 0;
+        let was_confirmed = |scored: &Scored| {
+            let earlier = self.results.earlier.get(&scored.key);
+            earlier.is_some_and(|earlier| earlier.confirmed)
+        };
+        let mut samples = all.iter().filter(|scored| !is_stand_in(scored));
+        self.has_passed.get() || samples.any(|scored| scored.passed || was_confirmed(scored))
+    }
+
     fn skip_line(&self, line: usize, reason: &str) {
         let is_repeated = self.not_scored.borrow().last() == Some(&line);
         self.not_scored.borrow_mut().push(line);
@@ -399,6 +432,9 @@ impl Evaluation<'_> {
         samples: &[Sample],
     ) -> anyhow::Result<Rc<Prepared>> {
         let mut problem = forms::read(record, &self.args.lang, &self.limits)?;
+        self.recognized
+            .borrow_mut()
+            .add(problem.format, &problem.ignored);
         anyhow::ensure!(
             !self.args.reference || !problem.solutions.is_empty(),
             "it has no solution of its own"
@@ -455,7 +491,8 @@ impl Evaluation<'_> {
         }
 
         let mut all = Vec::from_iter(prepared.ended.take().into_iter().flatten());
-        if !all.iter().any(|scored| self.needs_trial(scored)) {
+        let checks_prompt = self.args.check && prepared.problem.solutions.is_empty();
+        if !checks_prompt && !all.iter().any(|scored| self.needs_trial(scored)) {
             return Ok(all);
         }
         all.sort_by_key(|scored| scored.sample);
@@ -483,7 +520,11 @@ impl Evaluation<'_> {
             trusts_tests: self.args.trust_tests || self.args.check,
             scores_solutions: self.args.reference,
             is_check: self.args.check,
+            has_passed: &self.has_passed,
         };
+        if self.args.check {
+            trial.try_prompt().await?;
+        }
         if trial.decide(results).await? == Failures::NeedPlainAssertions {
             let plain = prepared.problem.with_plain_assertions();
             for scored in results.iter_mut().filter(|scored| self.needs_trial(scored)) {
@@ -504,6 +545,12 @@ impl Evaluation<'_> {
         let Sample { line, number, code } = sample;
         let (_, key) = &prepared.programs[number];
         if matches!(code, Code::Reference) && prepared.problem.solutions.is_empty() {
+            return Ok(None);
+        }
+        if prepared.problem.lacks_prompt_of(&code) {
+            let reason = "the completion continues a function, but its problem has no `prompt`; give the whole program as `solution`";
+            self.skip_line(line, reason);
+            self.withdrawn.borrow_mut().push(key.clone());
             return Ok(None);
         }
         if let Some(scored) = self.results.earlier.get(key) {
@@ -540,6 +587,16 @@ impl Evaluation<'_> {
         let mode = if problem.is_plain() { "plain" } else { "eval" };
         let jobs = format!("{mode}-{}-{key}", self.results.id);
         let judged = judge::judge(&self.client, problem, sources, &jobs).await?;
+        let is_sample = !self.args.check && !self.args.reference;
+        if is_sample
+            && !judged.has_passed()
+            && let Some(reason) = sources
+                .iter()
+                .find_map(|source| problem.lacks_crate(source))
+        {
+            return Err(NotJudged(reason).into());
+        }
+
         Ok(Scored {
             line,
             sample: number,

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use quorun_languages::answers::{Prompt, Syntax, family, markdown, prepended, words};
 use serde_json::{Value, json};
 
+use super::recognition::Format;
+
 /// Returns a program that the Python client sends too.
 macro_rules! shared {
     ($name:literal) => {
@@ -63,12 +65,15 @@ pub fn samples(record: &Value) -> Result<Vec<Code>, String> {
 /// The tests of a row, and how a sample becomes their program.
 #[derive(Clone, Default)]
 pub struct Problem {
+    pub format: Format,
+    /// Columns of its row that the format does not read.
+    pub ignored: Vec<String>,
     pub language: String,
     /// Fields of a job for each way to read the tests. Only the form of APPS can have two.
     pub readings: Vec<Value>,
     /// Code before and behind a completion.
     pub prompt: String,
-    pub closing: &'static str,
+    pub closing: String,
     /// Parts of the prompt that an answer in Markdown may rely on.
     pub context: Prompt,
     /// A completion ends before its first line without indentation.
@@ -117,6 +122,26 @@ impl Problem {
             .into_iter()
             .filter_map(|program| self.source(program))
             .collect()
+    }
+
+    /// Returns whether a sample is the body of a function, although the row has no known prompt.
+    pub fn lacks_prompt_of(&self, code: &Code) -> bool {
+        let Code::Completion(text) = code else {
+            return false;
+        };
+        let first = text.lines().find(|line| !line.trim().is_empty());
+        let is_body = first.is_some_and(|line| line.starts_with("  ") || line.starts_with('\t'));
+        self.format == Format::Assertions && is_body && !text.contains("```")
+    }
+
+    /// Returns the prompt as a program whose function does nothing, if it is in Python.
+    pub fn bare_prompt(&self) -> Option<String> {
+        if family(&self.language) != "python" || self.context.function.is_empty() {
+            return None;
+        }
+        let prompt = self.prompt.trim_end();
+        let body = if prompt.ends_with(':') { " pass" } else { "" };
+        self.source(format!("{prompt}{body}\n"))
     }
 
     /// Returns whether the tests are assertions whose mode is left to a trial.

@@ -1,8 +1,10 @@
 //! Decides once for all samples of a problem whether their failures count.
 //!
 //! A sample can show that a problem is sound, by passing. It cannot show that one is broken: that
-//! takes the problem's own solutions, a stand-in, the prompt's imports, or tests that do not compile.
+//! takes the problem's own solutions, a stand-in, the prompt, or tests that do not compile.
 //! The Python client does the same in `_trial.py`.
+
+use std::cell::Cell;
 
 use quorun_api::words::Verdict;
 use quorun_client::Client;
@@ -30,6 +32,8 @@ pub struct Trial<'a> {
     pub scores_solutions: bool,
     /// The samples are a solution and stand-ins, so their faults need no further witness.
     pub is_check: bool,
+    /// Is set if a solution passes.
+    pub has_passed: &'a Cell<bool>,
 }
 
 /// The fate of the failures of a problem that is not broken.
@@ -61,6 +65,9 @@ impl Trial<'_> {
         if !is_sound || self.problem.can_become_plain() {
             solutions = self.try_solutions().await?;
         }
+        if matches!(solutions, Solutions::Pass | Solutions::PassPlainAssertions) {
+            self.has_passed.set(true);
+        }
         let failed_solution = match solutions {
             Solutions::PassPlainAssertions => return Ok(Failures::NeedPlainAssertions),
             Solutions::Fail(judged) if !is_sound => Some(judged),
@@ -81,6 +88,7 @@ impl Trial<'_> {
         }
 
         self.try_imports().await?;
+        self.try_prompt().await?;
         if let Some(judged) = failed_solution
             && !self.scores_solutions
         {
@@ -147,33 +155,58 @@ impl Trial<'_> {
         }
     }
 
-    /// Fails if the prompt imports a library that the language lacks. The job has an assertion like
-    /// a sample's, so it gets the same libraries. Problems with the same imports share it.
+    /// Fails if the prompt imports a library that the language lacks.
     async fn try_imports(&self) -> anyhow::Result<()> {
-        let problem = self.problem;
-        let imports = problem.context.imports();
-        let assertion = &Syntax::of(&problem.language).true_assertion;
-        if imports.is_empty() || assertion.is_none() {
-            return Ok(());
+        let imports = self.problem.context.imports();
+        if !imports.is_empty()
+            && let Some(judged) = self.try_to_load(&imports.join("\n")).await?
+            && judged.is_among(&[Verdict::CompileError, Verdict::RuntimeError])
+        {
+            let reason = format!(
+                "its prompt needs a library that {} lacks here (job {}): {}",
+                self.problem.language,
+                judged.job,
+                imports.join(", ")
+            );
+            return Err(NotJudged(reason).into());
         }
+        Ok(())
+    }
+
+    /// Fails if a problem has no solution, and its prompt raises an error by itself. A prompt that does
+    /// not compile can be prose, or end within a statement.
+    pub async fn try_prompt(&self) -> anyhow::Result<()> {
+        if self.problem.solutions.is_empty()
+            && let Some(source) = self.problem.bare_prompt()
+            && let Some(judged) = self.try_to_load(&source).await?
+            && judged.is_among(&[Verdict::RuntimeError])
+        {
+            let reason = format!(
+                "its prompt fails by itself (job {}): {}; add what it assumes to the prompt",
+                judged.job,
+                judged.message.unwrap_or(judged.verdict)
+            );
+            return Err(NotJudged(reason).into());
+        }
+        Ok(())
+    }
+
+    /// Runs a source with an assertion that always holds, so that it gets the libraries of a sample.
+    /// Problems with the same source share the job.
+    async fn try_to_load(&self, source: &str) -> anyhow::Result<Option<Judged>> {
+        let problem = self.problem;
+        let Some(assertion) = &Syntax::of(&problem.language).true_assertion else {
+            return Ok(None);
+        };
         let mut reading = problem.readings[0].clone();
         reading["setup"] = "".into();
         reading["tests"] = json!([{ "assertion": assertion }]);
 
-        for request in problem.jobs(&reading, &imports.join("\n")) {
-            let key = format!("{}-{:.32x}", self.jobs, Sha256::digest(request.to_string()));
-            let judged = judge::run(self.client, &request, &key).await?;
-            if judged.is_among(&[Verdict::CompileError, Verdict::RuntimeError]) {
-                let reason = format!(
-                    "its prompt needs a library that {} lacks here (job {}): {}",
-                    problem.language,
-                    judged.job,
-                    imports.join(", ")
-                );
-                return Err(NotJudged(reason).into());
-            }
-        }
-        Ok(())
+        let Some(request) = problem.jobs(&reading, source).pop() else {
+            return Ok(None);
+        };
+        let key = format!("{}-{:.32x}", self.jobs, Sha256::digest(request.to_string()));
+        Ok(Some(judge::run(self.client, &request, &key).await?))
     }
 
     async fn judge(&self, problem: &Problem, code: &Code) -> anyhow::Result<Judged> {
