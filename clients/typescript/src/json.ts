@@ -12,11 +12,17 @@ function randomMark(): string {
 }
 
 /**
- * Like `JSON.stringify`, but writes a `bigint` with all its digits. Throws a `RangeError` for NaN,
- * infinity, and a `long` of a signature that JavaScript may have rounded.
+ * Like `JSON.stringify`, but writes a `bigint` with all its digits. Throws a `RangeError` for NaN
+ * and infinity, and warns of a `long` of a signature that JavaScript may have rounded.
  */
 export function stringify(body: unknown): string | undefined {
-  checkLongs((body ?? {}) as TypedRequest);
+  const rounded = longs((body ?? {}) as TypedRequest).map(findRounded);
+  const first = rounded.find((value) => value !== undefined);
+  if (first !== undefined) {
+    console.warn(
+      `quorun: the long ${first} may have been rounded; pass a bigint, and read JSON with parseJson`,
+    );
+  }
 
   let mark: string | undefined;
   const text = JSON.stringify(body, function (this: Record<string, unknown>, name, value: unknown) {
@@ -41,43 +47,38 @@ interface TypedRequest {
   custom_tests?: TypedRequest["tests"];
 }
 
-/** Only a signature tells a rounded integer from a large floating-point number. */
-function checkLongs({ signature, result_argument, tests, custom_tests }: TypedRequest): void {
+/** Returns the values that hold longs. Only a signature tells them from floating-point numbers. */
+function longs({ signature, result_argument, tests, custom_tests }: TypedRequest): unknown[] {
   if (!signature) {
-    return;
+    return [];
   }
   const types = Array.from(signature.parameters ?? [], (parameter) => parameter?.type);
   const result = types[result_argument ?? -1] ?? signature.returns;
-  for (const test of [tests, custom_tests].flat()) {
+  const keys = ["constructor", "methods", "parameters", "type", "returns"];
+  return [tests, custom_tests].flat().flatMap((test) => {
     if (signature.methods) {
-      requireExact(
-        JSON.stringify(signature, ["constructor", "methods", "parameters", "type", "returns"]),
-        [test?.arguments, test?.returns],
-      );
-    } else {
-      types.forEach((type, place) => requireExact(type, test?.arguments?.[place]));
-      requireExact(result, test?.returns);
+      return isLong(JSON.stringify(signature, keys)) ? [test?.arguments, test?.returns] : [];
     }
-  }
+    const values = types.map((type, place) => (isLong(type) ? test?.arguments?.[place] : null));
+    return [values, isLong(result) ? test?.returns : null];
+  });
 }
 
-function requireExact(type: string | undefined, value: unknown): void {
-  if (type && /\blong\b/i.test(type) && !/double|float/i.test(type)) {
-    rejectRounded(value);
-  }
+function isLong(type = ""): boolean {
+  return /\blong\b/i.test(type) && !/double|float/i.test(type);
 }
 
-function rejectRounded(value: unknown): void {
+function findRounded(value: unknown): number | undefined {
   if (typeof value === "object" && value !== null) {
-    Object.values(value).forEach(rejectRounded);
-  } else if (typeof value === "number" && Number.isInteger(value) && !Number.isSafeInteger(value)) {
-    const digits = String(BigInt(Math.abs(value))).replace(/0+$/, "");
-    if (digits.length > EXACT_DIGITS) {
-      throw new RangeError(
-        `the long ${value} may have been rounded; pass a bigint, and read JSON with parseJson`,
-      );
-    }
+    return Object.values(value)
+      .map(findRounded)
+      .find((item) => item !== undefined);
   }
+  if (typeof value !== "number" || !Number.isInteger(value) || Number.isSafeInteger(value)) {
+    return undefined;
+  }
+  const digits = String(BigInt(Math.abs(value))).replace(/0+$/, "");
+  return digits.length > EXACT_DIGITS ? value : undefined;
 }
 
 /** Like `JSON.parse`, but returns a `bigint` for an integer from 2⁵³ on. */

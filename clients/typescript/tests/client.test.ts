@@ -76,7 +76,8 @@ test("long integers keep their digits", async () => {
   assert.deepEqual([job.verdict, job.tests[0].returned], ["accepted", "9007199254740995"]);
 });
 
-test("only a long that may be rounded is refused", () => {
+test("only a long that may be rounded gives a warning", (context) => {
+  const warn = context.mock.method(console, "warn", () => {}).mock;
   const parameters = [
     { name: "a", type: "long[]" },
     { name: "b", type: "double" },
@@ -88,9 +89,13 @@ test("only a long that may be rounded is refused", () => {
   ]) {
     assert.equal(stringifyJson(body), JSON.stringify(body));
   }
-  for (const rounded of [{ arguments: [[2 ** 53 + 3], 0] }, { returns: 2 ** 60 }]) {
-    assert.throws(() => stringifyJson({ signature, tests: [rounded] }), /may have been rounded/);
+  assert.equal(warn.callCount(), 0);
+  for (const rounded of [{ arguments: [[2 ** 53 + 3], 0] }, { returns: 2 ** 53 }]) {
+    const body = { signature, tests: [rounded] };
+    assert.equal(stringifyJson(body), JSON.stringify(body));
   }
+  assert.equal(warn.callCount(), 2);
+  assert.match(String(warn.calls[1]?.arguments[0]), /9007199254740992 may have been rounded/);
 });
 
 test("invalid custom input is a result", async () => {
