@@ -24,6 +24,7 @@ NOISE = re.compile(r"^\s*$|^=== |--- PASS|^FAIL$")
 MARKS = re.compile("[\x0e\x0f\x16]")
 MAX_LINES = 2000
 MAX_LINE = 1 << 14
+MAX_EVENT = 1 << 10
 
 
 def subtests_of(output: str) -> list[tuple[str, str | None]]:
@@ -67,8 +68,12 @@ class Process:
     def follow(self) -> int:
         """Reports at least one test. Returns the program's exit code, unless a failed test explains it."""
         assert self.child.stdout
-        while line := self.child.stdout.readline(MAX_LINE):
-            self.read(line.decode(errors="replace"))
+        held = b""
+        while line := held + self.child.stdout.readline(MAX_LINE):
+            # An event can follow output that has no line end, and must stay whole.
+            cut = len(line) if len(line) < MAX_LINE or line.endswith(b"\n") else -MAX_EVENT
+            held = line[cut:]
+            self.read(line[:cut].decode(errors="replace"))
         code = self.child.wait()
 
         if not self.running:

@@ -12,14 +12,14 @@ async fn scored(script: &str) -> String {
 
 #[test]
 async fn litter_costs_no_points() {
-    let script = r#"for name in build data outputs report venv; do put x/$name/calc.py "$right"; done
+    let script = r#"for name in build data outputs report virtual; do put x/$name/calc.py "$right"; done
         put x/build/build/lib/calc.py "$wrong"; put x/data/schema.sql "$large"; put x/data/-o text
-        for n in {1..120}; do put x/outputs/runs/$n.txt $n; put x/venv/env/lib/$n.py; done; put x/venv/env/pyvenv.cfg
+        for n in {1..120}; do put x/outputs/runs/$n.txt $n; put x/virtual/env/lib/$n.py; done; put x/virtual/env/pyvenv.cfg
         put x/outputs/calc.py 'def two(): return int(open("runs/2.txt").read())'; put x/report/docs/search.js "$large"
         put x/wrong/calc.py "$wrong"; put x/wrong/schema.sql "$large"
         scores --solution solution; scores
-        "$0" run --each --json --unit-tests test_calc.py x | jq -r 'select(.file == "venv").notes[0]'"#;
-    let rows = "build,1\ndata,1\noutputs,1\nreport,1\nvenv,1\nwrong,0\n".repeat(2);
+        "$0" run --each --json --unit-tests test_calc.py x | jq -r 'select(.file == "virtual").notes[0]'"#;
+    let rows = "build,1\ndata,1\noutputs,1\nreport,1\nvirtual,1\nwrong,0\n".repeat(2);
     let note = "env/lib/ is left out: a tool has generated it\n";
     assert_eq!(scored(script).await, rows + note);
 }
@@ -39,4 +39,15 @@ async fn solution_decides_between_two_languages() {
         put solution.py "$right"; grade --solution solution.py x; grade x"#;
     let rows = "a,accepted\nb,accepted\na,not judged\nb,accepted\n";
     assert_eq!(graded(script).await, rows);
+}
+
+#[test]
+async fn copy_of_a_source_costs_no_package_its_tests() {
+    let script = r#"for name in calc util; do
+            put solution/$name/$name.go "package $name\nfunc Two() int { return 2 }"
+            put tests/$name/${name}_test.go "package $name\nimport \"testing\"\nfunc TestTwo$name(t *testing.T) { if Two() != 2 { t.Fail() } }"
+        done
+        mkdir x; cp -r solution x/a; cp x/a/calc/calc.go x/a/calc/calc_old.go
+        cd tests; "$0" run --each --csv --unit-tests . --solution ../solution ../x | tail -n +2 | cut -d , -f 4"#;
+    assert_eq!(graded(script).await, "1\n");
 }

@@ -535,6 +535,38 @@ class T(unittest.TestCase):
 }
 
 #[test]
+async fn penalty_forgives_no_failed_subtest() {
+    let cluster = SharedCluster::with_containers().await;
+    let tests = "import unittest
+from gradescope_utils.autograder_utils.decorators import partial_credit, weight
+class T(unittest.TestCase):
+    @weight(5)
+    def test_a(self): pass
+    @weight(5)
+    def test_b(self):
+        with self.subTest(): assert False
+    @partial_credit(0)
+    def test_c(self, set_score): set_score(-1)";
+    let tests = json!({ "files": files(&[("test_work.py", tests)]), "subtests": true });
+    let job = judged(cluster.any(), "python", &[("work.py", "pass")], &tests).await;
+    assert_eq!(job["score"], 0.4, "{job:#}");
+}
+
+#[test]
+async fn group_of_tap_has_its_weight_whatever_its_tests_are() {
+    let cluster = SharedCluster::with_containers().await;
+    let easy = "    1..2\n    ok 1 - easy a\n    ok 2 - easy b\nok 2 - easy\n";
+    for hard in ["    1..1\n    not ok 1 - a\n", ""] {
+        let report = format!("1..2\n{hard}not ok 1 - hard\n{easy}");
+        for weights in [json!({ "hard": 9 }), json!({ "hard": 9, "easy": 1 })] {
+            let tests = json!({ "files": files(&[("report", &report)]), "command": ["cat", "report"], "weights": weights });
+            let job = judged(cluster.any(), "bash", &[("work.sh", "true")], &tests).await;
+            assert_eq!(job["score"], 0.1, "{job:#}");
+        }
+    }
+}
+
+#[test]
 async fn group_of_tap_shares_its_weight() {
     let cluster = SharedCluster::with_containers().await;
     let report = "1..2\n    1..1\n    not ok 1 - a\nnot ok 1 - hard\n    1..3\n    ok 1 - b\n    ok 2 - c\n    ok 3 - d\nok 2 - easy\n";

@@ -12,6 +12,21 @@ const GENERATED: [&str; 3] = ["CMakeFiles", "htmlcov", "lcov-report"];
 const OF_ENVIRONMENT: [&str; 7] = [
     "bin/", "include/", "Include/", "lib/", "Lib/", "lib64", "Scripts/",
 ];
+/// Files that a build tool reads without being told.
+const BUILD_FILES: [&str; 12] = [
+    "Makefile",
+    "makefile",
+    "GNUmakefile",
+    "CMakeLists.txt",
+    "Cargo.toml",
+    "go.mod",
+    "go.sum",
+    "package.json",
+    "tsconfig.json",
+    "pom.xml",
+    "build.gradle",
+    "pyproject.toml",
+];
 /// Size of a hand-in above which files that nothing names are left out, in bytes. A sandbox keeps
 /// its files in the program's memory.
 const MAX_BYTES: usize = 16 << 20;
@@ -78,13 +93,15 @@ pub fn trim(
         return;
     }
 
+    let is_code =
+        |path: &Path| is_code(path) || BUILD_FILES.iter().any(|name| path.ends_with(name));
     let mut texts = texts.to_owned();
     for (_, content) in files.iter().filter(|(path, _)| is_code(path)) {
         texts += &String::from_utf8_lossy(content);
     }
     let is_named = |path: &Path| {
         let name = path.file_name().and_then(|name| name.to_str());
-        name.is_some_and(|name| texts.contains(name))
+        name.is_some_and(|name| has_word(&texts, name))
     };
     let need = |path: &Path| match path {
         _ if is_code(path) => Need::Code,
@@ -126,9 +143,30 @@ pub fn trim(
     notes.push(format!("left out to fit into a job: {names}"));
 }
 
+/// Returns whether a name occurs in a text, other than within a longer word.
+fn has_word(text: &str, name: &str) -> bool {
+    let is_letter = |sign: char| sign.is_alphanumeric() || sign == '_';
+    text.match_indices(name).any(|(at, _)| {
+        !text[..at].ends_with(is_letter) && !text[at + name.len()..].starts_with(is_letter)
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn build_file_and_named_data_outlast_output_files() {
+        let kept = ["Makefile", "calc.c", "data/1.txt"];
+        let names = kept.into_iter().chain(["out/1.txt", "out/2.txt"]);
+        let mut files = Vec::from_iter(names.map(|name| (PathBuf::from(name), Vec::new())));
+        files[0].1 = b"all: calc".to_vec();
+        files[1].1 = b"fputs(\"data\", stdout)".to_vec();
+        files[2].1 = vec![0; 100];
+
+        trim(&mut files, |path| path == "calc.c", "", 3, &mut Vec::new());
+        assert!(files.iter().map(|(path, _)| path).eq(kept.map(Path::new)));
+    }
 
     #[test]
     fn generated_folders_go_and_the_work_beside_them_stays() {

@@ -57,6 +57,8 @@ pub(crate) struct Grading<'a> {
     replaced: Vec<String>,
     /// Score that the last report states in place of that of its tests.
     stated_score: Option<Score>,
+    /// Sum of the bonuses and penalties that tests give beyond their weights, in points.
+    extra_points: f64,
     restarts: Restarts,
     /// Submitted sources without which the tests have compiled.
     unbuilt: Vec<String>,
@@ -80,6 +82,7 @@ impl<'a> Grading<'a> {
             has_failed_run: false,
             replaced: Vec::new(),
             stated_score: None,
+            extra_points: 0.0,
             restarts: Restarts::default(),
             unbuilt: Vec::new(),
         }
@@ -257,6 +260,11 @@ impl<'a> Grading<'a> {
         let is_split = self.tests.subtests && !test.subtests.is_empty();
         let name = printable(&test.name);
         let weight = self.weight(test, test.weighed_name(), "");
+        // With `weights`, the points of the test's own file mean nothing.
+        let has_own_points = test.weight.is_some() && self.tests.weights.is_empty();
+        if has_own_points && test.end != End::LeftOut && test.extra.is_finite() {
+            self.extra_points += test.extra;
+        }
         self.listed.push(Listed {
             name: name.clone(),
             weight,
@@ -373,7 +381,8 @@ impl<'a> Grading<'a> {
         }
     }
 
-    /// Divides the weight of each group of TAP among its tests, if `weights` names any group.
+    /// Divides the weight of each group of TAP among its tests, if `weights` names any group or
+    /// outermost test. A group that crashes is reported as such a test.
     fn share_points_of_groups(&mut self) {
         let mut groups = BTreeMap::<&Group, Vec<usize>>::new();
         for test in &self.listed {
@@ -382,7 +391,9 @@ impl<'a> Grading<'a> {
                 groups.entry(group).or_default().extend(counting);
             }
         }
-        if groups.keys().any(|group| matches!(group, Group::Named(_))) {
+        let is_named = |group: &&Group| !matches!(group, Group::Unnamed(_));
+        if groups.keys().any(is_named) {
+            groups.remove(&Group::NamedTest);
             for cases in groups.values() {
                 for n in cases {
                     self.cases[*n].points /= f64::from(count(cases.len()));
@@ -432,7 +443,9 @@ impl<'a> Grading<'a> {
         });
         // Tests beyond a declared total are taken to be among those that have passed.
         let surplus = (sheet.total() - total).max(0.0);
-        sheet.earned() + adjustment - surplus
+        (sheet.earned() + adjustment + self.extra_points - surplus)
+            .min(total)
+            .max(0.0)
     }
 
     /// Returns why a job fails whose runs have ended well, if it does.
@@ -461,7 +474,9 @@ impl<'a> Grading<'a> {
             )
         } else if self.differing_total(sheet) > Some(sheet.total()) {
             (wrong, "some tests have not run")
-        } else if self.stated_score.is_some_and(|score| score < Score::FULL) {
+        } else if self.extra_points < 0.0
+            || self.stated_score.is_some_and(|score| score < Score::FULL)
+        {
             (wrong, "the report deducts points")
         } else {
             return None;
@@ -534,7 +549,7 @@ impl<'a> Grading<'a> {
                 list(&replaced)
             ));
         }
-        if self.stated_score.is_some() {
+        if self.stated_score.is_some() || self.extra_points != 0.0 {
             notes
                 .push("the score is the report's total, which is not that of its tests".to_owned());
         }

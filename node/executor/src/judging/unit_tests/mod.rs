@@ -79,9 +79,10 @@ async fn run_rounds(
         }
 
         let has_yardstick = grading.has_yardstick();
+        let is_uncompiled = run.outcome.verdict == Verdict::CompileError && run.is_unloaded();
         let mut run = run_parts(sandboxes, &round, run, &left_out, has_yardstick).await?;
-        if run.outcome.verdict == Verdict::CompileError && run.is_unloaded() {
-            let without_strays = run_without_strays(sandboxes, &round, has_yardstick).await?;
+        if is_uncompiled {
+            let without_strays = run_without_strays(sandboxes, &round, &run, has_yardstick).await?;
             run = without_strays.unwrap_or(run);
         }
         grading.add(run, left_out, round.is_hidden);
@@ -108,10 +109,12 @@ async fn run_parts(
     Ok(whole.with_parts(parts, has_yardstick))
 }
 
-/// Returns the first run that compiles without some of the sources that the solution lacks.
+/// Returns the first run that gets further than `with_all` without some of the sources that the
+/// solution lacks.
 async fn run_without_strays(
     sandboxes: Sandboxes<'_>,
     round: &Round<'_>,
+    with_all: &Run,
     has_yardstick: bool,
 ) -> Result<Option<Run>, Unavailable> {
     for strays in round.strays() {
@@ -122,7 +125,12 @@ async fn run_without_strays(
         };
         let run = sandboxes.run_tests(&whole).await?;
         let mut run = run_parts(sandboxes, &round, run, &left_out, has_yardstick).await?;
-        if !run.report.tests.is_empty() || is_unjudged(run.outcome.verdict) {
+        let is_better = if with_all.report.tests.is_empty() {
+            !run.report.tests.is_empty()
+        } else {
+            run.count_passed() > with_all.count_passed()
+        };
+        if is_better || is_unjudged(run.outcome.verdict) {
             run.unbuilt = strays;
             return Ok(Some(run));
         }

@@ -61,6 +61,11 @@ impl Run {
         has_error && !report.is_whole && !report.is_too_long
     }
 
+    pub(super) fn count_passed(&self) -> usize {
+        let tests = self.report.tests.iter();
+        tests.filter(|test| test.end == End::Passed).count()
+    }
+
     /// Returns whether the report has all tests, and explains the verdict.
     fn is_judged(&self) -> bool {
         let is_bad = |test: &ReportedTest| !matches!(test.end, End::Passed | End::LeftOut);

@@ -72,9 +72,8 @@ impl ReportedTest {
         let Some(key) = best_key(weights, self.weighed_name(), "") else {
             return self.groups.first().cloned().map(Group::Unnamed);
         };
-        let own_part = self.name.strip_prefix(self.groups.last()?);
-        if is_named(own_part.unwrap_or_default(), key) {
-            return None;
+        if self.groups.is_empty() {
+            return Some(Group::NamedTest);
         }
         let group = self.groups.iter().find(|group| is_named(group, key));
         group.cloned().map(Group::Named)
@@ -109,6 +108,8 @@ pub enum Group {
     Named(String),
     /// It is the outermost group of a test that no key names.
     Unnamed(String),
+    /// There is none, and a key names the test itself.
+    NamedTest,
 }
 
 /// End of a test.

@@ -273,7 +273,6 @@ impl Parser {
             }
         }
         apply_announcements(&mut report.tests, self.announced);
-        report.score = score_with_extras(&report.tests);
 
         if let Some(line) = self.bail_out
             && report.tests.iter().all(|test| test.end != End::NotReached)
@@ -445,22 +444,6 @@ fn apply_announcements(tests: &mut [ReportedTest], mut announced: Vec<ReportedTe
     for (test, announcement) in missing.zip(announced) {
         *test = announcement;
     }
-}
-
-/// Returns the share of all points, if tests with announced weights give a penalty or a bonus.
-fn score_with_extras(tests: &[ReportedTest]) -> Option<f64> {
-    let mut maximum = 0.0;
-    let mut earned = 0.0;
-    let mut extra = 0.0;
-    for test in tests.iter().filter(|test| test.end != End::LeftOut) {
-        if let Some(weight) = test.weight {
-            maximum += weight.max(0.0);
-            earned += weight.max(0.0) * test.score.unwrap_or(f64::from(test.end == End::Passed));
-            extra += test.extra;
-        }
-    }
-    (extra != 0.0 && extra.is_finite() && maximum > 0.0)
-        .then(|| ((earned + extra) / maximum).clamp(0.0, 1.0))
 }
 
 /// Returns the number of tests, if the line is a plan.
