@@ -125,7 +125,7 @@ class Tests:
         """Returns why code cannot be compiled, if it uses a crate that the prompt imports."""
         for line in self.crate_imports:
             path = line.removeprefix("use ").rstrip(";").split("::")
-            if any(f"{part}::" in code for part in path):
+            if any(re.search(rf"\b{re.escape(part)}::", code) for part in path):
                 return f"it needs the crate {path[0]}, and Rust has no crates here"
         return None
 

@@ -161,8 +161,9 @@ class Scorer:
         blocks = row.programs_in_blocks(answer) if self._markdown else []
         programs = [*blocks, bare_code(answer)] if self._markdown else [answer]
         reward = await self._judge.reward(programs, row, self._binary)
-        if reward.score != 1 and (reason := next(filter(None, (row.lacks_crate(row.source(code)) for code in programs)), None)):
-            raise RowError(reason)
+        if reward.reason == "compile_error":
+            for reason in filter(None, (row.lacks_crate(row.source(code)) for code in programs)):
+                raise RowError(reason)
 
         is_prose = self._markdown and not blocks and reward.reason == "compile_error"
         return replace(reward, reason="no_program") if is_prose else reward

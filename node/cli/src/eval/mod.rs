@@ -309,15 +309,11 @@ impl EvalArgs {
 }
 
 impl Evaluation<'_> {
-    /// Returns whether any solution or sample has passed, also in an earlier part of the evaluation.
+    /// Returns whether any solution or sample has passed.
     fn has_evidence(&self, all: &[Scored]) -> bool {
         let is_stand_in = |scored: &Scored| self.args.check && scored.sample > 0;
-        let was_confirmed = |scored: &Scored| {
-            let earlier = self.results.earlier.get(&scored.key);
-            earlier.is_some_and(|earlier| earlier.confirmed)
-        };
         let mut samples = all.iter().filter(|scored| !is_stand_in(scored));
-        self.has_passed.get() || samples.any(|scored| scored.passed || was_confirmed(scored))
+        self.has_passed.get() || samples.any(|scored| scored.passed)
     }
 
     fn skip_line(&self, line: usize, reason: &str) {
@@ -547,13 +543,10 @@ impl Evaluation<'_> {
         if matches!(code, Code::Reference) && prepared.problem.solutions.is_empty() {
             return Ok(None);
         }
-        if prepared.problem.lacks_prompt_of(&code) {
-            let reason = "the completion continues a function, but its problem has no `prompt`; give the whole program as `solution`";
-            self.skip_line(line, reason);
-            self.withdrawn.borrow_mut().push(key.clone());
-            return Ok(None);
-        }
-        if let Some(scored) = self.results.earlier.get(key) {
+        let lacks_prompt = prepared.problem.lacks_prompt_of(&code);
+        if let Some(scored) = self.results.earlier.get(key)
+            && (scored.passed || !lacks_prompt)
+        {
             return Ok(Some(Scored {
                 line,
                 sample: number,
@@ -562,6 +555,13 @@ impl Evaluation<'_> {
         }
 
         let scored = match self.judge(prepared, &prepared.problem, line, number).await {
+            // A whole program can be indented too, so only a failure counts against it.
+            Ok(scored) if lacks_prompt && !scored.passed => {
+                let reason = "the completion continues a function, but its problem has no `prompt`; give the whole program as `solution`";
+                self.skip_line(line, reason);
+                self.withdrawn.borrow_mut().push(key.clone());
+                return Ok(None);
+            }
             Ok(scored) => scored,
             Err(error) if self.is_of_problem(&error, &prepared.problem) => {
                 self.skip_line(line, &error.to_string());
@@ -589,7 +589,7 @@ impl Evaluation<'_> {
         let judged = judge::judge(&self.client, problem, sources, &jobs).await?;
         let is_sample = !self.args.check && !self.args.reference;
         if is_sample
-            && !judged.has_passed()
+            && judged.verdict == "compile_error"
             && let Some(reason) = sources
                 .iter()
                 .find_map(|source| problem.lacks_crate(source))

@@ -232,8 +232,10 @@ impl Problem {
         self.crate_imports.iter().find_map(|line| {
             let path = line.trim_start_matches("use ").trim_end_matches(';');
             let name = path.split("::").next()?;
-            let mut parts = path.split("::");
-            let is_used = parts.any(|part| code.contains(&format!("{part}::")));
+            let words = code.split(|sign: char| !sign.is_alphanumeric() && !"_:".contains(sign));
+            let mut roots =
+                words.filter_map(|word| Some(word.trim_start_matches(':').split_once("::")?.0));
+            let is_used = roots.any(|root| path.split("::").any(|part| part == root));
             is_used.then(|| format!("it needs the crate {name}, and Rust has no crates here"))
         })
     }

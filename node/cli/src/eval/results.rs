@@ -81,6 +81,13 @@ impl Results {
             }
             length += line.len() as u64;
         }
+        // Without a pass, only another trial of the problems can show that the tests accept anything.
+        if !earlier.values().any(|scored: &Scored| scored.passed) {
+            earlier
+                .values_mut()
+                .for_each(|scored| scored.confirmed = false);
+        }
+
         file.seek(SeekFrom::End(0))?;
         let results = Self {
             path: path.to_owned(),
