@@ -18,7 +18,7 @@ declare -grA SUITE_TESTS=(
         | test(resources::engine_returns)
         | test(port_forward_carries_both_directions)'
     [cluster]='kind(lib)
-        | test(/^(access|backup|bad_input|bench|bodies|chaos|collector|dev|dialogues|disk_full|divergence|end_users)::/)
+        | test(/^(access|authoring|backup|bad_input|bench|bodies|chaos|collector|dev|dialogues|disk_full|divergence|end_users)::/)
         | test(/^(executor_nodes|federation|files|jobs|keeping|labels|load|membership|metrics|native_nodes|objects|observability)::/)
         | test(/^(operator|outputs|overload|owners|rejudging|resources|settings|shim|short_of_disk|sick|stalls|storage|submissions|tokens)::/)'
 )

@@ -18,6 +18,8 @@ public abstract class Harness {
         }
     }
 
+    private static final long TICK_MICROS = 10_000;
+
     /** JSON that the node has validated, and the position of the parser. */
     protected static String text;
     protected static int at;
@@ -177,6 +179,18 @@ public abstract class Harness {
         Runtime.getRuntime().halt(0);
     }
 
+    /** Returns the CPU time of the process in ticks, or -1. The JDK's own figure takes longer to load than most tests. */
+    private static long cpuTicks() {
+        try (InputStream file = new FileInputStream("/proc/self/stat")) {
+            String line = new String(file.readAllBytes(), "ISO-8859-1");
+            // utime and stime are the fields 14 and 15 in proc_pid_stat(5), and the name is field 2.
+            String[] fields = line.substring(line.lastIndexOf(')') + 2).split(" ");
+            return Long.parseLong(fields[11]) + Long.parseLong(fields[12]);
+        } catch (IOException | RuntimeException error) {
+            return -1;
+        }
+    }
+
     private void runCases(OutputStream records) throws Throwable {
         String[] cases = new String(System.in.readAllBytes(), "UTF-8").split("\0");
         byte[] separator = cases.length > 1 ? new byte[] {0, 0x1e} : new byte[0];
@@ -185,7 +199,13 @@ public abstract class Harness {
             for (String arguments : cases) {
                 text = arguments;
                 at = 0;
-                records.write(runCase().concat("\n").getBytes("UTF-8"));
+                long startTicks = cpuTicks();
+                long startNanos = System.nanoTime();
+                String record = runCase();
+                // The clock is exact, but goes on while the program waits. The kernel's count of CPU time has steps of 10 ms.
+                long micros = (System.nanoTime() - startNanos) / 1000;
+                if (micros > TICK_MICROS && startTicks >= 0) micros = Math.min(micros, (cpuTicks() - startTicks + 1) * TICK_MICROS);
+                records.write(new StringBuilder("@").append(micros).append('\n').append(record).append('\n').toString().getBytes("UTF-8"));
                 for (PrintStream stream : new PrintStream[] {System.out, System.err}) {
                     stream.write(separator);
                     stream.flush();

@@ -13,10 +13,22 @@ const runScript = Function.prototype.call.bind(Script.prototype.runInThisContext
 /** The context of one case, if contexts.cjs has loaded this copy of the file. */
 const { context } = module;
 const run = context?.run ?? ((code, filename) => runScript(new Script(code, { filename })));
+const asProgram = context?.asProgram ?? ((action) => action());
+const cpuUsage = process.cpuUsage.bind(process);
 
 const RESULT_ARGUMENT = process.env.QUORUN_RESULT_ARGUMENT;
 
 class NotJson extends Error {}
+
+let lapEnd = 0;
+
+/** Returns the microseconds of CPU time since the previous call. */
+function lap() {
+  const { user, system } = cpuUsage();
+  const start = lapEnd;
+  lapEnd = user + system;
+  return lapEnd - start;
+}
 
 function encode(value, depth = 0) {
   const inner = (item) => encode(item, depth + 1);
@@ -38,6 +50,7 @@ function encode(value, depth = 0) {
 async function load(path, hidesHarness) {
   const source = context?.read(path) ?? readFileSync(path, "utf8");
   errors.rewriteStackTraces(path, source, hidesHarness);
+  lap();
   let script;
   try {
     if (!context) script = new Script(source, { filename: path });
@@ -60,12 +73,12 @@ async function load(path, hidesHarness) {
 async function call(evaluate, places, values, conversions) {
   for (const { name, method, builtIn } of places) {
     const found = evaluate(`typeof ${name} === "undefined" ? null : ${name}`);
-    const owner = method && found?.prototype && !found[method] ? new found() : found;
+    const owner = method && found?.prototype && !found[method] ? asProgram(() => new found()) : found;
     const target = method ? owner?.[method] : found;
     if (typeof target !== "function" || found === builtIn) continue;
     const nodes = conversions?.(method ?? name);
     const passed = nodes ? values.map(nodes.argument) : values;
-    const returned = await target.apply(method && owner, passed);
+    const returned = await asProgram(() => target.apply(method && owner, passed));
     const value = RESULT_ARGUMENT ? passed[RESULT_ARGUMENT] : returned;
     try {
       return "=" + encode(nodes ? nodes.result(value, RESULT_ARGUMENT) : value);
@@ -148,9 +161,13 @@ async function runCalls(job) {
     if (!programHasHandler()) fail(error);
   });
   try {
-    const startTyped = () => require("./typed/call.cjs")({ load: () => load(path, true), run, encode, NotJson });
+    const startTyped = () => require("./typed/call.cjs")({ load: () => load(path, true), run, asProgram, encode, NotJson });
     const record = await (names === "--signature" ? startTyped() : startUntyped(path, names));
-    await runCases(job, cases.length, (n) => record(cases[n]));
+    await runCases(job, cases.length, async (n) => {
+      const text = await record(cases[n]);
+      write(`@${lap()}`);
+      return text;
+    });
   } catch (error) {
     if (programHasHandler()) throw error;
     if (!errors.isSyntaxErrorOfModule(error)) return fail(error);
@@ -172,7 +189,7 @@ async function main() {
 
   const contexts = existsSync("__quorun__/ended") ? require("./contexts.cjs") : null;
   if (!contexts?.suits(path)) return runCalls(job);
-  await contexts.runSeries((harness, text) => harness.runCalls({ ...job, cases: [text], finish: flush }));
+  await contexts.runSeries((harness, text) => harness.runCalls({ ...job, cases: [text], finish: flush }), write);
   process.exit(0);
 }
 

@@ -118,6 +118,12 @@ module QuorunHarness
     -> { writer.syswrite(File.binread("/proc/self/status", 4096)) }
   end
 
+  # Returns the microseconds of CPU time since the previous call.
+  def self.lap
+    start, @lap_end = @lap_end.to_i, Process.clock_gettime(Process::CLOCK_PROCESS_CPUTIME_ID, :microsecond)
+    @lap_end - start
+  end
+
   def self.read_cases = STDIN.read.force_encoding(Encoding::UTF_8).split("\0").tap { STDIN.reopen(File::NULL) }
 
   def self.take(name) = File.read("__quorun__/#{name}").tap { File.delete("__quorun__/#{name}") }
@@ -138,10 +144,13 @@ module QuorunHarness
       report_memory = fork_for_each_case if File.exist?("__quorun__/ended")
       cases = read_cases
     end
+    lap
     load File.expand_path(path)
     assertions&.prepare
     (assertions || cases).size.times do |n|
-      write.call(assertions ? assertions.check(n) : calls.call(JSON.parse(cases[n], max_nesting: false)))
+      record = assertions ? assertions.check(n) : calls.call(JSON.parse(cases[n], max_nesting: false))
+      write.call("@#{lap}") if calls
+      write.call(record)
       [STDOUT, STDERR].reject(&:closed?).each { _1.write("\0\x1e") } if cases.size > 1
     end
     STDOUT.flush unless STDOUT.closed?

@@ -4,10 +4,8 @@
 // The harness and the libraries are loaded into each context too, so that the program's arguments have its own prototypes.
 const { openSync, readFileSync, readSync, writeSync } = require("fs");
 const { createRequire, isBuiltin } = require("module");
+const { promiseHooks } = require("v8");
 const { Script, constants, createContext } = require("vm");
-
-/** Words of a program whose promises could outlast its case, or that gets arrays and objects from Node's own context. */
-const NEEDS_MAIN_CONTEXT = /\b(async|fromAsync|Promise|structuredClone)\b|\b(import|require)\s*\(/;
 
 function memoize(compute) {
   const known = new Map();
@@ -34,15 +32,19 @@ class Context {
   #global = newGlobal();
   #modules = new Map();
   #loading = 0;
+  #isInProgram = false;
+  #giveUp;
 
-  constructor() {
+  /** `giveUp` ends the process if the program needs Node's own context. */
+  constructor(giveUp) {
+    this.#giveUp = giveUp;
     this.#global.global = this.#global;
     this.#defineLazily("console", () => (this.#global.console = new console.Console(process.stdout, process.stderr)));
     nodeNames ??= Object.getOwnPropertyNames(globalThis).filter((name) => !(name in this.#global));
     for (const name of nodeNames) {
       this.#defineLazily(name, () => {
         this.hasUsedNode ||= this.#loading === 0;
-        return globalThis[name];
+        return name === "structuredClone" ? this.watch(structuredClone) : globalThis[name];
       });
     }
   }
@@ -52,15 +54,27 @@ class Context {
     Object.defineProperty(this.#global, name, { configurable: true, get, set });
   }
 
-  run = (code, filename) => compilerFor(filename)(code).runInContext(this.#global, { displayErrors: false });
+  run = (code, filename) => this.asProgram(() => compilerFor(filename)(code).runInContext(this.#global, { displayErrors: false }));
 
-  /** Returns a function of Node whose calls count as a use of it. */
+  /** Calls a function that runs code of the program. */
+  asProgram = (action) => {
+    const was = this.#isInProgram;
+    this.#isInProgram = true;
+    try {
+      return action();
+    } finally {
+      this.#isInProgram = was;
+    }
+  };
+
+  /** Handles a new promise. One of the program could outlast its case. */
+  notePromise() {
+    if (this.#isInProgram && this.#loading === 0) this.#giveUp();
+  }
+
+  /** Returns a stand-in for a function of Node whose arrays and objects would have foreign prototypes. */
   watch(nodeFunction) {
-    const apply = (...call) => {
-      this.hasUsedNode = true;
-      return Reflect.apply(...call);
-    };
-    return new Proxy(nodeFunction, { apply });
+    return new Proxy(nodeFunction, { apply: this.#giveUp });
   }
 
   /** Returns the exports of this context's copy of a module. */
@@ -82,7 +96,7 @@ class Context {
 
 /** Returns whether the program at a path can run in a new context. */
 exports.suits = (path) => {
-  if (!constants?.DONT_CONTEXTIFY || NEEDS_MAIN_CONTEXT.test(read(path))) return false;
+  if (!constants?.DONT_CONTEXTIFY) return false;
   try {
     return Boolean(compilerFor(path)(read(path)));
   } catch {
@@ -92,12 +106,18 @@ exports.suits = (path) => {
 };
 
 /** Calls `runCase` with the exports of a fresh call.cjs and the text of each case. Returns when the next case needs a new process. */
-exports.runSeries = async (runCase) => {
+exports.runSeries = async (runCase, write) => {
   const ended = openSync("__quorun__/ended", "w");
   const resume = openSync("__quorun__/resume", "r");
   const byte = Buffer.alloc(1);
+  const giveUp = () => {
+    write("~");
+    process.exit(0);
+  };
+  let context;
+  promiseHooks.onInit(() => context?.notePromise());
   do {
-    const context = new Context();
+    context = new Context(giveUp);
     await runCase(context.require(require.main.filename), readFileSync("__quorun__/input", "utf8"));
     if (context.hasUsedNode) return;
     process.removeAllListeners("uncaughtException");

@@ -9,6 +9,7 @@ import sys
 from collections import deque
 from collections.abc import Callable, Collection, ItemsView, Iterator, KeysView, Mapping, ValuesView
 from itertools import islice
+from time import process_time
 from types import CodeType, ModuleType, TracebackType
 from typing import Any
 
@@ -27,6 +28,8 @@ GVISOR = "#1 SMP Sun Jan 10 15:06:54 PST 2016"
 native_cache = vars(functools)["_lru_cache_wrapper"]
 cases: list[bytes] = []
 """The cases of this process. They are read just before the program runs."""
+laps = [0.0]
+"""CPU time of this process when it began to load the program, or wrote its last record, in seconds."""
 conversions: dict[str, Callable[[Any], Any]] = {}
 """Functions that convert further classes to JSON, by the name of the class."""
 
@@ -155,6 +158,12 @@ def end_like_child(status: int) -> None:
     os._exit(os.WEXITSTATUS(status))
 
 
+def lap() -> int:
+    """Returns the microseconds of CPU time since the previous call."""
+    start, laps[0] = laps[0], process_time()
+    return int((laps[0] - start) * 1e6)
+
+
 def load(path: str, classes: Callable[[set[str]], dict[str, Any]]) -> dict[str, Any]:
     """Runs the program, and returns what it defines. `classes` supplies the classes of nodes for the names that it uses.
 
@@ -173,6 +182,7 @@ def load(path: str, classes: Callable[[set[str]], dict[str, Any]]) -> dict[str, 
             use_native_cache()
         fork_for_each_case()
     cases.extend(sys.stdin.buffer.read().split(b"\0"))
+    lap()
     exec(code, vars(program))  # noqa: S102 (it is the program)
     return {name: value for name, value in vars(program).items() if value is not imports.get(name) or name in code.co_names}
 
@@ -231,7 +241,9 @@ def run_cases(start: Callable[[str], Callable[[Any], str]], max_recursion: int) 
         try:
             call = start(sys.argv[0])
             for case in cases:
-                write(call(json.loads(case)))
+                record = call(json.loads(case))
+                records.write(b"@%d\n" % lap())
+                write(record)
                 for stream in streams:
                     if len(cases) > 1 and not stream.closed:
                         stream.write("\0\x1e")

@@ -10,6 +10,7 @@ extern crate quorun_harness;
 mod access;
 mod attacks;
 mod attacks_zygotes;
+mod authoring;
 mod backup;
 mod bad_input;
 mod bench;

@@ -250,3 +250,37 @@ async fn node_without_a_majority_does_not_vouch_for_a_verdict() {
     let stale = client.get(&format!("{path}?consistency=stale")).await;
     assert_eq!(stale.expect(200)["verdict"], "accepted");
 }
+
+#[test]
+async fn rejudging_waits_for_a_submission_that_is_running() {
+    let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
+    let client = cluster.any();
+    let folder = tempfile::tempdir().unwrap();
+    let gate = folder.path().join("open");
+    put(client, "4").await;
+    let mut job = submission(true);
+    let wait = format!("until [ -e {} ]; do sleep 0.1; done", gate.display());
+    job["source"] = format!("{wait}; read a b; echo $((a + b))").into();
+    let submitted = client.submit(&job).await;
+
+    put(client, "3").await;
+    let selection = json!({ "problems": ["sum"], "verdicts": ["wrong_answer"] });
+    let created = client.post_json("/v1/rejudgings", &selection).await;
+    let id = created.expect(201)["id"].as_str().unwrap().to_owned();
+    let waited = client.get(&format!("/v1/rejudgings/{id}?wait=2")).await;
+    assert_eq!(waited.expect(200)["state"], "selecting");
+    assert_eq!(waited.json()["unfinished"], *submitted);
+
+    std::fs::write(gate, "").unwrap();
+    assert_eq!(client.finished(&submitted).await["verdict"], "wrong_answer");
+    let ready = reaches(&[client], &id, "ready").await;
+    let expected = json!([{ "before": "wrong_answer", "after": "accepted", "jobs": 1 }]);
+    assert_eq!(ready["verdicts"], expected, "{ready}");
+    assert_eq!(ready.get("message"), None);
+
+    let selection = json!({ "problems": ["sum"], "languages": ["python"] });
+    let created = client.post_json("/v1/rejudgings", &selection).await;
+    let id = created.expect(201)["id"].as_str().unwrap().to_owned();
+    let why = "no submission is for the problem sum, and is in the language python";
+    assert_eq!(reaches(&[client], &id, "ready").await["message"], why);
+}

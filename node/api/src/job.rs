@@ -129,7 +129,8 @@ pub struct Job {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub replaced_by: Option<Box<Judgement>>,
-    /// CPU time of all test cases together. It is not in lists.
+    /// CPU time of all test cases together. For calls of a function, it leaves out the starts of the
+    /// interpreter or JVM. It is not in lists.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub runtime_ms: Option<u64>,
@@ -233,7 +234,7 @@ fn submission() -> RefOr<Schema> {
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize, ToSchema)]
 pub struct Notice {
     /// With `checkpoints_dropped`: number of earlier runs that have lost their checkpoints. With
-    /// `tests_missing` and `tests_unknown`: number of these tests.
+    /// `tests_missing`, `tests_unknown` and `cases_unchecked`: number of these tests.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub count: Option<u32>,

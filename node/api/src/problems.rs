@@ -34,6 +34,9 @@ pub const MAX_STATEMENT: usize = 256 << 10;
 /// Maximum size of all pictures of a statement, in bytes.
 pub const MAX_PICTURES: usize = 2 << 20;
 
+/// Default of `tolerance`.
+pub const DEFAULT_TOLERANCE: f64 = 1e-9;
+
 /// Key in `included` of the files for languages that have none of their own.
 pub const DEFAULT_INCLUDED: &str = "default";
 
@@ -300,6 +303,10 @@ pub struct Problem {
     /// Time of the first version.
     #[schema(format = DateTime)]
     pub created_at: String,
+    /// Tag of this version for `If-Match`, with its quotes. Only for the problem's owner.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub etag: Option<String>,
     /// Labels, sorted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub labels: Vec<String>,
@@ -330,16 +337,17 @@ pub struct Problem {
     pub tests: u32,
     #[schema(required = true)]
     pub title: Option<String>,
-    /// Only in the response to `PUT`, with a solution or unit tests.
+    /// Only in the response to a change that was tried.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub trial: Option<Trial>,
     /// Version number, which starts at 1 and increases with each change.
     pub version: u64,
-    /// Fields that have no effect, and what the trial could not show. Only in the response to `PUT`.
+    /// Parts that were dropped, fields that have no effect, and what the trial could not show. Only
+    /// in the response to a change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
-    /// The unit tests by which submissions are measured. Only in the response to `PUT`.
+    /// The unit tests by which submissions are measured. Only in the response to a change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub yardstick: Option<Yardstick>,

@@ -71,7 +71,7 @@ pub struct SubmissionRecord {
     /// `NAME`, or `OWNER/NAME` for another owner's problem.
     pub problem: String,
     pub program: ProgramState,
-    /// CPU time of all test cases, if any have run.
+    /// CPU time of all test cases, if any have run, as in a job.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub runtime_ms: Option<u64>,

@@ -59,6 +59,15 @@ pub struct Rejudging {
     pub id: Uuid,
     /// Number of jobs that are judged again. It grows while the state is `selecting`.
     pub jobs: u32,
+    /// Why nothing is judged again, if the selection has found nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub message: Option<String>,
+    /// A job from before the rejudging that has not finished. It is awaited while the state is
+    /// `selecting`, and otherwise left out. Only in the response to a `GET` of one rejudging.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub unfinished: Option<Uuid>,
     /// Owner whose jobs are judged again; null for those of all owners.
     #[schema(required = true)]
     pub owner: Option<String>,

@@ -85,7 +85,7 @@ words! {
 
 words! {
     /// Subject of a notice. Later versions can add kinds.
-    NoticeKind { ImageReplaced, EnvironmentOutdated, CheckpointsDropped, TotalUnverified, TestsMissing, TestsUnknown, LibraryMissing }
+    NoticeKind { ImageReplaced, EnvironmentOutdated, CheckpointsDropped, TotalUnverified, TestsMissing, TestsUnknown, LibraryMissing, CasesUnchecked }
 }
 
 words! {

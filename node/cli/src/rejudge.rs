@@ -148,7 +148,7 @@ pub fn rejudge(command: RejudgeCommand) -> LocalBoxFuture<'static, anyhow::Resul
                 let path = format!("{}/apply", path(id));
                 client.ask::<Rejudging>(Method::POST, &path, None).await?;
                 let applied = wait(&client, id, |state| state == RejudgingState::Applied).await?;
-                warn_of_lost_programs(&applied);
+                warn_of_omissions(&applied);
                 if target.json {
                     println!("{:#}", json!(applied));
                 } else if applied.superseded > 0 {
@@ -263,13 +263,21 @@ async fn show(client: &Client, id: Uuid, all: bool, json: bool) -> anyhow::Resul
         ..
     } = rejudging;
     eprintln!("{changed} of {jobs} jobs change; {finished} are judged; {state}");
-    warn_of_lost_programs(&rejudging);
+    warn_of_omissions(&rejudging);
     Ok(ExitCode::SUCCESS)
 }
 
-fn warn_of_lost_programs(rejudging: &Rejudging) {
+fn warn_of_omissions(rejudging: &Rejudging) {
+    if let Some(job) = rejudging.unfinished {
+        eprintln!("the job {job} has not finished, and is not judged again yet");
+    }
     let count = rejudging.without_program;
-    if count > 0 {
+    if let Some(message) = &rejudging.message {
+        eprintln!(
+            "nothing is judged again: {}",
+            crate::printable::line(message)
+        );
+    } else if count > 0 {
         eprintln!("submissions that keep their results, because their programs are gone: {count}");
     }
 }

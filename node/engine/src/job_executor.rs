@@ -11,7 +11,7 @@ use quorun_executor::machines::JobLayer;
 use quorun_executor::{
     Executor, JobFiles, JobStreams, OutputStore, StoredFile, StoredFiles, Task, Work,
 };
-use quorun_ledger::{FileHash, JobResult, JobSpec, Outcome, Output, Verdict};
+use quorun_ledger::{FileHash, JobResult, JobSpec, Notice, Outcome, Output, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use crate::files::{Content, Error, Files, StorageWatch};
@@ -127,6 +127,7 @@ impl ExecutorWithFiles {
         };
         let network = self.attach_network(&mut task);
 
+        let unchecked = unchecked_cases(&task.spec);
         let is_repeatable = task.spec.max_attempts > 1;
         let result = self.executor.execute(task, streams, cancel).await;
 
@@ -145,6 +146,9 @@ impl ExecutorWithFiles {
         let mut result = result?;
         if let Some(notice) = layer.as_ref().and_then(JobLayer::notice) {
             result.outcome.add_notice(notice.clone());
+        }
+        if let Some(notice) = unchecked {
+            result.outcome.add_notice(notice);
         }
         if let Some(network) = network {
             result.output.network = network.connections();
@@ -244,6 +248,15 @@ impl ExecutorWithFiles {
         }
         Ok(())
     }
+}
+
+/// Returns a notice if a job has cases from its problem that accept any answer.
+fn unchecked_cases(spec: &JobSpec) -> Option<Notice> {
+    if spec.problem.is_none() || spec.has_custom_tests() {
+        return None;
+    }
+    let count = u32::try_from(spec.unchecked().len()).ok()?;
+    (count > 0).then_some(Notice::CasesUnchecked { count })
 }
 
 /// A stored file of a job that could not be brought to this node.

@@ -98,7 +98,12 @@ fn routes() -> OpenApiRouter<App> {
         .routes(routes!(v1::usage::get))
         .routes(routes!(v1::end_users::remove))
         .routes(routes!(problems::starters::generate))
-        .routes(routes!(problems::put, problems::get, problems::remove))
+        .routes(routes!(
+            problems::change::put,
+            problems::change::patch,
+            problems::get,
+            problems::change::remove
+        ))
         .routes(routes!(sessions::create, sessions::list))
         .routes(routes!(sessions::get, sessions::change, sessions::remove))
         .routes(routes!(sessions::runs::run_code))

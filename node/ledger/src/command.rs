@@ -411,6 +411,18 @@ pub enum Command {
         /// Name of the problem.
         name: String,
     },
+    /// Stores or removes a problem, unless it has changed since its author has read it. Needs the
+    /// rules [`RULES_EDITS`](crate::RULES_EDITS).
+    ChangeProblem {
+        /// Same as in `StoreProblem`.
+        owner: String,
+        /// Name of the problem.
+        name: String,
+        /// Expected [stamp](crate::Problem::stamp); `None` if no problem may have this name.
+        base: Option<u64>,
+        /// The new content; `None` removes the problem.
+        content: Option<Box<ProblemContent>>,
+    },
     /// Does the next batch of the pending work on [grades](crate::grades). Needs the rules
     /// [`RULES_ATTEMPTS`](crate::RULES_ATTEMPTS).
     TidyGrades {
@@ -627,6 +639,7 @@ impl Command {
             Self::RemoveFile { .. } => "remove_file",
             Self::ExpireFiles { .. } => "expire_files",
             Self::StoreProblem { .. } => "store_problem",
+            Self::ChangeProblem { .. } => "change_problem",
             Self::RemoveProblem { .. } => "remove_problem",
             Self::TidyGrades { .. } => "tidy_grades",
             Self::Rejudge { .. } => "rejudge",

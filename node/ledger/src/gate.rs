@@ -36,8 +36,8 @@ use crate::rejudging::{NewJob, Selection};
 use crate::session::{InSession, Recorded, SessionLimits, SessionSettings};
 use crate::settings::Settings;
 use crate::versions::{
-    RULES_ATTEMPTS, RULES_FAIR_QUEUE, RULES_FILES, RULES_HEALTH, RULES_KEEPING, RULES_RECORDS,
-    RULES_TEMPLATES,
+    RULES_ATTEMPTS, RULES_EDITS, RULES_FAIR_QUEUE, RULES_FILES, RULES_HEALTH, RULES_KEEPING,
+    RULES_RECORDS, RULES_TEMPLATES,
 };
 
 /// The rules of what every released version knows.
@@ -240,6 +240,7 @@ impl Command {
             Self::Rejudge { id: _, selection } => selection.rules(),
             Self::RejudgeJobs { id: _, behind: _, jobs, next: _ } => jobs.rules().max(RULES_FILES),
             Self::StoreProblem { owner: _, name: _, content } => content.rules(),
+            Self::ChangeProblem { owner: _, name: _, base: _, content } => content.rules().max(RULES_EDITS),
             Self::TidyGrades { limit: _, owner: _, quota: Quota { grades: _, bytes: _ } } => RULES_ATTEMPTS,
 
             Self::Defer { job: _, attempt: _, node: _, reason: _ }
@@ -771,8 +772,11 @@ impl JobResult {
             let TestResult {
                 outcome, stdout: _, stderr: _, stdout_truncated: _, stderr_truncated: _, name: _,
                 hidden: _, score: _, checker: _, group: _, team_message: _, points: _, skipped: _,
-                returned: _, arguments, expected, exception, revealed: _, stdin: _,
+                returned: _, arguments, expected, exception, revealed: _, stdin: _, own_us,
             } = test;
+            if rules < RULES_EDITS {
+                *own_us = None;
+            }
             if rules < RULES_ATTEMPTS {
                 *exception = None;
             }
@@ -832,6 +836,7 @@ impl Gated for Notice {
             | Self::TotalUnverified
             | Self::TestsMissing { count: _ }
             | Self::TestsUnknown { count: _ } => RULES_ATTEMPTS,
+            Self::CasesUnchecked { count: _ } => RULES_EDITS,
         }
     }
 }

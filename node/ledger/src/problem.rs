@@ -30,6 +30,19 @@ pub struct Problem {
     pub content: ProblemContent,
 }
 
+impl Problem {
+    /// Returns a hash of the whole record. Unlike the version, it does not return when the problem
+    /// is removed and stored again.
+    #[must_use]
+    pub fn stamp(&self) -> u64 {
+        let mut stamp = [0; 8];
+        let mut hasher = blake3::Hasher::new();
+        hasher.update(&codec::encode(self));
+        hasher.finalize_xof().fill(&mut stamp);
+        u64::from_be_bytes(stamp)
+    }
+}
+
 /// Content of a problem, as its owner stores it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProblemContent {

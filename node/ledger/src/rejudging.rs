@@ -55,11 +55,20 @@ impl Selection {
                 .is_none_or(|owner| *owner == grade.author)
     }
 
-    /// Returns whether a job that the filter finds, or the list names, is judged again. Jobs of
-    /// rejudgings are not.
+    /// Returns whether a job that the filter finds, or the list names, is judged again.
     #[must_use]
     pub fn has(&self, job: &Job) -> bool {
         let counts = Judgement::that_counts(job);
+        self.may_have(job)
+            && counts.is_some_and(|counts| {
+                self.verdicts.is_empty() || self.verdicts.contains(&counts.verdict)
+            })
+    }
+
+    /// Like [`has`](Self::has), whatever the job's result is or will be. Jobs of rejudgings and runs
+    /// of sessions are never judged again.
+    #[must_use]
+    pub fn may_have(&self, job: &Job) -> bool {
         job.rejudge.is_none()
             && job.run.is_none()
             && self
@@ -67,9 +76,6 @@ impl Selection {
                 .as_ref()
                 .is_none_or(|owner| owner == job.owner_of_tests())
             && job.is_for(&self.problems)
-            && counts.is_some_and(|counts| {
-                self.verdicts.is_empty() || self.verdicts.contains(&counts.verdict)
-            })
     }
 }
 

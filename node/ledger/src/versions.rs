@@ -40,6 +40,10 @@ pub const RULES_HEALTH: u32 = 8;
 /// Checkpoints record the [entrypoint](crate::checkpoint::Entrypoint) of their session.
 pub const RULES_ATTEMPTS: u32 = 9;
 
+/// Rules 10: a change of a problem can name the record on which it is based. Results have the
+/// program's [own time](crate::TestResult::own_us), and a notice of cases that check nothing.
+pub const RULES_EDITS: u32 = 10;
+
 /// The newest rules that this program knows. The effect of a command may only change through
 /// another command, which activates new rules once every node knows them.
-pub const RULES: u32 = RULES_ATTEMPTS;
+pub const RULES: u32 = RULES_EDITS;

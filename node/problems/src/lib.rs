@@ -20,6 +20,7 @@ mod group;
 pub mod handins;
 mod layout;
 mod lines;
+pub mod naming;
 mod plain;
 mod polygon;
 mod programs;

@@ -6,6 +6,7 @@ use anyhow::{bail, ensure};
 
 use crate::files::{Files, PackageFile};
 use crate::group::{Group, Test};
+use crate::naming::is_sample;
 use crate::settings::ProblemSettings;
 
 /// Words for an input in the name of a file or a folder.
@@ -31,9 +32,7 @@ pub fn groups(
         files
             .budget
             .spend_on_texts(&name, &settings.validator_args)?;
-        let lower = name.to_lowercase();
-        let mut words = lower.split(|letter: char| !letter.is_alphabetic());
-        let is_public = words.any(|word| matches!(word, "sample" | "samples"));
+        let is_public = is_sample(&name);
         if !is_public {
             folders.insert(
                 name.rsplit_once('/')

@@ -11,6 +11,9 @@ const MAX_ITEMS = 2_000_000;
 /** Ends a case. Its message is the record. */
 class CaseError extends Error {}
 
+/** Calls a function that runs code of the program. It is that of call.cjs. */
+let asProgram;
+
 function misplaced(value, place) {
   let found = `a ${typeof value}`;
   if (value === undefined || value === null) found = value;
@@ -112,7 +115,7 @@ function call(owner, method, values) {
   if (!found) throw new CaseError(`?the program has no function ${method.names[0]}; expected \`${method.declaration}\``);
   const passed = method.passed.map((index) => values[index]);
   // Only the top level has no constructor. Its functions are called without `this`.
-  return found.apply(owner.constructor ? owner : undefined, passed);
+  return asProgram(() => found.apply(owner.constructor ? owner : undefined, passed));
 }
 
 /** The nodes and calls of one test case. */
@@ -152,7 +155,7 @@ class Case {
   owner() {
     if (member(this.defined, methods[0])) return this.defined;
     const found = this.defined[signature.class] ?? this.defined.Solution;
-    return found?.prototype && !methods[0].names.some((name) => Object.hasOwn(found, name)) ? new found() : found;
+    return found?.prototype && !methods[0].names.some((name) => Object.hasOwn(found, name)) ? asProgram(() => new found()) : found;
   }
 
   async snapshots(values) {
@@ -168,7 +171,7 @@ class Case {
 
     const Class = this.defined[signature.class];
     if (!Class?.prototype) throw new CaseError(`?the program has no class ${signature.class}; expected \`${signature.constructor.declaration}\``);
-    const owner = new Class(...this.arguments(signature.constructor, values));
+    const owner = asProgram(() => new Class(...this.arguments(signature.constructor, values)));
     const snapshots = [];
     for (const [index, ...rest] of values.at(-1)) snapshots.push(await this.snapshot(owner, methods[index], rest));
     return snapshots;
@@ -176,7 +179,9 @@ class Case {
 }
 
 /** Loads the program. Returns a function from a case to its record. */
-module.exports = async ({ load, run, encode, NotJson }) => {
+module.exports = async (harness) => {
+  const { load, run, encode, NotJson } = harness;
+  asProgram = harness.asProgram;
   const standard = {};
   for (const [name, definition] of Object.entries(signature.definitions)) {
     standard[name] = run(`(${definition})`, "__quorun__/nodes");

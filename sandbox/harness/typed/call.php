@@ -338,6 +338,16 @@ final class Run
 {
     private static array $cases;
     private static $records;
+    private static int $lapEnd = 0;
+
+    /** Returns the microseconds of CPU time since the previous call. */
+    private static function lap(): int
+    {
+        $usage = getrusage();
+        $start = self::$lapEnd;
+        self::$lapEnd = ($usage['ru_utime.tv_sec'] + $usage['ru_stime.tv_sec']) * 1_000_000 + $usage['ru_utime.tv_usec'] + $usage['ru_stime.tv_usec'];
+        return self::$lapEnd - $start;
+    }
 
     /** Returns the path of the program. */
     public static function prepare(): string
@@ -350,6 +360,7 @@ final class Run
         spl_autoload_register(define_nodes(...));
         $GLOBALS['argv'] = $_SERVER['argv'] = array_slice($_SERVER['argv'], 1);
         $GLOBALS['argc'] = --$_SERVER['argc'];
+        self::lap();
         return realpath($_SERVER['argv'][0]);
     }
 
@@ -362,10 +373,12 @@ final class Run
     {
         foreach (self::$cases as $case) {
             try {
-                self::write('=[' . implode(',', (new TestCase(json_decode($case, true)))->snapshots()) . ']');
+                $record = '=[' . implode(',', (new TestCase(json_decode($case, true)))->snapshots()) . ']';
             } catch (CaseError $error) {
-                self::write($error->getMessage());
+                $record = $error->getMessage();
             }
+            self::write('@' . self::lap());
+            self::write($record);
             if (count(self::$cases) > 1) {
                 echo "\0\x1e";
                 fwrite(STDERR, "\0\x1e");

@@ -123,7 +123,11 @@ async fn each_case_has_its_own_limits_and_figures() {
     );
     let sum: u64 = (0..actions.len()).map(|case| figure(case, "cpu_ms")).sum();
     let runtime = done["runtime_ms"].as_u64().unwrap();
-    assert!(runtime.abs_diff(sum) <= actions.len() as u64, "{done}");
+    // It lacks only the starts of the interpreter, and the forks.
+    assert!(
+        (sum * 3 / 4..=sum + actions.len() as u64).contains(&runtime),
+        "{done}"
+    );
 }
 
 #[test]
@@ -197,4 +201,69 @@ async fn shared_process_is_counted_once() {
         timings["run_ms"].as_u64() <= timings["attempt_ms"].as_u64(),
         "{done}"
     );
+}
+
+#[test]
+async fn only_a_real_promise_costs_each_case_a_process() {
+    let cluster = SharedCluster::with_containers().await;
+    let act = "const pid = () => console.log.constructor('return process')().pid;";
+    for (source, is_reused) in [
+        (
+            "// no async, Promise or require('x')\nfunction act() { return pid() }",
+            true,
+        ),
+        ("async function act() { await null; return pid() }", false),
+        ("function act() { Promise.resolve(); return pid() }", false),
+        (
+            "function act() { return structuredClone([]) instanceof Array && pid() }",
+            false,
+        ),
+        (
+            "function act() { return require('os').cpus() instanceof Array && pid() }",
+            false,
+        ),
+    ] {
+        let mut job = job("javascript", &["look"; 3]);
+        job["source"] = format!("{act}\n{source}").into();
+        let done = cluster.any().run(&job).await;
+        assert_eq!(done["verdict"], "accepted", "{done}");
+        let pids = column(&done, "returned");
+        let is_repeated = done["tests"][0]["message"]
+            .to_string()
+            .contains("second run");
+        assert_eq!(is_repeated, !is_reused, "{done}");
+        assert!(!is_reused || pids[0] == pids[2], "{done}");
+    }
+}
+
+#[test]
+async fn runtime_leaves_out_the_starts_of_processes() {
+    let cluster = SharedCluster::with_containers().await;
+    for (language, source) in [
+        (
+            "python",
+            "class Solution:\n  def act(self, action): return 0",
+        ),
+        ("javascript", "function act() { return 0 }"),
+        ("ruby", "def act(action) = 0"),
+        ("php", "<?php function act($action) { return 0; }"),
+        (
+            "java",
+            "class Solution { public int act(String action) { return 0; } }",
+        ),
+    ] {
+        let mut job = job(language, &["look"; 4]);
+        job["source"] = source.into();
+        job["reuse_runtime"] = false.into();
+        let done = cluster.any().run(&job).await;
+        assert_eq!(done["verdict"], "accepted", "{done}");
+        let times = column(&done, "cpu_ms");
+        let sum: u64 = times
+            .as_array()
+            .unwrap()
+            .iter()
+            .filter_map(Value::as_u64)
+            .sum();
+        assert!(done["runtime_ms"].as_u64().unwrap() <= sum / 2, "{done}");
+    }
 }

@@ -227,7 +227,7 @@ pub async fn import(
         response = client.send(Method::PUT, &path, Some(&request)).await?;
     }
     drop(uploads);
-    print_stored(&name, &success_body(response).await?, target)
+    print_stored(&name, &request, &success_body(response).await?, target)
 }
 
 /// Returns the name and the request of an export, with the options applied.

@@ -1,20 +1,25 @@
 //! The `quorun problem` commands.
 
-mod class;
 mod contents;
 mod default_validator;
+mod edit;
 mod export;
+mod fields;
 mod inputs;
 mod judge;
 mod labels;
 mod limits;
 mod push;
+mod put;
+mod removal;
 mod request;
+mod results;
 mod task;
 mod timing;
 mod upload;
 mod validators;
 mod verify;
+mod visibility;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -25,13 +30,14 @@ use clap::Subcommand;
 use futures::future::LocalBoxFuture;
 use http::{Method, StatusCode};
 use quorun_api::problems::{Problem, ProblemList};
+use quorun_client::Client;
 use quorun_client::error::usage;
 use quorun_client::target::Target;
-use quorun_client::{Client, read};
 use quorun_problems::{Layout, Package, ReadOptions, Scoring};
 use serde_json::{Value, json};
 
 use self::push::PushOptions;
+use self::removal::delete;
 use self::verify::VerifyOptions;
 use super::pages::{all_pages, escaped};
 use super::table::{cell, table};
@@ -74,12 +80,14 @@ pub enum ProblemCommand {
         #[command(flatten)]
         target: Target,
     },
-    /// Create or replace a problem from test cases or unit tests
-    Put(Box<class::PutArgs>),
+    /// Create a problem from test cases or unit tests, or replace all of it
+    Put(Box<put::PutArgs>),
+    /// Change the parts of a problem that the options name, and keep the rest
+    Edit(Box<edit::EditArgs>),
     /// Print the statement of a problem, and write its starter files
     Start(task::StartArgs),
     /// Show the best score of each owner in each of your problems
-    Results(class::ResultsArgs),
+    Results(results::ResultsArgs),
     /// List the problems
     List {
         /// Filter by label; repeat it to require several
@@ -92,18 +100,8 @@ pub enum ProblemCommand {
         #[command(flatten)]
         target: Target,
     },
-    /// Remove problems
-    Delete {
-        /// Names of the problems
-        #[arg(required = true, value_name = "NAME")]
-        problems: Vec<String>,
-        /// Owner of the problems; admins only [default: the token's owner]
-        #[arg(long, value_name = "NAME")]
-        owner: Option<String>,
-        /// Cluster to talk to.
-        #[command(flatten)]
-        target: Target,
-    },
+    /// Remove problems with all submissions to them
+    Delete(removal::DeleteArgs),
 }
 
 /// A package, and the problem that it is on the cluster.
@@ -182,9 +180,10 @@ impl PackageArgs {
 pub fn problem(command: ProblemCommand) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
     Box::pin(async move {
         match command {
-            ProblemCommand::Put(args) => class::put(&args).await,
+            ProblemCommand::Put(args) => put::put(&args).await,
+            ProblemCommand::Edit(args) => edit::edit(&args).await,
             ProblemCommand::Start(args) => task::start(&args).await,
-            ProblemCommand::Results(args) => class::results(&args).await,
+            ProblemCommand::Results(args) => results::results(&args).await,
             ProblemCommand::Pull(args) => export::pull(&args).await,
             ProblemCommand::Push {
                 package,
@@ -210,17 +209,7 @@ pub fn problem(command: ProblemCommand) -> LocalBoxFuture<'static, anyhow::Resul
                 search,
                 target,
             } => list(&label, search.as_deref(), &target).await,
-            ProblemCommand::Delete {
-                problems,
-                owner,
-                target,
-            } => {
-                let client = target.client()?;
-                for name in &problems {
-                    delete(&client, name, owner.as_deref()).await?;
-                }
-                Ok(ExitCode::SUCCESS)
-            }
+            ProblemCommand::Delete(args) => removal::delete_all(&args).await,
         }
     })
 }
@@ -273,20 +262,6 @@ async fn find(client: &Client, path: &str) -> anyhow::Result<Option<Problem>> {
         return Err(quorun_client::error::ErrorResponse::new(status, body).into());
     }
     Ok(None)
-}
-
-async fn delete(client: &Client, name: &str, owner: Option<&str>) -> anyhow::Result<()> {
-    let mut path = path(name)?;
-    if let Some(owner) = owner {
-        path.push_str("?owner=");
-        path.extend(owner.bytes().map(|byte| format!("%{byte:02X}")));
-    }
-    let answer = client.send(Method::DELETE, &path, None).await?;
-    if !answer.status().is_success() {
-        let (status, body) = read(answer).await?;
-        return Err(quorun_client::error::ErrorResponse::new(status, body).into());
-    }
-    Ok(())
 }
 
 async fn list(

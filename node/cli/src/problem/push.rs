@@ -223,11 +223,17 @@ pub async fn push(
         whole["starter"] = starter.into();
     }
     let stored = store(name, &mut whole).await?;
-    print_stored(name, &stored, target)
+    print_stored(name, &whole, &stored, target)
 }
 
 /// Prints the response to the request that has stored a problem.
-pub fn print_stored(name: &str, stored: &Value, target: &Target) -> anyhow::Result<ExitCode> {
+pub fn print_stored(
+    name: &str,
+    request: &Value,
+    stored: &Value,
+    target: &Target,
+) -> anyhow::Result<ExitCode> {
+    super::visibility::report(request);
     if target.json {
         println!("{stored:#}");
         return Ok(ExitCode::SUCCESS);

@@ -7,6 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use clap::builder::NonEmptyStringValueParser;
 use quorun_client::error::usage;
+use quorun_problems::naming::{is_sample, is_secret};
 use quorun_problems::{Package, ReadOptions, yaml_as_json, yaml_as_json_text};
 use quorun_text::{decode, document, sheet};
 use serde_json::{Map, Value, json};
@@ -124,11 +125,19 @@ impl TestArgs {
 
     /// Returns the members of a submission or a problem, or null without tests.
     pub fn read(&self) -> anyhow::Result<Value> {
-        self.members().map_err(|error| usage(&error))
+        self.read_for(&Value::Null)
     }
 
-    fn members(&self) -> anyhow::Result<Value> {
-        let mut members = self.tests.as_deref().map_or(Ok(Value::Null), read)?;
+    /// Like [`read`](Self::read), for an edit of the problem with this content.
+    pub fn read_for(&self, stored: &Value) -> anyhow::Result<Value> {
+        self.members(stored).map_err(|error| usage(&error))
+    }
+
+    fn members(&self, stored: &Value) -> anyhow::Result<Value> {
+        let mut members = match &self.tests {
+            Some(path) => read(path, stored)?,
+            None => Value::Null,
+        };
         if let Some(checker) = &self.checker {
             members["checker"] = json!(checker);
         }
@@ -204,7 +213,7 @@ pub fn text_of(path: &Path) -> anyhow::Result<String> {
     Ok(quorun_text::unix(text.into_owned()))
 }
 
-fn read(path: &Path) -> anyhow::Result<Value> {
+fn read(path: &Path, stored: &Value) -> anyhow::Result<Value> {
     let is = |extensions: &[&str]| {
         extensions
             .iter()
@@ -212,7 +221,9 @@ fn read(path: &Path) -> anyhow::Result<Value> {
     };
     let label = || path.display().to_string();
     if path.is_dir() || is(&["zip"]) {
-        return pairs(path).and_then(members).with_context(label);
+        let mut members = pairs(path).and_then(members).with_context(label)?;
+        keep_hidden(&mut members, stored);
+        return Ok(members);
     }
     if is(&["csv", "tsv"]) {
         return table(&text_of(path)?).and_then(members).with_context(label);
@@ -234,10 +245,40 @@ fn read(path: &Path) -> anyhow::Result<Value> {
     };
 
     let mut members = members(document::lower(value)).with_context(label)?;
-    if function_tests::are_in(&members) {
+    // The cases of an edit come without their function.
+    if function_tests::are_in(&members) || function_tests::are_in(stored) {
+        let json = if json.trim_start().starts_with('[') {
+            format!(r#"{{"tests": {json}}}"#)
+        } else {
+            json
+        };
         function_tests::take_verbatim(&mut members, &json).with_context(label)?;
     }
     Ok(members)
+}
+
+/// Hides cases as the `stored` problem does, if their folder hides none. A new case is then visible
+/// only if it is a sample.
+fn keep_hidden(members: &mut Value, stored: &Value) {
+    let cases_of = |problem: &Value, is_hidden: bool| {
+        let cases = problem["tests"].as_array().into_iter().flatten();
+        let cases = cases.filter(|case| (case["hidden"] == true) == is_hidden);
+        Vec::from_iter(cases.map(|case| case["name"].as_str().unwrap_or_default().to_owned()))
+    };
+    let hidden = cases_of(stored, true);
+    if hidden.is_empty() || !cases_of(members, true).is_empty() {
+        return;
+    }
+
+    let visible = cases_of(stored, false);
+    for case in members["tests"].as_array_mut().into_iter().flatten() {
+        let name = case["name"].as_str().unwrap_or_default();
+        // A package puts the name of its group first.
+        let is_among =
+            |names: &[String]| names.iter().any(|known| Path::new(known).ends_with(name));
+        let is_visible = !is_among(&hidden) && (is_among(&visible) || is_sample(name));
+        case["hidden"] = json!(!is_visible);
+    }
 }
 
 fn pairs(path: &Path) -> anyhow::Result<Value> {
@@ -261,10 +302,8 @@ fn pairs(path: &Path) -> anyhow::Result<Value> {
         .iter()
         .flat_map(|group| &group.tests)
         .map(|test| {
-            let is_hidden = format!("{}/{}{}", package.files.name, package.files.root, test.name)
-                .to_lowercase()
-                .split(|sign: char| !sign.is_alphabetic())
-                .any(|word| matches!(word, "hidden" | "secret"));
+            let files = &package.files;
+            let is_hidden = is_secret(&format!("{}/{}{}", files.name, files.root, test.name));
             let mut case = json!({ "name": test.name, "hidden": is_hidden });
             for (member, file) in [("stdin", &test.input), ("expected", &test.answer)] {
                 let mut bytes = Vec::new();
@@ -530,7 +569,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join(name);
         std::fs::write(&path, text).unwrap();
-        super::read(&path)
+        super::read(&path, &Value::Null)
     }
 
     #[test]

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
-use http::Method;
+use http::{Method, header};
 use quorun_api::job::Job;
 use quorun_api::problems::{Problem, Trial};
 use quorun_api::words::Party;
 use quorun_api::yardstick::Yardstick;
 use quorun_client::error::{ErrorResponse, usage};
-use quorun_client::{Client, parse};
+use quorun_client::{Client, parse, success_body};
 use quorun_languages::frameworks::pairing::varying_names;
 use serde_json::{Value, json};
 
@@ -22,14 +22,51 @@ use super::{RunArgs, UnfinishedJobs, cases, job};
 use crate::table::{cell, score, table};
 use crate::{outcome, printable};
 
-/// Stores a problem at a path of the API, with the model solution in the files `solution`.
+/// The path of a problem in the API, and how a request changes it.
+#[derive(Clone, Copy)]
+pub enum Destination<'a> {
+    Put(&'a str),
+    Patch {
+        path: &'a str,
+        if_match: Option<&'a str>,
+        /// Content of the problem before the change.
+        stored: &'a Value,
+    },
+}
+
+impl Destination<'_> {
+    async fn send(self, client: &Client, body: &Value) -> anyhow::Result<Value> {
+        match self {
+            Self::Put(path) => client.ask(Method::PUT, path, Some(body)).await,
+            Self::Patch { path, if_match, .. } => {
+                let headers = Vec::from_iter(if_match.map(|tag| (header::IF_MATCH, tag)));
+                let sent = client.send_with(Method::PATCH, path, Some(body), &headers);
+                success_body(sent.await?).await
+            }
+        }
+    }
+}
+
+/// Stores a problem, with the model solution in the files `solution`.
 pub async fn store_problem(
     client: &Client,
-    path: &str,
-    problem: &Value,
+    destination: Destination<'_>,
+    request: &Value,
     tests: &TestArgs,
     solution: &[PathBuf],
 ) -> anyhow::Result<Value> {
+    // These decide how the solution is read, also if an edit does not send them again.
+    let mut problem = request.clone();
+    if let Destination::Patch { stored, .. } = destination
+        && !solution.is_empty()
+    {
+        for field in ["unit_tests", "languages"] {
+            if request.get(field).is_none() {
+                problem[field] = stored[field].clone();
+            }
+        }
+    }
+
     let mut args = RunArgs {
         tests: tests.clone(),
         solution: solution.to_vec(),
@@ -39,8 +76,13 @@ pub async fn store_problem(
     if let Some([only]) = problem["languages"].as_array().map(Vec::as_slice) {
         args.lang = only.as_str().map(str::to_owned);
     }
-    let grader = Grader::new(client, &args, problem).await?;
-    let stored = store(&grader, path, grader.sent.clone()).await?;
+    let grader = Grader::new(client, &args, &problem).await?;
+    let mut sent = grader.sent.clone();
+    if let Some(fields) = sent.as_object_mut() {
+        fields.retain(|field, _| request.get(field).is_some());
+    }
+
+    let stored = store(&grader, destination, sent).await?;
     if grader.lacks_total() && stored["yardstick"].is_null() {
         let remedy = if solution.is_empty() {
             "give --solution or --total-points"
@@ -55,10 +97,14 @@ pub async fn store_problem(
 }
 
 /// Stores a problem. Its model solution is read and placed as a hand-in is.
-async fn store(grader: &Grader<'_>, path: &str, problem: Value) -> anyhow::Result<Value> {
+async fn store(
+    grader: &Grader<'_>,
+    destination: Destination<'_>,
+    problem: Value,
+) -> anyhow::Result<Value> {
     let Grader { client, args, .. } = grader;
     if args.solution.is_empty() {
-        return client.ask(Method::PUT, path, Some(&problem)).await;
+        return destination.send(client, &problem).await;
     }
 
     let mut notes = Vec::new();
@@ -83,7 +129,7 @@ async fn store(grader: &Grader<'_>, path: &str, problem: Value) -> anyhow::Resul
         if !args.compile_arg.is_empty() {
             problem["languages"] = json!([request["language"]]);
         }
-        client.ask(Method::PUT, path, Some(&problem)).await
+        destination.send(client, &problem).await
     };
     // Tests that do not find the solution can also report nothing, and so seem broken.
     let may_be_misplaced = |result: &anyhow::Result<Value>| {
@@ -152,13 +198,13 @@ pub async fn before_class(
     {
         declared["unit_tests"]["submitted_files"] = json!(paths_of_class(class));
     }
-    let mut stored = store(grader, &path, declared).await;
+    let mut stored = store(grader, Destination::Put(&path), declared).await;
     if stored
         .as_ref()
         .is_err_and(|error| is_too_new(error, "unit_tests.submitted_files"))
     {
         // The nodes are older than this field, or it cannot hold the paths of this class.
-        stored = store(grader, &path, problem).await;
+        stored = store(grader, Destination::Put(&path), problem).await;
     }
     let stored: Problem = parse(&stored?)?;
 

@@ -55,6 +55,14 @@ pub enum Error {
     /// The owner has no such problem.
     #[error("there is no problem {0}")]
     NoProblem(String),
+    /// The problem is not the one on which a change is based.
+    #[error("the problem {name} {}", changed_to(*version))]
+    ProblemChanged {
+        /// Name of the problem.
+        name: String,
+        /// Its current version; 0 if it does not exist.
+        version: u64,
+    },
     /// The owner has the maximum number of problems.
     #[error("this owner has reached the limit of {0} problems; remove unused ones")]
     TooManyProblems(u64),
@@ -102,6 +110,13 @@ pub enum Error {
     /// The cluster cannot be reached, or the ledger cannot be read.
     #[error(transparent)]
     Cluster(#[from] jobs::Error),
+}
+
+fn changed_to(version: u64) -> String {
+    match version {
+        0 => "does not exist".to_owned(),
+        _ => format!("has version {version}; fetch it again before changing it"),
+    }
 }
 
 impl From<ReadFailed> for Error {

@@ -54,7 +54,7 @@ pub struct WholeGrade {
     pub report: Option<Report>,
 }
 
-/// Lists submissions.
+/// Lists submissions. `outdated` selects by whether what judges their problems has changed.
 ///
 /// # Errors
 /// Returns an error if the cluster cannot be reached, or its upgrade has not ended.
@@ -62,18 +62,26 @@ pub async fn list(
     jobs: &Jobs,
     caller: &Principal,
     filter: JobFilter,
+    outdated: Option<bool>,
     behind: Option<JobId>,
     limit: usize,
 ) -> Result<History, Error> {
     catch_up(jobs).await?;
     let owner = caller.owner_name().to_owned();
     let history = ledger::read(jobs.consensus(), move |view| {
-        let page = view.grades(&filter, behind, limit, SCANNED)?;
         let mut current = CurrentProblems::default();
-        let mut grades = Vec::with_capacity(page.grades.len());
+        let mut grades = Vec::new();
+        let wanted = if outdated.is_some() { SCANNED } else { limit };
+        let mut page = view.grades(&filter, behind, wanted, SCANNED)?;
         for grade in page.grades {
+            if grades.len() == limit {
+                page.next = grades.last().map(|(last, _): &(Grade, _)| last.id);
+                break;
+            }
             let is_outdated = view.is_outdated(&grade, &mut current)?;
-            grades.push((grade, is_outdated));
+            if outdated.is_none_or(|wanted| wanted == is_outdated) {
+                grades.push((grade, is_outdated));
+            }
         }
         Ok(History {
             grades,

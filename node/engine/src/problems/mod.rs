@@ -32,6 +32,37 @@ pub struct Problems {
     manifests: Arc<Mutex<Manifests>>,
 }
 
+/// The state of a problem to which a change applies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Base {
+    /// Any state.
+    Any,
+    /// The [stamp](Problem::stamp) of the owner's problem, or `None` if the owner has none.
+    Stamp(Option<u64>),
+}
+
+impl Base {
+    /// Returns the command that stores a problem, or removes it if there is no content.
+    fn command(self, owner: &str, name: &str, content: Option<Box<ProblemContent>>) -> Command {
+        let owner = owner.to_owned();
+        let name = name.to_owned();
+        match (self, content) {
+            (Self::Any, None) => Command::RemoveProblem { owner, name },
+            (Self::Any, Some(content)) => Command::StoreProblem {
+                owner,
+                name,
+                content,
+            },
+            (Self::Stamp(base), content) => Command::ChangeProblem {
+                owner,
+                name,
+                base,
+                content,
+            },
+        }
+    }
+}
+
 /// Manifests that were used last, the latest first. They never change.
 type Manifests = Vec<(FileHash, Arc<Manifest>)>;
 
@@ -98,25 +129,34 @@ impl Problems {
     ///
     /// # Errors
     /// Returns an error if the owner does not have a file that the manifest refers to, or has too many
-    /// problems, or if the cluster did not confirm.
+    /// problems, if the problem differs from `base`, or if the cluster did not confirm.
     pub fn store<'a>(
         &'a self,
         owner: &'a str,
         name: &'a str,
         mut content: ProblemContent,
+        base: Base,
     ) -> BoxFuture<'a, Result<(Problem, bool), Error>> {
         Box::pin(async move {
             content.judging = self.judging_hash(owner, name, content.manifest).await?;
             let hash = content.manifest.hash;
             let needed = content.files.clone().into_iter();
-            let command = Command::StoreProblem {
-                owner: owner.to_owned(),
-                name: name.to_owned(),
-                content: Box::new(content),
-            };
+            let command = base.command(owner, name, Some(Box::new(content.clone())));
             let inner = &self.files.inner;
             match inner.propose(command).await? {
-                Reply::ProblemStored { created, .. } => Ok((self.get(owner, name).await?, created)),
+                Reply::ProblemStored { version, created } => {
+                    // Another change may have followed. The caller must not take it for its own.
+                    let stored = Problem {
+                        version,
+                        content,
+                        ..self.get(owner, name).await?
+                    };
+                    Ok((stored, created))
+                }
+                Reply::Rejected(Rejection::ProblemChanged { version }) => {
+                    let name = name.to_owned();
+                    Err(Error::ProblemChanged { name, version })
+                }
                 Reply::Rejected(Rejection::TooManyProblems { limit }) => {
                     Err(Error::TooManyProblems(limit))
                 }
@@ -253,17 +293,24 @@ impl Problems {
     /// Removes an owner's problem.
     ///
     /// # Errors
-    /// Returns an error if there is no such problem, or the cluster did not confirm.
-    pub fn remove<'a>(&'a self, owner: &'a str, name: &'a str) -> BoxFuture<'a, Result<(), Error>> {
+    /// Returns an error if there is no such problem, it differs from `base`, or the cluster did not
+    /// confirm.
+    pub fn remove<'a>(
+        &'a self,
+        owner: &'a str,
+        name: &'a str,
+        base: Base,
+    ) -> BoxFuture<'a, Result<(), Error>> {
         Box::pin(async move {
             // A request for an unknown problem adds nothing to the log.
             self.get(owner, name).await?;
-            let command = Command::RemoveProblem {
-                owner: owner.to_owned(),
-                name: name.to_owned(),
-            };
+            let command = base.command(owner, name, None);
             match self.files.inner.propose(command).await? {
                 Reply::ProblemRemoved => Ok(()),
+                Reply::Rejected(Rejection::ProblemChanged { version }) => {
+                    let name = name.to_owned();
+                    Err(Error::ProblemChanged { name, version })
+                }
                 Reply::Rejected(Rejection::UnknownProblem) => {
                     Err(Error::NoProblem(name.to_owned()))
                 }
@@ -291,7 +338,7 @@ impl Problems {
                         &manifest,
                     )
                     .await?;
-                Ok(self.store(owner, name, own).await?.0)
+                Ok(self.store(owner, name, own, Base::Any).await?.0)
             }
             // The owner has stored one while the files were copied.
             own => own,

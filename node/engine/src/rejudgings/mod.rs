@@ -130,6 +130,17 @@ impl Rejudgings {
         })
     }
 
+    /// Returns the oldest job that a rejudging waits for, or has left out because it has not finished.
+    ///
+    /// # Errors
+    /// Returns an error if the ledger cannot be read.
+    pub async fn first_unfinished(&self, record: Rejudging) -> Result<Option<JobId>, Error> {
+        let read = ledger::read(&self.consensus, move |view| {
+            selection::first_unfinished(view, &record)
+        });
+        Ok(read.await?)
+    }
+
     /// Waits until a rejudging is ready to be applied, or was applied. Returns its state after that, or
     /// at `deadline`.
     ///
@@ -271,7 +282,10 @@ impl Rejudgings {
                     Ok(Some(Command::ContinueRejudging { id, limit }))
                 }
                 _ if age > KEPT_MS => Ok(Some(Command::SettleRejudging { id, apply: false })),
-                Phase::Selecting => self.next_jobs(id, record, submissions, &mut open).await,
+                Phase::Selecting => {
+                    self.next_jobs(id, record, age, submissions, &mut open)
+                        .await
+                }
                 Phase::Judging | Phase::Applied => continue,
             };
             let proposed = match command {
@@ -292,6 +306,7 @@ impl Rejudgings {
         &self,
         id: RejudgingId,
         record: Rejudging,
+        age_ms: u64,
         submissions: &Submissions,
         open: &mut OpenJobs,
     ) -> Result<Option<Command>, Error> {
@@ -301,7 +316,7 @@ impl Rejudgings {
         }
         let (behind, mut counted) = (record.behind, open.clone());
         let read = ledger::read(&self.consensus, move |view| {
-            Ok((select(view, &record, queue, &mut counted)?, counted))
+            Ok((select(view, &record, queue, age_ms, &mut counted)?, counted))
         });
         let (Some(Batch { found, next }), counted) = read.await? else {
             return Ok(None);

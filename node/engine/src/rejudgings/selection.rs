@@ -2,18 +2,25 @@
 //!
 //! The ledger enforces the limits of the queue and of each owner. Beyond that, all rejudgings together
 //! leave half of the queue, and half of an owner's jobs, to submissions.
+//!
+//! The selection pauses at a job that has not finished, because the problem's earlier version may
+//! still judge it. Its verdict then decides, like any other, whether it is selected. A queued
+//! job may fit no node, so the wait for it ends after [`QUEUE_WAIT_MS`].
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorun_consensus::Records;
 use quorun_ledger::grades::Grade;
 use quorun_ledger::rejudging::{Phase, Rejudging};
 use quorun_ledger::{
-    Job, JobFilter, JobId, JobSpec, Problem, QueueBound, StoreError, View, stored_size,
+    Job, JobFilter, JobId, JobSpec, JobState, Problem, QueueBound, StoreError, View, stored_size,
 };
 
 use super::SCANNED;
+
+/// Age of a rejudging up to which it waits for jobs in the queue, in milliseconds.
+const QUEUE_WAIT_MS: u64 = 600_000;
 
 /// Maximum number of unfinished new jobs of a rejudging.
 const OPEN: u32 = 200;
@@ -75,11 +82,12 @@ pub(super) struct Batch {
     pub next: Option<JobId>,
 }
 
-/// Selects the next jobs, and adds them to `open`. Returns `None` if there is no room for the first.
+/// Selects the next jobs, and adds them to `open`. Returns `None` if the first has to wait.
 pub(super) fn select(
     view: &View<Records>,
     record: &Rejudging,
     queue: QueueBound,
+    age_ms: u64,
     open: &mut OpenJobs,
 ) -> Result<Option<Batch>, StoreError> {
     let (candidates, next) = candidates(view, record)?;
@@ -88,6 +96,11 @@ pub(super) fn select(
     let mut loads = BTreeMap::new();
     let (mut found, mut behind) = (Vec::new(), record.behind);
     for (id, candidate) in candidates {
+        let unfinished = unfinished_job(view, record, &candidate)?;
+        if unfinished.is_some_and(|job| job.state == JobState::Running || age_ms < QUEUE_WAIT_MS) {
+            let next = behind;
+            return Ok((next != record.behind).then_some(Batch { found, next }));
+        }
         let selected = match candidate {
             Candidate::Job(job) => select_job(view, record, &job)?,
             Candidate::Grade(grade) => select_grade(view, record, &grade)?,
@@ -140,14 +153,17 @@ fn candidates(
 
     if selection.jobs.is_empty() {
         if !has_grades || selection.problems.is_empty() {
-            let page = view.jobs(&selection.filter(), record.behind, limit, SCANNED)?;
+            let filter = JobFilter {
+                states: BTreeSet::new(),
+                ..selection.filter()
+            };
+            let page = view.jobs(&filter, record.behind, limit, SCANNED)?;
             jobs = page.jobs;
             ends.extend(page.next);
         }
         if has_grades {
             let filter = JobFilter {
                 problems: selection.problems.clone(),
-                verdicts: selection.verdicts.clone(),
                 ..selection.filter()
             };
             let page = view.grades(&filter, record.behind, limit, SCANNED)?;
@@ -183,13 +199,61 @@ fn candidates(
     Ok((found, next))
 }
 
+/// Returns the job of a candidate if it has not finished, and may be selected when it has.
+fn unfinished_job(
+    view: &View<Records>,
+    record: &Rejudging,
+    candidate: &Candidate,
+) -> Result<Option<Job>, StoreError> {
+    let job = match candidate {
+        Candidate::Job(job) => Some(Job::clone(job)),
+        Candidate::Grade(grade) if grade.result.is_none() => view.job(grade.id)?,
+        Candidate::Grade(_) => None,
+    };
+    match job {
+        Some(job) if is_unfinished(view, record, &job)? => Ok(Some(job)),
+        _ => Ok(None),
+    }
+}
+
+fn is_unfinished(view: &View<Records>, record: &Rejudging, job: &Job) -> Result<bool, StoreError> {
+    Ok(job.state != JobState::Finished
+        && job.submitted_ms <= record.created_ms
+        && record.selection.may_have(job)
+        && !job.samples_only
+        && view.spec(job.id)?.is_some_and(|spec| !spec.interactive))
+}
+
+/// Returns the oldest job that a rejudging waits for, or has left out because it has not finished.
+pub(super) fn first_unfinished(
+    view: &View<Records>,
+    record: &Rejudging,
+) -> Result<Option<JobId>, StoreError> {
+    let selection = &record.selection;
+    let filter = JobFilter {
+        states: [JobState::Queued, JobState::Running].into(),
+        ..selection.filter()
+    };
+    for job in view.jobs(&filter, None, SCANNED, SCANNED)?.jobs {
+        let is_named = selection.jobs.is_empty() || selection.jobs.binary_search(&job.id).is_ok();
+        if is_named && is_unfinished(view, record, &job)? {
+            return Ok(Some(job.id));
+        }
+    }
+    Ok(None)
+}
+
 fn select_grade(
     view: &View<Records>,
     record: &Rejudging,
     grade: &Grade,
 ) -> Result<Option<Selected>, StoreError> {
     let problem = view.problem(&grade.author, &grade.problem)?;
-    if !record.selection.has_grade(grade) || problem.is_none() {
+    let verdicts = &record.selection.verdicts;
+    let has_verdict = grade
+        .result
+        .is_some_and(|result| verdicts.is_empty() || verdicts.contains(&result.verdict));
+    if !record.selection.has_grade(grade) || !has_verdict || problem.is_none() {
         return Ok(None);
     }
     Ok(Some(Selected {

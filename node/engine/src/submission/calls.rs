@@ -1,10 +1,11 @@
 //! Test cases that call a function or are assertions. The job keeps their arguments or code as
 //! `stdin`, and the value as `expected`, so all that applies to these applies to them.
 
+use quorun_api::problems::DEFAULT_TOLERANCE;
 use quorun_languages::CaseFormat;
 use quorun_ledger::{Calls, Checker, TestCase};
 
-use super::checker::{DEFAULT_TOLERANCE, Runs, tolerance};
+use super::checker::{Runs, tolerance};
 use super::draft::{Data, DraftCalls, DraftChecker, DraftTest};
 use super::error::Invalid;
 use super::rules::{MAX_NAME, Rules, SOURCE_SETTING};

@@ -1,6 +1,7 @@
 //! Checker or interactor of a submission.
 
 use crate::limits::LEAST;
+use quorun_api::problems::DEFAULT_TOLERANCE;
 use quorun_executor::checker_files;
 use quorun_ledger::{Checker, CheckerProgram, Protocol, Tolerance, Words};
 
@@ -9,9 +10,6 @@ use super::error::Invalid;
 use super::rules::{Rules, words};
 use super::source_files::is_below;
 use crate::wording::quoted;
-
-/// Default tolerance of numbers, absolute and relative.
-pub(super) const DEFAULT_TOLERANCE: f64 = 1e-9;
 
 /// The runs that a checker or an interactor judges.
 #[derive(Clone, Copy)]

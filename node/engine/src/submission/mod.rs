@@ -48,8 +48,8 @@
 //!
 //! A problem takes steps 2 and 3 as a [`ProblemDraft`], and becomes a manifest in the file store.
 //! Jobs refer to that manifest by its hash, so a later version does not change them. Before it is
-//! stored, `trial` judges its model solution and an empty submission. `solution` keeps that program
-//! for `custom_tests`, and lets it fill in expected values.
+//! stored, `trial` judges its model solution and an empty submission, and `starter_trial` its
+//! starters. `solution` keeps the model for `custom_tests`, and lets it fill in expected values.
 //!
 //! A run of a session needs no draft of this kind: its handler builds the typed action, and `run`
 //! validates that.
@@ -88,6 +88,7 @@ mod service;
 mod solution;
 mod source_files;
 mod spill;
+mod starter_trial;
 mod starters;
 mod stored_cases;
 mod storing;
@@ -114,5 +115,5 @@ pub use run::adding;
 pub use service::{Parts, Submissions};
 pub use source_files::empty_source;
 pub use source_files::file_name;
-pub use storing::{CheckedProblem, StoredProblem};
+pub use storing::{Change, CheckedProblem, StoredProblem};
 pub use trial::Trial;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use quorun_ledger::job::Yardstick;
-use quorun_ledger::{Manifest, Problem, ProblemContent, RULES_ATTEMPTS};
+use quorun_ledger::{Manifest, Problem, ProblemContent, RULES_ATTEMPTS, RULES_EDITS};
 
 use super::draft::ProblemDraft;
 use super::error::{Error, Invalid};
@@ -15,9 +15,22 @@ use super::yardstick;
 use crate::caller::Principal;
 use crate::jobs::SubmissionPermit;
 use crate::jobs::rules::wait_for_rules;
+use crate::problems::Base;
+
+/// The relation of a draft to the stored problem, which decides whether it is tried.
+pub enum Change {
+    /// It replaces the problem or has a new solution, and is always tried.
+    Whole,
+    /// It edits this problem, and is tried if what judges or the starter has changed.
+    Settings(Arc<Manifest>),
+    /// It edits only what people read of this problem. The rest stays as it is stored, because
+    /// today's validation can give other defaults, which would outdate all results.
+    Texts(Arc<Manifest>),
+}
 
 /// A valid problem that is not stored yet.
 pub struct CheckedProblem {
+    base: Base,
     content: ProblemContent,
     manifest: Arc<Manifest>,
     trial: TrialPlan,
@@ -31,6 +44,7 @@ impl CheckedProblem {
     #[must_use]
     pub const fn trials(&self) -> usize {
         self.trial.specs.len()
+            + self.trial.starters.len()
             + self.trial.of_checker.is_some() as usize
             + self.is_unfilled as usize
     }
@@ -42,10 +56,10 @@ pub struct StoredProblem {
     pub problem: Problem,
     /// False if the owner had a problem with this name.
     pub is_new: bool,
+    /// How its submissions are judged.
+    pub manifest: Arc<Manifest>,
     /// Its trial, if it has had one.
     pub trial: Option<Trial>,
-    /// The unit tests by which its submissions are measured.
-    pub yardstick: Option<Yardstick>,
     /// Its fields that have no effect, and what its trial could not show.
     pub warnings: Vec<String>,
 }
@@ -60,6 +74,8 @@ impl Submissions {
         caller: &'a Principal,
         name: &'a str,
         mut draft: ProblemDraft,
+        change: Change,
+        base: Base,
     ) -> BoxFuture<'a, Result<CheckedProblem, Error>> {
         Box::pin(async move {
             let shared_with = draft.shared_with.clone();
@@ -80,7 +96,10 @@ impl Submissions {
             let mut manifest = self.rules().problem(draft)?;
             // An older node could not read the manifest, or would ignore a part of it. The
             // record needs rules too, and the trial must not run in vain.
-            let rules = manifest.needed_rules().max(RULES_ATTEMPTS);
+            let rules = manifest.needed_rules().max(match base {
+                Base::Any => RULES_ATTEMPTS,
+                Base::Stamp(_) => RULES_EDITS,
+            });
             wait_for_rules(&self.inner.consensus, rules).await?;
             self.find_files(caller, manifest.stored_files_mut()).await?;
             self.check_stored_cases(&manifest.judging).await?;
@@ -94,16 +113,39 @@ impl Submissions {
                 self.keep_yardstick(caller, name, &mut manifest).await?;
             }
 
+            if let Change::Texts(stored) = &change {
+                manifest = Manifest {
+                    statement: manifest.statement,
+                    statement_format: manifest.statement_format,
+                    pictures: manifest.pictures,
+                    starter: manifest.starter,
+                    ..Manifest::clone(stored)
+                };
+            }
+            let is_unfilled = fills && !manifest.judging.unanswered().is_empty();
+            let needs_trial = match &change {
+                Change::Whole => true,
+                Change::Settings(stored) => {
+                    is_unfilled
+                        || stored.judging_hash() != manifest.judging_hash()
+                        || stored.starter != manifest.starter
+                }
+                Change::Texts(stored) => stored.starter != manifest.starter,
+            };
+
             let manifest = Arc::new(manifest);
             let problems = &self.inner.problems;
             let content = problems
                 .upload(caller.owner_name(), title, labels, shared_with, &manifest)
                 .await?;
-            let trial = self
-                .trial_jobs(caller, &content, Arc::clone(&manifest), solution)
-                .await?;
-            let is_unfilled = fills && !manifest.judging.unanswered().is_empty();
+            let mut trial = TrialPlan::default();
+            if needs_trial {
+                trial = self
+                    .trial_jobs(caller, &content, Arc::clone(&manifest), solution)
+                    .await?;
+            }
             Ok(CheckedProblem {
+                base,
                 content,
                 manifest,
                 trial,
@@ -189,12 +231,17 @@ impl Submissions {
 
             let mut warnings = checked.warnings;
             warnings.extend(self.rules().warn_of_settings(&manifest));
+            let starters = std::mem::take(&mut checked.trial.starters);
+            let starter_permits = permits.split_off(permits.len().saturating_sub(starters.len()));
             let (trial, measured) = self
                 .try_problem(checked.trial, permits, &manifest.judging, &mut warnings)
                 .await?;
             if let Some(measured) = &measured {
                 yardstick::install(&mut Arc::make_mut(&mut manifest).judging, measured);
             }
+            let tried = self.try_starters(starters, starter_permits, &manifest);
+            warnings.extend(Box::pin(tried).await?);
+
             if checked.is_unfilled || measured.is_some() {
                 let ProblemContent {
                     title,
@@ -208,17 +255,16 @@ impl Submissions {
                     .await?;
             }
 
-            let stored = self
-                .inner
-                .problems
-                .store(caller.owner_name(), name, checked.content);
+            let stored =
+                self.inner
+                    .problems
+                    .store(caller.owner_name(), name, checked.content, checked.base);
             let (problem, is_new) = stored.await?;
-            let tests = manifest.judging.checker.unit_tests();
             Ok(StoredProblem {
                 problem,
                 is_new,
+                manifest,
                 trial,
-                yardstick: tests.and_then(|tests| tests.yardstick.clone()),
                 warnings,
             })
         })

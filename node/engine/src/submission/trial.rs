@@ -23,6 +23,7 @@ use super::draft::{Data, Draft, DraftFile};
 use super::error::{Error, Invalid};
 use super::rules::Rules;
 use super::service::Submissions;
+use super::starter_trial::{self, Starter};
 use super::yardstick;
 use crate::caller::Principal;
 use crate::jobs::SubmissionPermit;
@@ -52,12 +53,14 @@ pub(super) struct TrialPlan {
     solution_files: Option<Vec<String>>,
     /// The [job that tries a function's checker](super::checker_trial).
     pub(super) of_checker: Option<Box<JobSpec>>,
+    /// The [jobs that try the starters](starter_trial).
+    pub(super) starters: Vec<(Starter, JobSpec)>,
 }
 
 /// One of these jobs after its end.
-struct Tried {
-    job: JobId,
-    outcome: Outcome,
+pub(super) struct Tried {
+    pub(super) job: JobId,
+    pub(super) outcome: Outcome,
     output: Output,
 }
 
@@ -75,9 +78,11 @@ impl Submissions {
             Some(own) => Some(rules.language(&own.language).map_err(of_solution)?),
             None => language_of_tests(&rules, &manifest)?,
         };
-        let Some(empty) = language.map(empty_submission) else {
+        let Some(language) = language else {
             return Ok(TrialPlan::default());
         };
+        let empty = empty_submission(language);
+        let starter_drafts = starter_trial::drafts(&rules, &manifest, language);
 
         let has_solution = solution.is_some();
         let problem = Problem {
@@ -92,11 +97,9 @@ impl Submissions {
 
         let mut specs = Vec::new();
         let mut paths = Vec::new();
-        for mut draft in std::iter::once(empty).chain(solution.map(|own| *own)) {
-            draft.problem = Some(LABEL.to_owned());
-            draft.labels = vec![LABEL.to_owned()];
-            let checked = rules.check(draft);
-            let mut spec = if has_solution {
+        for draft in std::iter::once(empty).chain(solution.map(|own| *own)) {
+            let checked = rules.check(for_trial(draft));
+            let spec = if has_solution {
                 checked.map_err(of_solution)?
             } else {
                 checked?
@@ -105,10 +108,15 @@ impl Submissions {
                 check_nothing_is_replaced(&spec, tests)?;
             }
             paths = Vec::from_iter(spec.files.iter().map(|file| file.name.clone()));
-            self.resolve(caller, &mut spec, None).await?;
-            self.inner.problems.complete(&mut spec).await?;
-            spec.problem = None;
-            specs.push(spec);
+            specs.push(self.with_own_tests(caller, spec).await?);
+        }
+
+        let mut starters = Vec::new();
+        for (starter, draft) in starter_drafts {
+            // A starter that cannot be submitted does not pass.
+            if let Ok(spec) = rules.check(for_trial(draft)) {
+                starters.push((starter, self.with_own_tests(caller, spec).await?));
+            }
         }
 
         let mut solution_files = None;
@@ -126,11 +134,24 @@ impl Submissions {
                 .map(Box::new),
             specs,
             solution_files,
+            starters,
         })
     }
 
+    /// Replaces a job's reference to the problem by what the problem has.
+    async fn with_own_tests(
+        &self,
+        caller: &Principal,
+        mut spec: JobSpec,
+    ) -> Result<JobSpec, Error> {
+        self.resolve(caller, &mut spec, None).await?;
+        self.inner.problems.complete(&mut spec).await?;
+        spec.problem = None;
+        Ok(spec)
+    }
+
     /// Runs jobs at the same time, and waits for their ends.
-    async fn run_all(
+    pub(super) async fn run_all(
         &self,
         jobs: Vec<(JobSpec, SubmissionPermit)>,
         deadline: Instant,
@@ -166,6 +187,7 @@ impl Submissions {
             specs,
             solution_files,
             of_checker,
+            starters: _,
         }: TrialPlan,
         mut permits: Vec<SubmissionPermit>,
         problem: &JobSpec,
@@ -322,7 +344,7 @@ fn mistake(empty: &Tried, solution: Option<&Tried>, keys: &[String]) -> Option<S
 
 impl Tried {
     /// Returns whether the job has ended for a reason that says nothing about the problem.
-    fn is_lost(&self) -> bool {
+    pub(super) fn is_lost(&self) -> bool {
         let party = self.outcome.cause().map(|cause| cause.party);
         party == Some(Party::Cluster) || self.outcome.verdict == Verdict::Cancelled
     }
@@ -347,7 +369,7 @@ impl Tried {
     }
 
     /// Returns the verdict, with the first thing that has gone wrong.
-    fn describe(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         let Self {
             job,
             outcome,
@@ -422,6 +444,15 @@ fn language_of_tests<'a>(
     check_language(&best.language, tests)
         .map_err(|fault| Invalid::new("unit_tests", fault.to_string()))?;
     Ok(rules.languages.is_offered(best).then_some(&best.language))
+}
+
+/// Makes a draft a submission to the problem that is tried.
+fn for_trial(draft: Draft) -> Draft {
+    Draft {
+        problem: Some(LABEL.to_owned()),
+        labels: vec![LABEL.to_owned()],
+        ..draft
+    }
 }
 
 fn empty_submission(language: &Language) -> Draft {

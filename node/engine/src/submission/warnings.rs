@@ -70,6 +70,14 @@ impl Rules<'_> {
             .is_some_and(|tests| !tests.command.is_empty());
 
         let mut warnings = Vec::new();
+        let unchecked = judging.unchecked();
+        if let Some(first) = unchecked.first() {
+            warnings.push(format!(
+                "tests: any output passes {} of {} cases, first tests[{first}]; add expected, a checker program, or a solution with fill_expected",
+                unchecked.len(),
+                judging.tests.len()
+            ));
+        }
         for (is_idle, field, condition) in [
             (
                 !has_statement && manifest.statement_format.is_some(),

@@ -355,6 +355,7 @@ impl<'a> Cases<'a> {
             ended.checker = checked.checker_message;
             ended.team_message = checked.team_message;
             ended.points = checked.points;
+            ended.own_us = checked.own_us;
         }
         feedback::name_exception(&mut ended, &output.stderr, is_explained);
 
@@ -410,9 +411,22 @@ impl<'a> Turn<'a> {
         let is_revealed = self.cases.reveals(verdict);
         if let Some(function) = self.cases.function() {
             self.shown = Box::pin(function.show(case, is_revealed)).await;
-        } else if is_revealed {
-            self.shown = Box::pin(feedback::show_texts(self.cases.task, case)).await;
+            return;
         }
+
+        // The submitter of a job has its cases, unless they are those of a problem.
+        let task = self.cases.task;
+        let is_of_interest = task.spec.problem.as_ref().is_some_and(|problem| {
+            !case.hidden && (problem.samples_only || verdict != Verdict::Accepted)
+        });
+        let limit = if is_revealed {
+            MAX_CASE_OUTPUT
+        } else if is_of_interest {
+            case_output_limit(task.spec.tests.len())
+        } else {
+            return;
+        };
+        self.shown = Box::pin(feedback::show_texts(task, case, limit)).await;
     }
 
     /// Ends the case with the result of its run and check. No further cases run if `last` is set, if

@@ -5,24 +5,23 @@ use quorun_ledger::Content;
 use quorun_ledger::job::{Reason, TestCase, TestResult, Verdict};
 
 use super::calls::{Shown, quote_up_to};
-use super::cases::MAX_CASE_OUTPUT;
 use crate::running::task::Task;
 
-/// Returns the input and the expected output of a revealed case that calls no function.
-pub(super) async fn show_texts(task: &Task, case: &TestCase) -> Shown {
+/// Returns up to `limit` bytes each of the input and the expected output of a case.
+pub(super) async fn show_texts(task: &Task, case: &TestCase, limit: usize) -> Shown {
     let mut shown = Shown {
-        stdin: Some(quote_content(task, &case.stdin).await),
+        stdin: Some(quote_content(task, &case.stdin, limit).await),
         ..Shown::default()
     };
     if let Some(expected) = &case.expected {
-        shown.expected = Some(quote_content(task, expected).await);
+        shown.expected = Some(quote_content(task, expected, limit).await);
     }
     shown
 }
 
-async fn quote_content(task: &Task, content: &Content) -> String {
+async fn quote_content(task: &Task, content: &Content, limit: usize) -> String {
     match task.files.read_beginning(content).await {
-        Ok(text) => quote_up_to(&text, MAX_CASE_OUTPUT),
+        Ok(text) => quote_up_to(&text, limit),
         // The verdict stands, so this counts as a text that is cut at its beginning.
         Err(_) => "…".to_owned(),
     }

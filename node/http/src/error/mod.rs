@@ -526,6 +526,9 @@ impl From<files::Error> for ApiError {
             Error::NoProblem(name) => {
                 Self::new(ErrorType::UnknownProblem, detail).with("problem", name)
             }
+            Error::ProblemChanged { name, version } => Self::new(ErrorType::ProblemChanged, detail)
+                .with("problem", name)
+                .with("version", version),
             Error::TooManyProblems(limit) => {
                 Self::new(ErrorType::TooManyProblems, detail).with("limit", limit)
             }

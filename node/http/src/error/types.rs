@@ -469,6 +469,13 @@ error_types! {
         retry true
         example r#"{"detail": "the cluster could not try the problem: job 01a2c715-74a1-7606-81d2-495836815d07 has not finished within 600 s"}"#
 
+    ProblemChanged "problem-changed" PRECONDITION_FAILED "Problem version mismatch"
+        means "The problem does not have the version that `If-Match` or `If-None-Match` expects, or others kept changing it during a `PATCH`. Nothing was changed."
+        remedy "Read it again, and send its new `ETag`."
+        member "problem" "its name"
+        member "version" "the current version; 0 if the problem does not exist"
+        example r#"{"detail": "the problem sum has version 7; fetch it again before changing it", "problem": "sum", "version": 7}"#
+
     TooManyProblems "too-many-problems" CONFLICT "The owner has too many problems"
         means "The owner has reached its limit of problems."
         remedy "Remove unused problems."

@@ -35,6 +35,10 @@ pub fn notice(notice: &ledger::Notice) -> Notice {
             count: Some(*count),
             ..without_data(NoticeKind::TestsUnknown)
         },
+        ledger::Notice::CasesUnchecked { count } => Notice {
+            count: Some(*count),
+            ..without_data(NoticeKind::CasesUnchecked)
+        },
         ledger::Notice::CheckpointsDropped { count } => Notice {
             count: Some(*count),
             ..without_data(NoticeKind::CheckpointsDropped)

@@ -6,6 +6,7 @@ pub(crate) mod cursor;
 pub mod draft;
 pub mod idempotency;
 pub(crate) mod path_parameters;
+pub(crate) mod precondition;
 pub(crate) mod query;
 pub(crate) mod schemas;
 pub(crate) mod suggestions;

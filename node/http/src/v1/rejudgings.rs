@@ -105,7 +105,11 @@ pub async fn get(
             () = shutdown.begun() => {}
         }
     }
-    Ok(Json(representation(id, found)))
+    let unfinished = rejudgings.first_unfinished(found.clone()).await?;
+    Ok(Json(api::Rejudging {
+        unfinished: unfinished.map(render::job::id),
+        ..representation(id, found)
+    }))
 }
 
 /// Compare the results of a rejudging
@@ -262,6 +266,7 @@ fn selection(rules: &Rules<'_>, request: RejudgingRequest) -> Result<Selection, 
 
 fn representation(id: RejudgingId, rejudging: ledger::Rejudging) -> api::Rejudging {
     let complete = rejudging.is_complete();
+    let message = (complete && rejudging.jobs == 0).then(|| why_empty(&rejudging));
     let verdicts = rejudging.verdicts.iter().map(|change| VerdictChange {
         after: verdict(change.after),
         before: verdict(change.before),
@@ -273,6 +278,8 @@ fn representation(id: RejudgingId, rejudging: ledger::Rejudging) -> api::Rejudgi
         finished: rejudging.finished,
         id,
         jobs: rejudging.jobs,
+        message,
+        unfinished: None,
         state: match rejudging.phase {
             Phase::Selecting => words::RejudgingState::Selecting,
             Phase::Judging if complete => words::RejudgingState::Ready,
@@ -285,6 +292,43 @@ fn representation(id: RejudgingId, rejudging: ledger::Rejudging) -> api::Rejudgi
         verdicts: verdicts.collect(),
         owner: rejudging.selection.owner,
     }
+}
+
+/// Explains a rejudging that has judged nothing.
+fn why_empty(rejudging: &ledger::Rejudging) -> String {
+    let selection = &rejudging.selection;
+    if rejudging.without_program > 0 {
+        let count = rejudging.without_program;
+        return format!("the programs of all selected submissions ({count}) are gone");
+    }
+    if !selection.jobs.is_empty() {
+        return "none of the jobs can be judged again: they have expired, belong to another owner or to a removed problem, are interactive, or have run only samples".to_owned();
+    }
+
+    let mut conditions = Vec::new();
+    let verdicts = selection.verdicts.iter().map(|own| own.as_str().to_owned());
+    for (what, names, link) in [
+        ("is for the problem", &selection.problems, " or "),
+        ("is in the language", &selection.languages, " or "),
+        ("has the label", &selection.labels, " and "),
+        ("has the verdict", &verdicts.collect(), " or "),
+    ] {
+        if !names.is_empty() {
+            let names = Vec::from_iter(names.iter().map(String::as_str)).join(link);
+            conditions.push(format!("{what} {names}"));
+        }
+    }
+    if let Some(from_ms) = selection.from_ms {
+        conditions.push(format!("is from {} or later", time(from_ms)));
+    }
+    // Without a time of its own, a selection ends where the rejudging begins.
+    if let Some(until_ms) = selection.until_ms.filter(|ms| *ms < rejudging.created_ms) {
+        conditions.push(format!("is from before {}", time(until_ms)));
+    }
+    if conditions.is_empty() {
+        return "there is no submission".to_owned();
+    }
+    format!("no submission {}", conditions.join(", and "))
 }
 
 impl From<Error> for ApiError {
@@ -314,6 +358,8 @@ fn example() -> api::Rejudging {
         finished: 12,
         id: render::job::id(example_job(9)),
         jobs: 12,
+        message: None,
+        unfinished: None,
         owner: Some("judge".to_owned()),
         state: words::RejudgingState::Ready,
         superseded: 0,

@@ -42,6 +42,7 @@ const PAGE: usize = 50;
         ("language" = Option<Vec<String>>, Query, style = Form, explode = false, description = "Submissions in one of these languages"),
         ("label" = Option<Vec<String>>, Query, max_items = 16, description = "Submissions that have all of these labels"),
         ("verdict" = Option<Vec<words::Verdict>>, Query, style = Form, explode = false, description = "Submissions for which one of these verdicts counts"),
+        ("outdated" = Option<bool>, Query, description = "Submissions whose problem has, or has not, changed what judges since their result"),
         ("submitted_after" = Option<String>, Query, format = DateTime, description = "Submissions at or after this time"),
         ("submitted_before" = Option<String>, Query, format = DateTime, description = "Submissions before this time"),
         ("order" = Option<schemas::Order>, Query, description = "Sort order"),
@@ -68,12 +69,13 @@ pub async fn list(
         filter.submitters.insert(caller.owner_name().to_owned());
     }
     let limit = limit(&parameters, PAGE, MAX_PAGE)?;
+    let outdated = parameters.flag("outdated")?;
     let behind = match parameters.one("cursor")? {
         Some(text) => Some(cursor::read(text, &filter)?),
         None => None,
     };
 
-    let history = grades::list(&jobs, &caller, filter.clone(), behind, limit).await?;
+    let history = grades::list(&jobs, &caller, filter.clone(), outdated, behind, limit).await?;
     let records = history
         .grades
         .into_iter()

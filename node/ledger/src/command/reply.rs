@@ -252,6 +252,12 @@ pub enum Rejection {
         /// Maximum number of problems.
         limit: u64,
     },
+    /// The problem does not have the expected stamp.
+    #[error("the problem has version {version}")]
+    ProblemChanged {
+        /// Its current version; 0 if there is no such problem.
+        version: u64,
+    },
     /// The rejudging does not exist.
     #[error("no such rejudging")]
     UnknownRejudging,

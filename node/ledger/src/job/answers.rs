@@ -41,6 +41,21 @@ impl JobSpec {
             .collect()
     }
 
+    /// Returns the indices of the test cases that accept any answer.
+    #[must_use]
+    pub fn unchecked(&self) -> Vec<usize> {
+        let needs_expected = match &self.checker {
+            Checker::Program(_) | Checker::Interactor(_) | Checker::UnitTests(_) => false,
+            Checker::Calls(calls) => calls.is_function() && calls.checker.is_none(),
+            _ => true,
+        };
+        if needs_expected {
+            self.unanswered()
+        } else {
+            Vec::new()
+        }
+    }
+
     /// Returns the job in which this program answers the [`unanswered`](Self::unanswered) cases of
     /// another. Nothing judges its answers, so each gets a process of its own.
     #[must_use]

@@ -522,9 +522,13 @@ pub struct TestResult {
     /// True if the submitter sees this failed case, hidden or not.
     #[serde(default, skip_serializing_if = "is_false")]
     pub revealed: bool,
-    /// Beginning of the input of a revealed case that calls no function.
+    /// Beginning of the input, if the case is not secret and calls no function.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stdin: Option<String>,
+    /// CPU time without the start of the interpreter or JVM, in microseconds. A harness in the
+    /// program's process reports it, so it decides no verdict.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own_us: Option<u64>,
 }
 
 /// An argument of a function, as a result shows it.
@@ -560,6 +564,7 @@ impl TestResult {
             exception: None,
             revealed: false,
             stdin: None,
+            own_us: None,
         }
     }
 

@@ -41,6 +41,11 @@ pub enum Notice {
         /// Number of these tests.
         count: u32,
     },
+    /// Test cases of the job's problem have no expected value, and nothing else checks them.
+    CasesUnchecked {
+        /// Number of these cases.
+        count: u32,
+    },
 }
 
 impl Notice {
@@ -80,6 +85,11 @@ impl fmt::Display for Notice {
             Self::TestsUnknown { count } => write!(
                 f,
                 "{count} of the reported tests matched no expected test, and so earned nothing"
+            ),
+            Self::CasesUnchecked { count } => write!(
+                f,
+                "the problem has no expected value for {count} of its test cases, so any answer \
+                 passes there"
             ),
             Self::CheckpointsDropped { count } => {
                 let lost = match count {

@@ -290,9 +290,16 @@ pub struct Output {
 }
 
 impl Output {
-    /// Returns the CPU time of all test cases in microseconds, if any have run.
+    /// Returns the CPU time of all test cases in microseconds, if any have run. The starts of an
+    /// interpreter or JVM are left out where a harness has measured the rest.
     #[must_use]
     pub fn runtime_us(&self, outcome: &Outcome) -> Option<u64> {
+        if self.tests.iter().any(|test| test.own_us.is_some()) {
+            let cases = self.tests.iter();
+            let times = cases.map(|test| test.own_us.unwrap_or(test.outcome.cpu_us));
+            return times.reduce(u64::saturating_add);
+        }
+
         let cases = self.times_of_cases().map(|(cpu_us, _)| cpu_us);
         // Unit tests have only the time of their whole run.
         Some(cases.reduce(u64::saturating_add)?.max(outcome.cpu_us))

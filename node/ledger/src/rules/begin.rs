@@ -8,8 +8,9 @@
 
 use crate::command::{Command, Reply};
 use crate::counters::{
-    AgeIndex, Counters, RULES, RULES_AGE_INDEX, RULES_ATTEMPTS, RULES_FAIR_QUEUE, RULES_FILES,
-    RULES_HEALTH, RULES_KEEPING, RULES_RECORDS, RULES_STORED_SIZE, RULES_TEMPLATES, SizeMethod,
+    AgeIndex, Counters, RULES, RULES_AGE_INDEX, RULES_ATTEMPTS, RULES_EDITS, RULES_FAIR_QUEUE,
+    RULES_FILES, RULES_HEALTH, RULES_KEEPING, RULES_RECORDS, RULES_STORED_SIZE, RULES_TEMPLATES,
+    SizeMethod,
 };
 use crate::event::Event;
 use crate::keys;
@@ -27,7 +28,7 @@ const AT_ONCE: u32 = 500;
 pub const KNOWN_TO_ALL: u32 = RULES_ATTEMPTS;
 
 /// Returns the rules in their order, each with the command that begins them.
-const fn steps() -> [(u32, Command); 9] {
+const fn steps() -> [(u32, Command); 10] {
     const fn begin(rules: u32) -> (u32, Command) {
         (rules, Command::Begin { rules })
     }
@@ -42,6 +43,7 @@ const fn steps() -> [(u32, Command); 9] {
         begin(RULES_RECORDS),
         begin(RULES_HEALTH),
         begin(RULES_ATTEMPTS),
+        begin(RULES_EDITS),
     ]
 }
 
@@ -68,6 +70,7 @@ pub fn next_rules(counters: &Counters) -> Option<(u32, Command)> {
         counters.rules >= RULES_RECORDS,
         counters.rules >= RULES_HEALTH,
         counters.rules >= RULES_ATTEMPTS,
+        counters.rules >= RULES_EDITS,
     ];
     let mut steps = steps().into_iter().zip(apply);
     steps.find(|(_, applies)| !applies).map(|(step, _)| step)

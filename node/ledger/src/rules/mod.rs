@@ -270,6 +270,12 @@ fn apply<S: Store>(
             content,
         } => problems::store(tx, &owner, &name, *content),
         Command::RemoveProblem { owner, name } => problems::remove(tx, &owner, &name),
+        Command::ChangeProblem {
+            owner,
+            name,
+            base,
+            content,
+        } => problems::change(tx, &owner, &name, base, content),
         Command::TidyGrades {
             limit,
             owner,

@@ -65,6 +65,27 @@ pub(super) fn store<S: Store>(
     Ok(Reply::ProblemStored { version, created })
 }
 
+/// Stores or removes a problem if its stamp is `base`.
+pub(super) fn change<S: Store>(
+    tx: &mut Transaction<S>,
+    owner: &str,
+    name: &str,
+    base: Option<u64>,
+    content: Option<Box<ProblemContent>>,
+) -> Result<Reply, StoreError> {
+    let old = tx.view().problem(owner, name)?;
+    // A command that was proposed twice finds its own content.
+    let is_done = old.as_ref().map(|old| &old.content) == content.as_deref();
+    if !is_done && old.as_ref().map(Problem::stamp) != base {
+        let version = old.map_or(0, |old| old.version);
+        return Ok(Reply::Rejected(Rejection::ProblemChanged { version }));
+    }
+    match content {
+        Some(content) => store(tx, owner, name, *content),
+        None => remove(tx, owner, name),
+    }
+}
+
 /// Removes a problem with its grades. Jobs that were accepted before are still judged by it.
 pub(super) fn remove<S: Store>(
     tx: &mut Transaction<S>,

@@ -101,6 +101,13 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
             name: own_name,
             content: Box::new(content()),
         }),
+        "change-problem" => encode(&Command::ChangeProblem {
+            owner,
+            name: own_name,
+            base: Some(2),
+            content: Some(Box::new(content())),
+        }),
+        "problem-changed" => encode(&quorun_ledger::Rejection::ProblemChanged { version: 2 }),
         "remove-problem" => encode(&Command::RemoveProblem {
             owner,
             name: own_name,

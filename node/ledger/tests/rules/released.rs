@@ -5,7 +5,7 @@ use crate::common::{
     Ledger, begin_rules, complete, id, node_up, result, spec, submit, submit_of, submit_with,
 };
 use quorun_ledger::{
-    Batch, Command, Counters, JobSpec, Priority, RULES, RULES_ATTEMPTS, RULES_HEALTH,
+    Batch, Command, Counters, JobSpec, Priority, RULES, RULES_ATTEMPTS, RULES_EDITS, RULES_HEALTH,
     RULES_STORED_SIZE, Reply, SizeMethod, Transaction, codec, keys, next_rules,
 };
 
@@ -129,6 +129,7 @@ fn new_ledger_has_the_rules_of_the_previous_release() {
     let mut ledger = Ledger::released();
     ledger.batch(quorun_ledger::first_commands().collect());
     assert_eq!(ledger.view().counters().unwrap().rules, RULES_ATTEMPTS);
+    ledger.run(Command::Begin { rules: RULES_EDITS });
     assert_eq!(ledger.store, Ledger::newest().store);
 }
 
@@ -136,9 +137,11 @@ fn new_ledger_has_the_rules_of_the_previous_release() {
 fn ledger_formed_by_the_previous_release_gets_the_newest_rules() {
     let mut ledger = Ledger::default();
     assert_eq!(ledger.view().counters().unwrap().rules, RULES_HEALTH);
-    let (rules, command) = next_rules(&ledger.view().counters().unwrap()).unwrap();
-    assert_eq!(rules, RULES_ATTEMPTS);
-    ledger.run(command);
+    for expected in [RULES_ATTEMPTS, RULES_EDITS] {
+        let (rules, command) = next_rules(&ledger.view().counters().unwrap()).unwrap();
+        assert_eq!(rules, expected);
+        ledger.run(command);
+    }
     assert_eq!(next_rules(&ledger.view().counters().unwrap()), None);
     let mut released = Ledger::released();
     released.begin_rules();
@@ -156,7 +159,7 @@ fn released_ledger_is_converted_in_steps() {
         begun.push(rules);
         ledger.run(command);
     }
-    assert_eq!(begun, [1, 1, 1, 2, 2, 2, 3, 4, 5, 6, 7, 8, 9]);
+    assert_eq!(begun, [1, 1, 1, 2, 2, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
     let counters = ledger.view().counters().unwrap();
     assert_eq!(counters.rules, RULES);
     assert!(counters.queued_bytes > by_payload + 500 * counters.queued);

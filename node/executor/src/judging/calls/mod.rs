@@ -16,10 +16,15 @@
 //! | `?…` | why it cannot be called | its proof, and why it has decided nothing |
 //! | `#…` | | its proof, and why it or the setup cannot be compiled |
 //! | `^…` | the uncaught exception, in one line | |
+//! | `~` | in a [series](reuse): the program needs a process of its own | |
 //!
 //! For an assertion, `?` and `#` blame the test. They have the proof, so that a program cannot
 //! escape its verdict by writing them. A `?` with only the proof has reached its end without a check,
 //! which is enough for a plain assertion.
+//!
+//! The harness of an interpreter or a JVM puts a line `@…` before a function's record, with the
+//! microseconds of CPU time since it began to load the program, or since the previous record. That
+//! figure is only shown.
 //!
 //! An exception ends the process as it would without a harness, and its record only explains that end.
 //! A case without another record has failed, whatever the exit code.
@@ -70,6 +75,8 @@ pub(crate) const SHARED_PROCESS_ENDED: &str = "shared a process that ended early
 
 /// Maximum size of the arguments and expected values of the cases that share a run, in bytes.
 const MAX_SHARED: u64 = 1 << 20;
+/// Maximum length of the line with a case's own time, in bytes.
+const MAX_TIME_LINE: u64 = 16;
 /// Maximum length of a returned value or a message in a result, in bytes.
 const MAX_QUOTE: usize = 1 << 10;
 
@@ -140,7 +147,11 @@ impl<'a> Batch<'a> {
     }
 
     /// Turns the parameters of the first case's run into those of the batch.
-    pub(crate) async fn add_calls(&self, params: &mut RunParams) -> Result<(), EarlyEnd> {
+    pub(crate) async fn add_calls(
+        &self,
+        params: &mut RunParams,
+        may_reuse: bool,
+    ) -> Result<(), EarlyEnd> {
         let mut inputs = Vec::new();
         for case in self.cases {
             inputs.push(match self.all.function() {
@@ -157,7 +168,7 @@ impl<'a> Batch<'a> {
         };
 
         let task = self.all.task();
-        if reuse::suits(task, &self.cases[0]) {
+        if may_reuse && reuse::suits(task, &self.cases[0]) {
             let stdin = task.files.read(&params.stdin).await;
             params.stdin = stdin.map_err(EarlyEnd::Retry)?.into();
             params.is_series = true;
@@ -171,7 +182,7 @@ impl<'a> Batch<'a> {
         params.compared = None;
         params.collect = Some(Collect {
             names: vec![RECORDS.to_owned()],
-            bytes: self.room(),
+            bytes: self.room() + MAX_TIME_LINE * self.cases.len() as u64,
             whole_bytes: 0,
         });
         Ok(())
@@ -204,9 +215,9 @@ impl<'a> Batch<'a> {
         records.truncate(most);
         let begun = self.cases.len().min(records.len() + 1) as u64;
         let mut results = Vec::new();
-        for (n, record) in records.into_iter().enumerate() {
+        for (n, Record { content, own_us }) in records.into_iter().enumerate() {
             let case = &self.cases[n];
-            let checked = match self.all.function() {
+            let mut checked = match self.all.function() {
                 Some(function) => {
                     let args = self.all.groups().checker_args(case);
                     let pass = Pass {
@@ -215,11 +226,12 @@ impl<'a> Batch<'a> {
                         args,
                     };
                     function
-                        .check(&pass, record, judge.as_mut(), cancel)
+                        .check(&pass, content, judge.as_mut(), cancel)
                         .await?
                 }
-                None => self.check_assertion(n, record),
+                None => self.check_assertion(n, content),
             };
+            checked.own_us = own_us.map(|own_us| own_us.min(run.outcome.cpu_us));
             let ends_job = is_unjudged(checked.verdict);
             results.push(CheckedRun {
                 result: self.take_share(&mut run, begun),
@@ -329,18 +341,30 @@ impl<'a> Batch<'a> {
     }
 }
 
+/// What the harness reports of a case.
+struct Record {
+    content: Bytes,
+    own_us: Option<u64>,
+}
+
 /// Returns the complete records of up to so many cases, and the exception that follows them.
-fn split_records(file: &Bytes, cases: usize) -> (Vec<Bytes>, Option<Bytes>) {
+fn split_records(file: &Bytes, cases: usize) -> (Vec<Record>, Option<Bytes>) {
     let lines = file.split_inclusive(|byte| *byte == b'\n');
     let mut records = Vec::new();
-    for line in lines
-        .map_while(|line| line.strip_suffix(b"\n"))
-        .take(cases + 1)
-    {
+    let mut own_us = None;
+    for line in lines.map_while(|line| line.strip_suffix(b"\n")) {
         if let Some(exception) = line.strip_prefix(b"^") {
             return (records, Some(file.slice_ref(exception)));
         }
-        records.push(file.slice_ref(line));
+        if let Some(digits) = line.strip_prefix(b"@") {
+            own_us = str::from_utf8(digits).ok().and_then(|own| own.parse().ok());
+        } else if records.len() < cases {
+            let content = file.slice_ref(line);
+            let own_us = own_us.take();
+            records.push(Record { content, own_us });
+        } else {
+            break;
+        }
     }
     (records, None)
 }

@@ -142,12 +142,18 @@ impl<'a> CaseRunner<'a> {
         let batch = Batch::new(self.cases, run.index, self.may_share_process);
         let batch = batch.ok_or_else(|| lacks("calls"))?;
         let mut params = self.build_params(run);
-        batch.add_calls(&mut params).await?;
+        batch.add_calls(&mut params, self.may_reuse).await?;
+        let is_series = params.is_series;
 
         let transcript = self.run_program(run, params, link).await?;
         let result = self.read_result(run, transcript, link).await?;
         if self.is_resumed && result.outcome.verdict == Verdict::MemoryLimit {
             self.cases.note_repetition(run.index, reuse::LACKED_MEMORY);
+            return Ok(Vec::new());
+        }
+        if is_series && reuse::needs_process(&result) {
+            self.may_reuse = false;
+            self.cases.note_repetition(run.index, reuse::NEEDED_PROCESS);
             return Ok(Vec::new());
         }
 

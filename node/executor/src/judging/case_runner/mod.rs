@@ -44,6 +44,8 @@ pub(super) struct CaseRunner<'a> {
     timing: Timing,
     /// False once a sandbox has run out of memory. Each further case has its own process then.
     may_share_process: bool,
+    /// False once the program has shown that it cannot run in a reused runtime.
+    may_reuse: bool,
     /// True if the current case continues the run of the previous one. See [`reuse`].
     is_resumed: bool,
 }
@@ -129,6 +131,7 @@ impl<'a> CaseRunner<'a> {
             passes: Passes::default(),
             timing: Timing::of(cases.task(), kind),
             may_share_process: true,
+            may_reuse: true,
             is_resumed: false,
         }
     }
@@ -181,6 +184,7 @@ impl<'a> CaseRunner<'a> {
 
             // The program can be copied for spare slots only between two runs.
             self.is_resumed = link.can_resume()
+                && self.may_reuse
                 && reuse::can_follow(self.task, case, next)
                 && !matches!(self.role, Role::Main(Some(_)));
             if self.is_resumed {

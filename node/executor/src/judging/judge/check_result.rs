@@ -31,6 +31,8 @@ pub(crate) struct CheckResult {
     pub(crate) returned: Option<String>,
     /// The whole value or output, if the job collects answers.
     pub(crate) answer: Option<Bytes>,
+    /// See [`TestResult::own_us`](quorun_ledger::TestResult::own_us).
+    pub(crate) own_us: Option<u64>,
 }
 
 impl CheckResult {
@@ -48,6 +50,7 @@ impl CheckResult {
             next_pass: None,
             returned: None,
             answer: None,
+            own_us: None,
         }
     }
 

@@ -12,13 +12,12 @@ use quorun_engine::languages::{Catalogue, Changed, Precondition};
 use serde::de::DeserializeOwned;
 
 use super::definition::DefinitionRequest;
-use super::precondition;
 use crate::error::ApiError;
 use crate::render::json::Json;
 use crate::render::language::render;
-use crate::request::body;
 use crate::request::path_parameters::path;
 use crate::request::query::{Parameters, RawQuery, wait_time};
+use crate::request::{body, precondition};
 
 /// Maximum size of a request body, in bytes.
 const MAX_BODY: usize = 64 * 1024;

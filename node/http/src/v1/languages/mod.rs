@@ -5,7 +5,6 @@
 
 pub(crate) mod change;
 pub(crate) mod definition;
-pub(crate) mod precondition;
 
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};

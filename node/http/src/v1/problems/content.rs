@@ -9,7 +9,7 @@ use quorun_api::problems::{
     CompileArgs, DEFAULT_INCLUDED, Feedback, ProblemRequest, SolutionRequest,
 };
 use quorun_api::submission::{JobRequest, LimitsRequest, TestRequest};
-use quorun_ledger::{Manifest, ProblemLimits};
+use quorun_ledger::{Manifest, ProblemContent, ProblemLimits};
 
 use crate::render::resubmission;
 
@@ -25,7 +25,16 @@ pub fn preserve_line_ends(case: &mut TestRequest) {
     }
 }
 
-/// Returns a request that stores the same problem.
+/// Returns a request that stores the same problem, with all that its record has.
+pub fn of_author(stored: &ProblemContent, manifest: &Manifest) -> ProblemRequest {
+    ProblemRequest {
+        labels: BoundedVec(stored.labels.iter().cloned().collect()),
+        shared_with: BoundedVec(stored.shared_with.iter().cloned().collect()),
+        ..request(stored.title.clone(), manifest)
+    }
+}
+
+/// Returns a request that stores the same manifest.
 pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
     let JobRequest {
         tests,

@@ -1,15 +1,18 @@
 //! `/v1/problems`: problems that submissions are judged by.
 
+pub(crate) mod change;
 pub(crate) mod content;
+mod merge_patch;
+mod parts;
 pub(crate) mod results;
 pub(crate) mod starters;
+mod tags;
 
 use axum::Extension;
-use axum::body::Body;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
-use http::{HeaderMap, StatusCode};
+use http::{HeaderMap, StatusCode, header};
 use quorun_api::problems::{self as api, MAX_LABELS, ProblemList, ProblemRequest};
 use quorun_engine::caller::Principal;
 use quorun_engine::files::Error;
@@ -23,13 +26,12 @@ use super::jobs::list as lists;
 use crate::access::Caller;
 use crate::access::tokens::Scope;
 use crate::error::{ApiError, ErrorType, quoted};
-use crate::render::json::Json;
-use crate::render::values;
+use crate::render::json::{Json, text};
 use crate::render::yardstick::yardstick;
+use crate::render::{etag, values};
 use crate::request::path_parameters::path;
 use crate::request::query::{Parameters, RawQuery, allows_stale};
-use crate::request::values::MOST_WITH_TESTS;
-use crate::request::{Requester, body, cursor, draft, schemas};
+use crate::request::{cursor, schemas};
 
 /// Default number of problems on a page.
 const PAGE: usize = 50;
@@ -40,63 +42,6 @@ const MAX_NAME: usize = 128;
 /// Maximum length of a search, in characters.
 const MAX_SEARCH: usize = 256;
 
-/// Store a problem
-#[utoipa::path(
-    put, path = "/v1/problems/{name}", operation_id = "put_problem", tag = "problems",
-    description = "Submissions name it in `problem`. Jobs that were accepted before are judged by the version of that time. With a `solution` or with unit tests, the answer waits until the problem has been tried.",
-    params(("name" = String, Path, min_length = 1, max_length = 128, pattern = "^[A-Za-z0-9][A-Za-z0-9_.-]*$", description = "Name of the problem")),
-    request_body(content = ProblemRequest, example = json!({
-        "title": "Sum", "tests": [{ "name": "1", "stdin": "1 2\n", "expected": "3\n" }],
-        "checker": "tokens", "limits": { "cpu_ms": 1000 }, "time_factors": { "python": 3.0 },
-    })),
-    responses(
-        (status = 201, description = "Stored", body = api::Problem, example = json!(example())),
-        (status = 200, description = "The owner's problem with this name was replaced, or is the same", body = api::Problem, example = json!(example())),
-    ),
-    extensions(("x-problems" = json!([
-        "unknown-language", "unknown-file", "unknown-environment", "file-quota", "file-not-stored", "too-many-problems", "older-nodes",
-        "language-disabled", "language-not-ready", "language-unavailable", "empty-source", "owner-busy", "queue-full", "cluster-unreachable",
-        "not-tried", "disk-full", "no-quorum", "unconfirmed", "node-failing",
-    ]))),
-)]
-pub async fn put(
-    State(submissions): State<Submissions>,
-    requester: Requester,
-    name: Result<Path<String>, PathRejection>,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Response, ApiError> {
-    let (_memory, bytes) = requester.read_json(&headers, body, MOST_WITH_TESTS).await?;
-    let name = valid_name("name", path(name)?)?;
-    let draft = draft::problem(body::json(&bytes)?)?;
-    drop(bytes);
-    let caller = requester.principal();
-    let checked = submissions.check_problem(&caller, &name, draft).await?;
-    let mut permits = Vec::new();
-    for _ in 0..checked.trials() {
-        permits.push(requester.admit_without_body(false).await?.place);
-    }
-    let stored = submissions
-        .store_problem(&caller, &name, checked, permits)
-        .await?;
-    let owner = caller.owner_name().to_owned();
-    let status = if stored.is_new {
-        StatusCode::CREATED
-    } else {
-        StatusCode::OK
-    };
-    let problem = api::Problem {
-        trial: stored.trial.map(|trial| api::Trial {
-            empty: trial.empty.to_string(),
-            solution: trial.solution.map(|job| job.to_string()),
-        }),
-        warnings: stored.warnings,
-        yardstick: stored.yardstick.as_ref().map(yardstick),
-        ..render(&caller, owner, name, stored.problem)
-    };
-    Ok((status, Json(problem)).into_response())
-}
-
 /// Get a problem
 #[utoipa::path(
     get, path = "/v1/problems/{name}", operation_id = "get_problem", tag = "problems",
@@ -104,8 +49,13 @@ pub async fn put(
         ("name" = String, Path, description = "Name of the problem"),
         ("include" = Option<Part>, Query, description = "`content` adds what was stored, with the test cases. `export` adds it with the yardstick of the trial, for an exact copy, and fails unless you can read all of it"),
         ("owner" = Option<String>, Query, description = "Owner of a problem that is shared with you. Admins can name any; empty for none"),
+        ("If-None-Match" = Option<String>, Header, description = "The `ETag` of an earlier response"),
     ),
-    responses((status = 200, description = "The problem", body = api::Problem, example = json!(example()))),
+    responses(
+        (status = 200, description = "The problem", body = api::Problem, headers(("ETag" = String, description = "Changes with the response. `If-Match` takes it as well as the field `etag`")),
+            example = json!(example())),
+        (status = 304, description = "The response would be the same"),
+    ),
     extensions(("x-problems" = json!(["unknown-problem", "file-unavailable", "disk-full", "no-quorum", "node-failing"]))),
 )]
 pub async fn get(
@@ -114,7 +64,8 @@ pub async fn get(
     Extension(caller): Extension<Caller>,
     name: Result<Path<String>, PathRejection>,
     query: RawQuery,
-) -> Result<Json<api::Problem>, ApiError> {
+    headers: HeaderMap,
+) -> Result<Response, ApiError> {
     let parameters = Parameters::new(query)?;
     let parts = parameters.set("include", "content or export", |word| {
         ["content", "export"].into_iter().find(|part| *part == word)
@@ -147,7 +98,15 @@ pub async fn get(
             shown.layout = tests.layout().to_vec();
         }
     }
-    Ok(Json(shown))
+
+    let tag = tags::of_response(&shown, text(&shown).as_bytes());
+    let is_known = etag::is_known(&tag, &headers);
+    let tag = [(header::ETAG, tag)];
+    Ok(if is_known {
+        (StatusCode::NOT_MODIFIED, tag).into_response()
+    } else {
+        (tag, Json(shown)).into_response()
+    })
 }
 
 /// Returns the request that stores a problem, as far as the caller may read it.
@@ -165,20 +124,15 @@ async fn readable_content(
     }
 
     let manifest = problems.manifest(stored.manifest).await?;
-    let title = stored.title.clone();
     let mut request = if is_author {
-        let mut request = content::request(title, &manifest);
-        request
-            .shared_with
-            .0
-            .extend(stored.shared_with.iter().cloned());
-        request
+        content::of_author(stored, &manifest)
     } else {
-        let mut request = content::request(title, &problems.public_part(&manifest).await?);
+        let public = problems.public_part(&manifest).await?;
+        let mut request = content::request(stored.title.clone(), &public);
         request.checker = None;
+        request.labels.0.extend(stored.labels.iter().cloned());
         request
     };
-    request.labels.0.extend(stored.labels.iter().cloned());
 
     if is_export {
         request
@@ -225,32 +179,6 @@ async fn find(
 pub enum Part {
     Content,
     Export,
-}
-
-/// Remove a problem
-#[utoipa::path(
-    delete, path = "/v1/problems/{name}", operation_id = "remove_problem", tag = "problems",
-    description = "Jobs that were accepted before are still judged by it. Its files are kept for a time, as all files.",
-    params(
-        ("name" = String, Path, description = "Name of the problem"),
-        ("owner" = Option<String>, Query, description = "For admins: owner of the problem, if it is not that of the token; empty for none"),
-    ),
-    responses((status = 204, description = "Removed")),
-    extensions(("x-problems" = json!(["unknown-problem", "no-quorum", "unconfirmed", "node-failing"]))),
-)]
-pub async fn remove(
-    State(problems): State<Problems>,
-    Extension(caller): Extension<Caller>,
-    name: Result<Path<String>, PathRejection>,
-    query: RawQuery,
-) -> Result<StatusCode, ApiError> {
-    let name = path(name)?;
-    let (owner, _) = find(&problems, &caller, &name, &Parameters::new(query)?).await?;
-    if !caller.reaches(&owner) {
-        return Err(Error::NoProblem(name).into());
-    }
-    problems.remove(&owner, &name).await?;
-    Ok(StatusCode::NO_CONTENT)
 }
 
 /// List problems
@@ -343,6 +271,8 @@ fn render(
         changed_at: values::time(problem.changed_ms),
         content: None,
         created_at: values::time(problem.created_ms),
+        // The stamp depends on the hidden tests.
+        etag: caller.sees_hidden(&owner).then(|| tags::of(&problem)),
         labels: problem.content.labels.into_iter().collect(),
         name,
         shared_with: problem
@@ -372,6 +302,7 @@ fn example() -> api::Problem {
         changed_at: values::time(1_767_312_000_000),
         content: None,
         created_at: values::time(1_767_225_600_000),
+        etag: Some("\"2-5f3a9c01d27be648\"".to_owned()),
         labels: vec!["easy".to_owned()],
         name: "sum".to_owned(),
         owner: Some("judge".to_owned()),

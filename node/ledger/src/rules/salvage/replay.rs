@@ -113,6 +113,7 @@ fn is_removal(command: &Command) -> bool {
             | Command::RemoveFile { .. }
             | Command::RemoveLanguage { .. }
             | Command::RemoveProblem { .. }
+            | Command::ChangeProblem { content: None, .. }
             | Command::RemoveSession { .. }
     )
 }
@@ -282,7 +283,21 @@ impl Replay<'_> {
                     files::remove_one(tx, &owner, *hash, file)?;
                 }
             }
-            Command::StoreProblem { owner, name, .. } => {
+            // If the cluster has rejected it too, the caller has been told.
+            Command::ChangeProblem { owner, name, .. }
+                if matches!(rejection, Rejection::ProblemChanged { .. })
+                    && !self.old.may_lack(&keys::problem(owner, name)) =>
+            {
+                losses.add(format!("possibly a change to problem {owner}/{name}"));
+            }
+            Command::ChangeProblem {
+                owner,
+                name,
+                content: None,
+                ..
+            } if *rejection == Rejection::UnknownProblem => grades::end_series(tx, owner, name)?,
+            Command::StoreProblem { owner, name, .. }
+            | Command::ChangeProblem { owner, name, .. } => {
                 losses.add_record(&keys::problem(owner, name));
                 problems::remove_content(tx, owner, name)?;
             }

@@ -1,4 +1,4 @@
-//! Problems for a class: `quorun problem put` and `results`.
+//! `quorun problem results`: the scores of a class.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -6,154 +6,15 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use http::Method;
-use quorun_api::problems::{OwnerResults, Problem, Results};
+use quorun_api::problems::{OwnerResults, Results};
 use quorun_client::error::usage;
 use quorun_client::parse;
 use quorun_client::target::Target;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::labels::LabelArgs;
-use super::task;
 use crate::pages::escaped;
-use crate::run::test_files::{TestArgs, text_of};
-use crate::run::{job, trial};
+use crate::run::test_files::text_of;
 use crate::table::table;
-
-/// A problem that consists of tests.
-#[derive(Debug, clap::Args)]
-pub struct PutArgs {
-    /// Name of the problem
-    #[arg(requires = "test_files")]
-    name: String,
-    #[command(flatten)]
-    tests: TestArgs,
-    /// File or directory of a reference solution, which must pass the tests; repeatable
-    #[arg(long, value_name = "PATH")]
-    solution: Vec<PathBuf>,
-    /// Store the solution, to compute the expected values of `run --case`. Other owners cannot read it
-    #[arg(long, requires = "solution")]
-    keep_solution: bool,
-    /// Do not keep the programs of submissions after their jobs have expired
-    #[arg(long)]
-    no_keep_programs: bool,
-    /// Compute missing expected values by running the solution
-    #[arg(long, requires = "solution")]
-    fill_expected: bool,
-    /// Extra compiler argument, such as -DALL_TESTS; repeatable
-    #[arg(
-        long,
-        value_name = "WORD",
-        allow_hyphen_values = true,
-        requires = "lang"
-    )]
-    compile_arg: Vec<String>,
-    /// Extra compiler argument for one language, such as cpp=-fsanitize=address; repeatable
-    #[arg(long, value_name = "LANG=WORD", value_parser = language_and_word, conflicts_with = "compile_arg")]
-    compile_arg_for: Vec<(String, String)>,
-    /// Stop at the first failed case, and show it to the submitter even if it is hidden
-    #[arg(long, value_name = "KIND", value_parser = ["first_failure"])]
-    feedback: Option<String>,
-    /// Display title
-    #[arg(long, value_name = "TEXT")]
-    title: Option<String>,
-    #[command(flatten)]
-    labels: LabelArgs,
-    /// File with the problem statement: .md, .tex or .html. Other files are read as plain text
-    #[arg(long, value_name = "FILE")]
-    statement: Option<PathBuf>,
-    /// File or directory with starter code; repeatable
-    #[arg(long, value_name = "PATH")]
-    starter: Vec<PathBuf>,
-    /// Language allowed for submissions; repeatable [default: all]
-    #[arg(long, value_name = "NAME")]
-    lang: Vec<String>,
-    /// Resource limit of submissions, such as cpu_ms=1000; repeatable
-    #[arg(long, value_name = "NAME=NUMBER")]
-    limit: Vec<String>,
-    /// Environment with the packages that submissions and tests can use
-    #[arg(long, value_name = "NAME")]
-    environment: Option<String>,
-    /// Share the problem with these owners (comma-separated), or '*' for everyone
-    #[arg(long, value_name = "OWNERS", value_delimiter = ',')]
-    share: Vec<String>,
-    #[command(flatten)]
-    target: Target,
-}
-
-fn language_and_word(text: &str) -> Result<(String, String), &'static str> {
-    match text.split_once('=') {
-        Some((language, word)) if language.starts_with(char::is_alphanumeric) => {
-            Ok((language.to_owned(), word.to_owned()))
-        }
-        _ => Err("it should begin with a language, as in cpp=-fsanitize=address"),
-    }
-}
-
-pub async fn put(args: &PutArgs) -> anyhow::Result<ExitCode> {
-    let (client, mut problem) = (args.target.client()?, args.tests.read()?);
-    problem["title"] = json!(args.title);
-    if let Some(path) = &args.statement {
-        let (path, text) = task::read_statement(path)?;
-        task::add_statement(&mut problem, &path, &text, &task::local_file);
-    }
-    if !args.starter.is_empty() {
-        problem["starter"] = task::read_starter(&args.starter)?.into();
-    }
-    problem["languages"] = json!(args.lang);
-    problem["limits"] = job::limits(&args.limit)?.into();
-    problem["shared_with"] = json!(args.share);
-    if let Some(name) = &args.environment {
-        problem["environment"] = json!(name);
-    }
-    if !args.compile_arg.is_empty() {
-        problem["compile_args"] = json!(args.compile_arg);
-    }
-    for (language, word) in &args.compile_arg_for {
-        match &mut problem["compile_args"][language] {
-            serde_json::Value::Array(words) => words.push(json!(word)),
-            missing => *missing = json!([word]),
-        }
-    }
-    if let Some(feedback) = &args.feedback {
-        problem["feedback"] = json!(feedback);
-    }
-    // Older nodes reject these fields, even if they are false.
-    if args.no_keep_programs {
-        problem["keep_programs"] = false.into();
-    }
-    if args.keep_solution {
-        problem["keep_solution"] = true.into();
-    }
-    if args.fill_expected {
-        problem["fill_expected"] = true.into();
-    }
-
-    let path = super::path(&args.name)?;
-    let replaced = super::find(&client, &path).await?;
-    args.labels.apply(&mut problem, replaced.as_ref());
-    let stored =
-        trial::store_problem(&client, &path, &problem, &args.tests, &args.solution).await?;
-    let Problem {
-        name,
-        version,
-        owner,
-        trial,
-        warnings,
-        ..
-    } = parse(&stored)?;
-    super::warn(&warnings);
-    if !args.target.json {
-        trial::show(&client, trial).await?;
-    }
-    match owner {
-        _ if args.target.json => println!("{stored:#}"),
-        Some(owner) if !args.share.is_empty() => {
-            println!("{name}: version {version}, shared as {owner}/{name}");
-        }
-        _ => println!("{name}: version {version}, not shared"),
-    }
-    Ok(ExitCode::SUCCESS)
-}
 
 /// Selection of results.
 #[derive(Debug, clap::Args)]
@@ -274,6 +135,8 @@ fn with_list(
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

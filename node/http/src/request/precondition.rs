@@ -1,4 +1,4 @@
-//! Preconditions on the version of a language: `If-Match` and `If-None-Match`.
+//! Preconditions on the version of a language or a problem: `If-Match` and `If-None-Match`.
 
 use http::{HeaderMap, header};
 use quorun_engine::languages::Precondition;
@@ -38,7 +38,7 @@ pub fn parse(headers: &HeaderMap) -> Result<Precondition, ApiError> {
             }),
         (None, Some(tag)) => Err(ApiError::invalid(
             "if-none-match",
-            "If-None-Match should be *: the language is not there yet",
+            "If-None-Match should be *, which lets the request only create",
         )
         .with("value", tag)),
         (Some(_), Some(_)) => Err(ApiError::invalid(
