@@ -64,6 +64,7 @@ class Client:
     download = _blocking(AsyncClient.download)
     delete_file = _blocking(AsyncClient.delete_file)
     put_problem = _blocking(AsyncClient.put_problem)
+    edit_problem = _blocking(AsyncClient.edit_problem)
     problem = _blocking(AsyncClient.problem)
     delete_problem = _blocking(AsyncClient.delete_problem)
     starters = _blocking(AsyncClient.starters)

@@ -180,9 +180,19 @@ class AsyncClient:
     async def delete_file(self, sha256: str) -> None:
         await self.request("DELETE", f"/v1/files/{segment(sha256)}")
 
-    async def put_problem(self, name: str, **options: Unpack[ProblemOptions]) -> Problem:
-        """Stores test cases, so that jobs only name them with `problem`."""
-        return Problem.model_validate(await self.request("PUT", f"/v1/problems/{segment(name)}", options))
+    async def put_problem(
+        self, name: str, *, if_match: str | None = None, if_none_match: Literal["*"] | None = None, **options: Unpack[ProblemOptions]
+    ) -> Problem:
+        """Stores test cases, so that jobs only name them with `problem`. An existing problem is replaced whole.
+
+        `if_match` is the `etag` that the problem must have. With `if_none_match="*"`, it must not exist.
+        """
+        path = f"/v1/problems/{segment(name)}"
+        return Problem.model_validate(await self._transport.json_if("PUT", path, options, if_match, if_none_match))
+
+    async def edit_problem(self, name: str, *, if_match: str | None = None, **changes: Any) -> Problem:
+        """Changes the given fields of `put_problem`, and keeps the rest. None removes a field, and dicts are merged."""
+        return Problem.model_validate(await self._transport.json_if("PATCH", f"/v1/problems/{segment(name)}", changes, if_match))
 
     async def problem(self, name: str, *, include: Literal["content", "export"] | None = None, owner: str | None = None) -> Problem:
         """Returns a problem. Its `content` has the statement and the cases that the token may see."""
@@ -209,8 +219,9 @@ class AsyncClient:
         """Removes a submission with its program, its score and its jobs."""
         await self.request("DELETE", f"/v1/submissions/{segment(submission_id)}")
 
-    async def delete_problem(self, name: str) -> None:
-        await self.request("DELETE", f"/v1/problems/{segment(name)}")
+    async def delete_problem(self, name: str, *, if_match: str | None = None) -> None:
+        """Removes a problem with all submissions to it."""
+        await self._transport.json_if("DELETE", f"/v1/problems/{segment(name)}", None, if_match)
 
     async def starters(self, signature: Signature, *, result_argument: int | None = None) -> Starters:
         """Returns the code with which a learner begins, in each language."""

@@ -79,6 +79,8 @@ def query_of(parameters: Mapping[str, object]) -> str:
             items = [str(item) for item in value]
             # A label can contain commas, so each is a parameter of its own.
             pairs[name] = items if name == "label" else ",".join(items)
+        elif isinstance(value, bool):
+            pairs[name] = str(value).lower()
         elif value is not None:
             pairs[name.removesuffix("_")] = str(value)
     return urlencode(pairs, doseq=True)
@@ -157,10 +159,21 @@ class Transport:
     async def json_of(self, method: str, path: str, body: object = None, key: str | None = None) -> Any:
         return (await self.exchange_json(method, path, body, key))[1]
 
+    async def json_if(self, method: str, path: str, body: object, if_match: str | None, if_none_match: str | None = None) -> Any:
+        """Makes a call that the node refuses unless these preconditions hold."""
+        conditions = {name: tag for name, tag in [("If-Match", if_match), ("If-None-Match", if_none_match)] if tag is not None}
+        return (await self.exchange_json(method, path, body, headers=conditions))[1]
+
     async def exchange_json(
-        self, method: str, path: str, body: object = None, key: str | None = None, first: str | None = None
+        self,
+        method: str,
+        path: str,
+        body: object = None,
+        key: str | None = None,
+        first: str | None = None,
+        headers: dict[str, str] | None = None,
     ) -> tuple[str, Any]:
-        headers = {"Content-Type": "application/json"}
+        headers = {"Content-Type": "application/json", **(headers or {})}
         if method == "POST":
             headers["Idempotency-Key"] = key or str(uuid.uuid4())
         node, answer = await self.exchange(

@@ -277,6 +277,8 @@ class ResultFilter(TypedDict, total=False):
 
 
 class SubmissionFilter(ResultFilter, total=False):
+    outdated: bool
+    """Selects by whether what judges the problem has changed since the result."""
     verdict: str | Sequence[str]
     language: str | Sequence[str]
     owner: str | Sequence[str]

@@ -331,6 +331,8 @@ class Problem(_Answer):
     tests: int
     created_at: str
     changed_at: str
+    etag: str | None = None
+    """Tag of this version, for `if_match`."""
     owner: str | None = None
     labels: list[str] = []
     shared_with: list[str] = []
@@ -340,7 +342,7 @@ class Problem(_Answer):
     """After storing: the unit tests by which submissions are measured."""
     trial: dict[str, str | None] | None = None
     warnings: list[str] = []
-    """After storing: fields that have no effect, and what the trial could not show."""
+    """After storing: parts that were dropped, fields that have no effect, and what the trial could not show."""
     content: dict[str, Any] | None = None
     signature: dict[str, Any] | None = None
     result_argument: int | None = None

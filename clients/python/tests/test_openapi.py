@@ -71,7 +71,7 @@ CALLS = {
     "/v1/jobs/attach": "attach",
     "/v1/languages": "languages",
     "/v1/files": "upload download files delete_file",
-    "/v1/problems": "put_problem problem problems delete_problem",
+    "/v1/problems": "put_problem edit_problem problem problems delete_problem",
     "/v1/results": "results",
     "/v1/submissions": "submissions submission delete_submission",
     "/v1/starters": "starters",

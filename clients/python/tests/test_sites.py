@@ -58,6 +58,25 @@ def test_end_user_has_results_and_usage(admin: Client) -> None:
     assert list(site.jobs()) == []
 
 
+def test_problem_is_edited_in_parts(client: Client) -> None:
+    first = client.put_problem("edited", if_none_match="*", title="One", statement="Print 1", tests=[{"expected": "1"}])
+    old = client.run("bash", "echo 1", problem="edited")
+    second = client.edit_problem("edited", if_match=first.etag, statement=None, tests=[{"expected": "2"}])
+    content = client.problem("edited", include="content").content or {}
+    assert (content["title"], "statement" in content, content["tests"][0]["expected"]) == ("One", False, "2")
+    new = client.run("bash", "echo 2", problem="edited")
+    for outdated, job in [(True, old), (False, new)]:
+        assert [record.id for record in client.submissions(problem="edited", outdated=outdated)] == [job.id]
+
+    with pytest.raises(RequestError, match="412"):
+        client.edit_problem("edited", if_match=first.etag, title="Late")
+    with pytest.raises(RequestError, match="412"):
+        client.put_problem("edited", if_none_match="*", tests=[{"expected": "3"}])
+    with pytest.raises(RequestError, match="412"):
+        client.delete_problem("edited", if_match=first.etag)
+    client.delete_problem("edited", if_match=second.etag)
+
+
 def test_submissions_are_listed_read_and_deleted(client: Client) -> None:
     client.put_problem("recorded", tests=[{"expected": "1"}])
     ada, bob = (client.run("bash", "echo 2", problem="recorded", end_user=name) for name in ["first", "second"])

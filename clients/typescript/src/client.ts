@@ -9,6 +9,8 @@ import type {
   FileFilter,
   JobFilter,
   JobOptions,
+  Precondition,
+  ProblemChanges,
   ProblemFilter,
   ProblemOptions,
   ProblemQuery,
@@ -208,9 +210,22 @@ export class Client {
     await this.request("DELETE", `/v1/files/${segment(sha256)}`);
   }
 
-  /** Stores test cases, so that jobs only name them with `problem`. */
-  async putProblem(name: string, options: ProblemOptions): Promise<Problem> {
-    return this.request("PUT", `/v1/problems/${segment(name)}`, options);
+  /** Stores test cases, so that jobs only name them with `problem`. An existing problem is replaced whole. */
+  async putProblem(
+    name: string,
+    options: ProblemOptions,
+    precondition: Precondition = {},
+  ): Promise<Problem> {
+    return this.transport.json("PUT", `/v1/problems/${segment(name)}`, options, precondition);
+  }
+
+  /** Changes the given fields of a problem, and keeps the rest. */
+  async editProblem(
+    name: string,
+    changes: ProblemChanges,
+    precondition: Precondition = {},
+  ): Promise<Problem> {
+    return this.transport.json("PATCH", `/v1/problems/${segment(name)}`, changes, precondition);
   }
 
   async problem(name: string, query: ProblemQuery = {}): Promise<Problem> {
@@ -241,8 +256,9 @@ export class Client {
     await this.request("DELETE", `/v1/submissions/${segment(id)}`);
   }
 
-  async deleteProblem(name: string): Promise<void> {
-    await this.request("DELETE", `/v1/problems/${segment(name)}`);
+  /** Removes a problem with all submissions to it. */
+  async deleteProblem(name: string, precondition: Precondition = {}): Promise<void> {
+    await this.transport.json("DELETE", `/v1/problems/${segment(name)}`, undefined, precondition);
   }
 
   /** Returns the code with which a learner begins, in each language. */

@@ -291,7 +291,30 @@ export interface JobFilter extends ResultFilter {
   limit?: number;
 }
 
-export type SubmissionFilter = Omit<JobFilter, "state" | "node" | "priority" | "include">;
+export interface SubmissionFilter extends Omit<
+  JobFilter,
+  "state" | "node" | "priority" | "include"
+> {
+  /** Selects by whether what judges the problem has changed since the result. */
+  outdated?: boolean;
+}
+
+/** A JSON merge patch: null removes a field, objects are merged, and lists are replaced. */
+type Patch<T> = T extends unknown[]
+  ? T
+  : T extends object
+    ? { [Field in keyof T]?: Patch<T[Field]> | null }
+    : T;
+
+export type ProblemChanges = Patch<ProblemOptions>;
+
+/** A call that does not meet these fails with the status 412. */
+export interface Precondition {
+  /** The `etag` that the problem must have. */
+  ifMatch?: string;
+  /** The problem must not exist. */
+  ifNoneMatch?: "*";
+}
 
 /** Selects a page of the results. Without both, one response has all rows. */
 export interface ResultPage {

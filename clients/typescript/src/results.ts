@@ -276,13 +276,15 @@ export interface Problem {
   shared_with?: string[];
   created_at: string;
   changed_at: string;
+  /** Tag of this version, for `ifMatch`. */
+  etag?: string;
   signature?: Signature;
   result_argument?: number;
   /** Source with which a learner begins, by language. */
   starters?: Record<string, string>;
   /** Jobs that have judged the model solution and an empty submission. */
   trial?: { solution: string | null; empty: string };
-  /** After storing: fields that have no effect, and what the trial could not show. */
+  /** After storing: parts that were dropped, fields that have no effect, and what the trial could not show. */
   warnings?: string[];
   /** Paths at which the unit tests expect the files of a submission. */
   layout?: string[];

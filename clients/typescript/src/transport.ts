@@ -1,7 +1,7 @@
 /** Requests that move on to another node when one fails. */
 import { ClusterError, QuorunError, RequestError } from "./errors.js";
 import { parse, stringify } from "./json.js";
-import type { Abortable } from "./options.js";
+import type { Abortable, Precondition } from "./options.js";
 import { process } from "./runtime.js";
 import { TokenCache, type TokenSource } from "./token.js";
 
@@ -35,7 +35,7 @@ interface Call extends Abortable {
   first?: Node;
 }
 
-type JsonCall = Pick<Call, "signal" | "first"> & { key?: string };
+type JsonCall = Pick<Call, "signal" | "first"> & Precondition & { key?: string };
 
 /** An answer after which the request may be repeated. */
 export class Refusal extends Error {
@@ -198,11 +198,17 @@ export class Transport {
     method: string,
     path: string,
     body: unknown,
-    { key, signal, first }: JsonCall,
+    { key, signal, first, ifMatch, ifNoneMatch }: JsonCall,
   ): Promise<[Node, T]> {
     const headers = new Headers({ "Content-Type": "application/json" });
     if (method === "POST") {
       headers.set("Idempotency-Key", key ?? randomKey());
+    }
+    if (ifMatch !== undefined) {
+      headers.set("If-Match", ifMatch);
+    }
+    if (ifNoneMatch !== undefined) {
+      headers.set("If-None-Match", ifNoneMatch);
     }
     const call = { body: stringify(body), headers: Object.fromEntries(headers), signal, first };
     const [node, answer] = await this.exchange(method, path, call);

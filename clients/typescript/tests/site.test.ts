@@ -71,6 +71,19 @@ test("an end user has results and usage", async () => {
   assert.equal((await site.deleteEndUser(end_user)).jobs, 1);
 });
 
+test("a problem is edited in parts", async () => {
+  const whole = { title: "One", limits: { cpu_ms: 900 }, tests: [{ expected: "1" }] };
+  const { etag: ifMatch } = await admin.putProblem("ts-edited", whole, { ifNoneMatch: "*" });
+  await admin.editProblem("ts-edited", { title: null, limits: { wall_ms: 2000 } }, { ifMatch });
+  const { title, content } = await admin.problem("ts-edited", { include: "content" });
+  assert.deepEqual([title, content?.limits?.cpu_ms, content?.limits?.wall_ms], [null, 900, 2000]);
+
+  const refusal = { status: 412 };
+  await assert.rejects(admin.editProblem("ts-edited", { title: "Late" }, { ifMatch }), refusal);
+  await assert.rejects(admin.putProblem("ts-edited", whole, { ifNoneMatch: "*" }), refusal);
+  await assert.rejects(admin.deleteProblem("ts-edited", { ifMatch }), refusal);
+});
+
 test("a list continues over pages", async () => {
   const job = { language: "bash", source: "true", requires: ["gpu"], labels: ["ts-paged"] };
   await client.request("POST", "/v1/jobs/batch", { jobs: Array(103).fill(job) });
