@@ -206,7 +206,7 @@ test("end users are listed, counted and deleted", async ({ ui }) => {
   await ui.open(cluster.url(1), "#/results");
   const buffer = Buffer.from("Name,owner\nAl,adminer");
   await page.getByLabel("Class roster").setInputFiles({ name: "list.csv", mimeType: "", buffer });
-  await expect(rows).toContainText([`${name}Al100 %`, "boAl0 %"]);
+  await expect(rows).toContainText([`${name}Al1100 %`, "boAl00 %"]);
   expect((await download()).match(/^adminer,Al,/gm)).toHaveLength(2);
   await page.getByRole("link", { name: "1 submission" }).last().click();
   await page.getByRole("link", { name: "Recent jobs" }).click();

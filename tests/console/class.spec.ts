@@ -144,6 +144,9 @@ test("a task is read, begun, corrected and rejudged", async ({ ui, request }) =>
   await expect(ui.region("Examples")).toContainText("Accepted");
   await ui.click("Submit");
   await expect(main).toContainText("Score 50 %");
+  await ui.open(url, "#/problems");
+  await expect(page.getByRole("row", { name: "double" })).toContainText("50 %");
+  await expect(page.locator("thead")).not.toContainText(/Version|Changed/);
 
   await signIn(ui, guarded.tokens.admin);
   await ui.open(url, "#/problems/double");
@@ -157,14 +160,28 @@ test("a task is read, begun, corrected and rejudged", async ({ ui, request }) =>
   await dialog.getByText("Tests", { exact: true }).click();
   await dialog.getByLabel("Expected").last().fill("4");
   await ui.expectAccessible();
+  // A colleague's edit of another field survives.
+  const edit = (patch: object) =>
+    guarded.cluster.send(guarded.tokens.admin, "PATCH", "problems/double", patch);
+  await edit({ title: "By a colleague" });
   await ui.click("Save");
-  await expect(main).toContainText("version 4");
+  await expect(main).toContainText(/By a colleague.*version 5/);
+  await ui.click("Edit");
+  await dialog.getByLabel("Title").fill("Mine");
+  await edit({ title: "Double" });
+  await ui.click("Save");
+  await expect(dialog).toContainText("Somebody else has changed title");
+  await ui.click("Cancel");
   await expect(statement.locator("img")).toHaveJSProperty("naturalWidth", 50);
   await page.getByRole("link", { name: "Results" }).click();
-  await expect(page.locator("tbody tr")).toHaveText([/submiter50 %Older version.*1 submission0.5/]);
+  await expect(page.locator("tbody tr")).toHaveText([/submiter0.550 %Older version.*1 submission/]);
   await page.goBack();
   await ui.click("Rejudge");
   await ui.click("Start");
+  await expect(dialog.getByRole("status")).toBeVisible();
+  await page.keyboard.press("Escape");
+  await expect(dialog).toContainText("Discard the new results?");
+  await ui.click("Cancel");
   await ui.click("Apply");
   await expect(dialog).toContainText(
     "1 of 1 submission judged, 1 with a different result. The new",
@@ -175,7 +192,7 @@ test("a task is read, begun, corrected and rejudged", async ({ ui, request }) =>
   await page
     .getByLabel("Class roster")
     .setInputFiles({ name: "list.csv", mimeType: "", buffer: Buffer.from(list) });
-  await expect(page.locator("tbody tr")).toHaveText([/submiterAl100 %/, "absentBo–0"]);
+  await expect(page.locator("tbody tr")).toHaveText([/submiterAl1100 %/, "absentBo0–"]);
   const saved = page.waitForEvent("download");
   await ui.click("Download CSV");
   expect(await readFile(await (await saved).path(), "utf8")).toMatch(

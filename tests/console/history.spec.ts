@@ -46,7 +46,7 @@ test("results come in pages, and lead to the programs", async ({ ui }) => {
   const rows = ui.page.locator("tbody tr");
   await expect(rows).toHaveCount(50);
   await ui.click("Next page");
-  await expect(rows).toHaveText([/user-150/]);
+  await expect(rows).toHaveText([/user-1501/]);
   await ui.page.getByRole("link", { name: "100 %" }).click();
   await ui.page.locator(".submissions summary").click();
   await expect(ui.page.getByRole("main")).toContainText("echo 3");

@@ -106,8 +106,16 @@ test("two users practise while a node is killed", async ({ page: ada, browser },
   await test.step("the node that judges Ada's submission dies", async () => {
     const gate = info.outputPath("gate");
     await ada.goto(`${site}/?problem=slow`);
-    await ada.getByLabel("Solution").fill(waitingFor(gate));
+    const editor = ada.getByLabel("Solution");
+    await editor.fill("a");
+    await editor.press("Tab");
+    await expect(editor).toHaveValue("a    ");
+    await editor.press("Escape");
+    await editor.press("Tab");
+    await expect(ada.getByLabel("Custom test case")).toBeFocused();
+    await editor.fill(waitingFor(gate));
     await click(ada, "Submit");
+    await expect(editor).toBeFocused();
     const { id, node } = await runningJob(ada);
     await cluster.kill(node);
     await writeFile(gate, "");

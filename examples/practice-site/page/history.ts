@@ -25,7 +25,9 @@ function renderItem(client: Client, record: SubmissionRecord): HTMLElement {
   const facts = [
     record.language,
     new Date(record.submitted_at).toLocaleString(),
-    record.verdict === "accepted" && record.runtime_ms !== undefined && `${record.runtime_ms} ms`,
+    record.verdict === "accepted" &&
+      record.runtime_ms !== undefined &&
+      `runtime ${record.runtime_ms} ms`,
     record.job !== record.id && "rejudged",
     record.outdated && "the tests have changed since",
   ];

@@ -2,13 +2,14 @@
 import type { Client, JobOptions, Problem } from "quorun";
 
 import { byId, element, reportErrors } from "./dom.js";
+import { keepTab } from "./editor.js";
 import { showSubmissions } from "./history.js";
 import { renderResult } from "./result.js";
 import { renderStatement } from "./statement.js";
 
 const language = byId<HTMLSelectElement>("language");
 const editor = byId<HTMLTextAreaElement>("solution");
-const custom = byId<HTMLInputElement>("custom");
+const custom = byId<HTMLTextAreaElement>("custom");
 const buttons = byId<HTMLFieldSetElement>("buttons");
 
 export async function showProblem(client: Client, name: string): Promise<void> {
@@ -70,6 +71,7 @@ function setUpEditor(name: string, starters: Record<string, string>): void {
   const load = () => (editor.value = localStorage.getItem(key()) || starters[language.value]);
   editor.oninput = () => localStorage.setItem(key(), editor.value);
   language.onchange = load;
+  keepTab(editor);
   load();
 }
 
@@ -79,7 +81,7 @@ function runOptions(problem: Problem): JobOptions {
     return { samples_only: true };
   }
   if (!hasArguments(problem)) {
-    return { custom_tests: [{ stdin: `${custom.value}\n` }] };
+    return { custom_tests: [{ stdin: custom.value.replace(/\n?$/, "\n") }] };
   }
   const written = `[${custom.value}]`;
   try {
@@ -94,6 +96,10 @@ function runOptions(problem: Problem): JobOptions {
 async function judge(client: Client, options: JobOptions): Promise<void> {
   const result = byId("result");
   result.replaceChildren(element("p", "Running…"));
+  // A disabled button would take the focus with it.
+  if (buttons.contains(document.activeElement)) {
+    editor.focus({ preventScroll: true });
+  }
   buttons.disabled = true;
   try {
     // If a node fails, the client continues at another one, and the job counts once.

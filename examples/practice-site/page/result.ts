@@ -31,11 +31,12 @@ export function renderResult(job: Job): HTMLElement[] {
   }
 
   const parts: HTMLElement[] = [
-    element("h2", job.tests.some(isUnchecked) ? "Finished" : summarize(job)),
+    element("h2", job.samples_only && job.tests.some(isUnchecked) ? "Finished" : summarize(job)),
   ];
   if (job.verdict === "accepted" && job.runtime_ms !== undefined) {
-    parts.push(element("p", `Runtime: ${job.runtime_ms} ms`));
+    parts.push(element("p", `Runtime: ${job.runtime_ms} ms (CPU time of all tests)`));
   }
+  parts.push(...(job.notices ?? []).map(({ text }) => element("p", `Note: ${text}`)));
   // Run shows all its cases, and Submit only those that have failed.
   for (const [index, test] of job.tests.entries()) {
     if (test.verdict && (job.samples_only || test.verdict !== "accepted")) {
@@ -60,7 +61,7 @@ export function renderSubmission(record: SubmissionRecord): HTMLElement[] {
 
 /** Without a reference solution, a custom case has no expected value, and any result is accepted. */
 function isUnchecked(test: CaseResult): boolean {
-  return test.verdict === "accepted" && !test.hidden && !test.expected;
+  return test.verdict === "accepted" && !test.hidden && typeof test.expected !== "string";
 }
 
 function renderCase(test: CaseResult, index: number): HTMLElement {
@@ -68,8 +69,9 @@ function renderCase(test: CaseResult, index: number): HTMLElement {
   const lines = [
     `${test.hidden ? "Hidden test" : "Test"} ${index + 1}: ${verdict}`,
     ...(test.arguments ?? []).map(({ name, value }) => `${name} = ${value}`),
+    test.stdin && `Input:    ${test.stdin.trimEnd()}`,
     test.returned && `Returned: ${test.returned}`,
-    test.expected && `Expected: ${test.expected}`,
+    test.expected && `Expected: ${test.expected.trimEnd()}`,
     test.stdout && `Printed:  ${test.stdout.trimEnd()}`,
     test.message,
     test.stderr,

@@ -146,7 +146,8 @@ export const texts = {
       unitHint:
         "Submitters cannot see the test files, so state the file name that the tests expect.",
       sharedHint: "Comma-separated token owners, or * for everybody",
-      taken: "A problem with this name already exists.",
+      taken:
+        "A problem with this name already exists. Replacing it keeps only its labels and submissions.",
       save: "Save",
       replace: "Replace",
     },
@@ -281,7 +282,16 @@ export const texts = {
     truncated: "truncated",
     image: (name: string) => `Image ${name}`,
   },
-  measures: { runtime: "Runtime", cpu: "CPU", wall: "Time", memory: "Memory", node: "Node" },
+  measures: {
+    runtime: "Runtime",
+    runtimeHint: "CPU time of all tests together",
+    cpu: "CPU",
+    wall: "Time",
+    ofCase: (time: string) => `${time} elapsed`,
+    ofCaseHint: "Wall-clock time of this test, with the start of its process",
+    memory: "Memory",
+    node: "Node",
+  },
   jobs: {
     title: "Jobs",
     owner: "Owner",
@@ -456,7 +466,9 @@ export const texts = {
       tests: "Tests",
       version: "Version",
       changed: "Changed",
+      progress: "Your result",
     },
+    solved: "Solved",
     add: {
       action: "Add a problem",
       title: "Add a problem",
@@ -490,6 +502,8 @@ export const texts = {
       add: "Add a hidden test",
       labels: "Labels, one per line",
       addPictures: "Add pictures",
+      conflict: (fields: string[]) =>
+        `Somebody else has changed ${fields.join(", ")} meanwhile, so nothing was saved. Copy your text, and reload the page.`,
     },
     rejudge: {
       action: "Rejudge",
@@ -504,6 +518,12 @@ export const texts = {
       apply: "Apply",
       applied: "The new results have been applied.",
       done: "Done",
+      nothing: (reason: string) => `Nothing to judge: ${reason}.`,
+      discard: {
+        title: "Discard the new results?",
+        about: "They have not been applied, so all scores stay as they are.",
+        action: "Discard",
+      },
     },
     shared: "Shared with",
     sharedWith: (owners: string[] = []) => (owners.includes("*") ? "Everybody" : owners.join(", ")),

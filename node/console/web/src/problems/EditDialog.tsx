@@ -1,4 +1,4 @@
-/** Changes the texts, labels and the environment of a problem. Everything else is stored again as it is. */
+/** Changes the texts, labels, tests and the environment of a problem. It sends only what was edited. */
 import { useState } from "preact/hooks";
 
 import { api, data, messageOf, type ProblemContent } from "../api/client";
@@ -21,6 +21,8 @@ interface EditProps {
 
 export function EditDialog({ name, content, onSaved, onClose }: EditProps) {
   const names = texts.problems;
+  // The page goes on reading the problem, and the edits refer to it as it was.
+  const [base] = useState(content);
   const [draft, setDraft] = useState(content);
   const [shared, setShared] = useState(content.shared_with?.join(", ") ?? "");
   const [labels, setLabels] = useState(content.labels?.join("\n") ?? "");
@@ -29,18 +31,15 @@ export function EditDialog({ name, content, onSaved, onClose }: EditProps) {
   const change = (part: Partial<ProblemContent>): void => setDraft({ ...draft, ...part });
   const unit = draft.unit_tests;
   const save = async (): Promise<void> => {
-    const body = { ...draft, shared_with: shared.split(/[\s,;]+/).filter(Boolean) };
-    if (draft.tests) {
-      body.tests = draft.tests.map(preserveLineEnds);
-    }
-    // Older nodes reject the field, even if it is empty.
-    if (labels || content.labels) {
-      body.labels = labels
+    const edited = {
+      ...draft,
+      shared_with: shared.split(/[\s,;]+/).filter(Boolean),
+      labels: labels
         .split("\n")
         .map((label) => label.trim())
-        .filter(Boolean);
-    }
-    await data(api.PUT("/v1/problems/{name}", { params: { path: { name } }, body }));
+        .filter(Boolean),
+    };
+    await saveEdits(name, base, edited);
     onSaved();
     onClose();
   };
@@ -52,7 +51,9 @@ export function EditDialog({ name, content, onSaved, onClose }: EditProps) {
           event.preventDefault();
           setBusy(true);
           save()
-            .catch((failure) => setError(messageOf(failure)))
+            .catch((failure) =>
+              setError(failure instanceof Conflict ? failure.message : messageOf(failure)),
+            )
             .finally(() => setBusy(false));
         }}
       >
@@ -128,6 +129,33 @@ export function EditDialog({ name, content, onSaved, onClose }: EditProps) {
     </Dialog>
   );
 }
+
+/** Stores the fields that differ from `base`, unless somebody else has changed one of them too. */
+async function saveEdits(
+  name: string,
+  base: ProblemContent,
+  edited: ProblemContent,
+): Promise<void> {
+  const differs = (other: ProblemContent, field: keyof ProblemContent): boolean =>
+    JSON.stringify(base[field] ?? []) !== JSON.stringify(other[field] ?? []);
+  const all = Object.keys(edited) as (keyof ProblemContent)[];
+  const fields = all.filter((field) => differs(edited, field));
+
+  const path = { name };
+  const query = { include: "content" } as const;
+  const current = await data(api.GET("/v1/problems/{name}", { params: { path, query } }));
+  const conflicts = fields.filter((field) => differs(current.content ?? base, field));
+  if (conflicts.length > 0) {
+    throw new Conflict(texts.problems.edit.conflict(conflicts));
+  }
+
+  const whole = { ...edited, tests: edited.tests?.map(preserveLineEnds) };
+  const body = Object.fromEntries(fields.map((field) => [field, whole[field]])) as never;
+  const header = { "If-Match": current.etag ?? "*" };
+  await data(api.PATCH("/v1/problems/{name}", { params: { path, header }, body }));
+}
+
+class Conflict extends Error {}
 
 /** A node changes CR and a byte order mark in text, but not in base64. An edited text has no CR. */
 function preserveLineEnds(test: Tests[number]): Tests[number] {

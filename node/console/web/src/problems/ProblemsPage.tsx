@@ -1,10 +1,10 @@
 /** List of problems. */
 import { useState } from "preact/hooks";
 
-import { api, data, type StoredProblem } from "../api/client";
+import { api, data, type Results, type StoredProblem } from "../api/client";
 import { currentNode } from "../api/connection";
-import { hasTokens, isOwner, mayEditProblems } from "../api/session";
-import { ago, fullTime } from "../format";
+import { hasTokens, isAdmin, isOwner, mayEditProblems, rights } from "../api/session";
+import { ago, fullTime, percent } from "../format";
 import { href, route } from "../route";
 import { change } from "../run/program";
 import { texts } from "../texts";
@@ -12,8 +12,9 @@ import { Button, CopyButton } from "../ui/controls";
 import { Dialog } from "../ui/dialog";
 import { Pagination, parameters, TextFilter } from "../ui/filters";
 import { usePoll } from "../ui/poll";
-import { Empty, Loading } from "../ui/status";
+import { Badge, Empty, Loading } from "../ui/status";
 import { Table } from "../ui/Table";
+import { referenceOf } from "./reference";
 
 const REFRESH = 10_000;
 const PAGE = 50;
@@ -81,10 +82,35 @@ function linkOf(name: string, owner: string | null): string {
   return href(`problems/${name}`) + query;
 }
 
+type Scores = Results["owners"][number]["problems"];
+
+/** Returns the user's best submissions, by problem. */
+async function ownScores(signal: AbortSignal): Promise<Scores> {
+  const { owners } = (await data(api.GET("/v1/results", { signal }))) as Results;
+  const own = owners.find((row) => isOwner(row.owner) && row.end_user === rights.value?.end_user);
+  return own?.problems ?? {};
+}
+
+function Progress({ scores, problem }: { scores: Scores; problem: StoredProblem }) {
+  const reference = referenceOf(problem);
+  const best = Object.hasOwn(scores, reference) ? scores[reference]?.best : undefined;
+  if (best?.verdict === "accepted") {
+    return <Badge tone="good">{texts.problems.solved}</Badge>;
+  }
+  return typeof best?.score === "number" ? <Badge tone="warn">{percent(best.score)}</Badge> : null;
+}
+
 function ProblemTable({ problems }: { problems: StoredProblem[] }) {
   const names = texts.problems.columns;
   const now = Date.now();
   const hasOwners = problems.some(({ owner }) => !isOwner(owner));
+  const isAuthor =
+    isAdmin.value || (mayEditProblems.value && problems.some(({ owner }) => isOwner(owner)));
+  const { value: scores = {} } = usePoll<Scores>(
+    async (signal) => (isAuthor ? {} : ownScores(signal)),
+    REFRESH,
+    String(isAuthor),
+  );
   return (
     <Table
       label={texts.problems.title}
@@ -106,11 +132,16 @@ function ProblemTable({ problems }: { problems: StoredProblem[] }) {
           class: "clip wide",
           show: ({ title }) => <span title={title ?? ""}>{title}</span>,
         },
-        problems.some(({ labels }) => labels) && {
-          title: texts.jobs.labels,
-          class: "clip wide",
-          show: ({ labels = [] }) => <span title={labels.join(", ")}>{labels.join(", ")}</span>,
+        !isAuthor && {
+          title: names.progress,
+          show: (problem) => <Progress scores={scores} problem={problem} />,
         },
+        isAuthor &&
+          problems.some(({ labels }) => labels) && {
+            title: texts.jobs.labels,
+            class: "clip wide",
+            show: ({ labels = [] }) => <span title={labels.join(", ")}>{labels.join(", ")}</span>,
+          },
         hasOwners && {
           title: names.owner,
           class: "owner wide",
@@ -122,8 +153,8 @@ function ProblemTable({ problems }: { problems: StoredProblem[] }) {
           show: ({ shared_with: shared }) => texts.problems.sharedWith(shared),
         },
         { title: names.tests, class: "number", show: ({ tests }) => tests || texts.run.unit.title },
-        { title: names.version, class: "number wide", show: ({ version }) => version },
-        {
+        isAuthor && { title: names.version, class: "number wide", show: ({ version }) => version },
+        isAuthor && {
           title: names.changed,
           class: "number",
           show: ({ changed_at: at }) => <span title={fullTime(at)}>{ago(at, now)}</span>,

@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import { api, data, messageOf } from "../api/client";
 import { texts } from "../texts";
 import { Button } from "../ui/controls";
-import { Dialog } from "../ui/dialog";
+import { Dialog, Question } from "../ui/dialog";
 import { usePoll } from "../ui/poll";
 
 const REFRESH = 1_000;
@@ -36,14 +36,27 @@ export function RejudgeDialog({ name, onClose }: { name: string; onClose: () => 
     setApplied(true);
     polled.refresh();
   };
-  const close = (): void => {
+  const discard = (): void => {
     // An owner can keep only a limited number of them. Applied results stay.
     if (id && (!isApplied || rejudging?.state === "applied")) {
       api.DELETE("/v1/rejudgings/{id}", { params }).catch(() => undefined);
     }
     onClose();
   };
-  const isReady = rejudging?.state === "ready" && !isApplied;
+  const [isAsking, setAsking] = useState(false);
+  const close = id && !isApplied && !rejudging?.message ? () => setAsking(true) : discard;
+  if (isAsking) {
+    return (
+      <Question
+        {...names.discard}
+        isDangerous
+        onConfirm={() => Promise.resolve(discard())}
+        onClose={() => setAsking(false)}
+      />
+    );
+  }
+
+  const isReady = rejudging?.state === "ready" && !isApplied && !rejudging.message;
   return (
     <Dialog title={names.title(name)} onClose={close}>
       <p>{names.about}</p>
@@ -53,6 +66,7 @@ export function RejudgeDialog({ name, onClose }: { name: string; onClose: () => 
           {rejudging.state === "applied" && ` ${names.applied}`}
         </p>
       )}
+      {rejudging?.message && <p>{names.nothing(rejudging.message)}</p>}
       {!!rejudging?.without_program && <p>{names.withoutProgram(rejudging.without_program)}</p>}
       {(error || polled.error) && (
         <p class="error" role="alert">

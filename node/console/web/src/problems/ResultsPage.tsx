@@ -136,11 +136,11 @@ export function ResultsPage() {
               class: at < 1 ? "clip" : "clip wide",
               show: ({ cells }: Row) => cells?.[at],
             })),
+            { title: names.total, class: "number", show: totalOf },
             ...value.problems.slice(0, COLUMNS).map((problem) => ({
               title: <a href={problemLink(problem)}>{problem}</a>,
               show: (row: Row) => <Score row={row} problem={problem} />,
             })),
-            { title: names.total, class: "number", show: totalOf },
           ]}
         />
       )}

@@ -37,7 +37,8 @@ export function SaveDialog({ onClose }: { onClose: () => void }) {
       statement_format: format,
       shared_with: shared.split(/[\s,;]+/).filter(Boolean),
     };
-    await data(api.PUT("/v1/problems/{name}", { params, body }));
+    const header = replaced ? { "If-Match": replaced.etag ?? "*" } : { "If-None-Match": "*" };
+    await data(api.PUT("/v1/problems/{name}", { params: { ...params, header }, body }));
     go(problemLink(name));
   };
   const bind = (field: keyof typeof draft.value) => ({

@@ -92,7 +92,9 @@ function Summary({ record }: { record: SubmissionRecord }) {
       {score !== null && <span>{percent(score)}</span>}
       <span class="grow">{language && titleOf(language)}</span>
       {verdict === "accepted" && record.runtime_ms !== undefined && (
-        <span title={texts.measures.runtime}>{duration(record.runtime_ms)}</span>
+        <span title={texts.measures.runtimeHint}>
+          {texts.measures.runtime} {duration(record.runtime_ms)}
+        </span>
       )}
       {record.job !== record.id && <Badge tone="plain">{texts.submissions.rejudged}</Badge>}
       {record.outdated && <Badge tone="plain">{texts.problems.results.outdated}</Badge>}

@@ -20,7 +20,13 @@ export function Measures({ job, showsSlowest = false }: MeasuresProps) {
     <dl class="measures">
       {code !== null && code !== 0 && <Measure name={texts.results.exit(code)} />}
       {signal !== null && <Measure name={texts.results.signal(signal)} />}
-      {runtime !== undefined && <Measure name={texts.measures.runtime} value={duration(runtime)} />}
+      {runtime !== undefined && (
+        <Measure
+          name={texts.measures.runtime}
+          value={duration(runtime)}
+          hint={texts.measures.runtimeHint}
+        />
+      )}
       {hasTimes && cpu !== null && <Measure name={texts.measures.cpu} value={duration(cpu)} />}
       {hasTimes && wall !== null && <Measure name={texts.measures.wall} value={duration(wall)} />}
       {memory !== null && memory > 0 && (
@@ -30,9 +36,9 @@ export function Measures({ job, showsSlowest = false }: MeasuresProps) {
   );
 }
 
-function Measure({ name, value }: { name: string; value?: string }) {
+function Measure({ name, value, hint }: { name: string; value?: string; hint?: string }) {
   return (
-    <div>
+    <div title={hint}>
       <dt>{name}</dt>
       {value && <dd>{value}</dd>}
     </div>

@@ -103,7 +103,11 @@ export function TestCase({ test, calls, name, isOwn, isFirstFailure }: TestCaseP
         <span class="test-name">{name}</span>
         {test.hidden && <Badge tone="plain">{texts.results.hidden}</Badge>}
         <span class="grow" />
-        {!!test.wall_ms && <span class="soft">{duration(test.wall_ms)}</span>}
+        {!!test.wall_ms && (
+          <span class="soft" title={texts.measures.ofCaseHint}>
+            {texts.measures.ofCase(duration(test.wall_ms))}
+          </span>
+        )}
         {test.verdict ? (
           <JobBadge
             state="finished"
