@@ -9,7 +9,7 @@ use std::time::Duration;
 use quorun_ledger::checkpoint::{Checkpoint, Entrypoint, Segment};
 use quorun_ledger::session::SessionSettings;
 use quorun_ledger::{Content, FileHash, JobId, StoredContent};
-use quorun_warden::checkpoint::{INLINE, SegmentInfo};
+use quorun_warden::checkpoint::{INLINE, MAX_PATH, SegmentInfo};
 use quorun_warden::protocol::channels::{Channel, ChannelStream, Connection};
 use quorun_warden::protocol::machine::{
     Call, Configuration, ImageFolder, Process, Saving, Setup, Status, Upcall,
@@ -641,13 +641,13 @@ impl Machine {
                 Saving::Done {
                     segments: kept,
                     processes,
-                    omission,
+                    long_path,
                 } => {
                     segments.retain(|segment| kept.contains(&segment.id));
                     return Ok(Received {
                         segments: Some(segments),
                         processes,
-                        omission: omission.map(|text| format!("{text:.1000}")),
+                        omission: long_path.map(|path| format!("paths of more than {MAX_PATH} bytes are left out, such as {path:.300}; all other files are saved")),
                     });
                 }
                 Saving::Postponed(reason) => {

@@ -132,8 +132,8 @@ pub enum Saving {
         segments: Vec<u32>,
         /// Processes that run.
         processes: Vec<Process>,
-        /// Description of the paths that it lacks, if there are any.
-        omission: Option<String>,
+        /// Beginning of one of the paths that it lacks for their length, if there are any.
+        long_path: Option<String>,
     },
     /// End without a checkpoint, with the reason why the disk could not be read as of one instant. The
     /// new segments are void, and the next checkpoint builds on the last one.

@@ -137,7 +137,7 @@ impl Warden {
             Saving::Done {
                 segments: state.segments.clone(),
                 processes: state.processes(),
-                omission: None,
+                long_path: None,
             },
         )
         .await

@@ -228,7 +228,7 @@ impl Disk {
             Ok(states) => Saving::Done {
                 segments: journal.commit(states, writer, &mut self.tracker)?,
                 processes: table::of_programs(),
-                omission: self.tracker.omission(),
+                long_path: self.tracker.first_long_path(),
             },
             Err(error) if Exceeded::of(&error).is_some() => return Err(error),
             Err(error) => {

@@ -350,12 +350,9 @@ impl Tracker {
         self.error.as_deref()
     }
 
-    /// Describes the paths that no checkpoint can hold, if there are any.
-    pub(super) fn omission(&self) -> Option<String> {
-        let first = paths::shortened(self.deep.first()?);
-        Some(format!(
-            "paths of more than {MAX_PATH} bytes are left out, such as {first}; all other files are saved"
-        ))
+    /// Returns the beginning of a path that is too long for a checkpoint, if there is one.
+    pub(super) fn first_long_path(&self) -> Option<String> {
+        self.deep.first().map(|path| paths::shortened(path))
     }
 
     /// Returns the place of one of the session's absolute paths for this process.
