@@ -1,14 +1,15 @@
 //! Reads the changes of the disk as of one instant.
 //!
-//! A [`Draft`] catches up with the disk in rounds. Each round reads the paths that have changed since
-//! the round before. The draft is an instant if one of two things is shown:
+//! A [`Draft`] catches up with the disk in rounds. Each round reads the paths that have changed
+//! since the round before. The draft is an instant if one of two things is shown:
 //!
-//! - No program has run during a round, according to the [surveys](crate::machine::pause) around it.
+//! - No program has run during a round, according to the [surveys](crate::machine::pause) around
+//!   it.
 //! - A round finds no change. A file with a writable mapping always counts as changed.
 //!
-//! So programs that sleep, or that write nothing, are never stopped. Otherwise the rounds go on while
-//! they get shorter, and the last one happens in a pause. Only the first round sends to the node. Later
-//! ones make [copies](super::copies), which are sent after the pause.
+//! So programs that sleep, or that write nothing, are never stopped. Otherwise the rounds go on
+//! while they get shorter, and the last one happens in a pause. Only the first round sends to the
+//! node. Later ones make [copies](super::copies), which are sent after the pause.
 //!
 //! A write that is under way at the instant can be there in part, as after a power failure. Its end
 //! causes an event, so the next checkpoint has all of it.
@@ -109,34 +110,17 @@ impl<'a, 'w> Draft<'a, 'w> {
 
     fn reach_instant(&mut self, programs: &Programs) -> io::Result<()> {
         // The last survey is old, so it mostly takes two.
-        let are_still = programs.are_still()? || programs.are_still()?;
-        let mut changed = self.round(if are_still { Sent::All } else { Sent::Closed })?;
-        if changed == 0 || programs.are_still()? && are_still {
+        let were_still = programs.are_still()? || programs.are_still()?;
+        let mut changed = self.read_round(if were_still { Sent::All } else { Sent::Closed })?;
+        if changed == 0 || (programs.are_still()? && were_still) {
             return Ok(());
         }
+
         for pauses in 0..PAUSES {
             std::thread::sleep(pauses * BETWEEN_PAUSES);
-            loop {
-                let before = std::mem::replace(&mut changed, self.round(Sent::None)?);
-                if changed == 0 {
-                    return Ok(());
-                } else if changed <= FEW || 4 * changed > 3 * before {
-                    break;
-                }
-            }
-            let pause = programs.pause();
-            let began = Instant::now();
-            let mut are_still = true;
-            for _ in 0..ROUNDS {
-                are_still = are_still && pause.stop()?;
-                if self.round(Sent::None)? == 0 || are_still && programs.are_still()? {
-                    return Ok(());
-                } else if began.elapsed() >= MAX_PAUSE {
-                    return Err(io::Error::other(format!(
-                        "the files that programs are writing cannot be read within a pause of {} s",
-                        MAX_PAUSE.as_secs()
-                    )));
-                }
+            changed = self.catch_up(changed)?;
+            if changed == 0 || self.reach_instant_in_pause(programs)? {
+                return Ok(());
             }
         }
         Err(io::Error::other(
@@ -144,14 +128,48 @@ impl<'a, 'w> Draft<'a, 'w> {
         ))
     }
 
+    /// Reads rounds while the programs run, until one has few paths or is not a quarter shorter
+    /// than the one before. Takes and returns the number of paths in the last round.
+    fn catch_up(&mut self, mut changed_before: usize) -> io::Result<usize> {
+        loop {
+            let changed = self.read_round(Sent::None)?;
+            if changed <= FEW || 4 * changed > 3 * changed_before {
+                return Ok(changed);
+            }
+            changed_before = changed;
+        }
+    }
+
+    /// Pauses the programs, and reads rounds. Returns whether the draft has become an instant.
+    fn reach_instant_in_pause(&mut self, programs: &Programs) -> io::Result<bool> {
+        let pause = programs.pause();
+        let began = Instant::now();
+        let mut are_stopped = true;
+        for _ in 0..ROUNDS {
+            are_stopped = are_stopped && pause.stop()?;
+            let changed = self.read_round(Sent::None)?;
+            if changed == 0 || (are_stopped && programs.are_still()?) {
+                return Ok(true);
+            }
+            if began.elapsed() >= MAX_PAUSE {
+                return Err(io::Error::other(format!(
+                    "the files that programs are writing cannot be read within a pause of {} s",
+                    MAX_PAUSE.as_secs()
+                )));
+            }
+        }
+        Ok(false)
+    }
+
     /// Reads the paths that have changed since the last round, and returns their number.
-    fn round(&mut self, sent: Sent) -> io::Result<usize> {
+    fn read_round(&mut self, sent: Sent) -> io::Result<usize> {
         self.tracker.refresh()?;
         if let Some(error) = self.tracker.error() {
             return Err(io::Error::other(error));
         }
         self.unread = self.tracker.take_changed();
         let count = self.unread.len();
+
         let mut measured = Instant::now();
         // States of the files with several names, each of which is read once.
         let mut shared: HashMap<_, State> = HashMap::new();
@@ -162,17 +180,18 @@ impl<'a, 'w> Draft<'a, 'w> {
                 measured = Instant::now();
             }
 
-            let stamp = self
-                .tracker
-                .shared_stamp(&path)
-                .filter(|_| sent != Sent::None);
+            let stamp = match sent {
+                Sent::All | Sent::Closed => self.tracker.shared_stamp(&path),
+                Sent::None => None,
+            };
             if let Some(state) = stamp.and_then(|stamp| shared.get(&stamp)) {
                 self.tracker
                     .spend(path.len() + size_of_val(state.extents()))?;
                 self.states.insert(path, state.clone());
                 continue;
             }
-            match self.read(&path, sent) {
+
+            match self.read_path(&path, sent) {
                 Ok(Some(state)) => {
                     if let Some(stamp) = stamp
                         && !self.copies.contains_key(&path)
@@ -193,7 +212,7 @@ impl<'a, 'w> Draft<'a, 'w> {
     }
 
     /// Returns the state of a path, or `None` if a program has just removed it.
-    fn read(&mut self, path: &[u8], sent: Sent) -> io::Result<Option<State>> {
+    fn read_path(&mut self, path: &[u8], sent: Sent) -> io::Result<Option<State>> {
         let (file, data, inode) = match self.journal.describe(self.tracker, path)? {
             Found::Gone => return Ok(None),
             Found::Other(state) => {
@@ -201,10 +220,16 @@ impl<'a, 'w> Draft<'a, 'w> {
                 self.tracker.spend(path.len())?;
                 return Ok(Some(state));
             }
-            Found::File(file, data, inode) => (file, data, inode),
+            Found::File { file, data, inode } => (file, data, inode),
+        };
+
+        let is_sent_now = match sent {
+            Sent::All => true,
+            Sent::Closed => !self.tracker.is_open(path),
+            Sent::None => false,
         };
         let mut extents = Vec::new();
-        if sent == Sent::All || sent == Sent::Closed && !self.tracker.is_open(path) {
+        if is_sent_now {
             for range in data {
                 let bytes = paths::part(&file, &range)?;
                 self.journal
@@ -221,6 +246,7 @@ impl<'a, 'w> Draft<'a, 'w> {
             copy.update(&file, &data, self.spool)?;
             self.tracker.spend(2 * path.len() + copy.memory())?;
         }
+
         Ok(Some(State::Present(Inode {
             extents: extents.into(),
             ..inode

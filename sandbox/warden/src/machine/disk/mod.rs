@@ -1,12 +1,13 @@
-//! The disk of a machine: what differs from the image, and its [checkpoints](quorun_warden::checkpoint).
+//! The disk of a machine: what differs from the image, and its
+//! [checkpoints](quorun_warden::checkpoint).
 //!
-//! `tracker` finds the paths that have changed, `instant` reads them as of one instant, `journal` turns
-//! them into segments, and `restore` applies segments to an unused machine, which can have a `layer`. All of it runs on one
-//! thread, and so counts towards the session's own processor time and memory. The node only stores the
-//! bytes.
+//! `tracker` finds the paths that have changed, `instant` reads them as of one instant, `journal`
+//! turns them into segments, and `restore` applies segments to an unused machine, which can have a
+//! `layer`. All of it runs on one thread, and so counts towards the session's own processor time
+//! and memory. The node only stores the bytes.
 //!
-//! Only a `limit` ends the session's processes. A checkpoint leaves out paths that are too `deep`, and
-//! any other obstacle postpones it.
+//! Only a `limit` ends the session's processes. A checkpoint leaves out paths that are too `deep`,
+//! and any other obstacle postpones it.
 
 mod budget;
 mod copies;
@@ -84,6 +85,7 @@ impl DiskThread {
             node,
             journal: None,
         };
+
         let (sender, work) = mpsc::channel();
         let serve = move || work.into_iter().for_each(|work| disk.serve(work));
         super::capabilities::spawn_thread(super::capabilities::OF_DISK, serve)?;
@@ -106,26 +108,41 @@ impl DiskThread {
 
 impl Disk {
     fn serve(&mut self, work: Work) {
-        let (done, replies) = match work {
-            Work::ListImage(replies) => (self.list_image(&replies), replies),
-            Work::Restore(setup, replies) => (self.restore(&setup, &replies), replies),
-            Work::Save(segment_bytes, replies) => (self.save(segment_bytes, &replies), replies),
-            Work::Measure(reply) => {
-                self.end_if_vanished();
-                let measured = match self.journal {
-                    Some(_) => self.tracker.refresh(),
-                    None => Ok(0),
-                };
-                let _ = reply.send(measured.map_err(|exceeded| exceeded.limit()));
-                return;
+        match work {
+            Work::ListImage(replies) => {
+                let listed = self.list_image(&replies);
+                self.report_error(listed, &replies);
             }
-        };
-        if let Err(error) = done {
+            Work::Restore(setup, replies) => {
+                let restored = self.restore(&setup, &replies);
+                self.report_error(restored, &replies);
+            }
+            Work::Save(segment_bytes, replies) => {
+                let saved = self.save(segment_bytes, &replies);
+                self.report_error(saved, &replies);
+            }
+            Work::Measure(reply) => {
+                let _ = reply.send(self.measure());
+            }
+        }
+    }
+
+    /// Sends the error as the last reply, if the work has failed.
+    fn report_error(&self, result: io::Result<()>, replies: &Sender) {
+        if let Err(error) = result {
             // The node may have given up.
             let _ = self
                 .node
                 .wait(replies.send(&Err::<(), _>(error.to_string())));
         }
+    }
+
+    fn measure(&mut self) -> Result<u64, MachineLimit> {
+        self.end_if_vanished();
+        if self.journal.is_none() {
+            return Ok(0);
+        }
+        self.tracker.refresh().map_err(|exceeded| exceeded.limit())
     }
 
     /// Ends the machine if somebody has removed its folders on the host. A checkpoint would record
@@ -137,42 +154,30 @@ impl Disk {
         } else {
             &["/"]
         };
-        let is_gone = |folder: &&str| {
+
+        for folder in lasting {
             let found = std::fs::symlink_metadata(self.tracker.locate(folder));
-            found.is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
-        };
-        if let Some(folder) = lasting.iter().copied().find(is_gone) {
-            eprintln!("the session's folder {folder} was removed from the host");
-            std::process::exit(1);
+            if found.is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {
+                eprintln!("the session's folder {folder} was removed from the host");
+                std::process::exit(1);
+            }
         }
     }
 
+    /// Sends all folders of the image, in pieces. An empty piece ends the listing.
     fn list_image(&mut self, replies: &Sender) -> io::Result<()> {
         let mut waiting = vec![Vec::new()];
         loop {
-            let (mut folders, mut size) = (Vec::new(), 0);
+            let mut folders = Vec::new();
+            let mut size = 0;
             while size < PIECE
                 && let Some(path) = waiting.pop()
             {
-                let mut names = Vec::new();
-                for (name, is_folder) in self.tracker.root.list(&path)? {
-                    waiting.extend(is_folder.then(|| paths::join(&path, &name)));
-                    names.extend(name.into_iter().chain([if is_folder { b'/' } else { 0 }]));
-                }
-                size += path.len() + names.len();
-                let found = self
-                    .tracker
-                    .root
-                    .stat(&path)?
-                    .ok_or(io::ErrorKind::NotFound)?;
-                folders.push(ImageFolder {
-                    path,
-                    names,
-                    mode: found.st_mode,
-                    owner: (found.st_uid, found.st_gid),
-                    modified: (found.st_mtime, found.st_mtime_nsec as u32),
-                });
+                let folder = self.list_folder(path, &mut waiting)?;
+                size += folder.path.len() + folder.names.len();
+                folders.push(folder);
             }
+
             self.node.reply(replies, &folders)?;
             if folders.is_empty() {
                 return Ok(());
@@ -180,40 +185,76 @@ impl Disk {
         }
     }
 
+    /// Describes a folder of the image, and adds the folders in it to `waiting`.
+    fn list_folder(
+        &mut self,
+        path: Vec<u8>,
+        waiting: &mut Vec<Vec<u8>>,
+    ) -> io::Result<ImageFolder> {
+        let root = &mut self.tracker.root;
+        let mut names = Vec::new();
+        for (name, is_folder) in root.list(&path)? {
+            if is_folder {
+                waiting.push(paths::join(&path, &name));
+            }
+            names.extend(name);
+            names.push(if is_folder { b'/' } else { 0 });
+        }
+
+        let found = root.stat(&path)?.ok_or(io::ErrorKind::NotFound)?;
+        Ok(ImageFolder {
+            path,
+            names,
+            mode: found.st_mode,
+            owner: (found.st_uid, found.st_gid),
+            modified: (found.st_mtime, found.st_mtime_nsec as u32),
+        })
+    }
+
+    /// Gives an unused machine the files of a checkpoint.
     fn restore(&mut self, setup: &Setup, replies: &Sender) -> io::Result<()> {
         let mut journal = Journal::load(self.node.clone(), &setup.segments)?;
         let overlap = self.layer.compare(&journal);
         let orphans = restore::apply(&mut journal, &overlap, &mut self.tracker.root)?;
+
         let kept = overlap.select(&journal.records, true);
         let kept = kept.filter_map(|(path, held)| match &held.state {
             State::Present(inode) => Some((path.clone(), inode)),
             _ => None,
         });
         self.tracker.begin_with_layer(kept)?;
+
         // It follows from the session's settings, and so is no change.
         if setup.has_image_permissions && std::process::id() == 1 {
             prepare::remove_sudo()?;
         }
-        // Another file system can need more space for the same files. The session must be able to remove some.
+
+        // Another file system can need more space for the same files. The session must be able to
+        // remove some.
         let bytes = self.tracker.refresh()?;
         self.tracker.max_bytes = setup.disk_bytes.max(bytes);
+
+        // The checkpoint has all that was written so far. Only what follows goes into the next one.
         self.tracker.take_changed();
-        orphans
-            .into_iter()
-            .for_each(|path| self.tracker.postpone(path));
+        for path in orphans {
+            self.tracker.postpone(path);
+        }
         if setup.begins_plain {
             prepare::remove_user(self.added.iter().copied())?;
         }
+
         self.journal = Some(journal);
         self.node.reply(replies, &())
     }
 
+    /// Makes a checkpoint, and sends its new segments.
     fn save(&mut self, segment_bytes: u64, replies: &Sender) -> io::Result<()> {
         // After an error, the journal no longer describes what the node has.
         let mut journal = self
             .journal
             .take()
             .ok_or_else(|| io::Error::other("an earlier checkpoint has failed"))?;
+
         let mut writer = journal.writer(replies, segment_bytes);
         let draft = Draft::new(
             &mut journal,
@@ -224,6 +265,7 @@ impl Disk {
         let taken = draft.take(&self.programs);
         self.spool.clear();
         self.end_if_vanished();
+
         let end = match taken {
             Ok(states) => Saving::Done {
                 segments: journal.commit(states, writer, &mut self.tracker)?,
@@ -236,6 +278,7 @@ impl Disk {
                 Saving::Postponed(error.to_string())
             }
         };
+
         self.journal = Some(journal);
         self.node.reply(replies, &end)
     }

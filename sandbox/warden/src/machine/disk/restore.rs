@@ -10,7 +10,9 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use quorun_warden::checkpoint::{FIFO, FOLDER, HOME_OWNER, Inode, LINK, REGULAR, State, TYPE};
+use quorun_warden::checkpoint::{
+    FIFO, FOLDER, HOME_OWNER, Inode, LINK, Place, REGULAR, State, TYPE,
+};
 use quorun_warden::protocol::machine::HOME;
 use rustix::fs::{self, AtFlags, FileType, Gid, Mode, OFlags, Timespec, Timestamps, Uid};
 use rustix::io::Errno;
@@ -21,6 +23,33 @@ use super::paths::{Root, if_there, join, named, split};
 use super::segments::Reader;
 use crate::machine::attributes;
 use crate::{files, supervision, supervisor};
+
+/// A path that a restore has created, and has yet to fill and to finish.
+struct Created<'a> {
+    path: &'a [u8],
+    inode: &'a Inode,
+}
+
+/// A chunk that a file needs. Chunks sort in the order of the segments.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Chunk {
+    place: Place,
+    /// Index of the file among the created paths.
+    file: usize,
+    /// Offset in the file.
+    at: u64,
+}
+
+/// What the first step of a restore leaves to the others.
+#[derive(Default)]
+struct Skeleton<'a> {
+    created: Vec<Created<'a>>,
+    chunks: Vec<Chunk>,
+    /// First path of each file with hard links, by the number that its records share.
+    first_names: HashMap<u64, &'a [u8]>,
+    /// Paths that have no folder.
+    orphans: Vec<Vec<u8>>,
+}
 
 /// Creates all paths first, then fills the files in the order of the segments, and then sets what
 /// these steps would change or be hindered by. Returns the paths that have no folder.
@@ -33,71 +62,92 @@ pub(super) fn apply(
         remove(root, path).map_err(|error| named(path, error))?;
     }
     root.forget();
-    let home = root
+    let home_owner = root
         .stat(HOME.as_bytes())?
         .map_or((0, 0), |home| (home.st_uid, home.st_gid));
-    let (mut created, mut chunks, mut first_names, mut orphans) = (
-        Vec::new(),
-        Vec::new(),
-        HashMap::<u64, &[u8]>::new(),
-        Vec::new(),
-    );
+
+    let mut skeleton = Skeleton::default();
     for (path, held) in overlap.select(&journal.records, false) {
-        let mut place = || match &held.state {
+        let placed = match &held.state {
             State::Reverted => Ok(()),
             State::Removed { .. } => remove(root, path),
-            State::Present(inode) => {
-                // Checkpoints of earlier releases are not one instant, and a newer image can differ.
-                if !make_folders(root, split(path).0)? {
-                    orphans.push(path.clone());
-                    return Ok(());
-                }
-                if inode.links != 0 {
-                    match first_names.entry(inode.links) {
-                        Entry::Occupied(first) => return link(root, first.get(), path),
-                        Entry::Vacant(first) => first.insert(&path[..]),
-                    };
-                }
-                chunks.extend(
-                    inode
-                        .extents
-                        .iter()
-                        .map(|extent| (extent.place, created.len(), extent.at)),
-                );
-                created.push((path, inode));
-                let target = link_target(journal, root, path, inode);
-                create(root, path, inode, &target)
-            }
+            State::Present(inode) => skeleton.add_path(journal, root, path, inode),
         };
-        place().map_err(|error| named(path, error))?;
+        placed.map_err(|error| named(path, error))?;
     }
-    chunks.sort_unstable();
+
     let mut reader = Reader::new(journal.node.clone(), 0, Vec::new());
-    for chunks in chunks.chunk_by(|one, other| one.1 == other.1) {
-        let path = created[chunks[0].1].0;
-        let file = File::from(root.open(path, OFlags::WRONLY)?);
-        for (place, _, at) in chunks {
-            file.write_all_at(reader.read(*place)?, *at)
-                .map_err(|error| named(path, error))?;
+    skeleton.fill_files(root, &mut reader)?;
+
+    for (links, path) in skeleton.first_names {
+        if let Some(found) = root.stat(path)? {
+            journal.links.insert(found.st_ino, links);
         }
     }
-    for (links, path) in first_names {
-        journal
-            .links
-            .extend(root.stat(path)?.map(|found| (found.st_ino, links)));
-    }
-    for (path, inode) in created.into_iter().rev() {
-        let owner = if inode.owner.0 == HOME_OWNER {
-            home
-        } else {
-            inode.owner
+
+    // A folder comes after its contents, because its mode can deny access to them.
+    for Created { path, inode } in skeleton.created.into_iter().rev() {
+        let owner = match inode.owner {
+            (HOME_OWNER, _) => home_owner,
+            owner => owner,
         };
-        finish(root, path, inode, owner).map_err(|error| named(path, error))?;
+        set_metadata(root, path, inode, owner).map_err(|error| named(path, error))?;
     }
-    Ok(orphans)
+    Ok(skeleton.orphans)
 }
 
-/// Creates the folders that a newer image no longer has. Returns `false` if something else is in the way.
+impl<'a> Skeleton<'a> {
+    /// Creates a path without its content, or as a further name of a file that exists.
+    fn add_path(
+        &mut self,
+        journal: &Journal,
+        root: &mut Root,
+        path: &'a [u8],
+        inode: &'a Inode,
+    ) -> io::Result<()> {
+        // Checkpoints of earlier releases are not one instant, and a newer image can differ.
+        let (folder, _) = split(path);
+        if !make_folders(root, folder)? {
+            self.orphans.push(path.to_vec());
+            return Ok(());
+        }
+
+        if inode.links != 0 {
+            match self.first_names.entry(inode.links) {
+                Entry::Occupied(first) => return link(root, first.get(), path),
+                Entry::Vacant(first) => first.insert(path),
+            };
+        }
+
+        let file = self.created.len();
+        self.chunks.extend(inode.extents.iter().map(|extent| Chunk {
+            place: extent.place,
+            file,
+            at: extent.at,
+        }));
+        self.created.push(Created { path, inode });
+
+        let target = link_target(journal, root, path, inode);
+        create(root, path, inode, &target)
+    }
+
+    /// Writes all chunks, in the order in which the reader is fast.
+    fn fill_files(&mut self, root: &mut Root, reader: &mut Reader) -> io::Result<()> {
+        self.chunks.sort_unstable();
+        for chunks in self.chunks.chunk_by(|one, other| one.file == other.file) {
+            let path = self.created[chunks[0].file].path;
+            let file = File::from(root.open(path, OFlags::WRONLY)?);
+            for chunk in chunks {
+                file.write_all_at(reader.read(chunk.place)?, chunk.at)
+                    .map_err(|error| named(path, error))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Creates the folders that a newer image no longer has. Returns `false` if something else is in
+/// the way.
 fn make_folders(root: &mut Root, path: &[u8]) -> io::Result<bool> {
     match root.folder(path).map(drop) {
         Err(Errno::NOENT) if make_folders(root, split(path).0)? => {
@@ -111,13 +161,14 @@ fn make_folders(root: &mut Root, path: &[u8]) -> io::Result<bool> {
 }
 
 fn remove(root: &mut Root, path: &[u8]) -> io::Result<()> {
-    match if_there(root.at(path, |folder, name| {
+    let unlinked = root.at(path, |folder, name| {
         fs::unlinkat(folder, name, AtFlags::empty())
-    })) {
+    });
+    match if_there(unlinked) {
         Err(Errno::ISDIR) => {
-            root.list(path)?
-                .iter()
-                .try_for_each(|(name, _)| remove(root, &join(path, name)))?;
+            for (name, _) in root.list(path)? {
+                remove(root, &join(path, &name))?;
+            }
             Ok(root.at(path, |folder, name| {
                 fs::unlinkat(folder, name, AtFlags::REMOVEDIR)
             })?)
@@ -139,21 +190,24 @@ fn link(root: &mut Root, first: &[u8], path: &[u8]) -> io::Result<()> {
 
 /// Returns the target that a link needs in this sandbox.
 fn link_target(journal: &Journal, root: &mut Root, path: &[u8], inode: &Inode) -> Vec<u8> {
-    let [link, target] = [path, &inode.target[..]].map(|bytes| Path::new(OsStr::from_bytes(bytes)));
-    let relative =
-        supervisor::relative_target(link, target).filter(|_| supervision::shares_machine());
-    // A toolchain of the machine can lie below one of the session's folders.
-    let mut is_of_machine = || {
-        target.exists()
+    let link = Path::new(OsStr::from_bytes(path));
+    let target = Path::new(OsStr::from_bytes(&inode.target));
+
+    if let Some(relative) = supervisor::relative_target(link, target)
+        && supervision::shares_machine()
+    {
+        // A toolchain of the machine can lie below one of the session's folders.
+        let is_of_machine = target.exists()
             && !journal.records.contains_key(&inode.target[..])
-            && !matches!(root.stat(&inode.target), Ok(Some(_)))
-    };
-    match relative.filter(|_| !is_of_machine()) {
-        Some(relative) => relative.into_os_string().into_encoded_bytes(),
-        None => inode.target.to_vec(),
+            && !matches!(root.stat(&inode.target), Ok(Some(_)));
+        if !is_of_machine {
+            return relative.into_os_string().into_encoded_bytes();
+        }
     }
+    inode.target.to_vec()
 }
 
+/// Creates a path in the place of whatever is there. A folder that exists stays.
 fn create(root: &mut Root, path: &[u8], inode: &Inode, target: &[u8]) -> io::Result<()> {
     let kind = inode.mode & TYPE;
     match root.stat(path)? {
@@ -161,6 +215,7 @@ fn create(root: &mut Root, path: &[u8], inode: &Inode, target: &[u8]) -> io::Res
         Some(_) => remove(root, path)?,
         None => {}
     }
+
     Ok(match kind {
         FOLDER => root.at(path, |folder, name| fs::mkdirat(folder, name, Mode::RWXU)),
         LINK => root.at(path, |folder, name| fs::symlinkat(target, folder, name)),
@@ -174,9 +229,15 @@ fn create(root: &mut Root, path: &[u8], inode: &Inode, target: &[u8]) -> io::Res
     }?)
 }
 
-fn finish(root: &mut Root, path: &[u8], inode: &Inode, (uid, gid): (u32, u32)) -> io::Result<()> {
-    // Without a container, all files belong to the node's user. The owner comes first, because a new
-    // one clears capabilities and set-ID bits.
+/// Sets the owner, the attributes, the mode and the time of a path.
+fn set_metadata(
+    root: &mut Root,
+    path: &[u8],
+    inode: &Inode,
+    (uid, gid): (u32, u32),
+) -> io::Result<()> {
+    // Without a container, all files belong to the node's user. The owner comes first, because a
+    // new one clears capabilities and set-ID bits.
     if std::process::id() == 1 {
         root.at(path, |folder, name| {
             fs::chownat(
@@ -197,9 +258,14 @@ fn finish(root: &mut Root, path: &[u8], inode: &Inode, (uid, gid): (u32, u32)) -
             &inode.attributes,
         )?;
     }
+
     let time = Timespec {
         tv_sec: inode.modified.0,
         tv_nsec: inode.modified.1.into(),
+    };
+    let times = Timestamps {
+        last_access: time,
+        last_modification: time,
     };
     let mut mode = Mode::from_raw_mode(inode.mode);
     if supervision::shares_machine() {
@@ -209,14 +275,6 @@ fn finish(root: &mut Root, path: &[u8], inode: &Inode, (uid, gid): (u32, u32)) -
         if kind != LINK {
             fs::chmodat(folder, name, mode, AtFlags::empty())?;
         }
-        fs::utimensat(
-            folder,
-            name,
-            &Timestamps {
-                last_access: time,
-                last_modification: time,
-            },
-            AtFlags::SYMLINK_NOFOLLOW,
-        )
+        fs::utimensat(folder, name, &times, AtFlags::SYMLINK_NOFOLLOW)
     })?)
 }
