@@ -1,11 +1,14 @@
 //! The checkpoint of a session, and how its runs and its machine replace it.
 //!
-//! Runs end in any order, and each brings the whole state of the machine. The session keeps the newest.
-//! A run whose checkpoint is overtaken gets the newer one, so the runs in the order of their ends are a history.
-//! If a checkpoint cannot be kept, the session is parked, so that its next run sees what is committed.
+//! Runs end in any order, and each brings the whole state of the machine. The session keeps the
+//! newest. A run whose checkpoint is overtaken gets the newer one, so the runs in the order of
+//! their ends are a history. If a checkpoint cannot be kept, the session is parked, so that its
+//! next run sees what is committed.
 //!
-//! A checkpoint also has what the other runs under way have written so far. The session notes these runs,
-//! and none of them is repeated on top of its own writes unless it has asked for that.
+//! A checkpoint also has what the other runs under way have written so far. The session notes these
+//! runs, and none of them is repeated on top of its own writes unless it has asked for that.
+
+use std::collections::BTreeSet;
 
 use uuid::Uuid;
 
@@ -21,11 +24,12 @@ use crate::versions::{RULES_ATTEMPTS, RULES_RECORDS};
 
 use super::{file_shares, files, history, identity, usage};
 
-/// Retention of a segment that is saved between runs, in milliseconds. It is short, because a process that
-/// keeps writing replaces such segments every few seconds. Those in use stay.
+/// Retention of a segment that is saved between runs, in milliseconds. It is short, because a
+/// process that keeps writing replaces such segments every few seconds. Those in use stay.
 const SEGMENT_RETENTION_MS: u64 = 120_000;
 
-// Reasons for a run without a checkpoint. They are part of the ledger, so all versions must use the same texts.
+// Reasons for a run without a checkpoint. They are part of the ledger, so all versions must use
+// the same texts.
 const ENDED: &str = "the run was ended before it could save them";
 const GIVEN_UP: &str = "the session was rewound, paused or moved during the run";
 const NOT_STORED: &str = "the files of the session's owner have no room for them";
@@ -36,9 +40,10 @@ pub(super) fn session_of<S: Store>(
     tx: &Transaction<S>,
     job: &Job,
 ) -> Result<Option<Session>, StoreError> {
-    job.in_machine()
-        .and(job.run_id())
-        .map_or(Ok(None), |run| tx.view().session(run.session))
+    match job.run_id() {
+        Some(run) if job.in_machine().is_some() => tx.view().session(run.session),
+        _ => Ok(None),
+    }
 }
 
 /// Gives up the machine of a session. The caller must write the record.
@@ -49,9 +54,9 @@ pub(super) fn park<S: Store>(
     let Some(live) = session.live.take() else {
         return Ok(());
     };
-    if let Some(node) = tx
-        .node_mut(live.node)
-        .filter(|node| node.hosting.generation == live.generation)
+
+    if let Some(node) = tx.node_mut(live.node)
+        && node.hosting.generation == live.generation
     {
         let hosting = &mut node.hosting;
         hosting.reserved_mb = hosting.reserved_mb.saturating_sub(live.memory_mb);
@@ -66,55 +71,50 @@ pub(super) fn is_stored<S: Store>(
     owner: Option<&str>,
     checkpoint: &Checkpoint,
 ) -> Result<bool, StoreError> {
+    let owner = owner.unwrap_or_default();
     for stored in checkpoint.stored_files() {
-        if tx
-            .view()
-            .file(owner.unwrap_or_default(), stored.hash)?
-            .is_none()
-        {
+        if tx.view().file(owner, stored.hash)?.is_none() {
             return Ok(false);
         }
     }
     Ok(true)
 }
 
-/// Replaces or removes the checkpoint of a session, which holds its files like a job with the session's ID.
+/// Replaces or removes the checkpoint of a session, which holds its files like a job with the
+/// session's ID.
 pub(super) fn replace<S: Store>(
     tx: &mut Transaction<S>,
     session: &Session,
     new: Option<&Checkpoint>,
 ) -> Result<(), StoreError> {
     let old = tx.view().checkpoint(session.id)?;
-    let [old, kept] =
-        [old.as_ref(), new].map(|checkpoint| -> std::collections::BTreeSet<FileHash> {
-            checkpoint
-                .iter()
-                .flat_map(|checkpoint| checkpoint.stored_files())
-                .map(|stored| stored.hash)
-                .collect()
-        });
-    let key = |hash: &FileHash| {
-        keys::file_user(
-            *hash,
-            session.owner.as_deref().unwrap_or_default(),
-            JobId::new(session.id),
-        )
-    };
-    old.difference(&kept)
-        .try_for_each(|hash| tx.remove(key(hash)))?;
+    let old_files = file_hashes(old.as_ref());
+    let new_files = file_hashes(new);
+    let owner = session.owner.as_deref().unwrap_or_default();
+    let user_key = |hash: &FileHash| keys::file_user(*hash, owner, JobId::new(session.id));
+
+    for hash in old_files.difference(&new_files) {
+        tx.remove(user_key(hash))?;
+    }
     if tx.counters.rules >= RULES_RECORDS {
-        let owner = session.owner.as_deref().unwrap_or_default();
-        for hash in old.difference(&kept) {
+        for hash in old_files.difference(&new_files) {
             files::expire_soon(tx, owner, *hash, SEGMENT_RETENTION_MS)?;
             history::add(tx, owner, *hash)?;
         }
     }
-    kept.difference(&old)
-        .try_for_each(|hash| tx.put(key(hash), &()))?;
+
+    for hash in new_files.difference(&old_files) {
+        tx.put(user_key(hash), &())?;
+    }
     match new {
         Some(new) => tx.put(keys::checkpoint(session.id), new),
         None => tx.remove(keys::checkpoint(session.id)),
     }
+}
+
+fn file_hashes(checkpoint: Option<&Checkpoint>) -> BTreeSet<FileHash> {
+    let files = checkpoint.into_iter().flat_map(Checkpoint::stored_files);
+    files.map(|stored| stored.hash).collect()
 }
 
 /// Adds a new run to those that are under way. The caller must write the record.
@@ -125,14 +125,14 @@ pub(super) fn begin<S: Store>(
     run: &InMachine,
 ) -> Result<(), StoreError> {
     session.used_ms = tx.counters.steady_ms();
-    session.active.insert(
-        job,
-        run.awaited_ms
-            .map(|time| session.used_ms.saturating_add(time)),
-    );
+    let awaited_until = run
+        .awaited_ms
+        .map(|time| session.used_ms.saturating_add(time));
+    session.active.insert(job, awaited_until);
     if run.ordered {
         session.last_ordered = Some(job);
     }
+
     if run.from.is_some() && (run.rewinds || tx.view().checkpoint(session.id)?.is_none()) {
         park(tx, session)?;
         replace(tx, session, run.from.as_ref())?;
@@ -157,45 +157,53 @@ fn take_over<S: Store>(
         saved.failure.get_or_insert_with(|| GIVEN_UP.to_owned());
         return Ok(());
     }
-    let kept = tx.view().checkpoint(session.id)?.unwrap_or_default();
-    let (current, new) = (kept.version, &saved.checkpoint);
-    let is_same_machine = current.0 == new.version.0;
+
+    let current = tx.view().checkpoint(session.id)?.unwrap_or_default();
+    let new = &saved.checkpoint;
+    let (current_machine, current_number) = current.version;
+    let (new_machine, new_number) = new.version;
+    let is_same_machine = new_machine == current_machine;
 
     // A later checkpoint has these changes too, and shows that the machine was used again.
-    if saved.failure.is_none() && is_same_machine && new.version.1 < current.1 {
-        saved.checkpoint = kept;
+    if saved.failure.is_none() && is_same_machine && new_number < current_number {
+        saved.checkpoint = current;
         return Ok(());
     }
+
     // A machine that has crashed can have committed after its successor began.
-    if !is_same_machine && current != new.base {
+    if !is_same_machine && new.base != current.version {
         saved.failure.get_or_insert_with(|| GIVEN_UP.to_owned());
     } else if !is_stored(tx, session.owner.as_deref(), new)? {
         let has_share = tx.counters.rules >= RULES_ATTEMPTS && session.settings.end_user.is_some();
         let reason = if has_share { NO_SHARE } else { NOT_STORED };
         saved.failure.get_or_insert_with(|| reason.to_owned());
     }
-    if saved.failure.is_none() && (!is_same_machine || current.1 < new.version.1) {
+
+    let is_newer = !is_same_machine || new_number > current_number;
+    if saved.failure.is_none() && is_newer {
         session.failed_on.clear();
-        if tx.counters.rules >= RULES_RECORDS && new.segments != kept.segments {
+        if tx.counters.rules >= RULES_RECORDS && new.segments != current.segments {
             note_runs_under_way(tx, session, new)?;
         }
         replace(tx, session, Some(new))?;
     }
-    if saved.failure.is_some() || saved.parks && !is_in_use(tx, session) {
+
+    if saved.failure.is_some() || (saved.parks && !is_in_use(tx, session)) {
         park(tx, session)?;
     }
     Ok(())
 }
 
-/// Returns whether a run needs the machine of a session. Those that are queued wait for its parking.
+/// Returns whether a run needs the machine of a session. On a draining node, those that are queued
+/// wait for its parking.
 fn is_in_use<S>(tx: &Transaction<S>, session: &Session) -> bool {
     let node = session.live.and_then(|live| tx.nodes.get(&live.node));
-    match node.filter(|node| node.draining && tx.counters.rules >= RULES_RECORDS) {
-        Some(node) => session
-            .active
-            .keys()
-            .any(|job| node.hosting.runs.contains(job)),
-        None => !session.active.is_empty(),
+    match node {
+        Some(node) if node.draining && tx.counters.rules >= RULES_RECORDS => {
+            let mut active = session.active.keys();
+            active.any(|job| node.hosting.runs.contains(job))
+        }
+        _ => !session.active.is_empty(),
     }
 }
 
@@ -223,18 +231,24 @@ pub(super) fn would_act_twice<S: Store>(
     tx: &mut Transaction<S>,
     job: &Job,
 ) -> Result<bool, StoreError> {
-    let (Some(run), Some(mut session)) = (job.run.as_deref(), session_of(tx, job)?) else {
+    let Some(mut session) = session_of(tx, job)? else {
         return Ok(false);
     };
+    let Some(run) = job.run.as_deref() else {
+        return Ok(false);
+    };
+
     // A run of the last release can be in a checkpoint from before the ledger took notes.
     if run.provider.is_none()
-        && let Some((checkpoint, id)) = tx.view().checkpoint(session.id)?.zip(job.run_id())
+        && let Some(checkpoint) = tx.view().checkpoint(session.id)?
+        && let Some(id) = job.run_id()
         && id.number <= checkpoint.run
         && checkpoint.version != (0, 0)
     {
         session.partly_saved.insert(job.id);
         tx.put(keys::session(session.id), &session)?;
     }
+
     let repeats = run.machine.is_some_and(|run| run.repeats);
     #[cfg(feature = "bugs")]
     let repeats = repeats || crate::bugs::Bug::RepeatSavedRun.is_on();
@@ -256,6 +270,7 @@ pub(super) fn finish<S: Store>(
     };
     let is_awaited = session.active.remove(&job.id).flatten().is_some();
     let was_saved = session.partly_saved.remove(&job.id);
+
     let mut saved = match reported {
         Some(mut saved) => {
             take_over(tx, &mut session, run.epoch, &mut saved)?;
@@ -266,33 +281,37 @@ pub(super) fn finish<S: Store>(
             ..Saved::default()
         }),
     };
+
     // The machine of a cancelled run saves its writes with the next checkpoint.
     let will_be_saved = tx.counters.rules >= RULES_RECORDS
         && job.state == JobState::Running
         && has_machine(tx, &session, run.epoch);
     saved.partly = saved.failure.is_some() && (was_saved || will_be_saved);
+
     if saved.failure.is_some() || run.instant {
         saved.checkpoint = tx.view().checkpoint(session.id)?.unwrap_or_default();
     }
+    let owner = job.owner.as_deref().unwrap_or_default();
     for stored in saved.checkpoint.stored_files() {
-        tx.put(
-            keys::file_user(
-                stored.hash,
-                job.owner.as_deref().unwrap_or_default(),
-                job.id,
-            ),
-            &(),
-        )?;
+        tx.put(keys::file_user(stored.hash, owner, job.id), &())?;
     }
+
     let number = job.run_id().map_or(0, |run| run.number);
-    let before = std::mem::replace(&mut session.last_ended, number);
+    let ended_before = std::mem::replace(&mut session.last_ended, number);
     // In the usual order, the record stays smaller.
-    saved.follows = Some(before).filter(|before| *before != number.saturating_sub(1));
+    let is_in_order = ended_before == number.saturating_sub(1);
+    saved.follows = if is_in_order {
+        None
+    } else {
+        Some(ended_before)
+    };
+
     // Nobody may read the result of a run in the background, or of one that does nothing.
     saved.dropped_checkpoints = session.dropped_checkpoints;
     if is_awaited && !run.instant {
         session.dropped_checkpoints = 0;
     }
+
     output.saved = Some(saved);
     tx.put(keys::session(session.id), &session)
 }
@@ -302,13 +321,16 @@ pub(super) fn attempt_failed<S: Store>(
     tx: &mut Transaction<S>,
     job: &Job,
 ) -> Result<(), StoreError> {
-    let is_current = |session: &Session| {
-        job.in_machine()
-            .is_some_and(|run| run.epoch == session.epoch)
-    };
-    let Some(mut session) = session_of(tx, job)?.filter(is_current) else {
+    let Some(mut session) = session_of(tx, job)? else {
         return Ok(());
     };
+    let is_current = job
+        .in_machine()
+        .is_some_and(|run| run.epoch == session.epoch);
+    if !is_current {
+        return Ok(());
+    }
+
     session.failed_on.extend(job.node);
     park(tx, &mut session)?;
     tx.put(keys::session(session.id), &session)
@@ -327,6 +349,7 @@ pub(super) fn save<S: Store>(
         identity::discard_unrecorded(tx, new)?;
         return Ok(Reply::Rejected(Rejection::UnknownSession));
     };
+
     if has_machine(tx, &session, epoch) {
         let segments = saved
             .checkpoint
@@ -335,40 +358,55 @@ pub(super) fn save<S: Store>(
         let owner = session.owner.as_deref().unwrap_or_default();
         history::make_room(tx, owner, &segments.collect(), max_bytes, Some(id))?;
     }
-    let replaced = file_shares::replaced_bytes(
-        tx,
-        session.owner.as_deref().unwrap_or_default(),
-        id,
-        &saved.checkpoint,
-    )?;
-    for stored in saved
-        .checkpoint
-        .stored_files()
-        .filter(|stored| new.contains(&stored.hash))
-    {
-        file_shares::store(
-            tx,
-            session.owner.as_deref().unwrap_or_default(),
-            session.settings.end_user.as_deref(),
-            *stored,
-            SEGMENT_RETENTION_MS,
-            max_bytes,
-            replaced,
-        )?;
-    }
+    record_segments(tx, &session, &saved.checkpoint, new, max_bytes)?;
     identity::discard_unrecorded(tx, new)?;
+
     // Making room for the segments can have changed the record.
     session = tx.view().session(id)?.unwrap_or(session);
     let was_live = session.live.is_some();
     take_over(tx, &mut session, epoch, &mut saved)?;
+
     // No run has this reason in its answer, so the next restore reports it.
-    if let Some(reason) = saved.failure.filter(|_| was_live && session.live.is_none()) {
+    if let Some(reason) = saved.failure
+        && was_live
+        && session.live.is_none()
+    {
         let mut checkpoint = tx.view().checkpoint(id)?.unwrap_or_default();
         checkpoint.stopped = Some(reason);
         tx.put(keys::checkpoint(id), &checkpoint)?;
     }
+
     tx.put(keys::session(id), &session)?;
     Ok(Reply::Session {
         more: has_machine(tx, &session, epoch),
     })
+}
+
+/// Records the `new` segments of a checkpoint as files of the session's owner, as far as the quota
+/// has room for them.
+fn record_segments<S: Store>(
+    tx: &mut Transaction<S>,
+    session: &Session,
+    checkpoint: &Checkpoint,
+    new: &[FileHash],
+    max_bytes: u64,
+) -> Result<(), StoreError> {
+    let owner = session.owner.as_deref().unwrap_or_default();
+    let end_user = session.settings.end_user.as_deref();
+    let replaced = file_shares::replaced_bytes(tx, owner, session.id, checkpoint)?;
+
+    for stored in checkpoint.stored_files() {
+        if new.contains(&stored.hash) {
+            file_shares::store(
+                tx,
+                owner,
+                end_user,
+                *stored,
+                SEGMENT_RETENTION_MS,
+                max_bytes,
+                replaced,
+            )?;
+        }
+    }
+    Ok(())
 }

@@ -1,5 +1,5 @@
-//! Runs of sessions: which job may follow in a session, what it counts towards, and where it goes. The
-//! rules of jobs call these functions for every job.
+//! Runs of sessions: which job may follow in a session, what it counts towards, and where it goes.
+//! The rules of jobs call these functions for every job.
 
 use std::collections::BTreeSet;
 
@@ -21,8 +21,8 @@ use super::{chains, checkpoints, expire, files, history, sessions};
 /// Age from which an attempt holds up the runs behind it, in milliseconds.
 const HELD_UP_MS: u64 = 500;
 
-/// Reason for a result that was dropped. It is part of the ledger, so all versions must use the same
-/// text.
+/// Reason for a result that was dropped. It is part of the ledger, so all versions must use the
+/// same text.
 const OVER_QUOTA: &str = "the files and sessions of the owner are over their quota, so neither the \
                           output nor the state of this run was kept";
 
@@ -35,12 +35,19 @@ pub(super) fn refuses<S: Store>(
     let Some(session) = &spec.session else {
         return Ok(None);
     };
-    let mut after = session.after;
-    if let (Some(run), Some(recorded)) = (&session.machine, session.recorded) {
+
+    let mut previous_id = session.after;
+    if let Some(run) = &session.machine
+        && let Some(recorded) = session.recorded
+    {
         let record = tx.view().session(session.id)?;
-        let has_place = record.as_ref().map_or(recorded.id.number == 0, |record| {
-            record.active.len() < MAX_ACTIVE && (!run.ordered || record.last_ordered == after)
-        });
+        let has_place = match &record {
+            Some(record) => {
+                let is_in_order = !run.ordered || record.last_ordered == session.after;
+                record.active.len() < MAX_ACTIVE && is_in_order
+            }
+            None => recorded.id.number == 0,
+        };
         if !has_place {
             return Ok(Some(Rejection::KeyConflict { job: id }));
         }
@@ -49,24 +56,27 @@ pub(super) fn refuses<S: Store>(
         {
             return Ok(Some(Rejection::UnknownFile));
         }
-        after = record.map(|record| record.last_job);
+        // A run in a machine follows whichever run the ledger has accepted last.
+        previous_id = record.map(|record| record.last_job);
     }
-    let before = match after {
-        Some(after) => match tx.view().job(after)?.filter(Job::is_last_run) {
+
+    let previous = match previous_id {
+        Some(previous_id) => match tx.view().job(previous_id)? {
+            Some(previous) if previous.is_last_run() => Some(previous),
             // The session has been removed, or has continued with another run.
-            None => return Ok(Some(Rejection::KeyConflict { job: after })),
-            before => before,
+            _ => return Ok(Some(Rejection::KeyConflict { job: previous_id })),
         },
         None => None,
     };
+
+    let owner = spec.owner_name();
     let Some(recorded) = session.recorded else {
-        return chains::refuses(tx, id, spec.owner_name(), session);
+        return chains::refuses(tx, id, owner, session);
     };
-    match before {
+    match previous {
         // The new run takes the place of the last one in the quota.
-        Some(before) => {
-            let owner = spec.owner_name();
-            sessions::over_quota(tx, owner, before.quota_bytes(), recorded.max_bytes)
+        Some(previous) => {
+            sessions::over_quota(tx, owner, previous.quota_bytes(), recorded.max_bytes)
         }
         None => Ok(None),
     }
@@ -79,12 +89,17 @@ pub(super) fn accepted<S: Store>(
     session: &InSession,
     spec: Option<&RunSpec>,
 ) -> Result<(), StoreError> {
-    let (mut after, mut recorded) = (session.after, session.recorded);
-    if let (Some(_), Some(recorded)) = (&session.machine, &mut recorded)
+    let mut previous_id = session.after;
+    let mut recorded = session.recorded;
+    // The ledger numbers the runs in a machine, because several can be submitted at once.
+    if session.machine.is_some()
+        && let Some(recorded) = &mut recorded
         && let Some(record) = tx.view().session(session.id)?
     {
-        (after, recorded.id.number) = (Some(record.last_job), record.last_run + 1);
+        previous_id = Some(record.last_job);
+        recorded.id.number = record.last_run + 1;
     }
+
     job.run = Some(Box::new(Run {
         interpreter: session.interpreter,
         key: session.key.as_ref().map(|key| key.key.clone()),
@@ -103,19 +118,22 @@ pub(super) fn accepted<S: Store>(
         Some(recorded) => sessions::append(tx, job, recorded.id, session.machine.as_ref())?,
         None => chains::append(tx, job, session)?,
     }
-    if let Some(after) = after
-        && let Some(mut before) = tx.view().job(after)?
-        && before.is_last_run()
+
+    if let Some(previous_id) = previous_id
+        && let Some(mut previous) = tx.view().job(previous_id)?
+        && previous.is_last_run()
     {
-        uncount_bytes(tx, &before)?;
-        if let Some(run) = &mut before.run {
+        uncount_bytes(tx, &previous)?;
+        if let Some(run) = &mut previous.run {
             run.last = false;
         }
-        if before.state == JobState::Finished {
-            expire::add_finished(tx, &before, false)?;
+        if previous.state == JobState::Finished {
+            expire::add_finished(tx, &previous, false)?;
         }
-        return tx.put(keys::job(after), &before);
+        return tx.put(keys::job(previous_id), &previous);
     }
+
+    // The job takes the place of no other run, so the owner has one more session.
     count(tx, job.owner.as_deref(), 1)
 }
 
@@ -144,16 +162,22 @@ pub(super) fn files_left_by<S: Store>(
     tx: &Transaction<S>,
     job: &Job,
 ) -> Result<BTreeSet<FileHash>, StoreError> {
-    let Some(run) = job.run_id().filter(|_| tx.counters.rules >= RULES_RECORDS) else {
+    if tx.counters.rules < RULES_RECORDS {
+        return Ok(BTreeSet::new());
+    }
+    let Some(run) = job.run_id() else {
         return Ok(BTreeSet::new());
     };
+
     let output = tx.view().output(job.id)?.unwrap_or_default();
-    let own = output.saved.map(|saved| saved.checkpoint);
-    let of_session = match job.is_last_run() {
-        true => tx.view().checkpoint(run.session)?,
-        false => None,
+    let run_checkpoint = output.saved.map(|saved| saved.checkpoint);
+    let session_checkpoint = if job.is_last_run() {
+        tx.view().checkpoint(run.session)?
+    } else {
+        None
     };
-    let checkpoints = own.iter().chain(&of_session);
+
+    let checkpoints = run_checkpoint.iter().chain(&session_checkpoint);
     let segments = checkpoints.flat_map(|checkpoint| checkpoint.stored_files());
     let outputs = output.files.iter().filter_map(|file| file.stored);
     Ok(segments.map(|stored| stored.hash).chain(outputs).collect())
@@ -172,8 +196,8 @@ pub(super) fn uncount_bytes<S: Store>(
     sessions::change_bytes(tx, job.owner.as_deref(), job.quota_bytes(), 0)
 }
 
-/// Drops the output and the state of a run whose owner has exceeded the quota since it was submitted.
-/// Further runs are refused then, but many runs can be under way at once.
+/// Drops the output and the state of a run whose owner has exceeded the quota since it was
+/// submitted. Further runs are refused then, but many runs can be under way at once.
 pub(super) fn limit_output<S: Store>(
     tx: &mut Transaction<S>,
     job: &Job,
@@ -182,11 +206,13 @@ pub(super) fn limit_output<S: Store>(
     let Some(recorded) = job.run.as_ref().and_then(|run| run.recorded) else {
         return Ok(());
     };
+
     let owner = job.owner.as_deref().unwrap_or_default();
     history::make_room_for_result(tx, job, output, recorded.max_bytes)?;
     if tx.view().bytes_of(owner)? <= recorded.max_bytes {
         return Ok(());
     }
+
     output.stdout_truncated |= !std::mem::take(&mut output.stdout).is_empty();
     output.stderr_truncated |= !std::mem::take(&mut output.stderr).is_empty();
     output.order.clear();
@@ -217,19 +243,21 @@ pub(super) fn count<S: Store>(
 /// Returns the node of the interpreter that waits for a job, if the job should go there.
 ///
 /// Elsewhere a run needs a new sandbox and its saved state, which takes as long as ten runs. If
-/// runs left every busy node, each move would cause more of them. A run therefore waits on its node,
-/// unless that is held up, the run loses no variables, and no other job needs the free slot.
+/// runs left every busy node, each move would cause more of them. A run therefore waits on its
+/// node, unless that is held up, the run loses no variables, and no other job needs the free slot.
 pub(super) fn home<S: Store>(tx: &Transaction<S>, job: &Job) -> Result<Option<NodeId>, StoreError> {
     let Some(interpreter) = job.run.as_ref().and_then(|run| run.interpreter) else {
         return Ok(None);
     };
-    let node = tx.nodes.get(&interpreter.node);
-    let Some(node) = node.filter(|node| job.used_attempts() == 0 && !node.lost && !node.draining)
-    else {
+    let Some(node) = tx.nodes.get(&interpreter.node) else {
         return Ok(None);
     };
+    if job.used_attempts() != 0 || node.lost || node.draining {
+        return Ok(None);
+    }
+
     let leaves = !interpreter.unsaved && tx.counters.queued == 1 && is_held_up(tx, node)?;
-    Ok((!leaves).then_some(node.id))
+    Ok(if leaves { None } else { Some(node.id) })
 }
 
 /// Returns whether a node has had all its places for runs taken by the same attempts for some time.
@@ -238,13 +266,10 @@ fn is_held_up<S: Store>(tx: &Transaction<S>, node: &Node) -> Result<bool, StoreE
     if node.busy < places {
         return Ok(false);
     }
+
     let since = tx.counters.time_ms.saturating_sub(HELD_UP_MS);
-    for (job, _) in tx
-        .view()
-        .attempts(node.id)?
-        .into_iter()
-        .take(places as usize)
-    {
+    let attempts = tx.view().attempts(node.id)?;
+    for (job, _) in attempts.into_iter().take(places as usize) {
         if tx.view().job(job)?.and_then(|job| job.started_ms) > Some(since) {
             return Ok(false);
         }
