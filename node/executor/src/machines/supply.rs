@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use futures::TryFutureExt as _;
@@ -121,13 +121,15 @@ struct Inner {
     images: ImageCache,
     layers: Layers,
     allows_hosts: bool,
-    /// Builds that machines have begun with since the last [`MachineSupply::release_except`]. The ledger may
-    /// not name them yet.
+    /// Builds that machines have begun with since the last [`MachineSupply::release_except`]. The
+    /// ledger may not name them yet.
     recent_builds: tokio::sync::Mutex<BTreeSet<String>>,
     spares: Mutex<VecDeque<Spare>>,
     /// Machines that have a session, the oldest first.
     started: Mutex<Vec<Started>>,
+    /// Listings by the IDs of their images, the most recently used first.
     listings: Mutex<VecDeque<(String, SharedListing)>>,
+    /// Bounds the number of containers that are being made.
     makers: Semaphore,
     output_room: Arc<Semaphore>,
     closing: CancellationToken,
@@ -152,13 +154,14 @@ impl Kind {
             .map_or(&self.image.id, |layer| &layer.name)
     }
 
-    fn is(&self, other: &Self) -> bool {
+    fn matches(&self, other: &Self) -> bool {
         self.source() == other.source()
             && self.size == other.size
             && self.allows_set_id == other.allows_set_id
     }
 }
 
+/// An unused machine, whose container may still be in the making.
 #[derive(Debug)]
 struct Spare {
     kind: Kind,
@@ -174,6 +177,7 @@ impl Spare {
     }
 }
 
+/// A machine that has a session.
 #[derive(Debug)]
 struct Started {
     kind: Kind,
@@ -226,7 +230,7 @@ impl MachineSupply {
 
     /// Returns the build of an image that a checkpoint names if the engine has that, and else the
     /// current one.
-    async fn saved_or_current(
+    async fn find_saved_or_current(
         &self,
         docker: &Docker,
         image: &str,
@@ -245,12 +249,12 @@ impl MachineSupply {
     }
 
     /// Returns the build for a machine, and keeps it on the engine.
-    async fn build_for(&self, spec: &MachineSpec) -> Result<Build, String> {
+    async fn provide_build(&self, spec: &MachineSpec) -> Result<Build, String> {
         let Backend::Docker(docker) = self.0.pool.backend() else {
             return Ok(Build::default());
         };
         let build = self
-            .saved_or_current(docker, &spec.image, spec.may_pull, &spec.checkpoint.image)
+            .find_saved_or_current(docker, &spec.image, spec.may_pull, &spec.checkpoint.image)
             .await?;
 
         let reference = spec.reference_to(&build);
@@ -303,7 +307,8 @@ impl MachineSupply {
 
     /// Removes the unused machines of the image with this ID.
     pub(crate) fn retire(&self, image: &str) {
-        self.started().retain(|one| !one.kind.image.is(image));
+        self.started()
+            .retain(|machine| !machine.kind.image.is(image));
         self.spares().retain(|spare| !spare.kind.image.is(image));
     }
 
@@ -314,46 +319,62 @@ impl MachineSupply {
     pub fn start(&self, spec: MachineSpec) -> BoxFuture<'_, io::Result<Arc<Machine>>> {
         let starting = async move {
             let kind = Kind {
-                image: self.build_for(&spec).await.map_err(io::Error::other)?,
+                image: self.provide_build(&spec).await.map_err(io::Error::other)?,
                 layer: None,
                 size: MachineSize::of(&spec.limits, spec.millicpus),
                 allows_set_id: spec.may_be_root && spec.allows_set_id,
             };
-            if let Some(layer) = self.layer_for(&spec, &kind).await? {
-                let layered = Kind {
-                    layer: Some(Arc::clone(&layer)),
-                    ..kind.clone()
-                };
-                // Forks come in numbers.
-                self.stock(&layered, 2);
-                let error = match self.start_as(&layered, &spec).await {
-                    Ok(machine) => return Ok(machine),
-                    Err(error) => error,
-                };
-                // If this fails too, the layer is not the cause.
-                let machine = self.start_as(&kind, &spec).await?;
-                layer.fail(&error);
-                return Ok(machine);
-            }
-            self.start_as(&kind, &spec).await
+            let Some(layer) = self.provide_layer(&spec, &kind).await? else {
+                return self.start_as(&kind, &spec).await;
+            };
+
+            let layered = Kind {
+                layer: Some(Arc::clone(&layer)),
+                ..kind.clone()
+            };
+            // Forks come in numbers.
+            self.stock_spares(&layered, 2);
+            let error = match self.start_as(&layered, &spec).await {
+                Ok(machine) => return Ok(machine),
+                Err(error) => error,
+            };
+
+            // If this fails too, the layer is not the cause.
+            let machine = self.start_as(&kind, &spec).await?;
+            layer.fail(&error);
+            Ok(machine)
         };
         Box::pin(starting.map_err(|error| cause(error, &self.0.closing)))
     }
 
-    async fn layer_for(&self, spec: &MachineSpec, kind: &Kind) -> io::Result<Option<Arc<Layer>>> {
+    /// Returns the layer that shortens the restore of a machine, if there is one.
+    async fn provide_layer(
+        &self,
+        spec: &MachineSpec,
+        kind: &Kind,
+    ) -> io::Result<Option<Arc<Layer>>> {
         let backend = self.0.pool.backend();
-        let (Backend::Docker(docker), false) = (backend, backend.is_gvisor()) else {
+        let Backend::Docker(docker) = backend else {
             return Ok(None);
         };
-        let listing = self.listing_of(kind);
+        if backend.is_gvisor() {
+            return Ok(None);
+        }
+
+        // It is awaited only if a layer is made.
+        let listing = self.provide_listing(kind);
         let layers = &self.0.layers;
         layers.provide(docker, spec, &kind.image.id, listing).await
     }
 
-    async fn listing_of(&self, kind: &Kind) -> io::Result<Arc<Listing>> {
-        match self.0.listing(&kind.image.id).get().cloned() {
+    /// Returns the listing of an image. If there is none yet, a container is made only for it.
+    async fn provide_listing(&self, kind: &Kind) -> io::Result<Arc<Listing>> {
+        match self.0.shared_listing(&kind.image.id).get().cloned() {
             Some(listing) => Ok(listing),
-            None => Ok(Arc::clone(&self.make(kind.clone()).await??.listing)),
+            None => {
+                let container = self.make_container(kind.clone()).await??;
+                Ok(Arc::clone(&container.listing))
+            }
         }
     }
 
@@ -363,7 +384,8 @@ impl MachineSupply {
         self.0.layers.known_for_jobs(owner, build)
     }
 
-    /// Returns a layer for jobs, which it makes first if necessary. That goes on if the caller is dropped.
+    /// Returns a layer for jobs, which it makes first if necessary. That goes on if the caller is
+    /// dropped.
     ///
     /// # Errors
     /// Returns an error of the kind `Unsupported` if a further attempt would fail too.
@@ -382,15 +404,17 @@ impl MachineSupply {
         let Backend::Docker(docker) = self.0.pool.backend() else {
             return Err(unusable("jobs in an environment need --executor docker"));
         };
+
         let image =
-            self.saved_or_current(docker, &spec.image, spec.may_pull, &spec.checkpoint.image);
+            self.find_saved_or_current(docker, &spec.image, spec.may_pull, &spec.checkpoint.image);
         let kind = Kind {
             image: image.await.map_err(io::Error::other)?,
             layer: None,
             size: LISTER,
             allows_set_id: false,
         };
-        let listing = self.listing_of(&kind);
+
+        let listing = self.provide_listing(&kind);
         self.0
             .layers
             .provide_for_jobs(docker, spec, &kind.image, listing)
@@ -404,27 +428,16 @@ impl MachineSupply {
         }
     }
 
+    /// Restores a checkpoint in a spare of a kind, or else in a new container.
     async fn start_as(&self, kind: &Kind, spec: &MachineSpec) -> io::Result<Arc<Machine>> {
-        let spare = {
-            let mut spares = self.spares();
-            spares
-                .iter()
-                .position(|spare| spare.kind.is(kind))
-                .and_then(|index| spares.remove(index))
-        };
-        let waiting = match spare {
-            Some(spare) => spare
-                .container
-                .await?
-                .ok()
-                .filter(|container| !container.connection.has_ended()),
-            None => None,
-        };
+        let spare = self.take_spare(kind).await?;
         // A kind that is asked for again gets a second spare.
-        let (container, wanted) = match waiting {
-            Some(container) => (container, 2),
-            None => (self.make(kind.clone()).await??, 1),
+        let wanted_spares = if spare.is_some() { 2 } else { 1 };
+        let container = match spare {
+            Some(container) => container,
+            None => self.make_container(kind.clone()).await??,
         };
+
         let machine = Machine::new(
             container,
             spec.reference_to(&kind.image).to_owned(),
@@ -443,8 +456,9 @@ impl MachineSupply {
         if let Some(layer) = &kind.layer
             && let Some(notice) = &mut machine.state().notice
         {
-            notice.layered_folders = layer.own_folders(spec);
+            notice.layered_folders = layer.folders_to_report(spec);
         }
+
         self.started().push(Started {
             kind: kind.clone(),
             at: Instant::now(),
@@ -455,52 +469,78 @@ impl MachineSupply {
         if let Backend::Docker(docker) = self.0.pool.backend() {
             docker.hold(&kind.image, machine.image()).await;
         }
-        self.stock(kind, wanted);
+        self.stock_spares(kind, wanted_spares);
         Ok(machine)
     }
 
+    /// Takes the oldest spare of a kind, and waits for its container. Returns `None` if there is no
+    /// spare, or if its container has failed.
+    async fn take_spare(&self, kind: &Kind) -> io::Result<Option<Container>> {
+        let spare = {
+            let mut spares = self.spares();
+            let index = spares.iter().position(|spare| spare.kind.matches(kind));
+            index.and_then(|index| spares.remove(index))
+        };
+        let Some(spare) = spare else {
+            return Ok(None);
+        };
+
+        let container = spare.container.await?.ok();
+        Ok(container.filter(|container| !container.connection.has_ended()))
+    }
+
     /// Begins to make spares of a kind, until there are as many as `wanted`.
-    fn stock(&self, kind: &Kind, wanted: usize) {
+    fn stock_spares(&self, kind: &Kind, wanted: usize) {
         let mut spares = self.spares();
-        for _ in spares.iter().filter(|spare| spare.kind.is(kind)).count()..wanted {
-            spares.push_back(self.spare(kind));
+        let present = spares
+            .iter()
+            .filter(|spare| spare.kind.matches(kind))
+            .count();
+        for _ in present..wanted {
+            spares.push_back(self.make_spare(kind));
         }
         remove_surplus(&mut spares);
     }
 
-    fn spare(&self, kind: &Kind) -> Spare {
+    fn make_spare(&self, kind: &Kind) -> Spare {
         Spare {
             kind: kind.clone(),
             since: Instant::now(),
             standby_until: Instant::now(),
-            container: self.make(kind.clone()),
+            container: self.make_container(kind.clone()),
         }
     }
 
-    /// Returns whether machines are slow to make, and enough of them are here to show which are common.
+    /// Returns whether machines are slow to make, and enough of them are here to show which are
+    /// common.
     #[must_use]
     pub fn can_stand_by(&self) -> bool {
         self.started().len() > 1 && matches!(self.0.pool.backend(), Backend::Docker(_))
     }
 
-    /// Keeps up to `most` spares for sessions with this much memory in all. They are like the machines
-    /// here, because the ledger spreads sessions evenly. Each call makes at most one.
-    pub fn stand_by(&self, memory_mb: u64, most: usize) {
+    /// Keeps up to `max_spares` spares for sessions with this much memory in all. They are like the
+    /// machines here, because the ledger spreads sessions evenly. Each call makes at most one.
+    pub fn stand_by(&self, memory_mb: u64, max_spares: usize) {
         let started = self.started();
-        let is_common = |kind: &&Kind| started.iter().filter(|one| one.kind.is(kind)).count() > 1;
-        let kinds = started.iter().rev().map(|one| &one.kind).filter(is_common);
+        let is_common = |kind: &&Kind| {
+            let alike = started.iter().filter(|machine| machine.kind.matches(kind));
+            alike.count() > 1
+        };
+        let newest_first = started.iter().rev().map(|machine| &machine.kind);
+        let common_kinds = newest_first.filter(is_common);
 
+        // Each expected session claims a spare of its kind, which then stays longer.
         let mut spares = self.spares();
         let mut unclaimed = Vec::from_iter(spares.iter_mut());
         let standby_until = Instant::now() + STANDBY_FOR;
         let mut missing = None;
         let mut covered_mb = 0;
-        for kind in kinds.cycle().take(most.min(STANDBY)) {
+        for kind in common_kinds.cycle().take(max_spares.min(STANDBY)) {
             if covered_mb >= memory_mb {
                 break;
             }
             covered_mb += kind.size.memory_kb >> 10;
-            match unclaimed.iter().position(|spare| spare.kind.is(kind)) {
+            match unclaimed.iter().position(|spare| spare.kind.matches(kind)) {
                 Some(index) => unclaimed.remove(index).standby_until = standby_until,
                 None => missing = Some(kind),
             }
@@ -516,22 +556,22 @@ impl MachineSupply {
         {
             spares.push_back(Spare {
                 standby_until,
-                ..self.spare(kind)
+                ..self.make_spare(kind)
             });
         }
     }
 
-    fn started(&self) -> std::sync::MutexGuard<'_, Vec<Started>> {
+    fn started(&self) -> MutexGuard<'_, Vec<Started>> {
         let mut started = self
             .0
             .started
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        started.retain(|one| !one.ended.is_cancelled());
+        started.retain(|machine| !machine.ended.is_cancelled());
         started
     }
 
-    fn spares(&self) -> std::sync::MutexGuard<'_, VecDeque<Spare>> {
+    fn spares(&self) -> MutexGuard<'_, VecDeque<Spare>> {
         self.0.spares.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -548,11 +588,13 @@ impl MachineSupply {
             self.spares()
                 .retain(|spare| spare.since.elapsed() < SPARE_FOR);
             remove_surplus(&mut self.spares());
+
             if let Backend::Docker(docker) = self.0.pool.backend() {
                 self.0.images.trim(docker).await;
                 let give_up = |layer: &str| {
-                    self.started().retain(|one| one.kind.source() != layer);
-                    self.spares().retain(|one| one.kind.source() != layer);
+                    self.started()
+                        .retain(|machine| machine.kind.source() != layer);
+                    self.spares().retain(|spare| spare.kind.source() != layer);
                     self.0.pool.retire(layer);
                 };
                 self.0.layers.trim(docker, give_up).await;
@@ -571,77 +613,87 @@ impl MachineSupply {
     }
 
     /// Makes a container in a task, so that a caller who gives up leaves none behind.
-    fn make(&self, kind: Kind) -> JoinHandle<io::Result<Container>> {
-        let inner = self.0.clone();
-        tokio::spawn(async move {
-            let turn = inner
-                .closing
-                .run_until_cancelled(inner.makers.acquire())
-                .await;
-            let _turn = turn.ok_or_else(|| io::Error::other(Unavailable::shutting_down()))?;
-            let key = MachineKey {
-                size: kind.size,
-                allows_set_id: kind.allows_set_id,
-                allows_hosts: inner.allows_hosts,
-            };
-            let mut handle = inner
-                .pool
-                .backend()
-                .create_machine(kind.source(), key)
-                .await
-                .inspect_err(|_| inner.health.doubt())
-                .map_err(io::Error::other)?;
-            let (reader, writer) = handle.link.take_streams();
-            let (connection, upcalls, moving) = Connection::new(reader, writer, Side::Client);
-            let (id, end, pool) = (
-                handle.id.clone(),
-                inner.closing.child_token(),
-                inner.pool.clone(),
-            );
-            let guard = end.clone().drop_guard();
-            let (ended, backend) = (end.clone(), pool.clone());
-            tokio::spawn(async move {
-                ended.run_until_cancelled(moving).await;
-                ended.cancel();
-                backend.backend().remove(handle).await;
-            });
-            let Kind {
-                image, layer, size, ..
-            } = kind;
-            let listing = match &layer {
-                Some(layer) => Arc::clone(&layer.listing),
-                None => {
-                    let shared = inner.listing(&image.id);
-                    let listed = shared.get_or_try_init(|| within(DISK_TIMEOUT, list(&connection)));
-                    Arc::clone(listed.await?)
-                }
-            };
-            Ok(Container {
-                id,
-                image: image.id,
-                size: size.into(),
-                first_memory_kb: size.memory_kb,
-                pool,
-                connection,
-                upcalls: Some(upcalls),
-                listing,
-                end,
-                closing: inner.closing.clone(),
-                _layer: layer,
-                _guard: guard,
-            })
+    fn make_container(&self, kind: Kind) -> JoinHandle<io::Result<Container>> {
+        tokio::spawn(self.clone().create_and_connect(kind))
+    }
+
+    /// Creates a container when it is its turn, connects to its warden, and lists its image.
+    async fn create_and_connect(self, kind: Kind) -> io::Result<Container> {
+        let inner = &self.0;
+        let turn = inner
+            .closing
+            .run_until_cancelled(inner.makers.acquire())
+            .await;
+        let _turn = turn.ok_or_else(|| io::Error::other(Unavailable::shutting_down()))?;
+
+        let key = MachineKey {
+            size: kind.size,
+            allows_set_id: kind.allows_set_id,
+            allows_hosts: inner.allows_hosts,
+        };
+        let mut handle = inner
+            .pool
+            .backend()
+            .create_machine(kind.source(), key)
+            .await
+            .inspect_err(|_| inner.health.doubt())
+            .map_err(io::Error::other)?;
+        let id = handle.id.clone();
+        let (reader, writer) = handle.link.take_streams();
+        let (connection, upcalls, transfer) = Connection::new(reader, writer, Side::Client);
+
+        // The container is removed when its connection ends or `end` is cancelled. The guard does
+        // that also if the listing fails.
+        let end = inner.closing.child_token();
+        let guard = end.clone().drop_guard();
+        tokio::spawn({
+            let end = end.clone();
+            let pool = inner.pool.clone();
+            async move {
+                end.run_until_cancelled(transfer).await;
+                end.cancel();
+                pool.backend().remove(handle).await;
+            }
+        });
+
+        let Kind {
+            image, layer, size, ..
+        } = kind;
+        let listing = match &layer {
+            Some(layer) => Arc::clone(&layer.listing),
+            None => {
+                let shared = inner.shared_listing(&image.id);
+                let listed =
+                    shared.get_or_try_init(|| within(DISK_TIMEOUT, list_image(&connection)));
+                Arc::clone(listed.await?)
+            }
+        };
+
+        Ok(Container {
+            id,
+            image: image.id,
+            size: size.into(),
+            first_memory_kb: size.memory_kb,
+            pool: inner.pool.clone(),
+            connection,
+            upcalls: Some(upcalls),
+            listing,
+            end,
+            closing: inner.closing.clone(),
+            _layer: layer,
+            _guard: guard,
         })
     }
 }
 
 impl Inner {
-    fn listing(&self, image: &str) -> SharedListing {
+    /// Returns the place for the listing of an image, which the first of its containers fills.
+    fn shared_listing(&self, image: &str) -> SharedListing {
         let mut listings = self.listings.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = listings
-            .iter()
-            .position(|(other, _)| other == image)
-            .and_then(|index| listings.remove(index));
-        let listing = known.map(|(_, listing)| listing).unwrap_or_default();
+        let index = listings.iter().position(|(other, _)| other == image);
+        let entry = index.and_then(|index| listings.remove(index));
+        let listing = entry.map(|(_, listing)| listing).unwrap_or_default();
+
         listings.push_front((image.to_owned(), Arc::clone(&listing)));
         listings.truncate(LISTINGS);
         listing
@@ -659,19 +711,21 @@ fn remove_surplus(spares: &mut VecDeque<Spare>) {
     spares.drain(..spares.len().saturating_sub(SPARES + STANDBY));
 }
 
-/// Returns whether a session may stay with an earlier build of its image. Of Quorun's own images, that
-/// applies only to earlier versions: a session leaves the base image, and a build that has lost its name
-/// may have been one.
+/// Returns whether a session may stay with an earlier build of its image. Of Quorun's own images,
+/// that applies only to earlier versions: a session leaves the base image, and a build that has
+/// lost its name may have been one.
 fn may_stay_with(build: &Build, image: &str) -> bool {
     let may_be_base =
         build.names().next().is_none() || build.names().any(|name| own_images::is_base(name));
     !(own_images::is_own(image) && may_be_base)
 }
 
-/// Lists an image. A machine that is in use cannot tell any more which files its programs have removed.
-async fn list(unused: &Connection) -> io::Result<Arc<Listing>> {
-    let (mut channel, mut listing, mut size) =
-        (unused.open(&Call::ListImage).await?, HashMap::new(), 0);
+/// Lists an image. A machine that is in use cannot tell any more which files its programs have
+/// removed.
+async fn list_image(unused: &Connection) -> io::Result<Arc<Listing>> {
+    let mut channel = unused.open(&Call::ListImage).await?;
+    let mut listing = HashMap::new();
+    let mut size = 0;
     while size < MAX_LISTING {
         let folders: Vec<ImageFolder> = channel.receiver.reply().await?;
         if folders.is_empty() {

@@ -6,12 +6,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use quorun_engine::files::Segments;
 use quorun_engine::languages::executors::admitted_by;
 use quorun_engine::ledger;
 use quorun_engine::worker::NotRun;
 use quorun_executor::Ability;
-use quorun_executor::machines::MachineSpec;
 use quorun_executor::machines::protocol::USER;
+use quorun_executor::machines::{Machine, MachineSpec};
 use quorun_executor::{JobFiles, Task, own_images};
 use quorun_ledger::FileHash;
 use quorun_ledger::checkpoint::Checkpoint;
@@ -23,7 +24,7 @@ use tokio::time::Instant;
 use super::hosted::{Activity, Hosted, InUse, Losses};
 use super::keeper::GIVEN_UP;
 use super::requests::MAX_CALLS;
-use super::{Host, not_run};
+use super::{Host, HostParts, not_run};
 
 /// Number of images and environments that the node tells the ledger of.
 const CACHED: usize = 48;
@@ -33,6 +34,65 @@ fn begins_plain(settings: &SessionSettings, checkpoint: &Checkpoint) -> bool {
     settings.image_permissions
         && settings.user.as_deref().is_some_and(|user| user != USER)
         && *checkpoint == Checkpoint::default()
+}
+
+/// Checks that this node has the executor and the processors that a session needs.
+fn check_node_suits(node: &HostParts, settings: &SessionSettings) -> Result<(), NotRun> {
+    if admitted_by(&settings.requires).gives(Ability::Images) && !node.supply.gives(Ability::Images)
+    {
+        return Err(not_run(format!(
+            "the session needs a node with --executor docker, but node {} is native",
+            node.node
+        )));
+    }
+    if settings.limits.processors() > node.processors {
+        return Err(not_run(format!(
+            "the session needs {} processors, and node {} has {}",
+            settings.limits.processors(),
+            node.node,
+            node.processors
+        )));
+    }
+    Ok(())
+}
+
+/// Fetches the stored segments of a checkpoint that this node lacks.
+async fn download_segments(node: &HostParts, checkpoint: &Checkpoint) -> Result<(), NotRun> {
+    let hashes = Vec::from_iter(checkpoint.stored_files().map(|stored| stored.hash));
+    let downloads = stream::iter(hashes)
+        .map(|hash| async move { node.storage.open(hash).await.map(drop) })
+        .buffer_unordered(4);
+    downloads
+        .try_collect::<()>()
+        .await
+        .map_err(|error| NotRun::reading("the session's checkpoint", &error))
+}
+
+/// Returns this node's record of a session that has just got its machine.
+fn new_hosted(session: &Session, machine: Arc<Machine>, image: &str, segments: Segments) -> Hosted {
+    let activity = Activity {
+        users: 0,
+        used: Instant::now(),
+        idle: Duration::from_secs(session.settings.idle_s.into()),
+        memory_bytes: 0,
+        loses: Losses::default(),
+        may_be_awaited: None,
+        only_once: BTreeSet::new(),
+    };
+    Hosted {
+        id: session.id,
+        owner: session.owner.clone(),
+        end_user: session.settings.end_user.clone(),
+        epoch: session.epoch,
+        machine,
+        image: image.to_owned(),
+        runs: RwLock::default(),
+        segments,
+        is_leaving: AtomicBool::new(false),
+        activity: Mutex::new(activity),
+        news: Notify::new(),
+        calls: Semaphore::new(MAX_CALLS),
+    }
 }
 
 impl Host {
@@ -49,8 +109,10 @@ impl Host {
             if hosted.epoch == session.epoch {
                 if own_images::is_base(&hosted.image) && hosted.image != *image {
                     let checkpoint = self.leave_base(&hosted, image).await?;
-                    return self.start(session, task, checkpoint).await;
+                    return self.start_machine(session, task, checkpoint).await;
                 }
+
+                // A machine that is too small for the run is replaced, unless other runs need it.
                 let memory_kb = task.spec.limits.memory_kb;
                 if session.active.len() > 1 || !hosted.machine.is_outgrown(memory_kb).await {
                     return Ok(InUse::new(hosted));
@@ -61,11 +123,12 @@ impl Host {
 
         let saved = ledger::read_few(&self.0.node.consensus, move |view| view.checkpoint(id));
         let saved = saved.await.map_err(not_run)?;
-        self.start(session, task, saved.unwrap_or_default()).await
+        self.start_machine(session, task, saved.unwrap_or_default())
+            .await
     }
 
-    /// Returns whether a session has got its checkpoint from an environment, a fork or a rewind. A build
-    /// goes back only for a step or two.
+    /// Returns whether a session has got its checkpoint from an environment, a fork or a rewind. A
+    /// build goes back only for a step or two.
     async fn is_starting_point(&self, session: &Session, checkpoint: &Checkpoint) -> bool {
         let owner = session.owner.clone();
         let run = session.run(checkpoint.run);
@@ -103,51 +166,54 @@ impl Host {
     }
 
     /// Gives a session a new machine.
-    async fn start(
+    async fn start_machine(
         &self,
         session: &Session,
         task: &Task,
         checkpoint: Checkpoint,
     ) -> Result<InUse, NotRun> {
         let node = &self.0.node;
-        let Session { id, settings, .. } = session;
-        let image = &task.language.image;
-        if admitted_by(&settings.requires).gives(Ability::Images)
-            && !node.supply.gives(Ability::Images)
-        {
-            return Err(not_run(format!(
-                "the session needs a node with --executor docker, but node {} is native",
-                node.node
-            )));
-        }
-        if settings.limits.processors() > node.processors {
-            return Err(not_run(format!(
-                "the session needs {} processors, and node {} has {}",
-                settings.limits.processors(),
-                node.node,
-                node.processors
-            )));
-        }
+        let settings = &session.settings;
+        check_node_suits(node, settings)?;
+        download_segments(node, &checkpoint).await?;
 
-        let downloads = stream::iter(Vec::from_iter(
-            checkpoint.stored_files().map(|stored| stored.hash),
-        ));
-        let downloads = downloads
-            .map(|hash| async move { node.storage.open(hash).await.map(drop) })
-            .buffer_unordered(4);
-        downloads
-            .try_collect::<()>()
-            .await
-            .map_err(|error| NotRun::reading("the session's checkpoint", &error))?;
+        let owner = session.owner.clone().unwrap_or_default();
+        let segments = node.files.segments(owner);
+        let spec = self
+            .describe_machine(session, task, checkpoint, &segments)
+            .await;
+        let machine = node.supply.start(spec).await.map_err(not_run)?;
+        let build = settings.image.as_ref().map(|_| machine.image().to_owned());
 
-        let segments = node
-            .files
-            .segments(session.owner.clone().unwrap_or_default());
-        // Other sessions can get `sudo: false`, which must also bind the processes that run by then.
+        let hosted = new_hosted(session, machine, &task.language.image, segments);
+        let in_use = InUse::new(Arc::new(hosted));
+        self.0
+            .hosted
+            .send_modify(|all| all.extend([(session.id, Arc::clone(&in_use.0))]));
+        tokio::spawn(self.clone().keep(Arc::clone(&in_use.0)));
+
+        let names = settings.image.iter().chain(&settings.environment);
+        self.note_cached(names.chain(&build));
+        Ok(in_use)
+    }
+
+    /// Describes the machine that a session needs on this node.
+    async fn describe_machine(
+        &self,
+        session: &Session,
+        task: &Task,
+        checkpoint: Checkpoint,
+        segments: &Segments,
+    ) -> MachineSpec {
+        let node = &self.0.node;
+        let settings = &session.settings;
+        // Other sessions can get `sudo: false`, which must also bind the processes that run by
+        // then.
         let allows_set_id =
             settings.image_permissions || settings.runs_as_root() || settings.is_build;
-        let spec = MachineSpec {
-            image: image.clone(),
+
+        MachineSpec {
+            image: task.language.image.clone(),
             may_pull: node.may_pull,
             limits: task.spec.limits,
             millicpus: settings.limits.given_millicpus(),
@@ -165,49 +231,11 @@ impl Host {
                 Some(Arc::new(segments.clone())),
             ),
             file_bytes: node.files.limits().file_bytes,
-        };
-        let machine = node.supply.start(spec).await.map_err(not_run)?;
-        let build = settings.image.as_ref().map(|_| machine.image().to_owned());
-
-        let activity = Mutex::new(Activity {
-            users: 0,
-            used: Instant::now(),
-            idle: Duration::from_secs(settings.idle_s.into()),
-            memory_bytes: 0,
-            loses: Losses::default(),
-            may_be_awaited: None,
-            only_once: BTreeSet::new(),
-        });
-        let in_use = InUse::new(Arc::new(Hosted {
-            id: *id,
-            owner: session.owner.clone(),
-            end_user: session.settings.end_user.clone(),
-            epoch: session.epoch,
-            machine,
-            image: image.clone(),
-            runs: RwLock::default(),
-            segments,
-            is_leaving: AtomicBool::new(false),
-            activity,
-            news: Notify::new(),
-            calls: Semaphore::new(MAX_CALLS),
-        }));
-
-        self.0
-            .hosted
-            .send_modify(|all| all.extend([(*id, Arc::clone(&in_use.0))]));
-        tokio::spawn(self.clone().keep(Arc::clone(&in_use.0)));
-        self.note_cached(
-            settings
-                .image
-                .iter()
-                .chain(&settings.environment)
-                .chain(&build),
-        );
-        Ok(in_use)
+        }
     }
 
-    /// Notes images and environments that this node has, so that the ledger prefers it for their sessions.
+    /// Notes images and environments that this node has, so that the ledger prefers it for their
+    /// sessions.
     fn note_cached<'a>(&self, names: impl Iterator<Item = &'a String>) {
         let mut cached = self.0.cached.lock().unwrap_or_else(PoisonError::into_inner);
         for name in names {
@@ -222,10 +250,12 @@ impl Host {
     async fn leave_base(&self, hosted: &Hosted, image: &str) -> Result<Checkpoint, NotRun> {
         let supply = &self.0.node.supply;
         supply.provide(image, false).await.map_err(not_run)?;
+
         let _alone = hosted.runs.write().await;
         let saved = hosted.save().await;
         let committed = self.commit(hosted, saved.clone(), false).await;
         committed.map_err(not_run)?;
+
         hosted
             .machine
             .end("the session has moved to the standard image");

@@ -1,9 +1,9 @@
 //! The node's memory and machines, and the shares that owners have of them.
 //!
-//! While there is room, an owner can use all of it. When there is none, sessions that lose nothing by it
-//! are parked first. Then the owner that uses most gives way, and never one that uses less than the owner
-//! who needs the room. The same holds between the end users of that owner. A run for which nobody gives
-//! way waits.
+//! While there is room, an owner can use all of it. When there is none, sessions that lose nothing
+//! by it are parked first. Then the owner that uses most gives way, and never one that uses less
+//! than the owner who needs the room. The same holds between the end users of that owner. A run for
+//! which nobody gives way waits.
 //!
 //! Decisions never wait for a checkpoint: a session stops counting as soon as it is told to leave.
 
@@ -36,6 +36,24 @@ const GRACE: Duration = Duration::from_secs(1);
 const NO_MEMORY: &str = "the node's memory for sessions is used up (--session-memory-mb)";
 const NO_MACHINE: &str = "the node has too many live sessions (--live-sessions)";
 
+/// The resource of which the node has too little.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Shortage {
+    /// Any session may have to give way.
+    Memory,
+    /// Only idle sessions give way.
+    Machines,
+}
+
+impl Shortage {
+    const fn reason(self) -> &'static str {
+        match self {
+            Self::Memory => NO_MEMORY,
+            Self::Machines => NO_MACHINE,
+        }
+    }
+}
+
 /// A session, as far as it competes for one resource.
 #[derive(Clone, Copy, Debug)]
 struct Tenant<'a> {
@@ -57,8 +75,26 @@ pub(super) struct Newcomer<'a> {
     end_user: &'a str,
 }
 
+/// A newcomer with the part of one resource that it needs.
+#[derive(Clone, Copy, Debug)]
+struct Claim<'a> {
+    owner: &'a str,
+    end_user: &'a str,
+    takes: u64,
+}
+
+impl<'a> Newcomer<'a> {
+    const fn claim(self, takes: u64) -> Claim<'a> {
+        Claim {
+            owner: self.owner,
+            end_user: self.end_user,
+            takes,
+        }
+    }
+}
+
 /// Sums the parts of each name. Returns the sums, largest first.
-fn rank<'a>(parts: impl Iterator<Item = (&'a str, u64)>) -> Vec<(&'a str, u64)> {
+fn rank_names<'a>(parts: impl Iterator<Item = (&'a str, u64)>) -> Vec<(&'a str, u64)> {
     let mut sums = BTreeMap::<&str, u64>::new();
     for (name, takes) in parts {
         *sums.entry(name).or_default() += takes;
@@ -73,53 +109,88 @@ fn sum_of(ranked: &[(&str, u64)], name: &str) -> u64 {
     found.map_or(0, |(_, takes)| *takes)
 }
 
-/// Returns the index of the session that gives way. `newcomer` says who needs room and how much,
-/// if there is one. Sessions that are not idle give way only if the bound `is_hard`.
-fn choose(
+/// Returns the index of the idle candidate that loses least, and among those of the one that has
+/// been idle longest.
+fn find_idlest(
     tenants: &[Tenant<'_>],
-    newcomer: Option<(Newcomer<'_>, u64)>,
-    is_hard: bool,
+    is_candidate: impl Fn(&Tenant<'_>) -> bool,
 ) -> Option<usize> {
-    let indexed = || tenants.iter().enumerate();
-    let idlest = |is_candidate: &dyn Fn(&Tenant<'_>) -> bool| {
-        let idle = indexed().filter(|(_, tenant)| tenant.is_idle && is_candidate(tenant));
-        let least = idle.min_by_key(|(_, tenant)| (tenant.loses, tenant.used));
-        least.map(|(n, _)| n)
-    };
-    if let Some(unharmed) = idlest(&|tenant| tenant.loses == Losses::default()) {
+    tenants
+        .iter()
+        .enumerate()
+        .filter(|(_, tenant)| tenant.is_idle && is_candidate(tenant))
+        .min_by_key(|(_, tenant)| (tenant.loses, tenant.used))
+        .map(|(index, _)| index)
+}
+
+/// Returns the index of the candidate that takes most.
+fn find_largest(
+    tenants: &[Tenant<'_>],
+    is_candidate: impl Fn(&Tenant<'_>) -> bool,
+) -> Option<usize> {
+    tenants
+        .iter()
+        .enumerate()
+        .filter(|(_, tenant)| is_candidate(tenant))
+        .max_by_key(|(_, tenant)| tenant.takes)
+        .map(|(index, _)| index)
+}
+
+/// Returns the index of the session that gives way. `claim` says who needs room and how much, if
+/// anybody does.
+fn choose_tenant(
+    tenants: &[Tenant<'_>],
+    claim: Option<Claim<'_>>,
+    shortage: Shortage,
+) -> Option<usize> {
+    if let Some(unharmed) = find_idlest(tenants, |tenant| tenant.loses == Losses::default()) {
         return Some(unharmed);
     }
 
+    // Only owners that take at least as much as that of the newcomer give way. Without a newcomer,
+    // only the largest do.
     let parts = tenants.iter().map(|tenant| (tenant.owner, tenant.takes));
-    let owners = rank(parts.chain(newcomer.map(|(who, takes)| (who.owner, takes))));
-    let least = match newcomer {
-        Some((who, _)) => sum_of(&owners, who.owner),
-        None => owners.first()?.1,
+    let owners = rank_names(parts.chain(claim.map(|claim| (claim.owner, claim.takes))));
+    let owner_threshold = match claim {
+        Some(claim) => sum_of(&owners, claim.owner),
+        None => owners.first().map(|(_, sum)| *sum)?,
     };
 
-    for (owner, of_owner) in owners.into_iter().filter(|(_, takes)| *takes >= least) {
-        let sibling = newcomer.filter(|(who, _)| who.owner == owner);
+    for (owner, owner_sum) in owners {
+        if owner_sum < owner_threshold {
+            break;
+        }
+
+        // Within the newcomer's owner, the same holds for the end users.
+        let sibling = claim.filter(|claim| claim.owner == owner);
         let sessions = tenants.iter().filter(|tenant| tenant.owner == owner);
         let parts = sessions.map(|tenant| (tenant.end_user, tenant.takes));
-        let end_users = rank(parts.chain(sibling.map(|(who, takes)| (who.end_user, takes))));
-        let of_sibling = sibling.map_or(0, |(who, _)| sum_of(&end_users, who.end_user));
+        let end_users = rank_names(parts.chain(sibling.map(|claim| (claim.end_user, claim.takes))));
+        let end_user_threshold = sibling.map_or(0, |claim| sum_of(&end_users, claim.end_user));
 
-        for (end_user, of_end_user) in end_users
-            .into_iter()
-            .filter(|(_, takes)| *takes >= of_sibling)
-        {
+        for (end_user, end_user_sum) in end_users {
+            if end_user_sum < end_user_threshold {
+                break;
+            }
+
+            let is_theirs =
+                |tenant: &Tenant<'_>| tenant.owner == owner && tenant.end_user == end_user;
+            if let Some(idlest) = find_idlest(tenants, is_theirs) {
+                return Some(idlest);
+            }
+
             // Whoever then had less than the newcomer would take the room back at once.
-            let surplus = match (newcomer, sibling) {
+            let surplus = match (claim, sibling) {
                 (None, _) => u64::MAX,
-                (_, None) => of_owner - least,
-                (_, Some(_)) => of_end_user - of_sibling,
+                (_, None) => owner_sum - owner_threshold,
+                (_, Some(_)) => end_user_sum - end_user_threshold,
             };
-            let is_own = |tenant: &Tenant<'_>| tenant.owner == owner && tenant.end_user == end_user;
-            let busy = indexed()
-                .filter(|(_, tenant)| is_hard && is_own(tenant) && tenant.takes <= surplus)
-                .max_by_key(|(_, tenant)| tenant.takes);
-            if let Some(chosen) = idlest(&is_own).or(busy.map(|(n, _)| n)) {
-                return Some(chosen);
+            if shortage == Shortage::Memory
+                && let Some(busy) = find_largest(tenants, |tenant| {
+                    is_theirs(tenant) && tenant.takes <= surplus
+                })
+            {
+                return Some(busy);
             }
         }
     }
@@ -144,9 +215,26 @@ impl Hosted {
     }
 }
 
-/// Returns the memory that a node's sessions may use now, from the text of `/proc/meminfo`. They can
-/// borrow from the host's other nodes while an eighth of its memory stays available.
-fn memory_bound(guaranteed: u64, most: u64, used: u64, meminfo: &str) -> u64 {
+/// Returns the index of the session that gives way, by the parts of the resource that is short.
+fn choose_hosted(
+    staying: &[Arc<Hosted>],
+    newcomer: Option<Newcomer<'_>>,
+    shortage: Shortage,
+) -> Option<usize> {
+    let tenants = Vec::from_iter(staying.iter().map(|hosted| match shortage {
+        Shortage::Memory => hosted.tenant(hosted.bytes()),
+        Shortage::Machines => hosted.tenant(1),
+    }));
+    let claim = newcomer.map(|newcomer| match shortage {
+        Shortage::Memory => newcomer.claim(OVERHEAD),
+        Shortage::Machines => newcomer.claim(1),
+    });
+    choose_tenant(&tenants, claim, shortage)
+}
+
+/// Returns the memory that a node's sessions may use now, from the text of `/proc/meminfo`. They
+/// can borrow from the host's other nodes while an eighth of its memory stays available.
+fn memory_bound(guaranteed: u64, maximum: u64, used: u64, meminfo: &str) -> u64 {
     let bytes = |name: &str| {
         let rest = meminfo.lines().find_map(|line| line.strip_prefix(name))?;
         Some(rest.split_whitespace().next()?.parse::<u64>().ok()? << 10)
@@ -156,15 +244,16 @@ fn memory_bound(guaranteed: u64, most: u64, used: u64, meminfo: &str) -> u64 {
     };
     (used + available)
         .saturating_sub(total / 8)
-        .min(most)
+        .min(maximum)
         .max(guaranteed)
 }
 
 impl Host {
-    fn has_memory(&self, staying: &[Arc<Hosted>], more: u64) -> bool {
+    /// Returns whether the node has memory for these sessions, and `extra_bytes` beside them.
+    fn has_memory(&self, staying: &[Arc<Hosted>], extra_bytes: u64) -> bool {
         let node = &self.0.node;
         let bytes_of = |all: &[Arc<Hosted>]| all.iter().map(|hosted| hosted.bytes()).sum::<u64>();
-        let wanted = bytes_of(staying) + more;
+        let wanted = bytes_of(staying) + extra_bytes;
         if wanted <= node.own_memory_bytes {
             return true;
         }
@@ -174,40 +263,38 @@ impl Host {
         wanted <= memory_bound(node.own_memory_bytes, node.memory_bytes, used, &meminfo)
     }
 
-    /// Tells sessions to leave until the others are within the node's bounds, also with a new session of
-    /// `newcomer`. Returns the tasks that save them.
+    /// Tells sessions to leave until the others are within the node's bounds, also with a new
+    /// session of `newcomer`. Returns the tasks that save them.
     pub(super) fn shed(&self, newcomer: Option<Newcomer<'_>>) -> Vec<JoinHandle<()>> {
-        let more = u64::from(newcomer.is_some());
+        let new_sessions = u64::from(newcomer.is_some());
         let _alone = self.0.shedding.lock();
         let mut staying = self.live();
         staying.retain(|hosted| !hosted.is_leaving.load(Ordering::Acquire));
 
         let mut leaving = Vec::new();
         loop {
-            let (chosen, reason) = if !self.has_memory(&staying, more * OVERHEAD) {
-                let tenants = Vec::from_iter(staying.iter().map(|one| one.tenant(one.bytes())));
-                let newcomer = newcomer.map(|who| (who, OVERHEAD));
-                (choose(&tenants, newcomer, true), NO_MEMORY)
-            } else if staying.len() + more as usize > self.0.node.max_machines {
-                let tenants = Vec::from_iter(staying.iter().map(|one| one.tenant(1)));
-                let newcomer = newcomer.map(|who| (who, 1));
-                (choose(&tenants, newcomer, false), NO_MACHINE)
+            let shortage = if !self.has_memory(&staying, new_sessions * OVERHEAD) {
+                Shortage::Memory
+            } else if staying.len() + new_sessions as usize > self.0.node.max_machines {
+                Shortage::Machines
             } else {
                 return leaving;
             };
+            let Some(chosen) = choose_hosted(&staying, newcomer, shortage) else {
+                return leaving;
+            };
 
-            let Some(chosen) = chosen else { return leaving };
             let hosted = staying.swap_remove(chosen);
             hosted.is_leaving.store(true, Ordering::Release);
-            leaving.push(tokio::spawn(self.clone().give_way(hosted, reason)));
+            leaving.push(tokio::spawn(self.clone().give_way(hosted, shortage)));
         }
     }
 
-    async fn give_way(self, hosted: Arc<Hosted>, reason: &'static str) {
+    async fn give_way(self, hosted: Arc<Hosted>, shortage: Shortage) {
         let activity = hosted.activity().clone();
         let left = if activity.users > 0 || activity.loses.processes {
-            self.evict(&hosted, reason, GRACE).await
-        } else if reason == NO_MEMORY {
+            self.evict(&hosted, shortage.reason(), GRACE).await
+        } else if shortage == Shortage::Memory {
             self.park(&hosted).await
         } else {
             self.park_unless_postponed(&hosted).await
@@ -219,14 +306,15 @@ impl Host {
         hosted.is_leaving.store(false, Ordering::Release);
     }
 
-    /// Returns when a session has a machine, or there is memory for one. The job of its run says why
-    /// it waits.
+    /// Returns when a session has a machine, or there is memory for one. The job of its run says
+    /// why it waits.
     pub(super) async fn wait_for_room(&self, session: Uuid, task: &Task) -> Result<(), NotRun> {
         let _step = Step::begin(2 * ROOM_TIMEOUT);
         let newcomer = Newcomer {
             owner: task.spec.owner_name().unwrap_or_default(),
             end_user: task.spec.end_user.as_deref().unwrap_or_default(),
         };
+
         let mut is_announced = false;
         let waiting = async {
             while self.find(session).is_none() {
@@ -236,9 +324,11 @@ impl Host {
                 if self.has_memory(&self.live(), OVERHEAD) {
                     break;
                 }
-                if must_wait && !std::mem::replace(&mut is_announced, true) {
-                    self.announce(task, Some(Resource::SessionMemory(self.0.node.node)))
-                        .await;
+
+                if must_wait && !is_announced {
+                    is_announced = true;
+                    let awaited = Resource::SessionMemory(self.0.node.node);
+                    self.announce_wait(task, Some(awaited)).await;
                 }
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
@@ -246,12 +336,13 @@ impl Host {
 
         let waited = tokio::time::timeout(ROOM_TIMEOUT, waiting).await;
         if is_announced {
-            self.announce(task, None).await;
+            self.announce_wait(task, None).await;
         }
         waited.map_err(|_| NotRun::Node(NO_MEMORY.to_owned()))
     }
 
-    async fn announce(&self, task: &Task, awaited: Option<Resource>) {
+    /// Records in the ledger what a run waits for, or that it waits no longer.
+    async fn announce_wait(&self, task: &Task, awaited: Option<Resource>) {
         let node = self.0.node.node;
         let command = Command::await_resource(task.job, task.attempt, node, awaited);
         if let Err(error) = self.propose(command).await {
@@ -303,8 +394,8 @@ mod tests {
         }
     }
 
-    fn new<'a>(owner: &'a str, end_user: &'a str) -> (Newcomer<'a>, u64) {
-        (Newcomer { owner, end_user }, 5)
+    fn new<'a>(owner: &'a str, end_user: &'a str) -> Claim<'a> {
+        Newcomer { owner, end_user }.claim(5)
     }
 
     #[test]
@@ -316,9 +407,12 @@ mod tests {
             of("greedy", busy("site", 30)),
         ];
         for newcomer in [None, Some(new("other", "")), Some(new("site", "modest"))] {
-            assert_eq!(choose(&tenants, newcomer, true), Some(2));
+            assert_eq!(choose_tenant(&tenants, newcomer, Shortage::Memory), Some(2));
         }
-        assert_eq!(choose(&tenants, Some(new("site", "greedy")), true), None);
+        assert_eq!(
+            choose_tenant(&tenants, Some(new("site", "greedy")), Shortage::Memory),
+            None
+        );
     }
 
     #[test]
@@ -327,22 +421,37 @@ mod tests {
             loses: Losses::default(),
             ..idle("bob", 1)
         };
-        assert_eq!(choose(&[idle("alice", 9), unharmed], None, true), Some(1));
+        assert_eq!(
+            choose_tenant(&[idle("alice", 9), unharmed], None, Shortage::Memory),
+            Some(1)
+        );
     }
 
     #[test]
     fn owner_that_uses_most_gives_way() {
         let tenants = [idle("bob", 10), busy("alice", 20), busy("alice", 30)];
-        assert_eq!(choose(&tenants, None, true), Some(2));
-        assert_eq!(choose(&tenants, Some(new("carol", "")), true), Some(2));
-        assert_eq!(choose(&tenants, Some(new("bob", "")), true), Some(2));
-        assert_eq!(choose(&tenants, Some(new("alice", "")), true), None);
-        assert_eq!(choose(&tenants, None, false), None);
+        assert_eq!(choose_tenant(&tenants, None, Shortage::Memory), Some(2));
+        assert_eq!(
+            choose_tenant(&tenants, Some(new("carol", "")), Shortage::Memory),
+            Some(2)
+        );
+        assert_eq!(
+            choose_tenant(&tenants, Some(new("bob", "")), Shortage::Memory),
+            Some(2)
+        );
+        assert_eq!(
+            choose_tenant(&tenants, Some(new("alice", "")), Shortage::Memory),
+            None
+        );
+        assert_eq!(choose_tenant(&tenants, None, Shortage::Machines), None);
     }
 
     #[test]
     fn equal_owners_do_not_displace_each_other() {
         let tenants = [busy("alice", 20), busy("bob", 20)];
-        assert_eq!(choose(&tenants, Some(new("carol", "")), true), None);
+        assert_eq!(
+            choose_tenant(&tenants, Some(new("carol", "")), Shortage::Memory),
+            None
+        );
     }
 }

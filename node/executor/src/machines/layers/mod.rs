@@ -1,7 +1,8 @@
 //! Layers: large checkpoints from which sessions start, as images on this node's engine.
 //!
-//! A layer serves every checkpoint that still has most of its segments. The warden restores only the
-//! difference. Layers are a cache that ends with the node's process, and the checkpoint stays the truth.
+//! A layer serves every checkpoint that still has most of its segments. The warden restores only
+//! the difference. Layers are a cache that ends with the node's process, and the checkpoint stays
+//! the truth.
 //!
 //! The same cache has the layers `for_jobs`, each with the whole `tree` of an environment.
 
@@ -24,7 +25,8 @@ use super::machine::{DISK_TIMEOUT, Listing, within};
 use super::supply::MachineSpec;
 use crate::backends::docker::Docker;
 
-/// Bytes of content that take as long to restore as one byte of records. A path has about 100 of those.
+/// Bytes of content that take as long to restore as one byte of records. A path has about 100 of
+/// those.
 const RECORD_COST: u64 = 200;
 /// Cost from which a checkpoint gets a layer: 32 MiB, or about 1,600 files.
 const LEAST_COST: u64 = 32 << 20;
@@ -65,7 +67,15 @@ pub(super) struct Layers {
     turns: [tokio::sync::Mutex<()>; 4],
 }
 
-fn costs(checkpoint: &Checkpoint) -> Costs {
+/// What the cache has for a checkpoint.
+struct Offer {
+    /// The layer that saves most of the restore, unless it has failed.
+    layer: Option<Arc<Layer>>,
+    /// True if so much is left to restore that a new layer would pay.
+    new_layer_pays: bool,
+}
+
+fn restore_costs(checkpoint: &Checkpoint) -> Costs {
     let stored = checkpoint.segments.iter().filter_map(|segment| {
         let file = segment.content.stored()?;
         let records = file.size.saturating_sub(segment.records_at);
@@ -75,21 +85,29 @@ fn costs(checkpoint: &Checkpoint) -> Costs {
 }
 
 impl Layer {
-    /// Returns the list of its folders, unless they are those of the session's environment, which is
-    /// like an image anyway.
-    pub(super) fn own_folders(&self, spec: &MachineSpec) -> Option<String> {
-        let is_own = |hash: &FileHash| {
-            self.costs.contains_key(hash) && !spec.environment_files.contains(hash)
-        };
-        if spec
-            .checkpoint
-            .stored_files()
-            .any(|file| is_own(&file.hash))
-        {
+    /// Returns the list of its folders, unless they are those of the session's environment, which
+    /// is like an image anyway.
+    pub(super) fn folders_to_report(&self, spec: &MachineSpec) -> Option<String> {
+        let has_session_files = spec.checkpoint.stored_files().any(|file| {
+            self.costs.contains_key(&file.hash) && !spec.environment_files.contains(&file.hash)
+        });
+        if has_session_files {
             self.folders.clone()
         } else {
             None
         }
+    }
+
+    /// Returns the cost that it saves in a restore, or `None` if the checkpoint no longer has most
+    /// of the layer.
+    fn saved_cost(&self, wanted: &Costs) -> Option<u64> {
+        let shared = self
+            .costs
+            .iter()
+            .filter(|(hash, _)| wanted.contains_key(hash));
+        let saved: u64 = shared.map(|(_, cost)| cost).sum();
+        let total: u64 = self.costs.values().sum();
+        if 2 * saved > total { Some(saved) } else { None }
     }
 
     /// Keeps further machines from using it.
@@ -127,30 +145,30 @@ impl Layers {
         made.map(|layer| layer.bytes).collect()
     }
 
-    /// Returns the layer that saves most of a restore, and whether a new one would pay.
-    fn best(&self, spec: &MachineSpec, image: &str, wanted: &Costs) -> (Option<Arc<Layer>>, bool) {
+    /// Finds the best layer for a machine on the image with this ID.
+    fn find_offer(&self, spec: &MachineSpec, image: &str, wanted: &Costs) -> Offer {
         let all = self.all();
-        let fitting = all
+        let best = all
             .iter()
             .filter(|layer| layer.base == image && layer.owner == spec.owner)
-            .filter_map(|layer| {
-                let shared = layer
-                    .costs
-                    .iter()
-                    .filter(|(hash, _)| wanted.contains_key(hash));
-                let saved: u64 = shared.map(|(_, cost)| cost).sum();
-                (2 * saved > layer.costs.values().sum()).then_some((saved, layer))
-            });
-        let best = fitting.max_by_key(|(saved, _)| *saved);
+            .filter_map(|layer| Some((layer.saved_cost(wanted)?, layer)))
+            .max_by_key(|(saved, _)| *saved);
+
+        // A layer that has failed counts here, so that it is not made again at once.
         let total: u64 = wanted.values().sum();
         let rest = total.saturating_sub(best.map_or(0, |(saved, _)| saved));
-        let usable = best
-            .map(|(_, layer)| layer)
-            .filter(|layer| !layer.has_failed());
-        (usable.cloned(), rest >= LEAST_COST.max(total / 4))
+        let layer = match best {
+            Some((_, layer)) if !layer.has_failed() => Some(Arc::clone(layer)),
+            _ => None,
+        };
+        Offer {
+            layer,
+            new_layer_pays: rest >= LEAST_COST.max(total / 4),
+        }
     }
 
-    /// Returns the layer for a machine on the image with this ID, which it makes first if that pays.
+    /// Returns the layer for a machine on the image with this ID, which it makes first if that
+    /// pays.
     pub(super) async fn provide(
         &self,
         docker: &Docker,
@@ -158,22 +176,30 @@ impl Layers {
         image: &str,
         listing: impl Future<Output = io::Result<Arc<Listing>>>,
     ) -> io::Result<Option<Arc<Layer>>> {
-        let wanted = costs(&spec.checkpoint);
-        let (mut best, pays) = self.best(spec, image, &wanted);
-        if pays && spec.is_starting_point && self.max_bytes > 0 {
+        let wanted = restore_costs(&spec.checkpoint);
+        let mut offer = self.find_offer(spec, image, &wanted);
+
+        if offer.new_layer_pays && spec.is_starting_point && self.max_bytes > 0 {
             let largest = wanted.values().max().copied().unwrap_or(0);
             let turn = &self.turns[(largest % 251) as usize % self.turns.len()];
             let _turn = within(DISK_TIMEOUT, async { Ok(turn.lock().await) }).await?;
-            if self.best(spec, image, &wanted).1 {
-                let layer = self.make(docker, spec, image, listing.await?).await;
+
+            // Another machine may have made the layer meanwhile.
+            if self.find_offer(spec, image, &wanted).new_layer_pays {
+                let layer = self.make_layer(docker, spec, image, listing.await?).await;
                 self.all().push(Arc::new(layer));
             }
-            best = self.best(spec, image, &wanted).0;
+            offer = self.find_offer(spec, image, &wanted);
         }
-        Ok(best.inspect(|layer| *layer.used() = Instant::now()))
+
+        if let Some(layer) = &offer.layer {
+            *layer.used() = Instant::now();
+        }
+        Ok(offer.layer)
     }
 
-    async fn make(
+    /// Adds the layer of a checkpoint to the engine. If that fails, the layer is marked as failed.
+    async fn make_layer(
         &self,
         docker: &Docker,
         spec: &MachineSpec,
@@ -185,13 +211,14 @@ impl Layers {
             base: image.to_owned(),
             listing: Arc::clone(&listing),
             owner: spec.owner.clone(),
-            costs: costs(&spec.checkpoint),
+            costs: restore_costs(&spec.checkpoint),
             folders: None,
             bytes: 0,
             used: Instant::now().into(),
             has_failed: AtomicBool::new(false),
             for_jobs: None,
         };
+
         let segments = &spec.checkpoint.segments;
         let making = async {
             let records = archive::records(&spec.files, segments).await?;
@@ -202,6 +229,7 @@ impl Layers {
                     "it would exceed --session-layer-cache-mb or the session's disk",
                 ));
             }
+
             layer.folders.clone_from(&plan.folders);
             let pieces = plan.pieces(&spec.files, segments);
             layer.name = docker.add_layer(image, plan.size, pieces).await?;
@@ -210,40 +238,40 @@ impl Layers {
                 .max(docker.layer_size(&layer.name).await.unwrap_or(0));
             Ok(())
         };
+
         if let Err(error) = within(DISK_TIMEOUT, Box::pin(making)).await {
             layer.fail(&error);
         }
         layer
     }
 
-    /// Removes the layers that are old or surplus, the least recently used first. Those of machines stay.
-    /// `give_up` drops the spare machines and the warm sandboxes of a layer.
+    /// Removes the layers that are old or surplus, the least recently used first. Those of machines
+    /// stay. `give_up` drops the spare machines and the warm sandboxes of a layer.
     pub(super) async fn trim(&self, docker: &Docker, give_up: impl Fn(&str)) {
         let mut all = self.all().clone();
         all.sort_by_cached_key(|layer| *layer.used());
         let mut bytes: u64 = all.iter().map(|layer| layer.bytes).sum();
         let mut count = all.len();
+
         for layer in all {
             let kept_for = if layer.has_failed() {
                 RETRY_AFTER
             } else {
                 KEPT_FOR
             };
-            if bytes <= self.max_bytes && count <= MAX_LAYERS && layer.used().elapsed() < kept_for {
+            let has_room = bytes <= self.max_bytes && count <= MAX_LAYERS;
+            if has_room && layer.used().elapsed() < kept_for {
                 continue;
             }
             if layer.for_jobs.is_some() && layer.used().elapsed() < LEAST_KEPT_FOR {
                 continue;
             }
+
             give_up(&layer.name);
-            {
-                let mut known = self.all();
-                // The list and this loop have it.
-                if Arc::strong_count(&layer) > 2 {
-                    continue;
-                }
-                known.retain(|other| !Arc::ptr_eq(other, &layer));
+            if !self.unlist_if_unused(&layer) {
+                continue;
             }
+
             if layer.name.is_empty() || docker.remove_image(&layer.name).await {
                 bytes -= layer.bytes;
                 count -= 1;
@@ -251,5 +279,16 @@ impl Layers {
                 self.all().push(layer);
             }
         }
+    }
+
+    /// Takes a layer off the list, unless it is in use. Returns whether it has done so.
+    fn unlist_if_unused(&self, layer: &Arc<Layer>) -> bool {
+        let mut all = self.all();
+        // The list and the caller have it.
+        if Arc::strong_count(layer) > 2 {
+            return false;
+        }
+        all.retain(|other| !Arc::ptr_eq(other, layer));
+        true
     }
 }

@@ -68,12 +68,14 @@ fn translate(request: RunRequest) -> Result<RunSpec, ApiError> {
     if let Some(language) = &request.language {
         quorun_sessions::check_language(language)?;
     }
+
     let for_commands = [
         ("background", request.background),
         ("terminal", request.terminal.is_some()),
         ("interactive", request.interactive),
         ("user", request.user.is_some() && request.code.is_some()),
     ];
+
     let stdin = request.stdin.unwrap_or_default().into();
     let action = match (request.code, request.command) {
         (None, Some(line)) => Action::Command(Command {
@@ -104,6 +106,7 @@ fn translate(request: RunRequest) -> Result<RunSpec, ApiError> {
             return Err(ApiError::invalid("code", text));
         }
     };
+
     if let Some((field, _)) = for_commands.into_iter().find(|(_, is_used)| *is_used)
         && !matches!(action, Action::Command(_))
     {
@@ -116,6 +119,7 @@ fn translate(request: RunRequest) -> Result<RunSpec, ApiError> {
         let text = "on_output_limit: `kill` does not apply to a command in the background";
         return Err(ApiError::invalid("on_output_limit", text));
     }
+
     Ok(RunSpec {
         calls: draft::added_files(request.files)?,
         user: request.user,
@@ -185,6 +189,7 @@ pub async fn run_code(
     let request: RunRequest = client.read(&headers, body).await?;
     let key = idempotency::idempotency(&headers, || json!(request))?;
     super::restricted::check_run(&client.user.principal, &request)?;
+
     let is_background = request.background;
     let step = Step {
         limits: request.limits.clone(),
@@ -193,6 +198,8 @@ pub async fn run_code(
     };
     let mut deadline = wait.map_or_else(quorun_sessions::deadline, |wait| Instant::now() + wait);
     let run = sessions.run(&client.user, &id, step, deadline).await?;
+
+    // A run in the background is answered as soon as it has a process, unless the client waits.
     let mut pid = None;
     // With `wait`, a run that is still queued then has no process to wait for.
     let has_begun = |run: Details| run.job.state == JobState::Running;
@@ -204,6 +211,7 @@ pub async fn run_code(
         }
         deadline = wait.map_or_else(Instant::now, |_| deadline);
     }
+
     let details = sessions.wait(run, deadline).await?;
     let status = match details.job.state {
         JobState::Finished => StatusCode::OK,
