@@ -190,7 +190,7 @@ class AsyncClient:
         path = f"/v1/problems/{segment(name)}"
         return Problem.model_validate(await self._transport.json_if("PUT", path, options, if_match, if_none_match))
 
-    async def edit_problem(self, name: str, *, if_match: str | None = None, **changes: Any) -> Problem:
+    async def edit_problem(self, /, name: str, *, if_match: str | None = None, **changes: Any) -> Problem:
         """Changes the given fields of `put_problem`, and keeps the rest. None removes a field, and dicts are merged."""
         return Problem.model_validate(await self._transport.json_if("PATCH", f"/v1/problems/{segment(name)}", changes, if_match))
 

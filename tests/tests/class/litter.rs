@@ -47,7 +47,7 @@ async fn copy_of_a_source_costs_no_package_its_tests() {
             put solution/$name/$name.go "package $name\nfunc Two() int { return 2 }"
             put tests/$name/${name}_test.go "package $name\nimport \"testing\"\nfunc TestTwo$name(t *testing.T) { if Two() != 2 { t.Fail() } }"
         done
-        mkdir x; cp -r solution x/a; cp x/a/calc/calc.go x/a/calc/calc_old.go
+        mkdir x; cp -r solution x/a; cp -r solution x/b; cp x/a/calc/calc.go x/a/calc/calc_old.go
         cd tests; "$0" run --each --csv --unit-tests . --solution ../solution ../x | tail -n +2 | cut -d , -f 4"#;
-    assert_eq!(graded(script).await, "1\n");
+    assert_eq!(graded(script).await, "1\n1\n");
 }
