@@ -12,12 +12,24 @@ from typing_extensions import TypedDict
 from ._client import AsyncClient, AsyncSession
 from .errors import ClusterError, JobError, QuorunError
 from .options import RunOptions, SessionOptions
-from .results import Run
+from .results import Loss, Run
 
 LONGEST_S = 24 * 3600
 """Time limit of a command for which the framework names none."""
 SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _SLEEPERS = {"sh -c sleep infinity", "sleep infinity", "tail -f /dev/null"}
+_HARMLESS_LOSSES = {
+    "variables_changed",
+    "image_changed",
+    "folders_in_layer",
+    "earlier_attempt",
+    # The session keeps them until a restore, which then reports `files_missing`.
+    "long_paths_not_saved",
+    # These two depend on the task's `ready`, like the loss of a node.
+    "container_ended",
+    "entrypoint_repeated",
+}
+"""Kinds of losses that do not by themselves cost a task its score. One that this client does not know does."""
 
 
 @with_config(ConfigDict(extra="forbid"))
@@ -51,6 +63,17 @@ def stderr_of(run: Run) -> str:
 
 def repeated_entrypoint(run: Run) -> JobError:
     return JobError("the session was restored, and its entrypoint has run again over the agent's files; set `ready` to accept that", run)
+
+
+def _read_released_losses(run: Run) -> list[Loss]:
+    """Returns the harmful losses of a run on a node of 1.0.0 or earlier, which reports them only in words."""
+    losses = []
+    for change in run.restored.changed if run.restored else []:
+        if change.startswith("files that were not saved") and change != "files that were not saved: its machine has ended":
+            losses.append(Loss(kind="files_missing", text=change))
+    if run.not_saved and not run.not_saved.startswith("paths of more than"):
+        losses.append(Loss(kind="state_not_saved", text=run.not_saved))
+    return losses
 
 
 async def reject_lost_time(session: AsyncSession) -> None:
@@ -134,13 +157,11 @@ class TaskSession:
         await self.command(":", {"cwd": "/", "env": {"PATH": SYSTEM_PATH, "BASH_ENV": ""}})
 
     async def _reject_losses(self, run: Run) -> None:
-        for change in run.restored.changed if run.restored else []:
-            # A container that has ended loses no more than a dead node, which is checked below.
-            if change.startswith("files that were not saved") and change != "files that were not saved: its machine has ended":
-                raise JobError(f"the session was restored without {change}", run)
-        # The session keeps its long paths until such a restore.
-        if run.not_saved and not run.not_saved.startswith("paths of more than"):
-            raise JobError(f"the session's files were not saved: {run.not_saved}", run)
+        for loss in run.losses or _read_released_losses(run):
+            if loss.kind == "files_missing":
+                raise JobError(f"the session was restored without {loss.text}", run)
+            if loss.kind not in _HARMLESS_LOSSES:
+                raise JobError(f"the session's files were not saved: {loss.text}", run)
         # Nodes of version 0.3.0 say it only in the message.
         if run.not_ready or (has_not_started(run) and "the session is not ready" in (run.message or "")):
             raise JobError(str(run.message), run)

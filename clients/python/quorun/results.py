@@ -244,6 +244,11 @@ class Restored(_Answer):
     entrypoint_repeated: bool = False
 
 
+class Loss(_Answer):
+    kind: str
+    text: str
+
+
 class Run(Job):
     """A run of a session."""
 
@@ -254,6 +259,7 @@ class Run(Job):
     value: int | None = None
     error: CodeError | None
     restored: Restored | None
+    losses: list[Loss] = []
     not_ready: bool = False
     not_saved: str | None = None
     notice: str | None = None

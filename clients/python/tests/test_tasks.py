@@ -1,11 +1,12 @@
 """What the adapters for Harbor and Inspect share. The folder `adapters` tests them with their frameworks."""
 
 import asyncio
+from contextlib import nullcontext
 
 import pytest
 from servers import Cluster
 
-from quorun import AsyncClient, JobError
+from quorun import AsyncClient, JobError, Run
 from quorun._tasks import Servers, TaskSession
 
 
@@ -32,8 +33,29 @@ def test_long_paths_are_lost_only_by_a_restore(image: str) -> None:
         async with await AsyncClient(timeout_s=120).session(image=image) as session:
             run = await TaskSession(session).command("mkdir -p $(printf '%0200d/' {1..30})", {})
             assert run.ok and run.not_saved
+            assert [loss.kind for loss in run.losses] == ["long_paths_not_saved"]
             with pytest.raises(JobError, match="4096 bytes"):
                 await TaskSession(await session.fork()).command("true", {})
+
+    asyncio.run(check())
+
+
+@pytest.mark.parametrize(
+    ("fields", "is_harmful"),
+    [
+        ({"not_saved": "other words", "losses": [{"kind": "long_paths_not_saved", "text": "other words"}]}, False),
+        ({"losses": [{"kind": "files_missing", "text": "other words"}]}, True),
+        ({"losses": [{"kind": "of_a_later_version", "text": ""}]}, True),
+        ({"not_saved": "paths of more than 4096 bytes are left out"}, False),
+        ({"not_saved": "the run was ended"}, True),
+    ],
+)
+def test_kind_of_a_loss_decides_unless_the_node_sends_none(fields: dict[str, object], is_harmful: bool) -> None:
+    async def check() -> None:
+        async with await AsyncClient(timeout_s=120).session() as session:
+            run = Run.model_validate((await session.command(":")).model_dump() | fields)
+            with pytest.raises(JobError) if is_harmful else nullcontext():
+                await TaskSession(session)._reject_losses(run)
 
     asyncio.run(check())
 

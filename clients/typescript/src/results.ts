@@ -208,6 +208,8 @@ export interface Run extends Job {
     processes: string[];
     entrypoint_repeated?: boolean;
   } | null;
+  /** The sentences in `restored.changed` and `not_saved`, each with a kind for programs. */
+  losses?: { kind: string; text: string }[];
   not_ready?: boolean;
   not_saved?: string;
   notice?: string;

@@ -393,6 +393,14 @@ pub struct CodeError {
     pub value: String,
 }
 
+/// Something that the restore before a run has lost or changed, or that was not saved after it.
+#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
+pub struct Loss {
+    pub kind: crate::words::LossKind,
+    /// Description for people.
+    pub text: String,
+}
+
 /// Result of a run.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
 pub struct SessionRun {
@@ -400,6 +408,9 @@ pub struct SessionRun {
     pub error: Option<CodeError>,
     #[serde(flatten)]
     pub job: Job,
+    /// The sentences in `restored.changed` and `not_saved`, each with a kind for programs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub losses: Vec<Loss>,
     /// True if the run did not begin, because the check `ready` of its session has failed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub not_ready: bool,

@@ -84,8 +84,16 @@ words! {
 }
 
 words! {
+    /// Subject of a session's loss. Later versions can add kinds.
+    LossKind {
+        VariablesChanged, ImageChanged, ContainerEnded, FilesMissing, FoldersInLayer, EarlierAttempt, EntrypointRepeated,
+        LongPathsNotSaved, VariablesNotSaved, ResultsNotSaved, StateNotSaved,
+    }
+}
+
+words! {
     /// Subject of a notice. Later versions can add kinds.
-    NoticeKind { ImageReplaced, EnvironmentOutdated, CheckpointsDropped, TotalUnverified, TestsMissing, TestsUnknown, LibraryMissing, CasesUnchecked }
+    NoticeKind { ImageReplaced, EnvironmentOutdated, CheckpointsDropped, OutputLost, TotalUnverified, TestsMissing, TestsUnknown, LibraryMissing, CasesUnchecked }
 }
 
 words! {

@@ -34,12 +34,16 @@ pub fn of(report: &RunReport, details: &Details) -> Vec<String> {
             notes.push(format!("{name} was cut after {kept} bytes"));
         }
     }
-    let saved = output.saved.as_ref();
-    let is_as_before = saved.is_none_or(|saved| saved.failure.is_some() && !saved.partly);
-    notes.extend(report.not_saved.iter().map(|why| match is_as_before {
-        true => format!("files and variables are as before: {why}"),
-        false => why.clone(),
-    }));
+
+    if let Some(reason) = &report.not_saved {
+        notes.push(match output.saved.as_deref() {
+            Some(saved) if saved.failure.is_none() => reason.clone(),
+            Some(saved) if saved.partly => {
+                format!("files and variables are not all saved: {reason}")
+            }
+            _ => format!("files and variables are as before: {reason}"),
+        });
+    }
     notes
 }
 

@@ -833,6 +833,7 @@ impl Gated for Notice {
             Self::ImageReplaced { wanted: _, used: _ }
             | Self::EnvironmentOutdated { image: _ }
             | Self::CheckpointsDropped { count: _ }
+            | Self::OutputLost
             | Self::TotalUnverified
             | Self::TestsMissing { count: _ }
             | Self::TestsUnknown { count: _ } => RULES_ATTEMPTS,

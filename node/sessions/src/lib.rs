@@ -51,7 +51,7 @@ pub use error::Error;
 pub use host::{Host, HostParts};
 pub use policy::{Policy, Sizes};
 pub use quorun_executor::machines::protocol::{FileInfo, HOME, Process, Status, USER};
-pub use quorun_executor::machines::{Completeness, Restored, RunReport};
+pub use quorun_executor::machines::{Completeness, Loss, LossKind, Restored, RunReport};
 pub use service::changes::{Change, Diff, Difference};
 pub use service::live::RunningCommand;
 pub use service::reading::{FileStream, Place};

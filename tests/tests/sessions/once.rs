@@ -46,7 +46,7 @@ fn waiting(gate: &ExecutionRecorder) -> String {
 }
 
 /// Calls a tool of MCP, and returns its result.
-async fn tool(client: &Client, name: &str, arguments: Value) -> Value {
+pub(super) async fn tool(client: &Client, name: &str, arguments: Value) -> Value {
     let params = json!({ "name": name, "arguments": arguments });
     let call = json!({ "jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params });
     client.post_json("/mcp", &call).await.expect(200)["result"].take()
@@ -77,8 +77,26 @@ async fn saved_run_is_repeated_only_if_it_asks() {
     let usual = ended(&client, &runs[0]).await;
     assert_eq!(usual["cause"]["reason"], "interrupted", "{usual}");
     assert!(usual["not_saved"].to_string().contains("may be saved"));
+    assert_eq!(usual["losses"][0]["kind"], "state_not_saved", "{usual}");
+    assert_eq!(usual["notices"][0]["kind"], "output_lost", "{usual}");
+    let id = session.rsplit('/').next();
+    let output = tool(
+        &client,
+        "process_output",
+        json!({ "session_id": id, "run": 1 }),
+    )
+    .await;
+    assert!(
+        output["content"].to_string().contains("printed is lost"),
+        "{output}"
+    );
     for run in &runs[1..] {
         let repeated = ended(&client, run).await;
+        assert_eq!(repeated["notices"][0], Value::Null, "{repeated}");
+        assert_eq!(
+            repeated["losses"][0]["kind"], "earlier_attempt",
+            "{repeated}"
+        );
         let changed = repeated["restored"]["changed"].to_string();
         assert!(changed.contains("an earlier attempt"), "{repeated}");
     }

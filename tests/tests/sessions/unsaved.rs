@@ -32,11 +32,13 @@ async fn long_paths_are_left_out_and_named() {
         run["verdict"] == "accepted" && run["not_saved"].to_string().contains(named),
         "{run}"
     );
+    assert_eq!(run["losses"][0]["kind"], "long_paths_not_saved", "{run}");
     let upload = client.request(Method::PUT, &format!("{session}/files/upload"));
     assert_eq!(client.send(upload.body("sent")).await.status, 204);
 
     let run = command(client, &fork(client, &session).await, "cat work upload").await;
     assert_eq!(run["stdout"], "kept\nsent");
+    assert_eq!(run["losses"][0]["kind"], "files_missing", "{run}");
     assert!(
         run["restored"]["changed"].to_string().contains(named),
         "{run}"

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorun_executor::Stream as Std;
 use quorun_languages::runtime_errors::missing_library;
+use quorun_ledger::job::Party;
 use quorun_ledger::{Delivery, Job, JobSpec, Notice, Outcome, Output, Resource, Verdict};
 
 /// A job with its output.
@@ -52,7 +53,21 @@ impl Details {
     #[must_use]
     pub fn notices(&self) -> Vec<Notice> {
         let of_outcome = self.job.outcome.iter().flat_map(Outcome::notices);
-        of_outcome.chain(self.history_notice()).collect()
+        let mut notices = Vec::from_iter(of_outcome.chain(self.history_notice()));
+        if self.has_lost_output() {
+            notices.push(Notice::OutputLost);
+        }
+        notices
+    }
+
+    /// Returns whether the cluster has ended a run that was on a node, without that node's report.
+    /// Until then, its output was only in that node's memory.
+    fn has_lost_output(&self) -> bool {
+        let cause = self.job.outcome.as_ref().and_then(Outcome::cause);
+        cause.is_some_and(|cause| cause.party == Party::Cluster)
+            && self.job.attempt > 0
+            && self.output.saved.is_some()
+            && self.output.files.is_empty()
     }
 }
 

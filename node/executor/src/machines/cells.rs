@@ -9,73 +9,93 @@ use quorun_warden::protocol::network::PROXY_VARIABLES;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use super::process::{Process, SIGKILL};
+use super::process::Process;
+use super::supervision::{ProcessLink as _, SIGKILL};
 
-/// Output that is kept for the next run, in bytes.
-const KEPT: usize = 64 << 10;
+/// Size of the output that is kept for the next run, in bytes.
+const MAX_BACKLOG: usize = 64 << 10;
 
-type Backlog = Vec<(Stream, Vec<u8>)>;
+/// Environment variables.
 pub(super) type Variables = BTreeMap<String, String>;
+
+/// The process that runs a session's code.
+pub(super) struct Kernel {
+    pub(super) process: Box<Process>,
+    /// Environment variables with which it has started.
+    pub(super) first_variables: Variables,
+    /// What it has printed since its last run.
+    pub(super) backlog: Vec<(Stream, Vec<u8>)>,
+}
+
+impl Kernel {
+    pub(super) const fn new(process: Box<Process>, first_variables: Variables) -> Self {
+        Self {
+            process,
+            first_variables,
+            backlog: Vec::new(),
+        }
+    }
+
+    /// Collects its output until it is woken. Returns `None` if it ends first.
+    async fn collect_output(mut self, mut woken: oneshot::Receiver<()>) -> Option<Self> {
+        let mut kept_bytes = 0;
+        let mut dropped_bytes = 0;
+        loop {
+            let output = tokio::select! {
+                output = self.process.output.receive() => output.ok()?,
+                _ = &mut woken => break,
+            };
+            match output {
+                Output::Data(_, bytes) if kept_bytes >= MAX_BACKLOG => dropped_bytes += bytes.len(),
+                Output::Data(stream, bytes) => {
+                    kept_bytes += bytes.len();
+                    self.backlog.push((stream, bytes));
+                }
+                // The next run is not charged for this.
+                Output::Used(used) => self.process.used = used,
+                Output::Ended(_) => return None,
+                Output::Started(_) | Output::Control(_) => {}
+            }
+        }
+
+        if dropped_bytes > 0 {
+            let note = format!("[{dropped_bytes} more bytes were printed between the runs]\n");
+            self.backlog.push((Stream::Stderr, note.into()));
+        }
+        Some(self)
+    }
+}
 
 /// A kernel that waits for code. Dropping it ends the kernel.
 pub(super) struct WaitingKernel {
     /// Limits that it has had since its start.
     pub(super) limits: ProcessLimits,
-    /// Environment variables with which it has started.
-    env: Variables,
-    wake: oneshot::Sender<()>,
-    task: JoinHandle<Option<(Process, Backlog)>>,
+    /// Dropping it ends the wait.
+    waker: oneshot::Sender<()>,
+    task: JoinHandle<Option<Kernel>>,
 }
 
 impl WaitingKernel {
-    pub(super) fn new(mut kernel: Process, limits: ProcessLimits, env: Variables) -> Self {
-        let (wake, mut woken) = oneshot::channel();
-        let task = tokio::spawn(async move {
-            let (mut printed, mut size, mut dropped) = (Vec::new(), 0, 0);
-            loop {
-                let event = tokio::select! {
-                    event = kernel.output.receive() => event.ok()?,
-                    _ = &mut woken => break,
-                };
-                match event {
-                    Output::Data(_, bytes) if size >= KEPT => dropped += bytes.len(),
-                    Output::Data(stream, bytes) => {
-                        size += bytes.len();
-                        printed.push((stream, bytes));
-                    }
-                    Output::Used(used) => kernel.used = used,
-                    Output::Ended(_) => return None,
-                    Output::Started(_) | Output::Control(_) => {}
-                }
-            }
-            printed.extend((dropped > 0).then(|| {
-                (
-                    Stream::Stderr,
-                    format!("[{dropped} more bytes were printed between the runs]\n").into(),
-                )
-            }));
-            Some((kernel, printed))
-        });
+    pub(super) fn new(kernel: Kernel, limits: ProcessLimits) -> Self {
+        let (waker, woken) = oneshot::channel();
         Self {
             limits,
-            env,
-            wake,
-            task,
+            waker,
+            task: tokio::spawn(kernel.collect_output(woken)),
         }
     }
 
-    /// Returns the kernel with what it has printed meanwhile and its first variables, unless it has ended.
-    pub(super) async fn wake(self) -> Option<(Process, Backlog, Variables)> {
-        drop(self.wake);
-        let (kernel, printed) = self.task.await.ok()??;
-        Some((kernel, printed, self.env))
+    /// Returns the kernel, unless it has ended.
+    pub(super) async fn wake(self) -> Option<Kernel> {
+        drop(self.waker);
+        self.task.await.ok()?
     }
 
     /// Ends the kernel, and waits until its memory is free.
     pub(super) async fn end(self) -> io::Result<()> {
-        if let Some((mut kernel, ..)) = self.wake().await {
-            kernel.signal(SIGKILL).await?;
-            while kernel.output.bytes().await.is_some() {}
+        if let Some(mut kernel) = self.wake().await {
+            kernel.process.signal(SIGKILL).await?;
+            while kernel.process.output.bytes().await.is_some() {}
         }
         Ok(())
     }

@@ -1,17 +1,22 @@
 //! Machines of sessions: containers with a writable root, each of which serves one session.
 //!
-//! `supply` makes them ahead, also of `layers`. A [`Machine`] begins with a checkpoint and makes further ones (`machine`).
-//! Once its servers are `ready`, it carries out any number of runs at once (`run`), whose processes it
-//! holds to their limits (`process`). It repeats the `entrypoint` only if that has left more than files.
+//! `supply` makes them ahead, also of `layers`. A [`Machine`] begins with a checkpoint (`machine`), and
+//! makes further ones (`saving`). It repeats the `entrypoint` only if that has left more than files.
 //!
-//! Code runs in the kernel, a process that stays (`cells`). Each run has a `report`, which can
-//! include the `notice` of the restore. The caller decides which session has a machine, when it has to
-//! `stop`, and commits the checkpoints.
+//! Once its servers are `ready`, it carries out any number of runs at once (`run`). Each `process` of a
+//! run is followed by an event loop (`supervision`), which reads its `clock`, keeps what it has
+//! `printed`, and ends with its `verdict`. The container limits memory and processes (`size`). Code runs
+//! in the kernel, a process that stays (`cells`).
+//!
+//! Each run has a `report` with each `loss`, such as those in the `notice` of a restore. The caller
+//! decides which session has a machine, when it has to `stop`, and commits the checkpoints.
 
 mod cells;
+mod clock;
 mod entrypoint;
 mod image_cache;
 mod layers;
+mod loss;
 mod machine;
 mod notice;
 mod printed;
@@ -19,14 +24,19 @@ mod process;
 mod ready;
 mod report;
 mod run;
+mod saving;
+mod size;
 mod stop;
+mod supervision;
 mod supply;
+mod verdict;
 
 pub use quorun_warden::checkpoint;
 pub use quorun_warden::protocol::machine as protocol;
 pub use quorun_warden::protocol::{Decoder, build, channels};
 
 pub use self::layers::for_jobs::{JobLayer, JobLayerSpec};
+pub use self::loss::{Loss, LossKind, MACHINE_ENDED};
 pub use self::machine::Machine;
 pub use self::printed::{MAX_KEPT, WHOLE_OUTPUT};
 pub use self::report::{CodeError, Completeness, Restored, RunReport};

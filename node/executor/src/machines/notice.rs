@@ -3,7 +3,9 @@
 
 use quorun_ledger::checkpoint::Checkpoint;
 
-use super::report::{Completeness, Restored};
+use super::loss::{Loss, LossKind};
+use super::report::{Completeness, RunReport};
+use super::run::Work;
 
 /// What the restore of a machine has lost or changed.
 #[derive(Clone, Debug)]
@@ -19,7 +21,10 @@ pub(super) struct Notice {
 impl Notice {
     /// Returns the notice of a machine that begins with a checkpoint, unless its session is new.
     pub(super) fn of(base: &Checkpoint) -> Option<Self> {
-        (*base != Checkpoint::default()).then(|| Self {
+        if *base == Checkpoint::default() {
+            return None;
+        }
+        Some(Self {
             base: Checkpoint {
                 segments: Vec::new(),
                 ..base.clone()
@@ -29,41 +34,52 @@ impl Notice {
         })
     }
 
-    /// Adds it to what the kernel has said of the variables. `image` is the ID of the machine's image.
-    /// `own_run` is the number of the run, if an earlier attempt of it may be saved.
-    pub(super) fn render(
+    /// Adds it to the report of a run, which can have what the kernel has said of the variables. `image`
+    /// is the ID of the machine's image.
+    pub(super) fn add_to_report(
         self,
-        of_kernel: Option<Restored>,
+        report: &mut RunReport,
+        work: &Work<'_>,
         image: &str,
-        own_run: Option<u32>,
-        entrypoint_repeated: bool,
-    ) -> Restored {
+        is_entrypoint_repeated: bool,
+    ) {
         let base = self.base;
-        let has_other_variables = base.inexact && of_kernel.is_none();
-        let mut restored = of_kernel.unwrap_or_default();
-        let changes = [
-            has_other_variables
-                .then(|| "variables, which the next code of their context names".to_owned()),
-            (!base.image.is_empty() && base.image != image)
-                .then(|| "the image, which is another build".to_owned()),
-            base.stopped
-                .map(|reason| format!("files that were not saved: {reason}")),
-            self.layered_folders.map(|folders| {
-                format!("folders in a layer, whose rename can fail with EXDEV although `mv` works: {folders}")
-            }),
-            own_run.filter(|run| *run <= base.run).map(|_| {
-                "what an earlier attempt of this run has done, which was saved beside it".to_owned()
-            }),
-            entrypoint_repeated.then(|| "files that the entrypoint writes, which has started again".to_owned()),
-        ];
-        restored.changed.extend(changes.into_iter().flatten());
-        restored.entrypoint_repeated = entrypoint_repeated;
+        let mut losses = Vec::new();
+        if base.inexact && report.restored.is_none() {
+            let text = "variables, which the next code of their context names";
+            losses.push(LossKind::VariablesChanged.with_text(text));
+        }
+        if !base.image.is_empty() && base.image != image {
+            losses.push(LossKind::ImageChanged.with_text("the image, which is another build"));
+        }
+        if let Some(reason) = &base.stopped {
+            losses.push(Loss::of_stopped_checkpoint(reason));
+        }
+        if let Some(folders) = self.layered_folders {
+            losses.push(LossKind::FoldersInLayer.with_text(format!(
+                "folders in a layer, whose rename can fail with EXDEV although `mv` works: {folders}"
+            )));
+        }
+        if work.is_partly_saved && work.number <= base.run {
+            let text = "what an earlier attempt of this run has done, which was saved beside it";
+            losses.push(LossKind::EarlierAttempt.with_text(text));
+        }
+        if is_entrypoint_repeated {
+            let text = "files that the entrypoint writes, which has started again";
+            losses.push(LossKind::EntrypointRepeated.with_text(text));
+        }
+
+        let restored = report.restored.get_or_insert_default();
+        restored
+            .changed
+            .extend(losses.iter().map(|loss| loss.text.clone()));
+        restored.entrypoint_repeated = is_entrypoint_repeated;
         restored.files = true;
         restored.from_run = base.run;
         restored.processes = base.processes;
         if !restored.changed.is_empty() || !restored.processes.is_empty() {
             restored.state = Completeness::Partial;
         }
-        restored
+        report.losses.append(&mut losses);
     }
 }

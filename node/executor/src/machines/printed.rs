@@ -4,6 +4,7 @@
 //! of it. The end of a long stream is therefore held back until the run is over.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use quorun_ledger::Output;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -187,6 +188,13 @@ impl<'a> Printed<'a> {
             ..Output::default()
         };
         (output, gaps)
+    }
+}
+
+/// Pauses after a piece of surplus output, because endless output must not keep the node busy.
+pub(super) async fn slow_down(piece: &[u8]) {
+    if piece.len() > 4096 {
+        tokio::time::sleep(Duration::from_millis(1)).await;
     }
 }
 

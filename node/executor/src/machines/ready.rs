@@ -14,7 +14,8 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::machine::Machine;
-use super::process::{Process, slow_down};
+use super::printed::slow_down;
+use super::process::Start;
 use crate::attempt::deadline::Step;
 
 /// Bounds of the pause between two tries, which grows with the wait.
@@ -205,11 +206,10 @@ impl Machine {
             has_input: false,
             ..probe.launch.clone()
         };
-        let mut process = match Process::start(&self.container.connection, launch).await? {
-            Ok(process) => process,
-            Err(reason) => return Ok(Try::Refused(reason)),
+        let mut process = match self.start_process(launch).await? {
+            Start::Running(process) => process,
+            Start::Refused(reason) => return Ok(Try::Refused(reason)),
         };
-        self.state().entrypoint.note_leader(process.pid);
 
         let mut printed = Vec::new();
         let exit = loop {

@@ -4,6 +4,11 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::loss::Loss;
+
+/// A value, a plot or a table, by media type.
+pub(super) type RichResult = BTreeMap<String, String>;
+
 /// Report of a run. It is stored as JSON in the output file [`RESULT`](crate::backends::kernel::RESULT), because
 /// its results can have megabytes.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -11,7 +16,7 @@ use serde::{Deserialize, Serialize};
 pub struct RunReport {
     /// Values, plots and tables, each by media type.
     #[serde(rename = "display")]
-    pub results: Vec<BTreeMap<String, String>>,
+    pub results: Vec<RichResult>,
     /// Index of the value of the last expression in `results`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value: Option<usize>,
@@ -27,6 +32,9 @@ pub struct RunReport {
     /// Reason why its files or its variables are not saved.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub not_saved: Option<String>,
+    /// The sentences of `not_saved` and [`Restored::changed`] with their kinds. Nodes of 1.0.0 write none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub losses: Vec<Loss>,
     /// Process of its command.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pid: Option<i32>,
@@ -36,6 +44,24 @@ pub struct RunReport {
     /// Bytes that are left out in the middle of its stdout and of its stderr.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gaps: Option<[u64; 2]>,
+}
+
+impl RunReport {
+    /// Adds something that is not saved.
+    pub fn add_unsaved(&mut self, loss: Loss) {
+        self.not_saved = Some(match &self.not_saved {
+            Some(earlier) => format!("{earlier}; {}", loss.text),
+            None => loss.text.clone(),
+        });
+        self.losses.push(loss);
+    }
+
+    /// Names something that is not saved, in place of the lesser ones that the report has.
+    pub fn replace_unsaved(&mut self, loss: Loss) {
+        self.not_saved = None;
+        self.losses.retain(|loss| !loss.kind.is_of_saving());
+        self.add_unsaved(loss);
+    }
 }
 
 /// Uncaught error of code.

@@ -8,7 +8,7 @@ use quorun_warden::protocol::machine::{Call, Process};
 use tokio::time::Instant;
 
 use super::machine::{CALL_TIMEOUT, Machine, within};
-use super::process::SIGKILL;
+use super::supervision::SIGKILL;
 
 const SIGTERM: i32 = 15;
 /// Interval at which the node looks whether the processes have ended.

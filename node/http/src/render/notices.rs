@@ -26,6 +26,7 @@ pub fn notice(notice: &ledger::Notice) -> Notice {
             image: Some(image.clone()),
             ..without_data(NoticeKind::EnvironmentOutdated)
         },
+        ledger::Notice::OutputLost => without_data(NoticeKind::OutputLost),
         ledger::Notice::TotalUnverified => without_data(NoticeKind::TotalUnverified),
         ledger::Notice::TestsMissing { count } => Notice {
             count: Some(*count),
@@ -43,6 +44,30 @@ pub fn notice(notice: &ledger::Notice) -> Notice {
             count: Some(*count),
             ..without_data(NoticeKind::CheckpointsDropped)
         },
+    }
+}
+
+/// Returns a session's loss as clients see it.
+pub fn loss(loss: quorun_sessions::Loss) -> quorun_api::session::Loss {
+    use quorun_api::words::LossKind as Word;
+    use quorun_sessions::LossKind;
+
+    let kind = match loss.kind {
+        LossKind::VariablesChanged => Word::VariablesChanged,
+        LossKind::ImageChanged => Word::ImageChanged,
+        LossKind::ContainerEnded => Word::ContainerEnded,
+        LossKind::FilesMissing => Word::FilesMissing,
+        LossKind::FoldersInLayer => Word::FoldersInLayer,
+        LossKind::EarlierAttempt => Word::EarlierAttempt,
+        LossKind::EntrypointRepeated => Word::EntrypointRepeated,
+        LossKind::LongPathsNotSaved => Word::LongPathsNotSaved,
+        LossKind::VariablesNotSaved => Word::VariablesNotSaved,
+        LossKind::ResultsNotSaved => Word::ResultsNotSaved,
+        LossKind::StateNotSaved => Word::StateNotSaved,
+    };
+    quorun_api::session::Loss {
+        kind,
+        text: loss.text,
     }
 }
 

@@ -2,7 +2,8 @@
 //!
 //! To add a kind, add a variant and pass it to [`add_notice`](crate::Outcome::add_notice). The
 //! compiler then asks for its text, its rules and its form in the API. Clients show the text of any
-//! kind. Only [`Notice::CheckpointsDropped`] is not stored, but derived when a job is read.
+//! kind. Only [`Notice::CheckpointsDropped`] and [`Notice::OutputLost`] are not stored, but derived
+//! when a job is read.
 
 use std::fmt;
 
@@ -29,6 +30,8 @@ pub enum Notice {
         /// Number of these runs.
         count: u32,
     },
+    /// A run of a session has ended without a result from its node.
+    OutputLost,
     /// Only the run itself says which unit tests there are.
     TotalUnverified,
     /// The run has not reported some tests of the yardstick.
@@ -73,6 +76,9 @@ impl fmt::Display for Notice {
                     f,
                     "the environment was built on another version of {image}; build it again"
                 )
+            }
+            Self::OutputLost => {
+                f.write_str("the run has ended without its output; whatever it had printed is lost")
             }
             Self::TotalUnverified => f.write_str(
                 "the total is unverified: it has only the tests that this run has reported; the \

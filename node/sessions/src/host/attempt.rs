@@ -10,10 +10,10 @@ use quorun_engine::worker::NotRun;
 use quorun_engine::{files, ledger};
 use quorun_executor::deadline::{self, Step};
 use quorun_executor::kernel::RESULT;
-use quorun_executor::machines::JobLayer;
-use quorun_executor::machines::{RunOutcome, Work};
+use quorun_executor::machines::{JobLayer, RunOutcome, RunReport, Work};
 use quorun_executor::{JobStreams, Task};
 use quorun_ledger::action::{Action, Mode, RunSpec};
+use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::job::PinnedBuild;
 use quorun_ledger::session::Session;
 use quorun_ledger::{Job, JobResult, JobSpec, Outcome, Output, Verdict};
@@ -215,30 +215,45 @@ impl Host {
             .map_err(not_run)
             .inspect_err(|_| machine.ended().cancel())?;
 
-        let output = &mut result.output;
-        output.network = network
-            .map(|network| network.connections())
-            .unwrap_or_default();
+        if let Some(network) = network {
+            result.output.network = network.connections();
+        }
+
+        let parks = self.note_end_of_run(hosted, &work, &report, &checkpoint);
+        let (saved, new_files) = self
+            .to_commit(hosted, checkpoint, parks)
+            .await
+            .map_err(not_run)?;
+        result.output.files.extend(new_files);
+        result.output.saved = Some(Box::new(saved));
+
+        let report = serde_json::to_vec(&report).map_err(not_run)?;
+        let report_file = task.files.output(RESULT, report.into()).await;
+        result.output.files.push(report_file);
+        Ok(result)
+    }
+
+    /// Notes what parking would lose after a run. Returns whether the session is parked with its result.
+    fn note_end_of_run(
+        &self,
+        hosted: &Hosted,
+        work: &Work<'_>,
+        report: &RunReport,
+        checkpoint: &Result<Checkpoint, String>,
+    ) -> bool {
         let loses = checkpoint.as_ref().map(Losses::of).unwrap_or_default();
         hosted.activity().loses = loses;
-        // The keeper then tries again, and parks the session.
+        if hosted.machine.ended().is_cancelled() {
+            return true;
+        }
+
+        let is_unwanted = work.settings.idle_s == 0 || self.0.node.max_machines == 0;
+        // The keeper then tries to save them again, and parks the session.
         let lacks_files = report.not_saved.is_some()
             && checkpoint
                 .as_ref()
                 .is_ok_and(|saved| saved.stopped.is_some());
-        let is_unwanted = (settings.idle_s == 0 || node.max_machines == 0) && !lacks_files;
-        let parks = machine.ended().is_cancelled()
-            || is_unwanted && !loses.processes && spec.action != Action::Wake;
-
-        let prepared = self.to_commit(hosted, checkpoint, parks).await;
-        let (saved, new) = prepared.map_err(not_run)?;
-        output.files.extend(new);
-        output.saved = Some(Box::new(saved));
-        let report = serde_json::to_vec(&report).map_err(not_run)?;
-        output
-            .files
-            .push(task.files.output(RESULT, report.into()).await);
-        Ok(result)
+        is_unwanted && !lacks_files && !loses.processes && work.spec.action != Action::Wake
     }
 
     async fn assignment_of(&self, task: &Task) -> Result<Assignment, NotRun> {

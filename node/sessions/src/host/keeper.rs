@@ -13,8 +13,8 @@ use futures::future::BoxFuture;
 use quorun_engine::jobs::DEADLINE;
 use quorun_engine::ledger;
 use quorun_engine::network::JobNetwork;
-use quorun_executor::machines::Machine;
 use quorun_executor::machines::protocol::Status;
+use quorun_executor::machines::{MACHINE_ENDED, Machine};
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::Session;
 use quorun_ledger::{Command, Reply, View};
@@ -109,7 +109,7 @@ impl Host {
         if is_committed && hosted.activity().loses == Losses::default() {
             Ok(last)
         } else {
-            Err("its machine has ended".to_owned())
+            Err(MACHINE_ENDED.to_owned())
         }
     }
 

@@ -8,7 +8,7 @@ use quorun_engine::submission::Invalid;
 use quorun_executor::Stream;
 use quorun_executor::kernel::RESULT;
 use quorun_executor::machines::checkpoint::INLINE;
-use quorun_executor::machines::{RunReport, WHOLE_OUTPUT};
+use quorun_executor::machines::{LossKind, RunReport, WHOLE_OUTPUT};
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::Session;
 use quorun_ledger::{Content, JobId, JobSpec, StoredContent};
@@ -22,6 +22,7 @@ use crate::released::state;
 
 /// Maximum size of a report, in bytes.
 const MAX_REPORT: u64 = 10 << 20;
+const ENDED: &str = "the run was ended before it could save them";
 
 impl Sessions {
     /// Returns the report of a run. Its `not_saved` includes what the ledger has refused.
@@ -32,26 +33,30 @@ impl Sessions {
         Box::pin(async move {
             let mut report: RunReport = self.read_report(details).await?;
             let mut files = details.output.files.iter();
-            let not_stored = files.find_map(|file| file.not_stored.clone());
+            let storage_error = files.find_map(|file| file.not_stored.clone());
+
             let saved = details.output.saved.as_deref();
             let failure = match saved {
                 Some(saved) => saved.failure.clone(),
-                None if details.job.outcome.is_none() || self.has_left_state(details).await? => {
-                    None
-                }
-                None => (report.not_saved.take())
-                    .or_else(|| Some("the run was ended before it could save them".to_owned())),
+                None if details.job.outcome.is_none() => None,
+                // The run is from before checkpoints, or its session is gone.
+                None if self.has_left_state(details).await? => None,
+                None => Some(report.not_saved.clone().unwrap_or_else(|| ENDED.to_owned())),
             };
 
-            report.not_saved = match failure {
-                Some(failure) if saved.is_some_and(|saved| saved.partly) => Some(format!(
-                    "{}; what it had written until then may be saved",
-                    not_stored.unwrap_or(failure)
-                )),
-                Some(failure) => not_stored.or(Some(failure)),
-                None => report.not_saved.or(not_stored
-                    .map(|why| format!("its state is saved, but not all of its results: {why}"))),
-            };
+            if let Some(failure) = failure {
+                // The ledger knows only that a file is missing, and the node knows why.
+                let mut text = storage_error.unwrap_or(failure);
+                if saved.is_some_and(|saved| saved.partly) {
+                    text += "; what it had written until then may be saved";
+                }
+                report.replace_unsaved(LossKind::StateNotSaved.with_text(text));
+            } else if let Some(error) = storage_error
+                && report.not_saved.is_none()
+            {
+                let text = format!("its state is saved, but not all of its results: {error}");
+                report.add_unsaved(LossKind::ResultsNotSaved.with_text(text));
+            }
             Ok(report)
         })
     }

@@ -40,6 +40,11 @@ async fn render_run(
             value: error.value,
         }),
         job: render::job::details(details),
+        losses: report
+            .losses
+            .into_iter()
+            .map(render::notices::loss)
+            .collect(),
         not_ready: report.not_ready,
         not_saved: report.not_saved,
         notice: details.history_notice().map(|notice| notice.to_string()),

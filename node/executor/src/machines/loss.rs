@@ -1,0 +1,116 @@
+//! What a session has lost at a restore, or could not save after a run.
+//!
+//! Each loss has a kind for programs, and a text for people. Clients of 1.0.0 know no kinds, and compare
+//! some of the texts. These stay as they are, which the test below checks.
+
+use quorun_warden::checkpoint::MAX_PATH;
+use serde::{Deserialize, Serialize};
+
+/// Reason in [`Checkpoint::stopped`](quorun_ledger::checkpoint::Checkpoint::stopped) if a machine has
+/// ended without a last checkpoint. The ledger stores only this text.
+pub const MACHINE_ENDED: &str = "its machine has ended";
+
+/// A part of a session's state that is gone or not saved.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct Loss {
+    /// What it is.
+    pub kind: LossKind,
+    /// Its description.
+    pub text: String,
+}
+
+/// Kind of a [`Loss`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LossKind {
+    /// The restore has brought back some variables only in part.
+    VariablesChanged,
+    /// The restored session runs on another build of its image.
+    ImageChanged,
+    /// The restore lacks what processes wrote after the last checkpoint, as after the loss of a node.
+    ContainerEnded,
+    /// The restore lacks files that no checkpoint could hold.
+    FilesMissing,
+    /// Some folders are in a layer, where they cannot be renamed.
+    FoldersInLayer,
+    /// The restored files have writes of an earlier attempt of the same run.
+    EarlierAttempt,
+    /// The entrypoint has run again over the restored files.
+    EntrypointRepeated,
+    /// The run's files are saved, but for some long paths. They last until the next restore.
+    LongPathsNotSaved,
+    /// The run's files are saved, but not its variables.
+    VariablesNotSaved,
+    /// The run's state is saved, but not all of its results.
+    ResultsNotSaved,
+    /// No checkpoint has all changes of the run.
+    StateNotSaved,
+}
+
+impl LossKind {
+    /// Returns whether it concerns the checkpoint after a run, and not the restore before it.
+    pub(super) const fn is_of_saving(self) -> bool {
+        matches!(
+            self,
+            Self::LongPathsNotSaved
+                | Self::VariablesNotSaved
+                | Self::ResultsNotSaved
+                | Self::StateNotSaved
+        )
+    }
+
+    /// Returns a loss of this kind.
+    #[must_use]
+    pub fn with_text(self, text: impl Into<String>) -> Loss {
+        Loss {
+            kind: self,
+            text: text.into(),
+        }
+    }
+}
+
+impl Loss {
+    /// Returns the loss of a restore from a checkpoint that lacks files for this reason.
+    pub(super) fn of_stopped_checkpoint(reason: &str) -> Self {
+        let kind = if reason == MACHINE_ENDED {
+            LossKind::ContainerEnded
+        } else {
+            LossKind::FilesMissing
+        };
+        kind.with_text(format!("files that were not saved: {reason}"))
+    }
+
+    /// Returns the loss of the paths that are too long for a checkpoint.
+    pub(super) fn of_long_paths(example: &str) -> Self {
+        LossKind::LongPathsNotSaved.with_text(format!(
+            "paths of more than {MAX_PATH} bytes are left out, such as {example:.800}; all other files are saved"
+        ))
+    }
+
+    pub(super) fn of_ended_kernel() -> Self {
+        LossKind::VariablesNotSaved
+            .with_text("the run was ended before it could save its variables; its files are saved")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn texts_have_the_words_that_released_clients_compare() {
+        let ended = Loss::of_stopped_checkpoint(MACHINE_ENDED);
+        assert_eq!(ended.kind, LossKind::ContainerEnded);
+        assert_eq!(
+            ended.text,
+            "files that were not saved: its machine has ended"
+        );
+
+        let long_paths = Loss::of_long_paths("/a").text;
+        assert!(long_paths.starts_with("paths of more than"));
+
+        let missing = Loss::of_stopped_checkpoint(&long_paths);
+        assert_eq!(missing.kind, LossKind::FilesMissing);
+        assert!(missing.text.starts_with("files that were not saved"));
+    }
+}
