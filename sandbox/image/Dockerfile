@@ -222,7 +222,12 @@ COPY bin native warm/ruby.rb /tmp/native/
 RUN set -eu; cd /tmp/native; \
     lib=/usr/local/lib/quorun; \
     mkdir -p "$lib/ruby" "$lib/gcc"; \
-    install cargo npm tsc /usr/local/bin/; \
+    install cargo tsc /usr/local/bin/; \
+    ln -s /opt/node/bin/npm /usr/local/bin/; \
+    # outside a project, npm would take the image's /node_modules for one, and install there
+    config=/opt/node/lib/node_modules/npm/node_modules/@npmcli/config/lib/index.js; \
+    sed -i "s#await dirExists(p, 'node_modules')#p !== '/' \&\& &#" "$config"; \
+    [ "$(npm prefix)" = "$PWD" ]; \
     install go /usr/bin/; \
     ln -s /usr/lib/go/bin/gofmt /usr/bin/; \
     install ld "$lib/gcc/"; \

@@ -1,5 +1,6 @@
 //! Sessions.
 
+mod agents;
 mod bounds;
 mod diff;
 mod disk;

@@ -7,6 +7,7 @@ mod files;
 mod processes;
 mod request;
 mod results;
+mod timeouts;
 mod tools;
 
 use std::sync::{Arc, Mutex, PoisonError};
@@ -199,7 +200,7 @@ async fn answer(services: &Services, caller: &Caller, request: &Request) -> Resu
                 return Err(unknown_task());
             }
             match request.method.as_str() {
-                "tasks/get" => Ok(task(&details)),
+                "tasks/get" => Ok(task(&details, services.maxima())),
                 "tasks/cancel" => match services.jobs.cancel(id).await {
                     Ok(_) | Err(JobError::AlreadyFinished(_)) => Ok(json!({})),
                     Err(error) => Err(task_fault(error)),
@@ -237,7 +238,7 @@ fn task_fault(error: JobError) -> Fault {
 }
 
 /// Returns a job as a task.
-fn task(details: &quorun_engine::jobs::Details) -> Value {
+fn task(details: &quorun_engine::jobs::Details, maxima: &quorun_ledger::Limits) -> Value {
     let job = &details.job;
     let mut task = json!({
         "taskId": job.id.to_string(),
@@ -255,7 +256,8 @@ fn task(details: &quorun_engine::jobs::Details) -> Value {
             == Some(quorun_ledger::Verdict::Cancelled);
         task["status"] = if cancelled { "cancelled" } else { "completed" }.into();
         if !cancelled {
-            task["result"] = results::of_job(details);
+            let note = timeouts::note_of_job(details, None, maxima);
+            task["result"] = results::of_job(details, note);
         }
     }
     task
@@ -332,7 +334,7 @@ fn call(
         Ok(match result {
             tools::Answer::Result(result) => request.complete(result),
             tools::Answer::Task(details) => {
-                let mut task = task(&details);
+                let mut task = task(&details, services.maxima());
                 task["resultType"] = "task".into();
                 task
             }

@@ -123,8 +123,9 @@ impl Report {
 }
 
 /// Returns the result of a program that has run.
-pub fn of_job(details: &Details) -> Value {
+pub fn of_job(details: &Details, note: Option<String>) -> Value {
     let mut report = Report::new(details);
+    report.notes.extend(note);
     for notice in details.notices() {
         // The text of a failure includes its message.
         if !(report.has_failed() && notice.is_in_message()) {
@@ -184,6 +185,14 @@ pub fn of_run(run: &RunReport, details: &Details) -> Value {
         let count = images.len();
         report.notes.push(format!(
             "images attached: {count}; some clients do not pass them on"
+        ));
+    }
+    if report.verdict.is_none()
+        && let Some(id) = details.job.run_id()
+    {
+        let number = id.number;
+        report.notes.push(format!(
+            "it is still running; wait for it with process_output and the run {number}"
         ));
     }
     let losses = losses::of(run, details);

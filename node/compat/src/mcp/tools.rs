@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 use axum::extract::FromRef;
 use quorun_api::bounded::BoundedVec;
-use quorun_api::submission::LimitsRequest;
 use quorun_engine::jobs::{Details, Jobs};
 use quorun_engine::languages::Catalogue;
 use quorun_engine::languages::executors::Ability;
@@ -15,15 +14,15 @@ use quorun_engine::languages::registry::LanguageRegistry;
 use quorun_engine::submission::{Data, Draft, DraftFile, Submissions};
 use quorun_ledger::action::{Action, Code, Command, Context, Mode, RunSpec};
 use quorun_ledger::session::SessionSettings;
-use quorun_ledger::{IdempotencyKey, JobId};
+use quorun_ledger::{IdempotencyKey, JobId, Limits};
 use quorun_sessions::{LANGUAGES, Sessions, Step};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
-use super::files;
 use super::processes::Processes;
 use super::results::{of_job, of_run, shortened, text};
+use super::{files, timeouts};
 use crate::home;
 use quorun_http::app::{App, Shutdown};
 use quorun_http::error::ApiError;
@@ -41,6 +40,13 @@ pub struct Services {
     pub submissions: Submissions,
     pub sessions: Sessions,
     pub shutdown: Shutdown,
+}
+
+impl Services {
+    /// Returns the highest limits of a job.
+    pub fn maxima(&self) -> &Limits {
+        &self.submissions.ceilings().limits
+    }
 }
 
 impl FromRef<App> for Services {
@@ -159,10 +165,9 @@ impl Tool {
     }
 
     /// Returns the schema of the tool's arguments.
-    fn schema(self, languages: &[&str]) -> Value {
+    fn schema(self, languages: &[&str], maxima: &Limits) -> Value {
         let text = |about: &str| json!({ "type": "string", "description": about });
         let session = || text("The id that create_session has returned");
-        let timeout = || json!({ "type": "integer", "minimum": 1, "description": "Time limit in milliseconds; 10000 by default" });
         let path =
             || text("Path of the file: absolute, or relative to the session's folder /home/user");
         let (properties, required): (Value, &[&str]) = match self {
@@ -172,7 +177,7 @@ impl Tool {
                     "code": text("The whole program"),
                     "stdin": text("Standard input"),
                     "files": { "type": "object", "additionalProperties": { "type": "string" }, "description": "Text files in the program's folder, by name" },
-                    "timeout_ms": timeout(),
+                    "timeout_ms": timeouts::schema_for_job(maxima),
                 }),
                 &["language", "code"],
             ),
@@ -185,12 +190,12 @@ impl Tool {
                     "session_id": session(),
                     "code": text("The code to run"),
                     "language": { "type": "string", "enum": LANGUAGES, "description": "That of the session by default" },
-                    "timeout_ms": timeout(),
+                    "timeout_ms": timeouts::schema_for_run(),
                 }),
                 &["session_id", "code"],
             ),
             Self::RunCommand => (
-                json!({ "session_id": session(), "command": text("The command line"), "timeout_ms": timeout() }),
+                json!({ "session_id": session(), "command": text("The command line"), "timeout_ms": timeouts::schema_for_run() }),
                 &["session_id", "command"],
             ),
             Self::StartProcess => (
@@ -281,7 +286,7 @@ pub fn list(services: &Services) -> Vec<Value> {
         json!({
             "name": name,
             "description": about,
-            "inputSchema": tool.schema(&languages),
+            "inputSchema": tool.schema(&languages, services.maxima()),
             "annotations": { "readOnlyHint": reads, "openWorldHint": is_open },
         })
     });
@@ -357,18 +362,9 @@ impl Call {
             .unwrap_or_else(|problem| Answer::Result(text(problem.detail(), true)))
     }
 
-    fn limits(&self, timeout_ms: Option<u64>) -> LimitsRequest {
-        let most = &self.services.submissions.ceilings().limits;
-        let wall_ms = timeout_ms.unwrap_or(10_000).clamp(1, most.wall_ms);
-        LimitsRequest {
-            cpu_ms: Some(wall_ms.min(most.cpu_ms)),
-            wall_ms: Some(wall_ms),
-            ..LimitsRequest::default()
-        }
-    }
-
     async fn run_code(&self, arguments: RunCode) -> Result<Answer, ApiError> {
         let requester = &self.client.requester;
+        let maxima = self.services.maxima();
         let source = self
             .services
             .submissions
@@ -383,7 +379,7 @@ impl Call {
                 .map(|(name, text)| DraftFile::spill(name, text))
                 .collect(),
             stdin: Some(Data::spill(arguments.stdin)),
-            limits: self.limits(arguments.timeout_ms),
+            limits: timeouts::limits_of_job(arguments.timeout_ms, maxima),
             labels: vec!["mcp".to_owned()],
             ..Draft::default()
         };
@@ -396,7 +392,10 @@ impl Call {
         let deadline = Instant::now() + TIMEOUT;
         let deadline = self.until.unwrap_or(deadline);
         match self.services.jobs.wait(accepted.job, deadline).await? {
-            Some(details) => Ok(Answer::Result(of_job(&details))),
+            Some(details) => {
+                let note = timeouts::note_of_job(&details, arguments.timeout_ms, maxima);
+                Ok(Answer::Result(of_job(&details, note)))
+            }
             None if self.until.is_none() => {
                 let job = accepted.job;
                 let resource = self.services.jobs.awaited(job).await;
@@ -484,6 +483,8 @@ impl Call {
                 settings.language = arguments.language.unwrap_or(settings.language);
                 settings.network.clone_from(&sessions.policy().network);
                 settings.labels = vec!["mcp".to_owned()];
+                settings.limits.cpu_ms = Some(timeouts::SESSION_MS);
+                settings.limits.wall_ms = Some(timeouts::SESSION_MS);
                 let id = sessions
                     .create(user, settings, Step::default())
                     .await?
@@ -510,7 +511,7 @@ impl Call {
                     ..action.into()
                 };
                 let step = Step {
-                    limits: self.limits(arguments.timeout_ms),
+                    limits: timeouts::limits_of_run(arguments.timeout_ms),
                     key: self.key.clone(),
                     ..run.into()
                 };
@@ -579,7 +580,7 @@ impl Call {
 
 /// Reads the arguments of a tool. The error names the one that is wrong.
 fn read<T: DeserializeOwned>(tool: Tool, arguments: Map<String, Value>) -> Result<T, ApiError> {
-    let schema = tool.schema(&[]);
+    let schema = tool.schema(&[], &Limits::default());
     let mut required = schema["required"]
         .as_array()
         .into_iter()
@@ -599,7 +600,7 @@ mod tests {
     #[test]
     fn required_arguments_are_properties() {
         for (tool, name, _) in TOOLS {
-            let schema = tool.schema(&["python"]);
+            let schema = tool.schema(&["python"], &Limits::default());
             for required in schema["required"].as_array().unwrap() {
                 assert!(
                     schema["properties"]

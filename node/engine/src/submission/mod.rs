@@ -111,7 +111,7 @@ pub use limits::limit;
 pub use restricted::check_maxima;
 pub use rules::{MAX_NAME, MAX_WORD, NamedProblems, Rules, SOURCE_SETTING};
 pub use run::RunDraft;
-pub use run::adding;
+pub use run::{LONGEST_RUN_MS, adding};
 pub use service::{Parts, Submissions};
 pub use source_files::empty_source;
 pub use source_files::file_name;

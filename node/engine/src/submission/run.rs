@@ -20,8 +20,8 @@ const MEMORY_KB: u64 = 1 << 20;
 const PROCESSES: u32 = 512;
 /// Default size of a stack in Linux, and so in `docker run`, in KiB.
 const LINUX_STACK_KB: u64 = 8 << 10;
-/// Longest time that a command can ask for, in milliseconds. It is that of one in the background.
-const LONGEST_MS: u64 = 365 * 24 * 3_600_000;
+/// Longest time that a run can ask for, in milliseconds. A command in the background has it.
+pub const LONGEST_RUN_MS: u64 = 365 * 24 * 3_600_000;
 
 /// A run as a client has asked for it, with the languages of its context and its provider.
 pub struct RunDraft<'a> {
@@ -93,88 +93,110 @@ impl Rules<'_> {
 
     /// Returns the limits that a run asks for, else those of its session, else the defaults.
     fn run_limits(&self, draft: &RunDraft<'_>, of_provider: Limits) -> Result<Limits, Invalid> {
-        let most = &self.ceilings.limits;
         let asked = draft.limits;
-        let own = &draft.settings.limits;
-        // The session keeps the size that another node has granted, whose maxima can be higher.
-        let size = |name: &str,
-                    asked: Option<u64>,
-                    own: Option<u64>,
-                    usual: u64,
-                    least: u64,
-                    most: u64| {
-            limit(
-                name,
-                asked.or(own),
-                usual,
-                least,
-                most.max(own.unwrap_or(0)),
-            )
-        };
-        let processes = size(
-            "processes",
-            asked.processes,
-            own.processes,
-            PROCESSES
-                .saturating_mul(own.processors())
-                .min(draft.max_processes)
-                .into(),
-            LEAST.processes.into(),
-            draft.max_processes.into(),
-        )?;
-        let defaults = Limits {
-            memory_kb: size(
-                "memory_kb",
-                asked.memory_kb,
-                own.memory_kb,
-                MEMORY_KB
-                    .min(draft.max_memory_kb)
-                    .max(of_provider.memory_kb),
-                LEAST.memory_kb,
-                draft.max_memory_kb,
-            )?,
-            processes: u32::try_from(processes).unwrap_or(u32::MAX),
+        let session = &draft.settings.limits;
+        let mut defaults = Limits {
+            processes: draft.processes()?,
+            memory_kb: draft.memory_kb(&of_provider)?,
             // The warden lowers it to that of the container.
             open_files: HIGHEST.open_files,
-            stack_kb: if draft.settings.image_permissions {
-                LINUX_STACK_KB.min(most.stack_kb)
-            } else {
-                of_provider.stack_kb
-            },
             ..of_provider
         };
-        let mut combined = LimitsRequest {
+        if draft.settings.image_permissions {
+            defaults.stack_kb = LINUX_STACK_KB.min(self.ceilings.limits.stack_kb);
+        }
+
+        // Only these have the maxima of jobs.
+        let as_of_job = LimitsRequest {
             cpu_ms: None,
             wall_ms: None,
             memory_kb: None,
             processes: None,
-            output_kb: asked.output_kb.or(own.output_kb),
-            open_files: asked.open_files.or(own.open_files),
-            file_kb: asked.file_kb.or(own.file_kb),
-            stack_kb: asked.stack_kb.or(own.stack_kb),
+            output_kb: asked.output_kb.or(session.output_kb),
+            open_files: asked.open_files.or(session.open_files),
+            file_kb: asked.file_kb.or(session.file_kb),
+            stack_kb: asked.stack_kb.or(session.stack_kb),
             disk_mb: asked.disk_mb,
             cpus: asked.cpus,
         };
-        let is_code = matches!(draft.run.action, Action::Code(_));
-        if is_code {
-            // The session's times are also for commands, which may take longer than code.
-            combined.cpu_ms = asked.cpu_ms.or(own.cpu_ms.map(|ms| ms.min(most.cpu_ms)));
-            combined.wall_ms = asked.wall_ms.or(own.wall_ms.map(|ms| ms.min(most.wall_ms)));
-        }
-        let mut limits = self.limits(&combined, &defaults, 1)?;
+        let mut limits = self.limits(&as_of_job, &defaults, 1)?;
         // The size of its disk bounds the files of a session.
-        limits.file_kb = combined.file_kb;
-        if !is_code {
-            // The session's times are for runs that a client waits for.
-            let is_awaited = draft.run.mode() == Mode::Foreground;
-            let cpu_ms = asked.cpu_ms.or(own.cpu_ms.filter(|_| is_awaited));
-            let wall_ms = asked.wall_ms.or(own.wall_ms.filter(|_| is_awaited));
-            let usual = if is_awaited { most.wall_ms } else { LONGEST_MS };
-            let usual = usual.max(cpu_ms.unwrap_or(0));
-            limits.wall_ms = limit("wall_ms", wall_ms, usual, LEAST.wall_ms, LONGEST_MS)?;
-            limits.cpu_ms = limit("cpu_ms", cpu_ms, LONGEST_MS, LEAST.cpu_ms, LONGEST_MS)?;
-        }
+        limits.file_kb = as_of_job.file_kb;
+
+        self.set_run_times(&mut limits, draft)?;
         Ok(limits)
+    }
+
+    /// Replaces the times of the provider's language by those of a run. The maxima of jobs would guard
+    /// nothing, because any run can start a process in the background.
+    fn set_run_times(&self, limits: &mut Limits, draft: &RunDraft<'_>) -> Result<(), Invalid> {
+        let is_awaited = draft.run.mode() == Mode::Foreground;
+        let mut cpu_ms = draft.limits.cpu_ms;
+        let mut wall_ms = draft.limits.wall_ms;
+        if is_awaited {
+            cpu_ms = cpu_ms.or(draft.settings.limits.cpu_ms);
+            wall_ms = wall_ms.or(draft.settings.limits.wall_ms);
+        }
+
+        let mut default_cpu_ms = LONGEST_RUN_MS;
+        let default_wall_ms = if matches!(draft.run.action, Action::Code(_)) {
+            default_cpu_ms = limits.cpu_ms;
+            cpu_ms.map_or(limits.wall_ms, |cpu_ms| self.wall_for(cpu_ms, limits, 1))
+        } else if is_awaited {
+            self.ceilings.limits.wall_ms
+        } else {
+            LONGEST_RUN_MS
+        };
+        // The default must not end a run before the CPU time that it has asked for.
+        let default_wall_ms = default_wall_ms.max(cpu_ms.unwrap_or(0));
+
+        limits.wall_ms = limit(
+            "wall_ms",
+            wall_ms,
+            default_wall_ms,
+            LEAST.wall_ms,
+            LONGEST_RUN_MS,
+        )?;
+        limits.cpu_ms = limit(
+            "cpu_ms",
+            cpu_ms,
+            default_cpu_ms,
+            LEAST.cpu_ms,
+            LONGEST_RUN_MS,
+        )?;
+        Ok(())
+    }
+}
+
+/// A session keeps the size that another node has granted, whose maxima can be higher.
+impl RunDraft<'_> {
+    fn processes(&self) -> Result<u32, Invalid> {
+        let session = &self.settings.limits;
+        let asked = self.limits.processes.or(session.processes);
+        let default = PROCESSES
+            .saturating_mul(session.processors())
+            .min(self.max_processes);
+        let max = session
+            .processes
+            .unwrap_or(0)
+            .max(self.max_processes.into());
+
+        let count = limit(
+            "processes",
+            asked,
+            default.into(),
+            LEAST.processes.into(),
+            max,
+        )?;
+        Ok(u32::try_from(count).unwrap_or(u32::MAX))
+    }
+
+    fn memory_kb(&self, of_provider: &Limits) -> Result<u64, Invalid> {
+        let session = &self.settings.limits;
+        let asked = self.limits.memory_kb.or(session.memory_kb);
+        let default = MEMORY_KB.min(self.max_memory_kb).max(of_provider.memory_kb);
+        let max = session.memory_kb.unwrap_or(0).max(self.max_memory_kb);
+        limit("memory_kb", asked, default, LEAST.memory_kb, max)
     }
 }
 
