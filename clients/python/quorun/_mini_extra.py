@@ -9,8 +9,6 @@ from concurrent.futures import Future
 from typing import Any
 
 from minisweagent import environments
-from minisweagent.agents.default import DefaultAgent
-from minisweagent.exceptions import TimeExceeded
 from minisweagent.run.utilities import mini_extra
 
 from ._loop import start
@@ -21,7 +19,6 @@ from .minisweagent import QuorunEnvironment
 
 _finalizers: list["weakref.finalize[[], InstanceEnvironment]"] = []
 _removals: list[Future[None]] = []
-_query = DefaultAgent.query
 
 
 class InstanceEnvironment(QuorunEnvironment):
@@ -43,18 +40,7 @@ class InstanceEnvironment(QuorunEnvironment):
         self._finalizer()
 
 
-def query(agent: Any) -> Any:
-    """Replaces the agent's method that checks its time, of which an environment learns nothing."""
-    try:
-        return _query(agent)
-    except TimeExceeded:
-        if isinstance(agent.env, QuorunEnvironment):
-            agent.env.reject_lost_time()
-        raise
-
-
 def main() -> None:
-    DefaultAgent.query = query
     environments._ENVIRONMENT_MAPPING["docker"] = f"{__name__}.{InstanceEnvironment.__name__}"
     try:
         mini_extra.main()

@@ -6,6 +6,8 @@ import threading
 from contextlib import ExitStack
 from typing import Any
 
+from minisweagent import exceptions
+from minisweagent.agents.default import DefaultAgent
 from minisweagent.exceptions import Submitted
 from pydantic import BaseModel, ConfigDict
 
@@ -21,6 +23,9 @@ _SUBMIT = "COMPLETE_TASK_AND_SUBMIT_FINAL_OUTPUT"
 _SWE_BENCH_CWD = "/testbed"
 _UNAME = ("system", "node", "release", "version", "machine")
 _building: dict[str, threading.Lock] = {}
+_plain_query = DefaultAgent.query
+# Early versions of mini-swe-agent have no time limit.
+_TIME_EXCEEDED = getattr(exceptions, "TimeExceeded", ())
 
 
 class QuorunEnvironmentConfig(BaseModel):
@@ -95,7 +100,7 @@ class QuorunEnvironment:
         return {"output": run.stdout + run.stderr, "returncode": run.exit_code if exited else -1, "exception_info": " ".join(notes)}
 
     def reject_lost_time(self) -> None:
-        """Raises if the cluster has repeated a command or moved the session. Call it if the agent ends with `TimeExceeded`."""
+        """Raises if the cluster has repeated a command or moved the session. An agent whose time is up calls it."""
         start(reject_lost_time(self.session._async)).result()
 
     def get_template_vars(self, **more: Any) -> dict[str, Any]:
@@ -108,6 +113,19 @@ class QuorunEnvironment:
     def cleanup(self) -> None:
         """Deletes the session. Without this call, it expires `ttl_s` after its last command."""
         self._cleanup.close()
+
+
+def _query(agent: Any) -> Any:
+    """Wraps the method in which every agent checks its time, because an environment learns nothing of that."""
+    try:
+        return _plain_query(agent)
+    except _TIME_EXCEEDED:
+        if isinstance(agent.env, QuorunEnvironment):
+            agent.env.reject_lost_time()
+        raise
+
+
+DefaultAgent.query = _query
 
 
 def _environment_of(client: Client, image: str) -> str:

@@ -7,8 +7,9 @@ from minisweagent import package_dir
 from minisweagent.agents.default import DefaultAgent
 from minisweagent.environments import get_environment
 from minisweagent.models.test_models import DeterministicModel, make_output
+from servers import Cluster
 
-from quorun import QuorunError, RequestError
+from quorun import JobError, QuorunError, RequestError
 from quorun.minisweagent import QuorunEnvironment
 
 SUBMIT = "echo COMPLETE_TASK_AND_SUBMIT_FINAL_OUTPUT"
@@ -29,6 +30,19 @@ def test_real_agent_solves_a_task() -> None:
     environment.cleanup()
     with pytest.raises(RequestError, match="404"):
         environment.execute({"command": "true"})
+
+
+def test_time_lost_to_a_failover_is_no_empty_submission(cluster: Cluster) -> None:
+    environment = QuorunEnvironment()
+    agent = DefaultAgent(DeterministicModel(outputs=[]), environment, system_template="", instance_template="", wall_time_limit_seconds=1)
+    agent._start_time = 0
+    assert agent.run()["exit_status"] == "TimeExceeded"
+
+    environment.session.command("sleep 777", background=True, repeat=True)
+    cluster.repeat_run(environment.session.id)
+    with pytest.raises(JobError, match="time is up"):
+        agent.run()
+    environment.cleanup()
 
 
 def test_model_learns_of_limits() -> None:

@@ -11,7 +11,7 @@ from minisweagent.models.test_models import DeterministicModel, make_output
 from servers import Cluster
 
 from quorun import Client, JobError, QuorunError
-from quorun._mini_extra import InstanceEnvironment, query
+from quorun._mini_extra import InstanceEnvironment
 
 # An instance's image has root's repository, and activates its tools in root's .bashrc.
 PREPARE = "git init -q; echo 41 > answer; git add .; git -c user.name=a -c user.email=a@b commit -qm a; echo 'NEW=42' > /root/.bashrc"
@@ -38,12 +38,12 @@ def test_lost_time_is_an_error(cluster: Cluster, image: str) -> None:
     agent = DefaultAgent(DeterministicModel(outputs=[]), environment, system_template="", instance_template="", wall_time_limit_seconds=1)
     agent._start_time = 0
     with pytest.raises(TimeExceeded):
-        query(agent)
+        agent.query()
 
     environment.session.command("sleep 777", background=True, repeat=True)
     cluster.repeat_run(environment.session.id)
     with pytest.raises(JobError, match="time is up"):
-        query(agent)
+        agent.query()
 
 
 def test_token_without_root_is_refused(admin: Client, image: str, monkeypatch: pytest.MonkeyPatch) -> None:
