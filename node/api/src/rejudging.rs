@@ -63,11 +63,6 @@ pub struct Rejudging {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub message: Option<String>,
-    /// A job from before the rejudging that has not finished. It is awaited while the state is
-    /// `selecting`, and otherwise left out. Only in the response to a `GET` of one rejudging.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub unfinished: Option<Uuid>,
     /// Owner whose jobs are judged again; null for those of all owners.
     #[schema(required = true)]
     pub owner: Option<String>,
@@ -76,6 +71,11 @@ pub struct Rejudging {
     #[serde(default)]
     #[schema(required = true)]
     pub superseded: u32,
+    /// A job from before the rejudging that has not finished. It is awaited while the state is
+    /// `selecting`, and otherwise left out. Only in the response to a `GET` of one rejudging.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub unfinished: Option<Uuid>,
     /// Numbers of jobs by old and new verdict.
     pub verdicts: Vec<VerdictChange>,
     /// Number of selected submissions that keep their results, because their programs are gone.
