@@ -11,6 +11,7 @@ use futures::{StreamExt as _, stream};
 use http::{HeaderMap, StatusCode, header};
 use quorun_engine::jobs::Details;
 use quorun_engine::languages::registry::LanguageRegistry;
+use quorun_engine::submission::LONGEST_RUN_MS;
 use quorun_executor::Stream as Std;
 use quorun_ledger::Verdict;
 use quorun_ledger::action::{self, Action, Code, RunSpec};
@@ -33,6 +34,8 @@ use quorun_http::v1::sessions::SessionClient;
 
 /// Time for which output waits for the end of its line. Clients expect one message for one `print`.
 const LINE_TIMEOUT: Duration = Duration::from_millis(100);
+/// Least time limit of a cell, in milliseconds. Its client can prolong the sandbox meanwhile.
+const LEAST_CELL_MS: u64 = 3_600_000;
 /// Forms of a result, by media type.
 const FORMS: [(&str, &str); 9] = [
     ("text/plain", "text"),
@@ -122,12 +125,21 @@ pub async fn execute(
         is_initial_cwd: true,
         ..Code::default()
     };
-    let step = Step::from(RunSpec {
+    let mut step = Step::from(RunSpec {
         env: cell.env_vars.unwrap_or_default(),
         cwd: Some(absolute(&context.cwd)).filter(|cwd| cwd != HOME),
         truncates_output: true,
         ..Action::Code(code).into()
     });
+    // The SDK applies a cell's timeout by leaving, which cancels the run. This limit only ends a cell
+    // whose client has lost its node.
+    let life_ms = found
+        .sandbox
+        .end_ms
+        .saturating_sub(client.sessions.steady_ms());
+    step.limits.wall_ms = Some(life_ms.clamp(LEAST_CELL_MS, LONGEST_RUN_MS));
+    step.limits.cpu_ms = Some(LONGEST_RUN_MS);
+
     let waits = client.requester.waiting_slot()?;
     let run = client
         .sessions

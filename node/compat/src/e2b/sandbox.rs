@@ -7,7 +7,6 @@ use axum::extract::Path;
 use axum::response::IntoResponse;
 use futures::{StreamExt as _, stream};
 use http::{HeaderMap, StatusCode};
-use quorun_engine::submission::LONGEST_RUN_MS;
 use quorun_ledger::IdempotencyKey;
 use quorun_ledger::session::{Session, SessionLimits, SessionSettings};
 use quorun_sessions::Step;
@@ -170,9 +169,8 @@ pub async fn create(client: SessionClient, headers: HeaderMap, body: Body, defau
         retention_ms: 0,
         network: hosts,
         limits: SessionLimits {
-            // A cell ends when its client leaves, which is how the SDK applies a timeout.
-            cpu_ms: Some(LONGEST_RUN_MS),
-            wall_ms: Some(LONGEST_RUN_MS),
+            cpu_ms: Some(most.cpu_ms),
+            wall_ms: Some(most.wall_ms),
             memory_kb: Some(memory_kb),
             millicpus: new.cpu_count.map(|count| count.saturating_mul(1000)),
             output_kb: Some(most.output_kb),

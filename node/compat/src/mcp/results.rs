@@ -135,31 +135,34 @@ pub fn of_job(details: &Details, note: Option<String>) -> Value {
     report.into_result()
 }
 
-/// Returns the result of a command in the background, which may still run.
+/// Returns the result of a run that a model follows with `process_output`.
 pub fn of_process(run: &RunReport, details: &Details) -> Value {
-    let mut report = Report::new(details);
-    let is_running = report.verdict.is_none();
-    report.notes.extend(losses::of(run, details));
+    let mut notes = Vec::new();
     if details.job.is_repeated() {
-        report.notes.push("the command was started again, because its machine was lost; this is the output since then".to_owned());
+        notes.push("the command was started again, because its machine was lost; this is the output since then".to_owned());
     }
-    report.notes.push(
-        if is_running {
-            "it is still running"
-        } else {
-            "it has ended"
-        }
-        .to_owned(),
-    );
-    let mut result = report.into_result();
-    if is_running {
-        result["isError"] = false.into();
-    }
-    result
+    notes.push(match details.job.outcome {
+        Some(_) => "it has ended".to_owned(),
+        None => "it is still running".to_owned(),
+    });
+    with_notes(run, details, notes)
 }
 
-/// Returns the result of a run in a session.
+/// Returns the result of a run that a model has waited for.
 pub fn of_run(run: &RunReport, details: &Details) -> Value {
+    let mut notes = Vec::new();
+    if details.job.outcome.is_none()
+        && let Some(id) = details.job.run_id()
+    {
+        let number = id.number;
+        notes.push(format!(
+            "it is still running; wait for it with process_output and the run {number}"
+        ));
+    }
+    with_notes(run, details, notes)
+}
+
+fn with_notes(run: &RunReport, details: &Details, last_notes: Vec<String>) -> Value {
     let mut report = Report::new(details);
     let mut images = Vec::new();
     for shown in &run.results {
@@ -187,19 +190,16 @@ pub fn of_run(run: &RunReport, details: &Details) -> Value {
             "images attached: {count}; some clients do not pass them on"
         ));
     }
-    if report.verdict.is_none()
-        && let Some(id) = details.job.run_id()
-    {
-        let number = id.number;
-        report.notes.push(format!(
-            "it is still running; wait for it with process_output and the run {number}"
-        ));
-    }
     let losses = losses::of(run, details);
     report
         .notes
         .extend(losses.iter().map(|note| shortened(note)));
+    report.notes.extend(last_notes);
+
     let mut result = report.into_result();
+    if details.job.outcome.is_none() {
+        result["isError"] = false.into();
+    }
     if let Some(content) = result["content"].as_array_mut() {
         content.extend(images);
     }

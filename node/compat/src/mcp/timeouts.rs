@@ -3,13 +3,14 @@
 use quorun_api::submission::LimitsRequest;
 use quorun_engine::jobs::Details;
 use quorun_engine::submission::LONGEST_RUN_MS;
+use quorun_ledger::session::SessionLimits;
 use quorun_ledger::{Limits, Verdict};
 use serde_json::{Value, json};
 
 /// Time limit of a job without the argument, in milliseconds.
 const JOB_MS: u64 = 10_000;
-/// Time limit of the runs in a session that a model creates, in milliseconds.
-pub const SESSION_MS: u64 = 60_000;
+/// Time limit of a run without the argument, in milliseconds, unless its session has one.
+const RUN_MS: u64 = 60_000;
 
 pub fn schema_for_job(maxima: &Limits) -> Value {
     let about = format!(
@@ -20,9 +21,7 @@ pub fn schema_for_job(maxima: &Limits) -> Value {
 }
 
 pub fn schema_for_run() -> Value {
-    let about = format!(
-        "Time limit in milliseconds; by default that of the session, which create_session sets to {SESSION_MS}"
-    );
+    let about = format!("Time limit in milliseconds; by default that of the session, or {RUN_MS}");
     json!({ "type": "integer", "minimum": 1, "maximum": LONGEST_RUN_MS, "description": about })
 }
 
@@ -35,11 +34,15 @@ pub fn limits_of_job(timeout_ms: Option<u64>, maxima: &Limits) -> LimitsRequest 
     }
 }
 
-pub fn limits_of_run(timeout_ms: Option<u64>) -> LimitsRequest {
+pub fn limits_of_run(timeout_ms: Option<u64>, session: &SessionLimits) -> LimitsRequest {
+    // Several processors together use more CPU time than has passed.
+    let cpu_ms = match timeout_ms {
+        Some(_) => LONGEST_RUN_MS,
+        None => session.cpu_ms.unwrap_or(LONGEST_RUN_MS),
+    };
     LimitsRequest {
-        // Several processors together use more CPU time than has passed.
-        cpu_ms: timeout_ms.and(Some(LONGEST_RUN_MS)),
-        wall_ms: timeout_ms.map(|ms| ms.max(1)),
+        cpu_ms: Some(cpu_ms),
+        wall_ms: Some(timeout_ms.or(session.wall_ms).unwrap_or(RUN_MS).max(1)),
         ..LimitsRequest::default()
     }
 }

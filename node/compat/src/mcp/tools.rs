@@ -483,8 +483,6 @@ impl Call {
                 settings.language = arguments.language.unwrap_or(settings.language);
                 settings.network.clone_from(&sessions.policy().network);
                 settings.labels = vec!["mcp".to_owned()];
-                settings.limits.cpu_ms = Some(timeouts::SESSION_MS);
-                settings.limits.wall_ms = Some(timeouts::SESSION_MS);
                 let id = sessions
                     .create(user, settings, Step::default())
                     .await?
@@ -510,8 +508,9 @@ impl Call {
                     truncates_output: true,
                     ..action.into()
                 };
+                let session = sessions.get(&user.principal, id).await?;
                 let step = Step {
-                    limits: timeouts::limits_of_run(arguments.timeout_ms),
+                    limits: timeouts::limits_of_run(arguments.timeout_ms, &session.settings.limits),
                     key: self.key.clone(),
                     ..run.into()
                 };
