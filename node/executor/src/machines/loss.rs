@@ -43,7 +43,8 @@ pub enum LossKind {
     VariablesNotSaved,
     /// The run's state is saved, but not all of its results.
     ResultsNotSaved,
-    /// No checkpoint has all changes of the run.
+    /// No checkpoint has all changes of the run. A kind from a later version is read as this worst one.
+    #[serde(other)]
     StateNotSaved,
 }
 
@@ -108,6 +109,9 @@ mod tests {
 
         let long_paths = Loss::of_long_paths("/a").text;
         assert!(long_paths.starts_with("paths of more than"));
+
+        let later = serde_json::from_str::<LossKind>(r#""of_a_later_version""#);
+        assert_eq!(later.unwrap(), LossKind::StateNotSaved);
 
         let missing = Loss::of_stopped_checkpoint(&long_paths);
         assert_eq!(missing.kind, LossKind::FilesMissing);

@@ -151,6 +151,7 @@ impl Machine {
         let upcalls = container.upcalls.take();
         let state = State {
             last: Checkpoint {
+                // The number of this machine is never 0, which stands for none.
                 version: (RandomState::new().hash_one(()) | 1, 0),
                 base: base.version,
                 ..base.clone()
@@ -357,7 +358,8 @@ impl Machine {
         self.container.end.cancel();
     }
 
-    /// Returns a token that is cancelled when the machine has ended.
+    /// Returns a token that is cancelled when the machine has ended. Cancelling it directly gives up a
+    /// broken machine: unlike after [`end`](Self::end), its runs go back to the ledger.
     #[must_use]
     pub const fn ended(&self) -> &CancellationToken {
         &self.container.end

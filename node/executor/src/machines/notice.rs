@@ -1,5 +1,6 @@
 //! The notice of a restore. It belongs to the session until an answer has shown it, and to every run
-//! that was under way.
+//! that was under way. Variables are not part of it: the kernel reports those of each context with
+//! that context's first code.
 
 use quorun_ledger::checkpoint::Checkpoint;
 

@@ -101,7 +101,10 @@ impl<'a> Printed<'a> {
             Excess::Truncate => self.inline / 2,
             Excess::Kill | Excess::Keep(_) => self.inline,
         };
-        if before + length <= head || before + length <= MAX_KEPT && self.take_room(length) {
+        let after = before + length;
+        // Beyond its head, a stream in the background takes memory that all runs of the node share.
+        let fits = after <= head || after <= MAX_KEPT && self.take_room(length);
+        if fits {
             self.log.push(stream, bytes);
             return true;
         }

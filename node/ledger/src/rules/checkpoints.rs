@@ -225,8 +225,8 @@ fn note_runs_under_way<S: Store>(
     Ok(())
 }
 
-/// Returns whether another attempt of a run would begin with writes of the last one, without having
-/// asked for that.
+/// Returns whether another attempt of a run can begin with writes of the last one, without having
+/// asked for that. The ledger knows only that files were saved while the run was under way.
 pub(super) fn would_act_twice<S: Store>(
     tx: &mut Transaction<S>,
     job: &Job,

@@ -89,7 +89,11 @@ impl Host {
             outcome: Outcome::without_run(Verdict::Cancelled, "cancelled"),
             output: Output::default(),
         };
-        let is_in_machine = task.spec.session.iter().all(|run| run.machine.is_some());
+        let is_in_machine = task
+            .spec
+            .session
+            .as_ref()
+            .is_none_or(|run| run.machine.is_some());
         let (Some(spec), true) = (task.spec.run.take(), is_in_machine) else {
             let reason =
                 "the run is from a release before the previous one, or damaged; send it again";

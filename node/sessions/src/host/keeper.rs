@@ -44,7 +44,7 @@ struct KeeperState {
     draining_since: Option<Instant>,
 }
 
-/// Returns whether a client waits for a run of a session.
+/// Returns whether a client waits for a run of a session. Only such runs have a time in `active`.
 fn is_awaited(session: &Session) -> bool {
     session.active.values().any(Option::is_some)
 }
@@ -352,7 +352,8 @@ impl Host {
         // If the machine does not answer, the checkpoint says so.
         let _ = hosted.machine.stop_processes(grace).await;
         let parked = self.park(hosted).await;
-        // Under its runs, only a checkpoint that is refused parks the session and ends the machine.
+        // While runs are under way, a commit ends the machine only if the checkpoint is refused. So a
+        // machine that still lives has saved the state with which these runs end.
         if parked.is_ok() && !hosted.machine.ended().is_cancelled() {
             hosted.machine.confirm_stop();
         }

@@ -107,6 +107,15 @@ impl Run<'_> {
         self.report.results = of_kernel.display;
         self.report.value = of_kernel.value;
         self.report.errors = of_kernel.error;
+
+        if let Some(restored) = &of_kernel.restored {
+            let names = [&restored.lost[..], &restored.changed].concat();
+            if !names.is_empty() {
+                let loss = LossKind::VariablesChanged
+                    .with_text(format!("variables: {}", names.join(", ")));
+                self.report.losses.push(loss);
+            }
+        }
         self.report.restored = of_kernel.restored;
         if let Some(reason) = of_kernel.not_saved {
             let loss = LossKind::VariablesNotSaved.with_text(reason);

@@ -1,4 +1,7 @@
 //! A run in a machine: its file calls, then its `command` or its `code`, then the checkpoint.
+//!
+//! That checkpoint is committed with the run's result. A run that a client cancels has ended in the
+//! ledger before, so its writes are committed only with the session's next checkpoint.
 
 mod code;
 mod command;

@@ -164,7 +164,7 @@ pub async fn interrupt(
 /// Run code or a command in a session
 #[utoipa::path(
     post, path = "/v1/sessions/{id}/runs", operation_id = "run_in_session", tag = "sessions",
-    description = "Code waits for the code before it, and commands run side by side. Each run is a job, so clients can follow its output, attach to it and cancel it. If a node dies, the run is repeated from the last checkpoint, unless it is in the background or that checkpoint has a part of its writes.",
+    description = "Code waits for the code before it, and commands run side by side. Each run is a job, so clients can follow its output, attach to it and cancel it. If a node dies, the run is repeated from the last checkpoint, unless it is in the background or that checkpoint can have a part of its writes.",
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("wait" = Option<f64>, Query, minimum = 0, description = "Time to wait for the run to finish, in seconds; 300 by default"),
