@@ -11,7 +11,7 @@ use quorun_ledger::StateHash;
 use super::layers::SsTables;
 use super::manifest::{self, Manifest};
 use super::memtable::Memtable;
-use super::sstable::SsTableWriter;
+use super::sstable::{SsTable, SsTableWriter};
 use super::verify::MemtableVerifier;
 use super::{LedgerMeta, LedgerStore, closed, is_damage, value_chunks};
 use crate::blocking::blocking;
@@ -24,6 +24,8 @@ pub(super) const FLUSH_BYTES: u64 = 16 << 20;
 /// Limit of the memtable while the one before it is still being written, as a multiple of
 /// [`FLUSH_BYTES`]. Beyond it no more entries are applied.
 pub(super) const MAX_UNFLUSHED: u64 = 3;
+/// Maximum number of repetitions of a write that has lacked its folder or a descriptor.
+const MAX_RETRIES: usize = 25;
 
 /// Reason for writing the memtable as an SSTable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,6 +44,7 @@ pub(super) struct FrozenMemtable {
     pub(super) memtable: Arc<Memtable>,
     meta: LedgerMeta,
     hash: StateHash,
+    reason: FlushReason,
 }
 
 impl LedgerStore {
@@ -94,12 +97,44 @@ impl LedgerStore {
             memtable,
             meta: current.meta.clone(),
             hash: current.hash,
+            reason,
         })
     }
 
     /// Writes a frozen memtable as an SSTable. Returns the list of all SSTables.
     pub(super) fn write_sstable(&self, frozen: FrozenMemtable) -> io::Result<SsTables> {
         let number = self.next_number();
+        let write_table = || self.write_table(&frozen, number);
+        let table = match frozen.reason {
+            FlushReason::End => write_table()?,
+            _ => self.retry_if_unavailable(write_table)?,
+        };
+
+        let mut manifest = self.inner.manifest.lock();
+        let mut list = self.tables()?.list().to_vec();
+        list.extend(table.map(Arc::new));
+        let changed = Manifest {
+            received: manifest.received && frozen.meta == manifest.meta,
+            tables: list.iter().map(|table| table.number).collect(),
+            meta: frozen.meta,
+            hash: frozen.hash,
+        };
+        let write_manifest = || changed.write(&self.inner.data_dir);
+        match frozen.reason {
+            FlushReason::End => write_manifest()?,
+            _ => self.retry_if_unavailable(write_manifest)?,
+        }
+        self.covers(&changed);
+        *manifest = changed;
+        let mut current = self.inner.current.write();
+        let layers = current.layers.as_mut().ok_or_else(closed)?;
+        layers.tables = layers.tables.with(list);
+        layers.frozen = None;
+        Ok(layers.tables.clone())
+    }
+
+    /// Writes the file of an SSTable, unless the memtable changes nothing.
+    fn write_table(&self, frozen: &FrozenMemtable, number: u64) -> io::Result<Option<SsTable>> {
         let path = manifest::table_path(&self.inner.data_dir, number);
         // Compaction may replace these SSTables meanwhile, but it does not change their content.
         let below = self.tables()?;
@@ -127,24 +162,28 @@ impl LedgerStore {
         if changes.finish()? != frozen.hash {
             return Err(io::Error::other("the ledger is not what was applied"));
         }
-        let table = writer.finish(number, hidden)?;
-        let mut manifest = self.inner.manifest.lock();
-        let mut list = self.tables()?.list().to_vec();
-        list.extend(table.map(Arc::new));
-        let changed = Manifest {
-            received: manifest.received && frozen.meta == manifest.meta,
-            tables: list.iter().map(|table| table.number).collect(),
-            meta: frozen.meta,
-            hash: frozen.hash,
-        };
-        changed.write(&self.inner.data_dir)?;
-        self.covers(&changed);
-        *manifest = changed;
-        let mut current = self.inner.current.write();
-        let layers = current.layers.as_mut().ok_or_else(closed)?;
-        layers.tables = layers.tables.with(list);
-        layers.frozen = None;
-        Ok(layers.tables.clone())
+        writer.finish(number, hidden)
+    }
+
+    /// Calls `write` again if the folder or the descriptors have gone while it ran. No check before
+    /// a write can rule that out.
+    pub(super) fn retry_if_unavailable<T>(
+        &self,
+        mut write: impl FnMut() -> io::Result<T>,
+    ) -> io::Result<T> {
+        for _ in 0..MAX_RETRIES {
+            match write() {
+                Err(error) if files::is_unavailable(&error) => {
+                    std::thread::sleep(files::ROOM_PAUSE);
+                    self.wait_for_disk();
+                    if self.is_closed() {
+                        return Err(error);
+                    }
+                }
+                written => return written,
+            }
+        }
+        write()
     }
 
     /// Allows the log to purge the entries that the SSTables of `manifest` cover.

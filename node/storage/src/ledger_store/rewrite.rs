@@ -172,7 +172,8 @@ impl LedgerStore {
 
         let mut changed = manifest.clone();
         changed.tables = list.iter().map(|table| table.number).collect();
-        changed.write(&self.inner.data_dir).inspect_err(|error| {
+        let written = self.retry_if_unavailable(|| changed.write(&self.inner.data_dir));
+        written.inspect_err(|error| {
             // It is unknown which manifest the disk has.
             self.failed(format!("the ledger cannot be written: {error}"));
         })?;

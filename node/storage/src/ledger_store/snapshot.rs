@@ -404,11 +404,14 @@ impl LedgerStore {
         let meta = snapshot.meta.clone();
 
         let first_number = self.inner.next_number.load(Ordering::Acquire);
-        let (tables, hash) = self.unpack(snapshot).inspect_err(|_| {
-            for number in first_number..self.inner.next_number.load(Ordering::Acquire) {
-                super::remove(&manifest::table_path(data_dir, number));
-            }
-        })?;
+        let unpack = || {
+            self.unpack(snapshot).inspect_err(|_| {
+                for number in first_number..self.inner.next_number.load(Ordering::Acquire) {
+                    super::remove(&manifest::table_path(data_dir, number));
+                }
+            })
+        };
+        let (tables, hash) = self.retry_if_unavailable(unpack)?;
 
         let changed = Manifest {
             received,
@@ -419,7 +422,8 @@ impl LedgerStore {
         let next = next_index(meta.applied.as_ref());
         let old = {
             let mut manifest = self.inner.manifest.lock();
-            changed.write(data_dir).inspect_err(|error| {
+            let written = self.retry_if_unavailable(|| changed.write(data_dir));
+            written.inspect_err(|error| {
                 self.failed(format!("the ledger cannot be written: {error}"));
             })?;
             self.covers(&changed);
@@ -448,7 +452,7 @@ impl LedgerStore {
         };
         self.inner.applied.send_replace(next);
         drop(old);
-        changed.remove_others(data_dir)?;
+        self.retry_if_unavailable(|| changed.remove_others(data_dir))?;
         tracing::info!(applied = next, %hash, "snapshot installed");
         drop(no_merge);
         self.compact_in_background();

@@ -136,6 +136,26 @@ fn full_memtable_blocks_writes_until_flush() {
     store.close();
 }
 
+#[test]
+fn flush_outlasts_a_folder_that_goes_after_its_check() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(dir.path());
+    store.apply(vec![entry(0, vec![submit(0, 100)])]).unwrap();
+    let (folder, away) = (dir.path().join("ledger"), dir.path().join("away"));
+
+    fs::rename(&folder, &away).unwrap();
+    std::thread::scope(|scope| {
+        let flush = spawn_until_blocked(scope, || store.flush(0));
+        fs::rename(&away, &folder).unwrap();
+        flush.join().unwrap().unwrap();
+    });
+
+    store.abandon();
+    let store = open(dir.path());
+    assert_eq!(store.state().0, Some(id(0)));
+    store.close();
+}
+
 /// Shutdown aborts the writing of an SSTable. The log still has its entries.
 #[test]
 fn close_aborts_flush() {
