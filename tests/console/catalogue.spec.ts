@@ -83,7 +83,8 @@ test("the console asks for nothing that an end user may not", async ({ ui }) => 
   await ui.open(guarded.cluster.url(1), "#/problems?label=odd");
   await ui.signIn(await tokenOf("ada"));
   await ui.click("Next page");
-  await expect(rows.first()).toContainText("Puzzle 1101odd, published");
+  await expect(rows.first()).toContainText("Puzzle 1101");
+  await expect(page.getByRole("columnheader")).toHaveText(["Name", "Title", "Your result", "Tests"]);
   await ui.expectAccessible();
   await follow("Problems");
   await expect(page.getByLabel("Label", { exact: true })).toHaveValue("");
