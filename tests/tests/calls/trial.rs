@@ -96,7 +96,8 @@ async fn field_without_effect_is_named() {
     let client = cluster.any();
     let plain = json!({ "tests": [{}], "limits": {} });
     let stored = put(client, "idle", &plain).await.expect(201);
-    assert_eq!(stored.get("warnings"), None);
+    assert_has(&stored["warnings"], "any output passes");
+    assert_eq!(stored["warnings"].get(1), None);
 
     for (fields, warning) in [
         (
