@@ -291,6 +291,19 @@ async fn unfinished_part_costs_all_its_tests() {
     );
 }
 
+#[test]
+async fn missing_module_fails_one_of_many_files() {
+    let cluster = SharedCluster::with_containers().await;
+    let test_file = |n: u32| {
+        let module = if n == 10 { "./absent" } else { "./own" };
+        let content = format!("require('{module}');\nrequire('node:test')('t{n}', () => {{}});");
+        json!({ "name": format!("t{n}.test.js"), "content": content })
+    };
+    let tests = json!({ "files": Vec::from_iter((10..30).map(test_file)) });
+    let job = judged(cluster.any(), "javascript", &[("own.js", "0")], &tests).await;
+    assert_eq!(job["score"], 0.95, "{job:#}");
+}
+
 /// Judges a first part that is solved, and a second one with two tests that is not even begun.
 async fn check_parts(language: &str, own: (&str, &str), first: (&str, &str), second: (&str, &str)) {
     let cluster = SharedCluster::with_containers().await;

@@ -11,9 +11,6 @@ use crate::judging::cases::is_unjudged;
 use crate::options::Kind;
 use crate::running::task::Task;
 
-/// Maximum number of test files that get runs of their own.
-const MAX_PARTS: usize = 16;
-
 /// The visible test files, or all of them.
 pub(crate) struct Round<'a> {
     task: &'a Task,
@@ -147,7 +144,7 @@ impl<'a> Round<'a> {
                 None => helpers.push(file.clone()),
             }
         }
-        if !(2..=MAX_PARTS).contains(&sources.len()) {
+        if sources.len() < 2 {
             return Vec::new();
         }
 
