@@ -7,7 +7,8 @@ use quorun_text::pattern::fixed;
 pub(super) struct Syntax {
     /// Matches a test, whose name is in the groups, or with the group `suite` what the next tests
     /// belong to. It matches a skipped suite as a whole. The group `skipped` is a test whose mark
-    /// stands apart from its declaration.
+    /// stands apart from its declaration. The group `only_tests` is a suite that, unlike a class,
+    /// cannot be a helper.
     pub(super) declaration: &'static str,
     /// Matches within a declaration if its file skips the test.
     pub(super) mark: &'static str,
@@ -32,8 +33,11 @@ impl Syntax {
         let mut names = Vec::new();
         let mut skipped = Vec::new();
         let mut has_marks = false;
+        let mut has_tests = false;
         for found in fixed(self.declaration).captures_iter(text) {
-            if let Some(name) = found.name("suite") {
+            let only_tests = found.name("only_tests");
+            has_tests |= only_tests.is_some();
+            if let Some(name) = found.name("suite").or(only_tests) {
                 suite = Some(name);
             } else if mark.is_match(&found[0]) {
                 has_marks = true;
@@ -46,7 +50,8 @@ impl Syntax {
 
         names.retain(|name| !skipped.contains(&name.as_str()));
         if names.is_empty() && !has_marks {
-            return None;
+            let is_whole = false;
+            return has_tests.then_some(Declared { names, is_whole });
         }
         let is_whole = !fixed(self.generator).is_match(text);
         Some(Declared { names, is_whole })

@@ -14,7 +14,7 @@ pub(super) const SETTINGS: Harness = harness!("unit_settings.cjs");
 /// Mocha and Jest declare their tests in the same way.
 pub(super) const SYNTAX: Syntax = Syntax {
     declaration: concat!(
-        r#"(?m)^\s*(?:describe\(\s*['"`](?P<suite>[^'"`\n]*)"#,
+        r#"(?m)^\s*(?:describe\(\s*['"`](?P<only_tests>[^'"`\n]*)"#,
         r#"|(?:test|it)\(\s*(?:'([^'\n]*)'|"([^"\n]*)"|`([^`\n]*)`)(?:,\s*\{\s*(?:skip|todo):\s*[t'"])?)"#,
         r"|^(?:xdescribe|describe\.skip)\((?s:.*?)^\}|^\s*(?:xtest|xit|(?:test|it)\.(?:skip|todo))\(",
     ),

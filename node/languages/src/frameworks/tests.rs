@@ -460,6 +460,8 @@ fn generated_tests_have_no_number() {
         "a b ${n} …"
     );
     assert_eq!(node::SYNTAX.read("exports.a = 1"), None);
+    let unread = node::SYNTAX.read("describe('s', () => {\n it.optional('a', f)");
+    assert!(unread.is_some_and(|tests| !tests.is_whole));
 }
 
 #[test]
