@@ -5,7 +5,12 @@ use serde_json::json;
 
 /// Runs a script in a new folder. Its `grade` prints name and verdict of each student who is to double a number.
 pub(super) async fn graded(script: &str) -> String {
-    let (cluster, folder) = (SharedCluster::join().await, tempfile::tempdir().unwrap());
+    graded_by(SharedCluster::join().await, script).await
+}
+
+/// Like [`graded`], on a given cluster.
+pub(super) async fn graded_by(cluster: SharedCluster, script: &str) -> String {
+    let folder = tempfile::tempdir().unwrap();
     let setup = r#"set -e; mkdir cases; echo 4 > cases/1.in; echo 8 > cases/1.out; right='print(2 * int(input()))'
         put() { mkdir -p "$(dirname "$1")"; printf "$2" > "$1"; }
         grade() { "$0" run --each --csv --tests cases "$@" | tail -n +2 | cut -d , -f 1,3; }"#;

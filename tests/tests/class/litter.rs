@@ -1,6 +1,8 @@
 //! What students send beside their work changes no score.
 
-use super::exports::graded;
+use quorun_tests::SharedCluster;
+
+use super::exports::{graded, graded_by};
 
 /// Runs a script with tests in Python. Its `scores` grades the folder `x`.
 async fn scored(script: &str) -> String {
@@ -49,5 +51,34 @@ async fn copy_of_a_source_costs_no_package_its_tests() {
         done
         mkdir x; cp -r solution x/a; cp -r solution x/b; cp x/a/calc/calc.go x/a/calc/calc_old.go
         cd tests; "$0" run --each --csv --unit-tests . --solution ../solution ../x | tail -n +2 | cut -d , -f 4"#;
-    assert_eq!(graded(script).await, "1\n1\n");
+    let cluster = SharedCluster::with_containers().await;
+    assert_eq!(graded_by(cluster, script).await, "1\n1\n");
+}
+
+#[test]
+async fn sources_of_other_tasks_give_way() {
+    let script = r#"put x/a/week2/calc.py 'from helper import two'; put x/a/week2/helper.py "$right"
+        for n in {1..120}; do put x/a/week1/task$n.py; done; put x/b/calc.py "$wrong"
+        scores --solution solution"#;
+    assert_eq!(scored(script).await, "a,1\nb,0\n");
+}
+
+#[test]
+async fn submitted_package_marker_hides_no_source_from_its_tests() {
+    let script = r#"put solution/calc/calc.py 'def two(): return 2'; put solution/main.py 'pass'
+        put tests/calc/test_calc.py 'import unittest, calc\nclass T(unittest.TestCase):\n  def test(self): assert calc.two() == 2'
+        mkdir x; cp -r solution x/a; cp -r solution x/b; put x/b/calc/__init__.py
+        cd tests; for name in unittest pytest; do
+            "$0" run --each --csv --framework $name --unit-tests . --solution ../solution ../x | tail -n +2 | cut -d , -f 4
+        done"#;
+    let cluster = SharedCluster::with_containers().await;
+    assert_eq!(graded_by(cluster, script).await, "1\n".repeat(4));
+}
+
+#[test]
+async fn link_reaches_only_the_students_own_files() {
+    let script = r#"put x/a/old/first.txt "$right"; ln -s old/first.txt x/a/calc.py; tar czf x/b.tgz -C x a
+        put x/c/other.py; ln -s ../a/old/first.txt x/c/calc.py; put x/d/other.py; ln -s "$PWD/solution/calc.py" x/d/calc.py
+        scores --solution solution"#;
+    assert_eq!(scored(script).await, "a,1\nb.tgz,1\nc,0\nd,0\n");
 }

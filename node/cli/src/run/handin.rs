@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::bail;
 use quorun_api::language::Language;
 use quorun_api::submission::MAX_FILES;
-use quorun_problems::handins::Tree;
+use quorun_problems::handins::{Content, Tree};
 use quorun_text::pattern::fixed;
 use quorun_text::report::{is_copy_of, is_test_file};
 
@@ -51,7 +51,7 @@ pub fn restore_names(
             continue;
         };
         let (folder, stem) = rest.split_at(rest.rfind('/').map_or(0, |at| at + 1));
-        let names_it = |(other, content): (&String, &Result<Vec<u8>, String>)| {
+        let names_it = |(other, content): (&String, &Content)| {
             *other != path
                 && content
                     .iter()
@@ -127,7 +127,7 @@ pub fn program(
                 || wanted.any(|name| name == path.file_name())
         };
         let most = MAX_FILES.saturating_sub(with.len());
-        litter::trim(&mut files, is_code, &task.texts, most, notes);
+        litter::trim(&mut files, is_code, task, most, notes);
     }
     for (path, _) in &files {
         if language_of(path).is_some_and(|name| Some(name) != language) && !args.tests.has_command()

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 
 use quorun_problems::handins::Tree;
 
+use super::handin_language::Task;
+
 /// Folders that only tools write.
 const GENERATED: [&str; 3] = ["CMakeFiles", "htmlcov", "lcov-report"];
 /// Content of a virtual environment of Python, which can share its folder with the work.
@@ -71,17 +73,18 @@ pub fn remove_generated(files: &mut Tree, notes: &mut Vec<String>) {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Need {
     Code,
+    StrayCode,
     Named,
     InNamedFolder,
     Unnamed,
 }
 
 /// Leaves out the files that are least likely needed, until the others fit into a job with `most`
-/// files. `texts` are those of the tests, which can name files as the program's own `code` can.
+/// files. The task's tests can name files, as the program's own code can.
 pub fn trim(
     files: &mut Vec<(PathBuf, Vec<u8>)>,
     is_code: impl Fn(&Path) -> bool,
-    texts: &str,
+    Task { texts, layout, .. }: &Task,
     most: usize,
     notes: &mut Vec<String>,
 ) {
@@ -93,9 +96,9 @@ pub fn trim(
         return;
     }
 
-    let is_code =
-        |path: &Path| is_code(path) || BUILD_FILES.iter().any(|name| path.ends_with(name));
-    let mut texts = texts.to_owned();
+    let is_build_file = |path: &Path| BUILD_FILES.iter().any(|name| path.ends_with(name));
+    let is_code = |path: &Path| is_code(path) || is_build_file(path);
+    let mut texts = texts.clone();
     for (_, content) in files.iter().filter(|(path, _)| is_code(path)) {
         texts += &String::from_utf8_lossy(content);
     }
@@ -103,7 +106,20 @@ pub fn trim(
         let name = path.file_name().and_then(|name| name.to_str());
         name.is_some_and(|name| has_word(&texts, name))
     };
+
+    // A hand-in can lie in further folders, so the names of the solution's files show where it is.
+    let is_wanted = |path: &&PathBuf| {
+        let mut names = layout.iter().map(|name| Path::new(name).file_name());
+        names.any(|name| name == path.file_name())
+    };
+    let wanted = files.iter().map(|(path, _)| path).filter(is_wanted);
+    let folders = BTreeSet::from_iter(wanted.filter_map(|path| path.parent()));
+    let is_stray = |path: &Path| {
+        let is_elsewhere = path.parent().is_some_and(|own| !folders.contains(own));
+        !folders.is_empty() && is_elsewhere && !is_named(path) && !is_build_file(path)
+    };
     let need = |path: &Path| match path {
+        _ if is_code(path) && is_stray(path) => Need::StrayCode,
         _ if is_code(path) => Need::Code,
         _ if is_named(path) => Need::Named,
         _ if path.parent().is_some_and(is_named) => Need::InNamedFolder,
@@ -118,7 +134,7 @@ pub fn trim(
     for (need, size, path) in ranked.into_iter().rev() {
         let is_surplus = match need {
             Need::Code => false,
-            Need::Named | Need::InNamedFolder => count > most,
+            Need::StrayCode | Need::Named | Need::InNamedFolder => count > most,
             Need::Unnamed => count > most || bytes > MAX_BYTES || is_refused(path),
         };
         if is_surplus {
@@ -164,7 +180,13 @@ mod tests {
         files[1].1 = b"fputs(\"data\", stdout)".to_vec();
         files[2].1 = vec![0; 100];
 
-        trim(&mut files, |path| path == "calc.c", "", 3, &mut Vec::new());
+        trim(
+            &mut files,
+            |path| path == "calc.c",
+            &Task::default(),
+            3,
+            &mut Vec::new(),
+        );
         assert!(files.iter().map(|(path, _)| path).eq(kept.map(Path::new)));
     }
 
@@ -200,7 +222,7 @@ mod tests {
             trim(
                 &mut kept,
                 |path| path.ends_with("a.py"),
-                "",
+                &Task::default(),
                 most,
                 &mut Vec::new(),
             );

@@ -1,15 +1,17 @@
 //! Shared code of pytest and unittest.
 
+use std::path::Path;
+
 use quorun_ledger::Language;
 
-use super::Sources;
 use super::control::Control;
+use super::{Sources, base_name};
 use crate::harness::{Harness, harness};
 use crate::plan::words;
 use crate::{Family, Plan};
 
 /// File that pytest loads beside the tests.
-pub(super) const CONFTEST: &str = "conftest.py";
+const CONFTEST: &str = "conftest.py";
 
 fn interpreter(language: &Language) -> &str {
     match language.run.first() {
@@ -31,6 +33,28 @@ pub(super) fn use_pytest(sources: &Sources<'_>) -> bool {
         || sources.file_mentions("tox.ini", "[pytest]")
         || sources.file_mentions("setup.cfg", "[tool:pytest]")
         || sources.scripts().has_line(is_import)
+}
+
+/// Returns whether a submitted file would change how the tests are loaded.
+pub(super) fn would_use(submitted: &str, sources: &Sources<'_>) -> bool {
+    let is_beside = |path: &str| Path::new(path).parent() == Path::new(submitted).parent();
+    let proven = sources
+        .tests
+        .yardstick
+        .as_ref()
+        .filter(|own| own.is_proven());
+
+    match base_name(submitted) {
+        CONFTEST => true,
+        // Tests in a package cannot import the files beside them by their plain names.
+        "__init__.py" => {
+            let has_solution_none =
+                proven.is_some_and(|own| own.solution_files.iter().all(|name| name != submitted));
+            let scripts = sources.scripts().code;
+            has_solution_none && scripts.iter().any(|script| is_beside(&script.name))
+        }
+        _ => false,
+    }
 }
 
 pub(super) fn prepare(Plan { language, spec }: &mut Plan, sources: &Sources<'_>, runner: Harness) {

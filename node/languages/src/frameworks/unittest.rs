@@ -4,7 +4,7 @@
 use quorun_ledger::Language;
 
 use super::control::Control;
-use super::{Framework, Sources, base_name, python};
+use super::{Framework, Sources, python};
 use crate::harness::harness;
 use crate::{Family, Plan};
 
@@ -33,8 +33,8 @@ impl Framework for Unittest {
         true
     }
 
-    fn would_use(&self, submitted: &str, _sources: &Sources<'_>) -> bool {
-        base_name(submitted) == python::CONFTEST
+    fn would_use(&self, submitted: &str, sources: &Sources<'_>) -> bool {
+        python::would_use(submitted, sources)
     }
 
     fn prepare(&self, plan: &mut Plan, sources: &Sources<'_>) {

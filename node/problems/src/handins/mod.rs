@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 pub use self::export::Export;
 use self::export::{Origin, first_upload, is_of_student};
-pub use self::tree::{Tree, tree};
+pub use self::tree::{Content, NoContent, Tree, tree};
 
 /// What a student has handed in.
 #[derive(Debug, Default)]
@@ -137,7 +137,8 @@ impl Reader<'_> {
                     "it is unknown which attempt is the last: {}",
                     Vec::from_iter(attempts).join("; ")
                 );
-                own.files.insert(String::new(), Err(reason));
+                own.files
+                    .insert(String::new(), Err(NoContent::Other(reason)));
                 return own;
             };
             if attempts.len() > 1 {
@@ -211,7 +212,7 @@ fn names(entries: &[Entry]) -> Vec<&str> {
 }
 
 /// Gives the file with the empty path this name.
-fn named(files: Tree, name: &str) -> impl Iterator<Item = (String, Result<Vec<u8>, String>)> {
+fn named(files: Tree, name: &str) -> impl Iterator<Item = (String, Content)> {
     files.into_iter().map(move |(path, content)| {
         (
             if path.is_empty() {

@@ -1,6 +1,7 @@
-//! Files of a folder or an archive, in memory. Nothing is unpacked to disk, and no link is followed.
+//! Files of a folder or an archive, in memory. Nothing is unpacked to disk, and no link is followed there.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::fs::{self, File};
 use std::io::{BufReader, Cursor, Read, Seek};
 use std::path::{Path, PathBuf};
@@ -26,7 +27,33 @@ const ARCHIVES: [&str; 8] = [
 ];
 
 /// Files by their paths, each with its content or the reason why it has none.
-pub type Tree = BTreeMap<String, Result<Vec<u8>, String>>;
+pub type Tree = BTreeMap<String, Content>;
+/// The bytes of a file, or why it has none.
+pub type Content = Result<Vec<u8>, NoContent>;
+
+/// The reason why a file has no content.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NoContent {
+    /// It is a symbolic link with this target.
+    Link(String),
+    /// Any other reason, in words.
+    Other(String),
+}
+
+impl NoContent {
+    pub(super) fn because(reason: impl fmt::Display) -> Self {
+        Self::Other(format!("{reason:#}"))
+    }
+}
+
+impl fmt::Display for NoContent {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Self::Link(_) => "it is a link",
+            Self::Other(reason) => reason,
+        })
+    }
+}
 
 /// A folder that is still to be listed.
 struct Unread {
@@ -48,12 +75,12 @@ pub(super) fn read(path: &Path) -> Tree {
     match tree(path) {
         Ok(Some(files)) => files,
         Ok(None) => Tree::from([(String::new(), file(path, &mut { MAX_TOTAL }))]),
-        Err(error) => Tree::from([(String::new(), Err(format!("{error:#}")))]),
+        Err(error) => Tree::from([(String::new(), Err(NoContent::because(error)))]),
     }
 }
 
 /// Replaces the archives among a student's files by their content. Of two files with the same name,
-/// the one in fewer archives stays.
+/// the one in fewer archives stays. Links to the student's own files become copies.
 pub(super) fn unpack_all(mut files: Tree) -> Tree {
     let mut room = MAX_FILE;
     for depth in 0..=MAX_DEPTH {
@@ -72,7 +99,7 @@ pub(super) fn unpack_all(mut files: Tree) -> Tree {
                     let reason = other
                         .err()
                         .unwrap_or_else(|| "the archive is empty".to_owned());
-                    files.insert(path, Err(reason));
+                    files.insert(path, Err(NoContent::Other(reason)));
                     continue;
                 }
             };
@@ -83,14 +110,33 @@ pub(super) fn unpack_all(mut files: Tree) -> Tree {
                     None => drop(files.insert(place, content)),
                     Some(known) if *known == content => {}
                     Some(_) => {
-                        let reason = "another file has its name".to_owned();
+                        let reason = NoContent::because("another file has its name");
                         files.insert(format!("{name} of {path}"), Err(reason));
                     }
                 }
             }
         }
     }
+    copy_linked(&mut files, room);
     files
+}
+
+/// Gives each link the content of its target, if that is among the files and there is room.
+fn copy_linked(files: &mut Tree, mut room: u64) {
+    let mut copies = Vec::new();
+    for (path, content) in &*files {
+        let Err(NoContent::Link(target)) = content else {
+            continue;
+        };
+        let folder = path.rsplit_once('/').unwrap_or_default().0;
+        if let Some(Ok(bytes)) = join(folder, target).and_then(|end| files.get(&end))
+            && let Some(left) = room.checked_sub(bytes.len() as u64)
+        {
+            room = left;
+            copies.push((path.clone(), Ok(bytes.clone())));
+        }
+    }
+    files.extend(copies);
 }
 
 /// Returns the files of a folder or an archive, and nothing for another file.
@@ -117,7 +163,7 @@ pub fn tree(path: &Path) -> anyhow::Result<Option<Tree>> {
             let kind = entry.file_type()?;
             match is_passed_over(&name) {
                 true if is_of_student(&name) => {
-                    drop(files.insert(format!("{prefix}{name}"), Err(LITTER.to_owned())));
+                    drop(files.insert(format!("{prefix}{name}"), Err(NoContent::because(LITTER))));
                 }
                 true => {}
                 false if kind.is_dir() => pending.push(Unread {
@@ -127,15 +173,18 @@ pub fn tree(path: &Path) -> anyhow::Result<Option<Tree>> {
                 false if kind.is_file() => {
                     drop(files.insert(format!("{prefix}{name}"), file(&entry.path(), &mut room)));
                 }
-                false => drop(files.insert(
-                    format!("{prefix}{name}"),
-                    Err("it is a link or a special file".to_owned()),
-                )),
+                false => {
+                    let reason = match fs::read_link(entry.path()) {
+                        Ok(target) => NoContent::Link(target.to_string_lossy().into_owned()),
+                        Err(_) => NoContent::because(SPECIAL),
+                    };
+                    files.insert(format!("{prefix}{name}"), Err(reason));
+                }
             }
             ensure!(room > 0, "the folder is too large");
         }
         if before == files.len() + pending.len() && !prefix.is_empty() {
-            files.insert(prefix, Err(EMPTY.to_owned()));
+            files.insert(prefix, Err(NoContent::because(EMPTY)));
         }
     }
     Ok(Some(files))
@@ -143,6 +192,7 @@ pub fn tree(path: &Path) -> anyhow::Result<Option<Tree>> {
 
 /// Reason of a folder without files. It is listed, because it can stand for a student.
 const EMPTY: &str = "the folder is empty";
+const SPECIAL: &str = "it is a link or a special file";
 const LITTER: &str = "there is only a backup or a hidden file";
 
 fn is_passed_over(name: &str) -> bool {
@@ -174,13 +224,13 @@ fn zip_members(from: impl Read + Seek, room: &mut u64) -> anyhow::Result<Tree> {
         let name = member.name()?.replace('\\', "/");
         let is_link = member.is_symlink();
         add_member(&mut files, &name, room, |room| {
+            let bytes = content(archive.by_index(index).map_err(NoContent::because)?, room)?;
             if is_link {
-                return Err("it is a link".to_owned());
+                return Err(NoContent::Link(
+                    String::from_utf8_lossy(&bytes).into_owned(),
+                ));
             }
-            content(
-                archive.by_index(index).map_err(|error| error.to_string())?,
-                room,
-            )
+            Ok(bytes)
         })?;
     }
     Ok(files)
@@ -199,8 +249,14 @@ fn tar_members(from: impl Read, room: &mut u64) -> anyhow::Result<Tree> {
         let name = String::from_utf8_lossy(&member.path_bytes()).into_owned();
         let name = if kind.is_dir() { name + "/" } else { name };
         add_member(&mut files, &name, room, |room| {
+            if let Some(target) = member.link_name_bytes().filter(|_| kind.is_symlink()) {
+                *room = room.saturating_sub(target.len() as u64);
+                return Err(NoContent::Link(
+                    String::from_utf8_lossy(&target).into_owned(),
+                ));
+            }
             if !kind.is_file() {
-                return Err("it is a link or a special file".to_owned());
+                return Err(NoContent::because(SPECIAL));
             }
             content(member, room)
         })?;
@@ -214,7 +270,7 @@ fn add_member(
     files: &mut Tree,
     name: &str,
     room: &mut u64,
-    read: impl FnOnce(&mut u64) -> Result<Vec<u8>, String>,
+    read: impl FnOnce(&mut u64) -> Content,
 ) -> anyhow::Result<()> {
     let path = join("", name).with_context(|| format!("{name} leaves the archive"))?;
     ensure!(
@@ -228,28 +284,28 @@ fn add_member(
             let entry = Vec::from_iter(path.split('/').take(at + 1)).join("/");
             files
                 .entry(entry + "/")
-                .or_insert_with(|| Err(LITTER.to_owned()));
+                .or_insert_with(|| Err(NoContent::because(LITTER)));
         }
     } else if name.ends_with('/') {
-        files.insert(path + "/", Err(EMPTY.to_owned()));
+        files.insert(path + "/", Err(NoContent::because(EMPTY)));
     } else {
         files.insert(path, read(room));
     }
     Ok(())
 }
 
-fn file(path: &Path, room: &mut u64) -> Result<Vec<u8>, String> {
-    content(File::open(path).map_err(|error| error.to_string())?, room)
+fn file(path: &Path, room: &mut u64) -> Content {
+    content(File::open(path).map_err(NoContent::because)?, room)
 }
 
-fn content(from: impl Read, room: &mut u64) -> Result<Vec<u8>, String> {
+fn content(from: impl Read, room: &mut u64) -> Content {
     let mut bytes = Vec::new();
     let size = from
         .take(MAX_FILE + 1)
         .read_to_end(&mut bytes)
-        .map_err(|error| error.to_string())? as u64;
+        .map_err(NoContent::because)? as u64;
     *room = room.saturating_sub(size.max(4096));
     (size <= MAX_FILE)
         .then_some(bytes)
-        .ok_or_else(|| format!("it has more than {} MiB", MAX_FILE >> 20))
+        .ok_or_else(|| NoContent::Other(format!("it has more than {} MiB", MAX_FILE >> 20)))
 }
