@@ -84,7 +84,12 @@ test("the console asks for nothing that an end user may not", async ({ ui }) => 
   await ui.signIn(await tokenOf("ada"));
   await ui.click("Next page");
   await expect(rows.first()).toContainText("Puzzle 1101");
-  await expect(page.getByRole("columnheader")).toHaveText(["Name", "Title", "Your result", "Tests"]);
+  await expect(page.getByRole("columnheader")).toHaveText([
+    "Name",
+    "Title",
+    "Your result",
+    "Tests",
+  ]);
   await ui.expectAccessible();
   await follow("Problems");
   await expect(page.getByLabel("Label", { exact: true })).toHaveValue("");
