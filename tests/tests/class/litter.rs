@@ -78,7 +78,7 @@ async fn submitted_package_marker_hides_no_source_from_its_tests() {
 #[test]
 async fn link_reaches_only_the_students_own_files() {
     let script = r#"put x/a/old/first.txt "$right"; ln -s old/first.txt x/a/calc.py; tar czf x/b.tgz -C x a
-        put x/c/other.py; ln -s ../a/old/first.txt x/c/calc.py; put x/d/other.py; ln -s "$PWD/solution/calc.py" x/d/calc.py
+        put x/c/other.py pass; ln -s ../a/old/first.txt x/c/calc.py; put x/d/other.py pass; ln -s "$PWD/solution/calc.py" x/d/calc.py
         scores --solution solution"#;
     assert_eq!(scored(script).await, "a,1\nb.tgz,1\nc,0\nd,0\n");
 }

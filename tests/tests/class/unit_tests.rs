@@ -294,9 +294,10 @@ async fn unfinished_part_costs_all_its_tests() {
 #[test]
 async fn missing_module_fails_one_of_many_files() {
     let cluster = SharedCluster::with_containers().await;
+    let head = "const test = require('node:test');\n";
     let test_file = |n: u32| {
         let module = if n == 10 { "./absent" } else { "./own" };
-        let content = format!("require('{module}');\nrequire('node:test')('t{n}', () => {{}});");
+        let content = format!("{head}require('{module}');\ntest('t{n}', () => {{}});");
         json!({ "name": format!("t{n}.test.js"), "content": content })
     };
     let tests = json!({ "files": Vec::from_iter((10..30).map(test_file)) });
