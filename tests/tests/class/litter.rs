@@ -57,7 +57,8 @@ async fn copy_of_a_source_costs_no_package_its_tests() {
 
 #[test]
 async fn sources_of_other_tasks_give_way() {
-    let script = r#"put x/a/week2/calc.py 'from helper import two'; put x/a/week2/helper.py "$right"
+    let script = r#"put x/a/week2/calc.py 'from helper import two'; put x/a/week2/two.txt 2
+        put x/a/week2/helper.py 'import pathlib\ndef two(): return int(pathlib.Path(__file__).with_name("two.txt").read_text())'
         for n in {1..120}; do put x/a/week1/task$n.py; done; put x/b/calc.py "$wrong"
         scores --solution solution"#;
     assert_eq!(scored(script).await, "a,1\nb,0\n");

@@ -73,9 +73,9 @@ pub fn remove_generated(files: &mut Tree, notes: &mut Vec<String>) {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Need {
     Code,
-    StrayCode,
     Named,
     InNamedFolder,
+    StrayCode,
     Unnamed,
 }
 
@@ -114,9 +114,12 @@ pub fn trim(
     };
     let wanted = files.iter().map(|(path, _)| path).filter(is_wanted);
     let folders = BTreeSet::from_iter(wanted.filter_map(|path| path.parent()));
+    // A helper can look like a stray source, so those stay if all code fits.
+    let has_too_much_code = files.iter().filter(|(path, _)| is_code(path)).count() > most;
     let is_stray = |path: &Path| {
         let is_elsewhere = path.parent().is_some_and(|own| !folders.contains(own));
-        !folders.is_empty() && is_elsewhere && !is_named(path) && !is_build_file(path)
+        let is_unmentioned = !is_named(path) && !is_build_file(path);
+        has_too_much_code && !folders.is_empty() && is_elsewhere && is_unmentioned
     };
     let need = |path: &Path| match path {
         _ if is_code(path) && is_stray(path) => Need::StrayCode,
@@ -134,7 +137,7 @@ pub fn trim(
     for (need, size, path) in ranked.into_iter().rev() {
         let is_surplus = match need {
             Need::Code => false,
-            Need::StrayCode | Need::Named | Need::InNamedFolder => count > most,
+            Need::Named | Need::InNamedFolder | Need::StrayCode => count > most,
             Need::Unnamed => count > most || bytes > MAX_BYTES || is_refused(path),
         };
         if is_surplus {
