@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorun_consensus::{Error, LedgerChange, ProposeError, ReadError, Secrets};
+use quorun_consensus::{Error, LedgerChange, ProposeError, ReadError, Secrets, Status};
 use quorun_ledger::{Command, Event, JobState, KNOWN_TO_ALL, RULES, Reply};
 use quorun_proto::v1;
-use quorun_storage::Error as StorageError;
+use quorun_storage::{Error as StorageError, snapshot_folder};
 use tokio::time::{Instant, timeout};
 use tonic::Code;
 
@@ -316,9 +316,23 @@ async fn one_slow_snapshot_suffices_under_load() {
         cluster.propose(1, submit(number, size)).await;
     }
 
+    // A snapshot that is being built when the transfer begins still purges the log. So the last one
+    // must be finished, and the load must come after that beginning.
+    let leader = cluster.leader().await;
+    let most_in_log = cluster.snapshot_after * 3 / 2;
+    let is_purged = |status: &Status| status.applied_index - status.purged_index < most_in_log;
+    cluster.nodes[&leader].until("a purge", is_purged).await;
     link.close();
     let allow = link.allow();
+    allow(8 * BYTES_FOR_AN_ENTRY);
     cluster.start(AWAY).await;
+    let received = snapshot_folder(&cluster.folder(AWAY));
+    let deadline = Instant::now() + TIMEOUT;
+    while received.read_dir().unwrap().next().is_none() {
+        assert!(Instant::now() < deadline, "no transfer has begun");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+
     let leader = cluster.leader().await;
     let handle = cluster.nodes[&leader].handle.clone();
     let before = cluster.nodes[&leader].status().last_log_index;
