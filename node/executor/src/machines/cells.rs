@@ -23,7 +23,7 @@ pub(super) struct Kernel {
     pub(super) process: Box<Process>,
     /// Environment variables with which it has started.
     pub(super) first_variables: Variables,
-    /// What it has printed since its last run.
+    /// Its output since its last run.
     pub(super) backlog: Vec<(Stream, Vec<u8>)>,
 }
 

@@ -31,7 +31,7 @@ pub(super) struct Times {
     pub(super) wall: Duration,
 }
 
-/// What a process spends its time on.
+/// The activity on which a process spends its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
     Program,

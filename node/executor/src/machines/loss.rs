@@ -1,4 +1,4 @@
-//! What a session has lost at a restore, or could not save after a run.
+//! Losses of a session: state that a restore lacks, or that could not be saved after a run.
 //!
 //! Each loss has a kind for programs, and a text for people. Clients of 1.0.0 know no kinds, and compare
 //! some of the texts. These stay as they are, which the test below checks.
@@ -13,7 +13,7 @@ pub const MACHINE_ENDED: &str = "its machine has ended";
 /// A part of a session's state that is gone or not saved.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Loss {
-    /// What it is.
+    /// Its kind.
     pub kind: LossKind,
     /// Its description.
     pub text: String,

@@ -341,7 +341,7 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// What the harness reports of a case.
+/// The harness's report of a case.
 struct Record {
     content: Bytes,
     own_us: Option<u64>,

@@ -67,7 +67,7 @@ pub(super) struct Layers {
     turns: [tokio::sync::Mutex<()>; 4],
 }
 
-/// What the cache has for a checkpoint.
+/// The cache's offer for a checkpoint.
 struct Offer {
     /// The layer that saves most of the restore, unless it has failed.
     layer: Option<Arc<Layer>>,

@@ -16,7 +16,7 @@ use crate::attempt::input::window_size;
 use crate::machines::process::Process;
 use crate::machines::supervision::Followed;
 
-/// What the clients of an interactive run type, and the sizes of their terminal.
+/// Input from the clients of an interactive run, and the sizes of their terminal.
 pub(super) struct Typing {
     pub(super) stdin: mpsc::Receiver<Bytes>,
     pub(super) sizes: watch::Receiver<Terminal>,

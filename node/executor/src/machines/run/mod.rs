@@ -1,6 +1,6 @@
 //! A run in a machine: its file calls, then its `command` or its `code`, then the checkpoint.
 //!
-//! That checkpoint is committed with the run's result. A run that a client cancels has ended in the
+//! The checkpoint is committed with the run's result. A run that a client cancels has ended in the
 //! ledger before, so its writes are committed only with the session's next checkpoint.
 
 mod code;
@@ -44,7 +44,7 @@ const NO_NETWORK: &str =
 pub struct Work<'a> {
     /// Its job. Processes get the variables of the task's language as they are.
     pub task: &'a Task,
-    /// What it does.
+    /// Its file calls, and its command or code.
     pub spec: &'a RunSpec,
     /// Settings of the session.
     pub settings: &'a SessionSettings,
@@ -61,7 +61,7 @@ pub struct Work<'a> {
 pub struct RunOutcome {
     /// Result of its job.
     pub result: JobResult,
-    /// What else clients learn of it.
+    /// Further facts about it for clients.
     pub report: RunReport,
     /// State after it, or the reason why that is lost.
     pub checkpoint: Result<Checkpoint, String>,

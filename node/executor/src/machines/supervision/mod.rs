@@ -55,7 +55,7 @@ pub(super) struct Supervision<'a> {
 #[derive(Clone, Copy)]
 pub(super) struct Beginning {
     pub(super) time: Instant,
-    /// What it has used for earlier runs. Only the kernel has any.
+    /// Its usage in earlier runs. Only the kernel has any.
     pub(super) usage: Usage,
     pub(super) is_kernel: bool,
 }
@@ -63,7 +63,7 @@ pub(super) struct Beginning {
 /// Result of a process's work for a run.
 pub(super) struct Followed {
     pub(super) outcome: Outcome,
-    /// What the process has used since its start.
+    /// Usage of the process since its start.
     pub(super) usage: Usage,
     /// Report of the kernel, which then waits for the next run. Without one, the process has ended.
     pub(super) report: Option<Map<String, Value>>,
@@ -134,7 +134,7 @@ fn exit_of_code(report: &Map<String, Value>) -> Exit {
     }
 }
 
-/// What the loop knows of its process.
+/// State of the process, as the loop knows it.
 struct Progress {
     beginning: Beginning,
     clock: Clock,

@@ -141,7 +141,8 @@ fn flush_outlasts_a_folder_that_goes_after_its_check() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
     store.apply(vec![entry(0, vec![submit(0, 100)])]).unwrap();
-    let (folder, away) = (dir.path().join("ledger"), dir.path().join("away"));
+    let folder = dir.path().join("ledger");
+    let away = dir.path().join("away");
 
     fs::rename(&folder, &away).unwrap();
     std::thread::scope(|scope| {
