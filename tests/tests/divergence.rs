@@ -249,6 +249,10 @@ async fn diverged_node_stops_serving() {
     let address = own["peer"].as_str().expect("an address");
     let stop = Arc::new(AtomicBool::new(false));
     let others: Vec<u64> = (1..=3).filter(|id| *id != odd).collect();
+    // True reports would replace the false ones, and a node that has handed over hears only true ones.
+    for id in &others {
+        cluster.node(*id).pause();
+    }
     let reports: Vec<_> = others
         .iter()
         .map(|from| {
@@ -258,29 +262,28 @@ async fn diverged_node_stops_serving() {
         .collect();
     let refused = async |cluster: &Cluster| {
         let client = cluster.client(odd).clone();
-        eventually("the node does not serve clients", async || {
-            let answer = client.post_json("/v1/jobs", &job()).await;
-            if answer.text().contains("urn:quorun:error:ledger-differs") {
-                Ok(answer.problem(503, "ledger-differs"))
-            } else {
-                Err(answer.text())
-            }
-        })
-        .await
+        let answer = client.post_json("/v1/jobs", &job()).await;
+        let detail = answer.problem(503, "ledger-differs")["detail"].to_string();
+        assert!(detail.contains("these are most of the voters"), "{detail}");
     };
     // The first report already stops the node, but only the second decides against it.
+    let client = cluster.client(odd).clone();
     eventually("most voters differ from the node", async || {
-        let detail = refused(&cluster).await["detail"].to_string();
-        if detail.contains("these are most of the voters") {
+        let ready = client.get("/readyz").await.text();
+        if ready.contains("these are most of the voters") {
             Ok(())
         } else {
-            Err(detail)
+            Err(ready)
         }
     })
     .await;
+    refused(&cluster).await;
     stop.store(true, Ordering::Relaxed);
     for report in reports {
         report.await.expect("the reports");
+    }
+    for id in &others {
+        cluster.node(*id).resume();
     }
 
     let moved = |shown: &Value| shown["leader"].as_u64().is_some_and(|leader| leader != odd);
