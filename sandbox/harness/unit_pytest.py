@@ -146,11 +146,11 @@ class Configuration:
     """Plugin that applies the configuration among the test files, and to these files alone."""
 
     def __init__(self, scripts: list[Path]) -> None:
-        self.scripts = [path.absolute() for path in scripts]
+        self.scripts = scripts
 
     def find(self) -> str:
         """Searches as pytest does: from the folder that has all tests upwards, and then from each test."""
-        tests = [path for path in self.scripts if path.name != "conftest.py"]
+        tests = [path for path in self.scripts if path.name != "conftest.py" and unit_python.runs_here(path)]
         common = Path(os.path.commonpath(tests or [Path.cwd()]))
         for folder in [common, *(parent for path in [common, *tests] for parent in path.parents)]:
             for name, sign in CONFIGURATIONS.items():
@@ -169,7 +169,7 @@ class Configuration:
     def pytest_load_initial_conftests(self, early_config: Any, parser: Any, args: list[str]) -> Iterator[None]:
         """Removes the options of plugins that are not there. Tests seldom need them, as with `--cov`."""
         # pytest has taken the values of such options for the paths whose conftest.py it loads.
-        early_config.known_args_namespace.file_or_dir = [str(path) for path in self.scripts]
+        early_config.known_args_namespace.file_or_dir = [str(path) for path in self.scripts if unit_python.runs_here(path)]
         yield
         early_config.known_args_namespace.strict_config = False
         for word in parser.parse_known_and_unknown_args(args)[1]:
@@ -190,8 +190,8 @@ class Configuration:
             return any(config.hook.pytest_ignore_collect(collection_path=place, config=config) for place in places)
 
         selected = [path for path in matching or self.scripts if not is_ignored(path)] or self.scripts
-        config.args = [str(path) for path in selected]
-        for path in self.scripts:
+        config.args = [str(path) for path in selected if unit_python.runs_here(path)]
+        for path in filter(unit_python.runs_here, self.scripts):
             if path not in selected and path.name not in ("conftest.py", "__init__.py"):
                 unit_python.note(f"by the configuration, {path} has no tests")
 
@@ -202,7 +202,8 @@ def main() -> int:
     if unit_python.LISTS_SUBTESTS:
         unittest.TestCase.subTest = staticmethod(reporter.subtest)  # type: ignore[assignment]
 
-    options = ["-qc", configuration.find(), "--rootdir=.", "--confcutdir=.", "--tb=short", *OPTIONS]
+    top = os.path.relpath(unit_python.ROOT)
+    options = ["-qc", configuration.find(), f"--rootdir={top}", f"--confcutdir={top}", "--tb=short", *OPTIONS]
     code = pytest.main([*options, *sys.argv[1:]], [reporter, configuration])
     if reporter.pending == 0:
         unit_python.report.write("# end\n")

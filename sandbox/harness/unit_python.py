@@ -23,6 +23,9 @@ BEGUN = int(os.environ["QUORUN_BEGUN"])
 LISTS_SUBTESTS = "QUORUN_SUBTESTS" in os.environ
 TEST_FILES = {os.path.abspath(name) for name in Path("__quorun__/test_files").read_text(encoding="utf-8").splitlines()}
 ROOT = os.getcwd() + os.sep
+# The folder whose tests alone run, with it as their working folder. Without one, all run at the top.
+FOLDER = os.environ.get("QUORUN_FOLDER")
+START = Path(ROOT, FOLDER or "")
 CONDITIONAL = {"skipif", "skipIf", "skipUnless", "xfail"}
 # Names whose values do not depend on the submission.
 PLATFORM = {"os", "platform", "shutil", "sys"}
@@ -195,15 +198,23 @@ def build_programs(tests: bytes) -> None:
             subprocess.run(["make", "-s", name, "LDLIBS=-lm"], check=False)
 
 
+def runs_here(path: Path) -> bool:
+    return FOLDER is None or path.parent == START
+
+
 def prepare() -> list[Path]:
-    """Sends all output to stderr, and provides what tests expect. Returns the test files among the arguments."""
+    """Sends all output to stderr, and provides what tests expect. Returns the absolute paths of the test files among the arguments."""
     os.dup2(2, 1)
-    paths = [Path(name) for name in sys.argv[1:] if name.endswith(".py")]
-    for path in paths:
+    paths = [Path(ROOT, name) for name in sys.argv[1:] if name.endswith(".py")]
+    os.chdir(START)
+    for path in filter(runs_here, paths):
         build_programs(path.read_bytes())
 
     unit_gradescope.install()
     # Tests from the time of Python 2 import it under this name.
     sys.modules["subprocess32"] = subprocess
-    sys.path += [os.getcwd(), os.path.abspath("src")]
+    if FOLDER is None:
+        sys.path += [os.getcwd(), os.path.abspath("src")]
+    else:
+        sys.path.insert(0, os.getcwd())
     return paths

@@ -79,19 +79,19 @@ def cases_of(suite: Any) -> Iterator[Any]:
 def load(path: Path) -> ModuleType:
     """Imports a test file, as a part of its package if it is in one."""
     root = path.parent
-    while root != Path() and (root / "__init__.py").exists():
+    while root != unit_python.START and (root / "__init__.py").exists():
         root = root.parent
-    if sys.path[0] != str(root.absolute()):
-        sys.path.insert(0, str(root.absolute()))
+    if sys.path[0] != str(root):
+        sys.path.insert(0, str(root))
 
     package = ".".join(path.parent.relative_to(root).parts)
     if package:
         importlib.import_module(package)
     name = package if package and path.stem == "__init__" else f"{package}.{path.stem}".lstrip(".")
-    if getattr(sys.modules.get(name), "__file__", None) == str(path.absolute()):
+    if getattr(sys.modules.get(name), "__file__", None) == str(path):
         return sys.modules[name]
 
-    spec: Any = importlib.util.spec_from_file_location(name, path.absolute())
+    spec: Any = importlib.util.spec_from_file_location(name, path)
     module = sys.modules[name] = importlib.util.module_from_spec(spec)
     try:
         # A file can call it outside a main block.
@@ -107,9 +107,9 @@ class TestFile:
     """A test file. It lists its tests even if it cannot import the submission, and each of them then fails."""
 
     def __init__(self, path: Path) -> None:
-        self.path = path.absolute()
+        self.path = path
         self.failure = ""
-        sys.argv[:] = [str(path)]
+        sys.argv[:] = [str(path.relative_to(unit_python.START))]
         try:
             self.module = load(path)
         except (Exception, SystemExit) as error:  # noqa: BLE001
@@ -126,7 +126,7 @@ class TestFile:
             owner = type(case)
             is_wrapper = owner.__module__ in ("doctest", "unittest.case")
             name = case.id() if is_wrapper else f"{owner.__name__}::{case._testMethodName}"
-            self.cases[Test(f"{path}::{name}", getattr(case, case._testMethodName), owner)] = case
+            self.cases[Test(f"{path.relative_to(unit_python.ROOT)}::{name}", getattr(case, case._testMethodName), owner)] = case
 
     def is_only_for_pytest(self, name: str, member: Any) -> bool:
         """Returns whether a member of the module is or has a test or a fixture that unittest passes over."""
@@ -290,7 +290,7 @@ def main() -> None:
     # Python 3.13 has removed it, and older main blocks call it.
     vars(unittest).setdefault("makeSuite", unittest.defaultTestLoader.loadTestsFromTestCase)
     arguments = sys.argv[1:]
-    files = [TestFile(path) for path in unit_python.prepare()]
+    files = [TestFile(path) for path in unit_python.prepare() if unit_python.runs_here(path)]
     for file in files:
         for name, member in list(vars(file.module).items()):
             if file.is_only_for_pytest(name, member):

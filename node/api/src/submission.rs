@@ -487,6 +487,9 @@ pub struct UnitTestsRequest {
     /// List each subtest, with a share of its test's weight. Otherwise a test passes or fails as a whole.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub subtests: bool,
+    /// Run the test files of each directory apart from the others, as after a `cd` into it. For pytest and unittest.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub own_folders: bool,
     /// The tests that each run must report. A problem with a `solution` gets them from its trial.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub yardstick: Option<Yardstick>,

@@ -555,7 +555,11 @@ impl Gated for UnitTests {
             yardstick,
             total_points,
             list_tests,
+            own_folders,
         } = self;
+        if *own_folders {
+            return RULES_EDITS;
+        }
         if yardstick.is_some() || total_points.is_some() || *list_tests {
             return yardstick.rules().max(RULES_ATTEMPTS);
         }

@@ -3,6 +3,7 @@
 mod collection;
 mod evidence;
 mod exports;
+mod folders;
 mod frameworks;
 mod handins;
 mod language_cluster;

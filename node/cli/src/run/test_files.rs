@@ -68,6 +68,9 @@ pub struct TestArgs {
     /// List each subtest of the unit tests, with a share of its test's weight
     #[arg(long)]
     subtests: bool,
+    /// Run the Python tests of each directory apart from the others, as after a cd into it
+    #[arg(long, conflicts_with = "command")]
+    own_folders: bool,
     /// Framework of the unit tests, such as pytest for a program in C [default: the language's]
     #[arg(long, value_name = "NAME")]
     framework: Option<String>,
@@ -163,6 +166,7 @@ impl TestArgs {
         for (member, value) in [
             ("test_ms", json!(self.test_ms)),
             ("subtests", json!(self.subtests.then_some(true))),
+            ("own_folders", json!(self.own_folders.then_some(true))),
             ("framework", json!(self.framework)),
             ("report", json!(self.report)),
             ("success", json!(self.success)),

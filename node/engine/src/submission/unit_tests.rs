@@ -40,6 +40,7 @@ impl Rules<'_> {
             yardstick,
             total_points,
             list_tests,
+            own_folders,
         } = asked;
 
         let read = |field, files: Vec<DraftFile>| {
@@ -124,6 +125,11 @@ impl Rules<'_> {
                 "unit_tests.subtests",
                 "has no effect with a command",
             ),
+            (
+                own_folders && !command.is_empty(),
+                "unit_tests.own_folders",
+                "has no effect with a command, which can `cd` itself",
+            ),
         ] {
             if is_wrong {
                 return Err(Invalid::new(field, format!("{field} {detail}")));
@@ -177,6 +183,7 @@ impl Rules<'_> {
             yardstick,
             total_points,
             list_tests,
+            own_folders,
         })
     }
 

@@ -1,5 +1,6 @@
 //! The choice of a framework, and the plan that runs it.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use quorun_ledger::job::Checker;
@@ -10,7 +11,7 @@ use super::jest::{Jest, has_jest};
 use super::{Declared, FRAMEWORKS, Fault, Framework, SCRIPT, Sources, cargo, script};
 use crate::harness::harness;
 use crate::plan::{file, text};
-use crate::{Plan, TooLarge};
+use crate::{Family, Plan, TooLarge};
 
 /// Least time of a test without `test_ms`, in milliseconds.
 const TEST_MS: u64 = 10_000;
@@ -88,6 +89,9 @@ impl<'a> Runner<'a> {
         if framework.name() == Jest.name() && !has_jest(language) {
             return Err(Fault::NeedsJest(language.name.clone()));
         }
+        if tests.own_folders && framework.families() != [Family::Python] {
+            return Err(Fault::OwnFolders(framework.name()));
+        }
         cargo::check_readable(sources)?;
         Ok(Self {
             framework: *framework,
@@ -130,6 +134,30 @@ impl<'a> Runner<'a> {
         plan.spec.files.extend(files);
         self.install(&mut plan, &sources);
         Ok(Prepared { plan, left_out })
+    }
+
+    /// Divides a prepared plan into one for each folder with sources of the tests. Returns none if
+    /// all tests run at the top.
+    #[must_use]
+    pub fn by_folder(self, plan: &Plan) -> Vec<Plan> {
+        if !self.tests.own_folders {
+            return Vec::new();
+        }
+        let is_in_plan = |name: &str| plan.spec.files.iter().any(|file| file.name == name);
+        let sources = Sources::new(self.framework, self.tests, &self.tests.files);
+        let names = sources.code.iter().map(|file| file.name.as_str());
+        let folders: BTreeSet<&str> = names
+            .filter(|name| is_in_plan(name))
+            .map(|name| name.rsplit_once('/').map_or(".", |(folder, _)| folder))
+            .collect();
+
+        let in_folder = |folder: &str| {
+            let mut plan = plan.clone();
+            let variables = &mut plan.language.env;
+            variables.insert("QUORUN_FOLDER".into(), folder.into());
+            plan
+        };
+        folders.into_iter().map(in_folder).collect()
     }
 
     /// Adds the harnesses and the commands to a plan that has all other files.

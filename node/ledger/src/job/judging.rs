@@ -237,6 +237,9 @@ pub struct UnitTests {
     /// True if the result lists its tests as a yardstick.
     #[serde(skip_serializing_if = "is_false")]
     pub list_tests: bool,
+    /// True if the files of each folder run apart from the others, with it as their working folder.
+    #[serde(skip_serializing_if = "is_false")]
+    pub own_folders: bool,
 }
 
 impl UnitTests {

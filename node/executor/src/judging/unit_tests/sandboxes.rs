@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorun_languages::frameworks::{Ending, Progress, Runner};
-use quorun_ledger::job::{JobResult, Outcome};
+use quorun_ledger::job::{JobResult, Outcome, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use super::run::{Restarts, Run};
@@ -28,8 +28,25 @@ pub(super) struct Sandboxes<'a> {
 }
 
 impl Sandboxes<'_> {
-    /// Runs a prepared task until each of its tests has run.
+    /// Runs a prepared task at the top, or in each folder of its tests.
     pub(super) async fn run_tests(self, task: &Task) -> Result<Run, Unavailable> {
+        let mut plans = self.framework.by_folder(&task.plan()).into_iter();
+        let Some(first) = plans.next() else {
+            return self.run_to_end(task).await;
+        };
+        let mut run = self.run_to_end(&task.with_plan(first)).await?;
+        for plan in plans {
+            if is_unjudged(run.outcome.verdict) {
+                break;
+            }
+            let next = self.run_to_end(&task.with_plan(plan)).await?;
+            run = followed_by(run, next, task.spec.limits.output_kb);
+        }
+        Ok(run)
+    }
+
+    /// Runs a task until each of its tests has run.
+    async fn run_to_end(self, task: &Task) -> Result<Run, Unavailable> {
         let mut result = self.run_once(task.clone()).await?;
         let mut restarts = Restarts::default();
         if self.framework.is_supervised() {
@@ -83,6 +100,38 @@ impl Sandboxes<'_> {
         // No output ends a run of this kind.
         task.work = Work::UnitTests;
         self.programs.run_unwatched(&task, self.cancel).await
+    }
+}
+
+/// Joins the runs of two folders. The outcome is the first that is no success, but a run that has
+/// not reported all its tests comes before one that has.
+fn followed_by(mut run: Run, next: Run, output_kb: u64) -> Run {
+    // A folder can have only helpers, for which pytest exits with an error.
+    if next.report.is_empty && !is_unjudged(next.outcome.verdict) {
+        return run;
+    }
+    if run.report.is_empty {
+        return next;
+    }
+
+    let has_failed = run.outcome.verdict != Verdict::Accepted;
+    let keeps_verdict = !run.report.is_whole || has_failed && next.report.is_whole;
+    let mut result = JobResult {
+        outcome: run.outcome,
+        output: run.output,
+    };
+    let following = JobResult {
+        outcome: next.outcome,
+        output: next.output,
+    };
+    join(&mut result, &following, keeps_verdict, output_kb);
+
+    run.report.append(next.report);
+    run.restarts.add(next.restarts);
+    Run {
+        outcome: result.outcome,
+        output: result.output,
+        ..run
     }
 }
 

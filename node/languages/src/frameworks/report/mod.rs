@@ -219,19 +219,33 @@ impl Report {
         }
         report.distinguish_names();
 
-        let tests = &mut report.tests;
-        tests.iter_mut().for_each(ReportedTest::reconcile);
-        let count: usize = tests.iter().map(|test| test.subtests.len().max(1)).sum();
-        report.is_too_long |= count > MAX_TESTS;
-        if report.is_too_long {
-            for test in &mut *tests {
+        report.tests.iter_mut().for_each(ReportedTest::reconcile);
+        report.limit_subtests();
+
+        report.is_empty = has_ended && report.tests.is_empty();
+        report.is_whole = has_ended && !report.tests.is_empty() && !report.is_too_long;
+        report
+    }
+
+    /// Adds the tests of a harness's run with other files.
+    pub fn append(&mut self, other: Self) {
+        for test in other.tests {
+            self.add(test);
+        }
+        self.is_too_long |= other.is_too_long;
+        self.limit_subtests();
+        self.is_whole &= other.is_whole && !self.is_too_long;
+        self.distinguish_names();
+    }
+
+    fn limit_subtests(&mut self) {
+        let counts = self.tests.iter().map(|test| test.subtests.len().max(1));
+        self.is_too_long |= counts.sum::<usize>() > MAX_TESTS;
+        if self.is_too_long {
+            for test in &mut self.tests {
                 test.subtests.clear();
             }
         }
-
-        report.is_empty = has_ended && tests.is_empty();
-        report.is_whole = has_ended && !tests.is_empty() && !report.is_too_long;
-        report
     }
 
     /// Adds a test, unless there are too many already.

@@ -1,0 +1,51 @@
+//! Tests that a course starts in their own folders.
+
+use quorun_tests::SharedCluster;
+use serde_json::json;
+
+use super::exports::graded_by;
+
+/// Two tasks, each with its own module `base`, and a folder of the tests that has only a helper.
+const COURSE: &str = r#"for task in one two; do
+        put solution/$task/base.py "NAME = '$task'"; put solution/$task/work.py 'from base import NAME'; put tests/$task/name.txt $task
+        put tests/$task/test_$task.py 'import unittest, work\nclass T(unittest.TestCase):\n  def test(self): assert work.NAME == open("name.txt").read()'
+    done
+    put tests/extra/helper.py pass; mkdir x; for name in beside endless right top; do cp -r solution x/$name; done
+    put x/beside/two/work.py 'import sys; sys.path.append("../words"); from word import NAME'; put x/beside/words/word.py 'NAME = "two"'
+    put x/endless/one/work.py 'class Name:\n  def __eq__(self, _):\n    while True: pass\nNAME = Name()'
+    put x/top/two/work.py 'from word import NAME'; put x/top/word.py 'NAME = "two"'; cd tests"#;
+
+#[test]
+async fn tests_start_in_their_own_folders() {
+    let script = r#"for name in unittest pytest; do
+            "$0" run --each --csv --framework $name --own-folders --test-ms 2000 --unit-tests . --solution ../solution ../x | tail -n +2 | cut -d , -f 1,4
+        done"#;
+    let cluster = SharedCluster::with_containers().await;
+    let scores = graded_by(cluster, &format!("{COURSE}\n{script}")).await;
+    assert_eq!(
+        scores,
+        "beside,1\nendless,0.5\nright,1\ntop,0.5\n".repeat(2)
+    );
+}
+
+#[test]
+async fn own_folders_are_refused_where_they_have_no_effect() {
+    let cluster = SharedCluster::with_containers().await;
+    let files =
+        json!([{ "name": "a/a.test.js", "content": "require('node:test')('a', () => {})" }]);
+    for (tests, words) in [
+        (
+            json!({ "files": files, "own_folders": true }),
+            "not for node",
+        ),
+        (
+            json!({ "files": files, "own_folders": true, "command": ["true"] }),
+            "no effect with a command",
+        ),
+    ] {
+        let job = json!({ "language": "javascript", "source": "1", "unit_tests": tests });
+        let answer = cluster.any().post_json("/v1/jobs", &job).await;
+        assert_eq!(answer.status, 422, "{}", answer.text());
+        assert!(answer.text().contains(words), "{}", answer.text());
+    }
+}
