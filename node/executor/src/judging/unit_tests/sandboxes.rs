@@ -30,16 +30,18 @@ pub(super) struct Sandboxes<'a> {
 impl Sandboxes<'_> {
     /// Runs a prepared task at the top, or in each folder of its tests.
     pub(super) async fn run_tests(self, task: &Task) -> Result<Run, Unavailable> {
-        let mut plans = self.framework.by_folder(&task.plan()).into_iter();
-        let Some(first) = plans.next() else {
-            return self.run_to_end(task).await;
-        };
-        let mut run = self.run_to_end(&task.with_plan(first)).await?;
-        for plan in plans {
+        let mut tasks = self
+            .framework
+            .by_folder(&task.plan())
+            .into_iter()
+            .map(|plan| task.with_plan(plan));
+        let first = tasks.next();
+        let mut run = Box::pin(self.run_to_end(first.as_ref().unwrap_or(task))).await?;
+        for task in tasks {
             if is_unjudged(run.outcome.verdict) {
                 break;
             }
-            let next = self.run_to_end(&task.with_plan(plan)).await?;
+            let next = Box::pin(self.run_to_end(&task)).await?;
             run = followed_by(run, next, task.spec.limits.output_kb);
         }
         Ok(run)
