@@ -17,8 +17,8 @@ pub const PROOF_KEY: &str = "quorun-proof";
 /// (`AppendRequest`).
 pub const QUIET_KEY: &str = "quorun-quiet";
 
-/// Code generated from `package quorun.v1`.
+/// Code generated from `package quorun.v1`. It is committed, so that a build needs no generator.
 #[allow(missing_docs, clippy::all, clippy::pedantic)]
 pub mod v1 {
-    tonic::include_proto!("quorun.v1");
+    include!("quorun.v1.rs");
 }
