@@ -30,13 +30,13 @@ pub mod v1;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::{DefaultBodyLimit, Request, State};
-use axum::middleware::{Next, from_fn, from_fn_with_state, map_response_with_state};
+use axum::extract::{ConnectInfo, DefaultBodyLimit, Request, State};
+use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use futures::future::BoxFuture;
 use http::{HeaderValue, Method, StatusCode, Uri, header};
-use quorun_engine::cluster::membership::Membership;
+use quorun_engine::admission::Client;
 use tower::ServiceBuilder;
 use tower::util::option_layer;
 use tower_http::catch_panic::CatchPanicLayer;
@@ -162,9 +162,9 @@ fn routes() -> OpenApiRouter<App> {
 /// The OpenAPI descriptions that the routes are made from take about a megabyte for a moment.
 /// Create this value before everything else, so that the allocator can reuse that memory.
 pub struct Routes {
-    router: Router<App>,
+    own: Router<App>,
+    others: OtherApis,
     parameters: query::KnownParameters,
-    adapt: Adapt,
 }
 
 /// Middleware of [`OtherApis`].
@@ -174,7 +174,7 @@ pub type Adapt = fn(Request, Next) -> BoxFuture<'static, Response>;
 pub struct OtherApis {
     /// Their routes.
     pub routes: Router<App>,
-    /// Middleware that runs before authorization. It translates tokens and errors, puts the
+    /// Middleware of these routes and of unknown paths, before authorization. It translates tokens and errors, puts the
     /// [`NeededRole`] and [`NeededScopes`] of a route into the request's extensions, and may put a
     /// [`RouteLabel`] into those of the response.
     pub adapt: Adapt,
@@ -187,61 +187,51 @@ impl Routes {
         let (router, mut document) = routes().split_for_parts();
         let parameters = query::KnownParameters::from_openapi(&mut document);
         // The document describes the pages, but not the files that the pages load.
-        let router = router
+        let own = router
             .route("/docs/{file}", get(openapi::page::file))
             .route("/console/{file}", get(console::file))
-            .merge(sessions::ports::routes())
-            .merge(others.routes);
+            .merge(sessions::ports::routes());
         Self {
-            router,
+            own,
+            others,
             parameters,
-            adapt: others.adapt,
         }
     }
 }
 
 /// Builds the service that answers clients.
 pub fn router(routes: Routes, app: App) -> Router {
-    let parameters = Arc::new(routes.parameters);
+    let options = &app.options;
 
-    // The layers, from the outermost to the innermost. Each call of `Router::layer` boxes every
-    // route again, for each request. But the time to check the type of a stack grows exponentially
-    // with its height, so there are three.
+    // The layers, from the outermost to the innermost. For each request, each `from_fn` clones all
+    // layers within it, and each call of `Router::layer` boxes them again. So the steps that every
+    // request takes share three functions. The time to check the type of a stack grows exponentially
+    // with its height, so there are three stacks.
     let outer = ServiceBuilder::new()
-        .layer(from_fn_with_state(
-            app.requests.clone(),
-            request_metrics::count,
-        ))
-        .layer(map_response_with_state(
-            app.membership.clone(),
-            close_when_draining,
-        ))
-        .layer(from_fn_with_state(
-            app.cluster.clone(),
-            cors::admit_siblings,
-        ))
-        .layer(option_layer(cors::listed(&app.options.access.origins)))
-        .layer(from_fn(routes.adapt))
-        .layer(from_fn_with_state(app.membership.clone(), health::serving));
+        .layer(from_fn_with_state(app.clone(), receive))
+        .layer(option_layer(cors::listed(&options.access.origins)));
     let middle = ServiceBuilder::new()
-        .layer(option_layer(app.options.audit_log.is_some().then(|| {
-            from_fn_with_state(Arc::clone(&app.options), audit::record)
+        .layer(option_layer(options.audit_log.is_some().then(|| {
+            from_fn_with_state(Arc::clone(options), audit::record)
         })))
-        .layer(from_fn_with_state(app.clone(), authorization::authorize))
+        .layer(from_fn_with_state(app.clone(), admit))
         .layer(option_layer(
-            app.options
+            options
                 .trace_percent
                 .is_some()
                 .then(|| from_fn_with_state(app.clone(), traces::trace)),
         ))
-        .layer(option_layer(app.options.federation.clone().map(|all| {
+        .layer(option_layer(options.federation.clone().map(|all| {
             from_fn_with_state((app.clone(), all), federation::route)
         })));
     let inner = ServiceBuilder::new()
-        .layer(option_layer(app.options.access.tokens.is_some().then(
-            || from_fn_with_state(app.jobs.clone(), authorization::only_own_jobs),
-        )))
-        .layer(from_fn_with_state(app.clone(), response_memory::limit))
+        .layer(option_layer(options.access.tokens.is_some().then(|| {
+            from_fn_with_state(app.jobs.clone(), authorization::only_own_jobs)
+        })))
+        .layer(from_fn_with_state(
+            (app.clone(), Arc::new(routes.parameters)),
+            handle,
+        ))
         .layer(CatchPanicLayer::custom(|_| {
             ApiError::new(
                 ErrorType::Internal,
@@ -249,33 +239,66 @@ pub fn router(routes: Routes, app: App) -> Router {
             )
             .into_response()
         }))
-        .layer(from_fn_with_state(parameters, query::reject_unknown))
         // The handlers read bodies themselves, each with its own limit.
         .layer(DefaultBodyLimit::disable());
+    let guarded = |router: Router<App>| {
+        router
+            .method_not_allowed_fallback(wrong_method)
+            .layer(inner.clone())
+            .layer(middle.clone())
+    };
 
-    routes
-        .router
-        .fallback(unknown_path)
-        .method_not_allowed_fallback(wrong_method)
-        .layer(inner)
-        .layer(middle)
+    // An unknown path can have the prefix of another API, which then gives the error its form.
+    let OtherApis {
+        routes: others,
+        adapt,
+    } = routes.others;
+    let others = guarded(others.fallback(unknown_path)).layer(from_fn(adapt));
+    guarded(routes.own)
+        .merge(others)
         .layer(outer)
         .with_state(app)
 }
 
-/// Closes the connections of a draining node after each response, so that clients move to other
-/// nodes.
-async fn close_when_draining(
-    State(membership): State<Membership>,
-    mut response: Response,
-) -> Response {
+/// Middleware that counts a request, and admits the console of the other nodes. A draining node
+/// closes its connections after each response, so that clients move to other nodes.
+async fn receive(State(app): State<App>, request: Request, next: Next) -> Response {
+    let begun = request_metrics::Begun::of(&request);
+    let mut response = cors::admit_siblings(&app.cluster, request, next).await;
+
     // An upgraded connection is a WebSocket. Its handler reports the shutdown in a frame.
     let upgraded = response.status() == StatusCode::SWITCHING_PROTOCOLS;
-    if membership.draining() && !upgraded {
+    if app.membership.draining() && !upgraded {
         let close = HeaderValue::from_static("close");
         response.headers_mut().insert(header::CONNECTION, close);
     }
+    app.requests.count(begun, &response);
     response
+}
+
+/// Middleware that lets a request pass if this node serves clients, and the caller may make it.
+async fn admit(State(app): State<App>, request: Request, next: Next) -> Response {
+    match health::refuses(&app.membership, &request) {
+        Some(error) => error.into_response(),
+        None => authorization::authorize(&app, request, next).await,
+    }
+}
+
+/// Middleware that rejects unknown parameters, and bounds the memory of the response.
+async fn handle(
+    State((app, parameters)): State<(App, Arc<query::KnownParameters>)>,
+    ConnectInfo(client): ConnectInfo<Client>,
+    request: Request,
+    next: Next,
+) -> Response {
+    if let Some(problem) = parameters.refuses(&request) {
+        let (parts, body) = request.into_parts();
+        let rejected = request::body::reject(problem, &parts.headers, body);
+        return rejected.await.into_response();
+    }
+    let is_get = request.method() == Method::GET;
+    let response = next.run(request).await;
+    response_memory::limit(&app.admission, &app.metrics, client, is_get, response).await
 }
 
 async fn unknown_path(uri: Uri) -> ApiError {

@@ -6,10 +6,9 @@
 
 use std::fmt::{self, Write as _};
 use std::hash::{Hash, Hasher};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use axum::extract::{MatchedPath, Request, State};
-use axum::middleware::Next;
+use axum::extract::{MatchedPath, Request};
 use axum::response::Response;
 use http::{Method, StatusCode};
 use prometheus_client::encoding::{EncodeLabelValue, LabelValueEncoder, prometheus_text};
@@ -104,16 +103,22 @@ impl RequestMetrics {
         let _ = prometheus_text::encode(text, &self.0.registry);
     }
 
-    fn record(
-        &self,
-        method: Option<&'static str>,
-        route: Option<Text>,
-        status: StatusCode,
-        took: Duration,
-    ) {
-        let (method, route) = method.zip(route).unwrap_or(("", Text::Fixed("other")));
+    /// Counts a request, with the time until its response has begun.
+    pub(crate) fn count(&self, begun: Begun, response: &Response) {
+        let status = response.status();
+        let matched = begun
+            .matched
+            .filter(|_| status != StatusCode::METHOD_NOT_ALLOWED);
+        let route = matched.map(|matched| match response.extensions().get() {
+            Some(&RouteLabel(api)) => Text::Fixed(api),
+            None => Text::Route(matched),
+        });
+        let (method, route) = begun
+            .method
+            .zip(route)
+            .unwrap_or(("", Text::Fixed("other")));
         let call = [("method", Text::Fixed(method)), ("route", route)];
-        self.0.times.get_or_create(&call).took(took);
+        self.0.times.get_or_create(&call).took(begun.at.elapsed());
         let labels = (call, [("status", status.as_u16())]);
         self.0.counts.get_or_create(&labels).inc();
     }
@@ -123,35 +128,44 @@ fn method_label(method: &Method) -> Option<&'static str> {
     METHODS.into_iter().find(|known| *known == method.as_str())
 }
 
-/// Middleware that counts requests and measures the time until their responses begin.
-pub(crate) async fn count(
-    State(metrics): State<RequestMetrics>,
-    request: Request,
-    next: Next,
-) -> Response {
-    let began = Instant::now();
-    let method = method_label(request.method());
-    let matched = request.extensions().get::<MatchedPath>().cloned();
-    let response = next.run(request).await;
-    let status = response.status();
-    let matched = matched.filter(|_| status != StatusCode::METHOD_NOT_ALLOWED);
-    let route = matched.map(|matched| match response.extensions().get() {
-        Some(&RouteLabel(api)) => Text::Fixed(api),
-        None => Text::Route(matched),
-    });
-    metrics.record(method, route, status, began.elapsed());
-    response
+/// A request whose response has not begun yet.
+pub(crate) struct Begun {
+    at: Instant,
+    method: Option<&'static str>,
+    matched: Option<MatchedPath>,
+}
+
+impl Begun {
+    pub(crate) fn of(request: &Request) -> Self {
+        Self {
+            at: Instant::now(),
+            method: method_label(request.method()),
+            matched: request.extensions().get().cloned(),
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use axum::body::Body;
-    use axum::middleware::from_fn_with_state;
+    use axum::extract::State;
+    use axum::middleware::{Next, from_fn_with_state};
     use axum::routing::get;
     use axum::{Extension, Router};
     use tower::ServiceExt;
 
     use super::*;
+
+    async fn count(
+        State(metrics): State<RequestMetrics>,
+        request: Request,
+        next: Next,
+    ) -> Response {
+        let begun = Begun::of(&request);
+        let response = next.run(request).await;
+        metrics.count(begun, &response);
+        response
+    }
 
     #[tokio::test]
     async fn clients_cannot_invent_labels() {

@@ -149,9 +149,8 @@ fn is_job_route(route: &str) -> bool {
         .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// Middleware that rejects unauthorized requests and adds a [`Caller`] to the extensions of the
-/// others.
-pub async fn authorize(State(app): State<App>, mut request: Request, next: Next) -> Response {
+/// Rejects an unauthorized request. Serves any other, with a [`Caller`] in its extensions.
+pub async fn authorize(app: &App, mut request: Request, next: Next) -> Response {
     let route = request.extensions().get::<MatchedPath>().cloned();
     let route = route.as_ref().map(MatchedPath::as_str);
     token_protocol::take(request.headers_mut());

@@ -1,6 +1,6 @@
 //! Cross-origin resource sharing: which web pages may read responses.
 
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderName, Method, header};
@@ -58,18 +58,14 @@ fn layer(allowed: AllowOrigin) -> CorsLayer {
         .max_age(std::time::Duration::from_secs(600))
 }
 
-/// Middleware that admits the console of the other nodes.
-pub async fn admit_siblings(
-    State(cluster): State<Cluster>,
-    mut request: Request,
-    next: Next,
-) -> Response {
+/// Serves a request, and lets the console of another node read the response.
+pub async fn admit_siblings(cluster: &Cluster, mut request: Request, next: Next) -> Response {
     let origin = request.headers().get(header::ORIGIN);
     let foreign = origin.filter(|origin| !is_own_origin(origin, &request));
     let Some(origin) = foreign.cloned() else {
         return next.run(request).await;
     };
-    if !siblings::is_node(&cluster, &origin).await {
+    if !siblings::is_node(cluster, &origin).await {
         return next.run(request).await;
     }
     request.extensions_mut().insert(FromSibling);

@@ -10,11 +10,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::extract::{ConnectInfo, Request, State};
-use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use bytes::{Buf as _, Bytes};
-use http::Method;
 use http_body::{Body as _, Frame, SizeHint};
 use http_body_util::BodyExt as _;
 use quorun_engine::admission::{AdmissionControl, Client, Permit};
@@ -29,19 +26,18 @@ const LARGE: u64 = 256 << 10;
 /// Size of the pieces, in bytes. Each piece is copied, so that the rest can be dropped.
 const PIECE: usize = 64 << 10;
 
-/// Middleware that counts large responses.
+/// Counts a large response.
 ///
 /// If there is no memory left, the response to a GET request is replaced by an error. Any other
 /// response is sent all the same, because an error would suggest that nothing was done.
 pub async fn limit(
-    State(admission): State<AdmissionControl>,
-    State(metrics): State<Metrics>,
-    ConnectInfo(client): ConnectInfo<Client>,
-    request: Request,
-    next: Next,
+    admission: &AdmissionControl,
+    metrics: &Metrics,
+    client: Client,
+    is_get: bool,
+    response: Response,
 ) -> Response {
-    let is_get = request.method() == Method::GET;
-    let (parts, body) = next.run(request).await.into_parts();
+    let (parts, body) = response.into_parts();
     let size = body.size_hint().exact().unwrap_or(0);
     if size < LARGE {
         return Response::from_parts(parts, body);

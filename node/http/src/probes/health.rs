@@ -2,8 +2,6 @@
 //! whether it can answer requests.
 
 use axum::extract::{Request, State};
-use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
 use http::{Method, StatusCode};
 use quorun_engine::cluster::health::Cause;
 use quorun_engine::cluster::membership::Membership;
@@ -102,27 +100,21 @@ pub async fn readyz(
     Ok((code, Json(body)))
 }
 
-/// Middleware that rejects the requests of clients while this node's ledger differs from the
-/// others. A node that cannot follow the log rejects them too, so that clients try another node at
-/// once, unless they ask for stale data. `GET /v1/cluster` still works.
-pub async fn serving(
-    State(membership): State<Membership>,
-    request: Request,
-    next: Next,
-) -> Response {
+/// Returns the error for the request of a client while this node's ledger differs from the others. A
+/// node that cannot follow the log rejects it too, so that the client tries another node at once,
+/// unless it asks for stale data. `GET /v1/cluster` still works.
+pub fn refuses(membership: &Membership, request: &Request) -> Option<ApiError> {
     let path = request.uri().path();
     let is_status = path == "/v1/cluster" && request.method() == Method::GET;
     let is_clients = path.starts_with("/v1/") || path.starts_with("/lang/");
     if !is_clients || is_status {
-        return next.run(request).await;
+        return None;
     }
 
     let query = request.uri().query().unwrap_or_default();
     let is_stale = query.split('&').any(|pair| pair == "consistency=stale");
-    match refusal(&membership, is_stale) {
-        Some((error, detail)) => ApiError::new(error, detail).into_response(),
-        None => next.run(request).await,
-    }
+    let (error, detail) = refusal(membership, is_stale)?;
+    Some(ApiError::new(error, detail))
 }
 
 /// Returns why this node refuses clients, if it does. `is_stale` is true if stale data will do.

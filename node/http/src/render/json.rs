@@ -19,7 +19,9 @@ pub fn text(value: &impl Serialize) -> String {
 
 /// Serializes a value, followed by a newline.
 fn line(value: &impl Serialize) -> serde_json::Result<Vec<u8>> {
-    let mut line = serde_json::to_vec(value)?;
+    // A job without output nearly fills this.
+    let mut line = Vec::with_capacity(1000);
+    serde_json::to_writer(&mut line, value)?;
     line.push(b'\n');
     Ok(line)
 }

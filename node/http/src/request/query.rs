@@ -6,18 +6,15 @@
 //! add their own.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::rejection::QueryRejection;
-use axum::extract::{MatchedPath, Query, Request, State};
-use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
+use axum::extract::{MatchedPath, Query, Request};
 use http::Method;
 use utoipa::openapi::path::{Operation, ParameterIn};
 use utoipa::openapi::{OpenApi, PathItem, RefOr};
 
-use super::{body, suggestions};
+use super::suggestions;
 use crate::error::{ApiError, cut};
 
 /// Maximum of `?wait=`, in seconds.
@@ -54,7 +51,7 @@ impl KnownParameters {
     }
 
     /// Returns an error if a request has a parameter that its call does not accept.
-    fn refuses(&self, request: &Request) -> Option<ApiError> {
+    pub(crate) fn refuses(&self, request: &Request) -> Option<ApiError> {
         request.uri().query().filter(|query| !query.is_empty())?;
         let route = request.extensions().get::<MatchedPath>()?.as_str();
         let asks = match request.method() {
@@ -112,21 +109,6 @@ fn parameters(operation: &Operation) -> Vec<String> {
     of_query.collect()
 }
 
-/// Middleware that rejects requests with unknown parameters.
-pub async fn reject_unknown(
-    State(known): State<Arc<KnownParameters>>,
-    request: Request,
-    next: Next,
-) -> Response {
-    let Some(problem) = known.refuses(&request) else {
-        return next.run(request).await;
-    };
-    let (parts, body) = request.into_parts();
-    body::reject(problem, &parts.headers, body)
-        .await
-        .into_response()
-}
-
 /// Parameters of a query, in their order.
 #[derive(Debug)]
 pub struct Parameters {
@@ -134,7 +116,7 @@ pub struct Parameters {
 }
 
 impl Parameters {
-    /// Takes a query whose names [`reject_unknown`] has checked.
+    /// Takes a query whose names the router has checked.
     pub fn new(query: RawQuery) -> Result<Self, ApiError> {
         let Query(pairs) = query.map_err(|error| query_is_wrong(&error))?;
         let count = pairs.len() as u64;
