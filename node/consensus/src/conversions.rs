@@ -1,6 +1,7 @@
 //! Conversion between openraft's types and the messages of `quorun.proto`, which are sent to other
 //! nodes and passed to the stores. openraft's own encodings are never sent or stored.
 
+use bytes::Bytes;
 use openraft::EntryPayload;
 use quorun_proto::v1;
 use quorun_storage::{IncompleteEntry, LedgerMeta, Member, Payload};
@@ -133,8 +134,12 @@ pub(crate) fn entry_to_proto(entry: &Entry) -> v1::Entry {
 }
 
 pub(crate) fn entry_from_proto(entry: v1::Entry) -> Result<Entry, MissingField> {
-    let entry = quorun_storage::Entry::try_from(entry)
+    let mut entry = quorun_storage::Entry::try_from(entry)
         .map_err(|IncompleteEntry(field)| MissingField(field))?;
+    // A slice would keep its whole receive buffer in the log's tail, which counts only the entry.
+    if let Payload::Batch(batch) = &mut entry.payload {
+        *batch = Bytes::copy_from_slice(batch);
+    }
     entry_from_stored(entry)
 }
 
@@ -401,7 +406,7 @@ mod tests {
         for payload in [
             EntryPayload::Blank,
             EntryPayload::Normal(EncodedBatch(vec![1, 2, 3].into())),
-            EntryPayload::Normal(EncodedBatch(bytes::Bytes::new())),
+            EntryPayload::Normal(EncodedBatch(Bytes::new())),
             EntryPayload::Membership(membership()),
             EntryPayload::Membership(Membership::default()),
         ] {

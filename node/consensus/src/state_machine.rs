@@ -5,7 +5,7 @@ use std::mem::take;
 use std::sync::Arc;
 use std::time::Instant;
 
-use futures::{Stream, StreamExt};
+use futures::{FutureExt, Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, RaftSnapshotBuilder};
 use quorun_ledger::{Event, JobId};
@@ -255,33 +255,39 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Ok((meta.last_log_id, meta.last_membership))
     }
 
-    async fn apply<Strm>(&mut self, entries: Strm) -> Result<(), io::Error>
+    async fn apply<Strm>(&mut self, mut stream: Strm) -> Result<(), io::Error>
     where
         Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + Send,
     {
-        let mut chunks = entries.ready_chunks(MAX_ENTRIES);
-        while let Some(chunk) = chunks.next().await {
-            let mut entries = Vec::new();
-            let mut responders = Vec::new();
-            let mut bytes = 0;
-            for item in chunk {
-                let (entry, responder) = item?;
-                if let EntryPayload::Normal(batch) = &entry.payload {
-                    bytes += batch.0.len();
-                }
-                let is_last_of_group = ends_group(entry.log_id.index);
-                entries.push(entry);
-                responders.push(responder);
-
-                if is_last_of_group || bytes >= MAX_BYTES {
-                    bytes = 0;
-                    self.apply_group(take(&mut entries), take(&mut responders))
-                        .await?;
-                }
+        let mut entries = Vec::new();
+        let mut responders = Vec::new();
+        let mut bytes = 0;
+        loop {
+            // A group has the entries that are ready, and waits for no others.
+            let ready = stream.next().now_or_never();
+            let is_full = bytes >= MAX_BYTES || entries.len() >= MAX_ENTRIES;
+            let is_ended = entries
+                .last()
+                .is_some_and(|last: &Entry| ends_group(last.log_id.index));
+            if is_full || is_ended || !matches!(ready, Some(Some(_))) {
+                bytes = 0;
+                self.apply_group(take(&mut entries), take(&mut responders))
+                    .await?;
             }
-            self.apply_group(entries, responders).await?;
+
+            let next = match ready {
+                Some(next) => next,
+                None => stream.next().await,
+            };
+            let Some((entry, responder)) = next.transpose()? else {
+                return Ok(());
+            };
+            if let EntryPayload::Normal(batch) = &entry.payload {
+                bytes += batch.0.len();
+            }
+            entries.push(entry);
+            responders.push(responder);
         }
-        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> LedgerSnapshotBuilder {

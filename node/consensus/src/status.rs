@@ -13,7 +13,7 @@ use quorun_storage::{Member, failure};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::types::{TypeConfig, next_index};
+use crate::types::{StoredMembership, TypeConfig, next_index};
 
 /// Addresses of the executor nodes. They are shared, because there may be hundreds.
 pub(crate) type Executors = Arc<BTreeMap<NodeId, Member>>;
@@ -141,8 +141,10 @@ pub(crate) async fn run(
     progress: watch::Sender<Progress>,
     fatal: watch::Sender<Option<String>>,
 ) {
+    let mut now = Status::default();
+    let mut membership = Arc::default();
     loop {
-        let (now, lapse, ended) = {
+        let (lapse, ended) = {
             let metrics = metrics.borrow_and_update();
             let far = Progress::of(&metrics);
             progress.send_if_modified(|current| {
@@ -153,18 +155,20 @@ pub(crate) async fn run(
                 changed
             });
             let applied = *applied.borrow_and_update();
-            let (now, lapse) = read(
-                &metrics,
-                applied,
-                executors.borrow_and_update().clone(),
-                lease,
-            );
+            let executors = executors.borrow_and_update().clone();
+            // The members are copied only when they change.
+            if !Arc::ptr_eq(&membership, &metrics.membership_config) {
+                membership = Arc::clone(&metrics.membership_config);
+                set_members(&mut now, &membership);
+            }
+            now.executors = executors;
+            let lapse = set_role(&mut now, &metrics, applied, lease);
             let ended = metrics
                 .running_state
                 .as_ref()
                 .err()
                 .map(ToString::to_string);
-            (now, lapse, ended)
+            (lapse, ended)
         };
         status.send_if_modified(|current| {
             // These fields change with every entry and do not wake receivers.
@@ -173,7 +177,7 @@ pub(crate) async fn run(
             current.purged_index = now.purged_index;
             let changed = *current != now;
             if changed {
-                *current = now;
+                current.clone_from(&now);
             }
             changed
         });
@@ -201,42 +205,41 @@ pub(crate) async fn run(
     }
 }
 
-/// Returns the status, and the time at which it changes without a new event.
-fn read(
+/// Sets the fields of a status that depend only on the membership.
+fn set_members(status: &mut Status, stored: &StoredMembership) {
+    let membership = stored.membership();
+    status.voters = membership.voter_ids().collect();
+    status.initialized = !status.voters.is_empty();
+    status.changing = membership.get_joint_config().len() > 1;
+    status.learners = membership.non_write_voter_ids().collect();
+    let members = membership.nodes().map(|(id, member)| (*id, member.clone()));
+    status.members = members.collect();
+}
+
+/// Sets this node's role and progress in a status that has the members. Returns the time at which a
+/// leader loses its quorum unless it hears from its followers.
+fn set_role(
+    status: &mut Status,
     metrics: &RaftMetrics<TypeConfig>,
     applied: u64,
-    executors: Executors,
     lease: Duration,
-) -> (Status, Option<Instant>) {
-    let membership = metrics.membership_config.membership();
-    let voters: BTreeSet<_> = membership.voter_ids().collect();
+) -> Option<Instant> {
     let leading =
         metrics.state == ServerState::Leader && metrics.current_leader == Some(metrics.id);
-    let alone = voters.len() == 1 && voters.contains(&metrics.id);
+    let alone = status.voters.len() == 1 && status.voters.contains(&metrics.id);
     let acknowledged = metrics.last_quorum_acked.as_ref().map(|at| at.elapsed());
     let left = acknowledged.and_then(|age| lease.checked_sub(age));
-    let status = Status {
-        leader: metrics.current_leader,
-        leading,
-        term: metrics.current_term,
-        last_log_index: metrics.last_log_index.unwrap_or(0),
-        applied_index: next_index(metrics.last_applied.as_ref())
-            .max(applied)
-            .saturating_sub(1),
-        purged_index: metrics.purged.as_ref().map_or(0, |id| id.index),
-        initialized: !voters.is_empty(),
-        changing: membership.get_joint_config().len() > 1,
-        voters,
-        learners: membership.non_write_voter_ids().collect(),
-        members: membership
-            .nodes()
-            .map(|(id, member)| (*id, member.clone()))
-            .collect(),
-        executors,
-        quorum: leading && (alone || left.is_some()),
-    };
-    let lapse = left
-        .filter(|_| leading && !alone)
-        .map(|left| Instant::now() + left + Duration::from_millis(1));
-    (status, lapse)
+
+    status.leader = metrics.current_leader;
+    status.leading = leading;
+    status.term = metrics.current_term;
+    status.quorum = leading && (alone || left.is_some());
+    status.last_log_index = metrics.last_log_index.unwrap_or(0);
+    status.applied_index = next_index(metrics.last_applied.as_ref())
+        .max(applied)
+        .saturating_sub(1);
+    status.purged_index = metrics.purged.as_ref().map_or(0, |id| id.index);
+
+    left.filter(|_| leading && !alone)
+        .map(|left| Instant::now() + left + Duration::from_millis(1))
 }

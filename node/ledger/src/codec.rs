@@ -10,6 +10,8 @@ mod encoder;
 mod tests;
 mod tokens;
 
+use std::cell::Cell;
+
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -23,8 +25,13 @@ pub const VERSION: u8 = 1;
 /// so it refuses to read the record.
 pub const RULED: u8 = 2;
 
-/// Size in bytes that few records exceed. A buffer that begins empty grows seven times to reach it.
-const USUAL: usize = 1024;
+/// Size in bytes up to which a thread keeps the buffer of its last encoding.
+const KEPT: usize = 16 << 10;
+
+thread_local! {
+    /// Buffer in which a record grows, so that it needs only one allocation of its own.
+    static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
 
 /// Reason why bytes could not be decoded.
 #[derive(Debug, thiserror::Error)]
@@ -55,11 +62,22 @@ pub(crate) fn encode_ruled<T: Serialize>(value: &T) -> Vec<u8> {
 }
 
 fn encode_as<T: Serialize>(version: u8, value: &T) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(USUAL);
-    bytes.push(version);
-    write(value, Encoder::Append(&mut bytes));
-    bytes.shrink_to_fit();
-    bytes
+    let mut buffer = BUFFER.take();
+    buffer.clear();
+    buffer.push(version);
+    write(value, Encoder::Append(&mut buffer));
+    finish(buffer)
+}
+
+/// Returns the content of the thread's buffer in an allocation of its exact size.
+fn finish(mut buffer: Vec<u8>) -> Vec<u8> {
+    if buffer.capacity() > KEPT {
+        buffer.shrink_to_fit();
+        return buffer;
+    }
+    let record = buffer.clone();
+    BUFFER.set(buffer);
+    record
 }
 
 /// Returns the length of a value's encoding in bytes, with the version byte.

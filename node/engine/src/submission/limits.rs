@@ -128,16 +128,16 @@ pub fn limit(
     least: u64,
     most: u64,
 ) -> Result<u64, Invalid> {
-    let field = format!("limits.{name}");
+    let field = || format!("limits.{name}");
     match asked {
         None => Ok(own),
         Some(value) if value < least => Err(Invalid::new(
-            &field,
-            format!("{field} is {value}; at least {least} is needed"),
+            &field(),
+            format!("{} is {value}; at least {least} is needed", field()),
         )
         .with_value(value)
         .with_limit(least)),
-        Some(value) if value > most => Err(Invalid::over_limit(&field, value, most)),
+        Some(value) if value > most => Err(Invalid::over_limit(&field(), value, most)),
         Some(value) => Ok(value),
     }
 }

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
@@ -260,29 +261,36 @@ impl JobSpec {
     /// Like [`stored_files`](Self::stored_files), to complete the references. Each comes with the
     /// field of the request that contains it.
     pub fn stored_files_mut(&mut self) -> Vec<(String, &mut StoredContent)> {
-        let mut contents = vec![("stdin_sha256".to_owned(), &mut self.stdin)];
+        let mut stored = Vec::new();
+        let mut add = |field: fmt::Arguments<'_>, content| {
+            stored.extend(Content::stored_mut(content).map(|found| (field.to_string(), found)));
+        };
+        add(format_args!("stdin_sha256"), &mut self.stdin);
         for (n, test) in self.tests.iter_mut().enumerate() {
-            contents.push((format!("tests[{n}].stdin_sha256"), &mut test.stdin));
+            add(format_args!("tests[{n}].stdin_sha256"), &mut test.stdin);
             if let Some(expected) = &mut test.expected {
-                contents.push((format!("tests[{n}].expected_sha256"), expected));
+                add(format_args!("tests[{n}].expected_sha256"), expected);
             }
             for (f, file) in test.files.iter_mut().enumerate() {
-                contents.push((format!("tests[{n}].files[{f}].sha256"), &mut file.content));
+                add(
+                    format_args!("tests[{n}].files[{f}].sha256"),
+                    &mut file.content,
+                );
             }
         }
         for (n, file) in self.files.iter_mut().enumerate() {
-            contents.push((format!("files[{n}].sha256"), &mut file.content));
+            add(format_args!("files[{n}].sha256"), &mut file.content);
         }
         let of_run = self.run.iter_mut().flat_map(|run| run.contents_mut());
         for (n, content) in of_run.enumerate() {
-            contents.push((format!("files[{n}].sha256"), content));
+            add(format_args!("files[{n}].sha256"), content);
         }
         let field = self
             .checker
             .unit_tests()
             .map_or("checker", |_| "unit_tests");
         for (n, file) in self.checker.files_mut().iter_mut().enumerate() {
-            contents.push((format!("{field}.files[{n}].sha256"), &mut file.content));
+            add(format_args!("{field}.files[{n}].sha256"), &mut file.content);
         }
         for (n, file) in self
             .grader
@@ -290,15 +298,17 @@ impl JobSpec {
             .flat_map(|grader| &mut grader.files)
             .enumerate()
         {
-            contents.push((format!("grader.files[{n}].sha256"), &mut file.content));
+            add(format_args!("grader.files[{n}].sha256"), &mut file.content);
         }
         if let Some(solution) = &mut self.solution {
             for (n, file) in solution.files.iter_mut().enumerate() {
-                contents.push((format!("solution.files[{n}].sha256"), &mut file.content));
+                add(
+                    format_args!("solution.files[{n}].sha256"),
+                    &mut file.content,
+                );
             }
         }
-        let stored = |(field, content): (String, _)| Some((field, Content::stored_mut(content)?));
-        contents.into_iter().filter_map(stored).collect()
+        stored
     }
 
     /// Returns the size of the submission's payload in bytes, without its encoding.

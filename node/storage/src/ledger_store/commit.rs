@@ -1,9 +1,9 @@
 //! Adding of a transaction's writes to the memtable.
 
-use std::collections::BTreeMap;
 use std::io;
 
 use quorun_ledger::{Writes, keys};
+use sled::IVec;
 
 use super::flush::flush_bytes;
 use super::layers::Layers;
@@ -22,6 +22,9 @@ impl LedgerStore {
         meta: LedgerMeta,
         log_bytes: u64,
     ) -> io::Result<()> {
+        #[cfg(feature = "simulation")]
+        crate::simulation::LEDGER_WRITES
+            .fetch_add(writes.len() as u64, std::sync::atomic::Ordering::Relaxed);
         let next = next_index(meta.applied.as_ref());
         {
             let mut current = self.inner.current.write();
@@ -41,14 +44,14 @@ impl LedgerStore {
                         emptied.written(&key);
                         value
                     }
-                    None if layers.may_be_below(&key) => value_chunks::tombstone(&key),
+                    None if layers.may_be_below(&key) => value_chunks::tombstone(&key).into(),
                     None => {
                         layers.memtable.forget(&key);
                         continue;
                     }
                 };
                 current.written.ledger_bytes += (key.len() + value.len()) as u64;
-                layers.memtable.insert(&key, value);
+                layers.memtable.insert(key, value);
             }
             drop(emptied);
             current.written.log_bytes += log_bytes;
@@ -76,8 +79,9 @@ fn raw_writes(
     layers: &Layers,
     writes: Writes,
     replaced: &ChunkCounts,
-) -> io::Result<BTreeMap<Vec<u8>, Option<Vec<u8>>>> {
-    let mut raw = BTreeMap::new();
+) -> io::Result<Vec<(IVec, Option<IVec>)>> {
+    let mut raw = Vec::with_capacity(writes.len());
+    let mut buffer = Vec::new();
     for (key, value) in writes {
         // The counters are the only record that is written without having been read.
         let chunks_before = if key == keys::COUNTERS {
@@ -87,16 +91,16 @@ fn raw_writes(
         };
         debug_assert_eq!(chunks_before, chunks_of(layers, &key)?);
         let chunks_now = match value {
-            Some(value) => value_chunks::split(&key, &value, |key, value| {
-                raw.insert(key, Some(value));
+            Some(value) => value_chunks::split(&key, &value, &mut buffer, |key, value| {
+                raw.push((key.into(), Some(value.into())));
             }),
             None => {
-                raw.insert(key.clone(), None);
+                raw.push((key.as_slice().into(), None));
                 0
             }
         };
         for chunk in chunks_now..chunks_before {
-            raw.insert(value_chunks::chunk_key(&key, chunk), None);
+            raw.push((value_chunks::chunk_key(&key, chunk).into(), None));
         }
     }
     Ok(raw)

@@ -30,11 +30,12 @@ impl Memtable {
         self.pairs.get(key)
     }
 
-    pub(super) fn insert(&mut self, key: &[u8], value: impl Into<IVec>) {
+    pub(super) fn insert(&mut self, key: impl Into<IVec>, value: impl Into<IVec>) {
+        let key = key.into();
         let value = value.into();
-        self.bytes += memory_size(key, &value);
-        if let Some(before) = self.pairs.insert(key.into(), value) {
-            self.bytes -= memory_size(key, &before);
+        self.bytes += memory_size(&key, &value);
+        if let Some(before) = self.pairs.insert(key.clone(), value) {
+            self.bytes -= memory_size(&key, &before);
         }
     }
 

@@ -20,6 +20,8 @@ impl LedgerStore {
     }
 
     fn reading<T>(&self, read: impl FnOnce(&Layers) -> io::Result<T>) -> Result<T, StoreError> {
+        #[cfg(feature = "simulation")]
+        crate::simulation::LEDGER_READS.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
         let current = self.inner.current.read();
         let layers = current.layers.as_ref().ok_or_else(closed);
         layers

@@ -123,8 +123,8 @@ impl DamagedLedger {
 fn write(records: &MemoryStore, meta: LedgerMeta, data_dir: &Path) -> io::Result<()> {
     let mut pairs = BTreeMap::new();
     for (key, record) in records.iter() {
-        value_chunks::split(key, record, |key, value| {
-            pairs.insert(key, value);
+        value_chunks::split(key, record, &mut Vec::new(), |key, value| {
+            pairs.insert(key.to_vec(), value.to_vec());
         });
     }
 

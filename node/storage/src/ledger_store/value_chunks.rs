@@ -93,12 +93,19 @@ pub(super) fn split_chunk_key(key: &[u8]) -> Option<(&[u8], u32)> {
     Some((record, u32::from_be_bytes(*chunk)))
 }
 
-fn value(key: &[u8], tag: u8, body: &[u8]) -> Vec<u8> {
-    let mut value = Vec::with_capacity(1 + body.len() + CRC);
+/// Replaces the content of `value` by an encoding.
+fn encode(value: &mut Vec<u8>, key: &[u8], tag: u8, body: &[u8]) {
+    value.clear();
+    value.reserve(1 + body.len() + CRC);
     value.push(tag);
     value.extend_from_slice(body);
-    let crc = checksum(key, &value);
+    let crc = checksum(key, value);
     value.extend_from_slice(&crc);
+}
+
+fn value(key: &[u8], tag: u8, body: &[u8]) -> Vec<u8> {
+    let mut value = Vec::new();
+    encode(&mut value, key, tag, body);
     value
 }
 
@@ -114,25 +121,33 @@ pub(super) fn is_tombstone(value: &[u8]) -> bool {
 }
 
 /// Encodes a value that is stored whole.
+#[cfg(test)]
 pub(super) fn whole(key: &[u8], body: &[u8]) -> Vec<u8> {
     value(key, WHOLE, body)
 }
 
-/// Encodes a record, and calls `write` with each resulting key and value. Returns the number of
-/// chunks; 0 if the record is stored whole.
-pub(super) fn split(key: &[u8], record: &[u8], mut write: impl FnMut(Vec<u8>, Vec<u8>)) -> u32 {
+/// Encodes a record in `buffer`, and calls `write` with each resulting key and value. Returns the
+/// number of chunks; 0 if the record is stored whole.
+pub(super) fn split(
+    key: &[u8],
+    record: &[u8],
+    buffer: &mut Vec<u8>,
+    mut write: impl FnMut(&[u8], &[u8]),
+) -> u32 {
+    let mut put = |key: &[u8], tag, body: &[u8]| {
+        encode(buffer, key, tag, body);
+        write(key, buffer);
+    };
     if record.len() <= MAX_CHUNK {
-        write(key.to_vec(), whole(key, record));
+        put(key, WHOLE, record);
         return 0;
     }
-    let mut count = 0;
+    let mut count: u32 = 0;
     for piece in record.chunks(MAX_CHUNK) {
-        let chunk = chunk_key(key, count);
-        let piece = whole(&chunk, piece);
-        write(chunk, piece);
+        put(&chunk_key(key, count), WHOLE, piece);
         count += 1;
     }
-    write(key.to_vec(), value(key, SPLIT, &count.to_be_bytes()));
+    put(key, SPLIT, &count.to_be_bytes());
     count
 }
 

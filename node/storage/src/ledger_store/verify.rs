@@ -146,13 +146,19 @@ impl<'a> MemtableVerifier<'a> {
             }
             return Ok(());
         }
-        if let StoredValue::Split(count) = value_chunks::decode(key, value)? {
-            self.chunks += i64::from(count);
-        }
-        let now = value_chunks::join(|key| Ok(self.memtable.get(key).cloned()), key, value)?;
+        let joined;
+        let now = match value_chunks::decode(key, value)? {
+            StoredValue::Whole(body) => Some(body),
+            StoredValue::Tombstone => None,
+            StoredValue::Split(count) => {
+                self.chunks += i64::from(count);
+                joined = value_chunks::join(|key| Ok(self.memtable.get(key).cloned()), key, value)?;
+                joined.as_deref()
+            }
+        };
         if key == keys::COUNTERS {
             self.kept = match now {
-                Some(counters) => decode_hash(&counters)?,
+                Some(counters) => decode_hash(counters)?,
                 None => StateHash::default(),
             };
             return Ok(());
@@ -163,7 +169,7 @@ impl<'a> MemtableVerifier<'a> {
             self.hash.remove(key, &before);
         }
         if let Some(now) = now {
-            self.hash.add(key, &now);
+            self.hash.add(key, now);
         }
         Ok(())
     }

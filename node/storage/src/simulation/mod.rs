@@ -21,11 +21,17 @@ use std::io;
 use std::marker::PhantomData;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::sync::watch;
+
+/// Number of reads of records in this process, also outside a simulation.
+pub static LEDGER_READS: AtomicU64 = AtomicU64::new(0);
+/// Number of records that were written or removed in this process.
+pub static LEDGER_WRITES: AtomicU64 = AtomicU64::new(0);
 
 const EIO: i32 = 5;
 const BURST: Duration = Duration::from_millis(2_300);

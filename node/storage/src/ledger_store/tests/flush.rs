@@ -85,7 +85,7 @@ fn flush_rejects_damaged_memtable() {
         store.state().1
     );
     let key = keys::job(job(80));
-    memtable.insert(&key, value_chunks::whole(&key, b"another"));
+    memtable.insert(key.as_slice(), value_chunks::whole(&key, b"another"));
     store
         .inner
         .current
