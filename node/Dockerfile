@@ -15,7 +15,7 @@ RUN set -eu; mkdir -p /outline target/host; \
         printf '#![allow(warnings)]\nfn main() {}\n' | install -D -m 644 /dev/stdin "$(realpath -m "/outline/$file")"; \
     done; \
     find . -name Cargo.toml -exec cp --parents -t /outline {} +; \
-    cp -R --parents -t /outline Cargo.lock .cargo node/consensus/base2histogram node/executor/build.rs sandbox/image/build/online target/host
+    cp -R --parents -t /outline Cargo.lock .cargo node/consensus/base2histogram node/embedded/build.rs sandbox/image/build/online target/host
 
 FROM ${RUST} AS program
 WORKDIR /src

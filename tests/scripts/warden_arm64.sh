@@ -91,7 +91,7 @@ inside sh -ec '
 }
 
 say "building with $(inside rustc --version)"
-# as node/executor/build.rs does it
+# as node/embedded/build.rs does it
 inside env CARGO_PROFILE_RELEASE_PANIC=abort CARGO_PROFILE_RELEASE_LTO=fat CARGO_PROFILE_RELEASE_CODEGEN_UNITS=1 \
     CARGO_PROFILE_RELEASE_DEBUG=none CARGO_PROFILE_RELEASE_STRIP=symbols \
     cargo build --quiet --release --offline --locked --package quorun-warden --bin quorun-warden --target "$TARGET"

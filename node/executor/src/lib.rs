@@ -47,6 +47,7 @@ pub use backends::folders::largest_file_kb;
 #[cfg(feature = "simulation")]
 pub use backends::simulation;
 pub use backends::types::{Absence, Image, Location, Presence};
+pub use backends::warden::provide_warden;
 pub use backends::warden_client::Network;
 pub use backends::{kernel, native, own_images};
 pub use executor::{Error, Executor, JobStreams, Trial, start};

@@ -48,6 +48,8 @@ fn main() -> ExitCode {
             return thread.join().unwrap_or(ExitCode::FAILURE);
         }
     }
+    #[cfg(target_os = "linux")]
+    quorun_executor::provide_warden(&quorun_embedded::WARDEN);
     let code = command::main();
     #[cfg(target_os = "linux")]
     stderr::end(None);

@@ -7,6 +7,9 @@
 mod api;
 mod base;
 mod certificates;
+#[cfg(test)]
+#[cfg(not(feature = "jemalloc"))]
+mod costs;
 pub mod preflight;
 mod services;
 

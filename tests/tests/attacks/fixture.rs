@@ -390,6 +390,7 @@ impl Sandbox {
             node: 1,
             incarnation: 1,
         };
+        quorun_executor::provide_warden(&quorun_embedded::WARDEN);
         let options = Options {
             images: vec![(IMAGE.to_owned(), memory_kb)],
             // Sandboxes are only replaced because of what a job did.

@@ -19,7 +19,7 @@ pub mod simulation;
 pub(crate) mod toolchains;
 mod trees;
 pub(crate) mod types;
-mod warden;
+pub(crate) mod warden;
 pub(crate) mod warden_client;
 
 pub(crate) use self::backend::Backend;

@@ -1,23 +1,27 @@
-//! The warden's program, embedded in the node.
+//! The warden's program, which the node carries.
 
 use std::io::{self, Write as _};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 use std::time::Duration;
 
 use quorun_warden::protocol::machine::KERNEL_MARK;
 
 use crate::backends::kernel;
 
+static PROVIDED: OnceLock<&[u8]> = OnceLock::new();
+
+/// Provides the warden's static binary for all executors of this process. Call it before one starts.
+pub fn provide_warden(program: &'static [u8]) {
+    PROVIDED.get_or_init(|| program);
+}
+
 /// The statically linked program, built for the node's target architecture.
 pub(crate) static PROGRAM: LazyLock<&[u8]> = LazyLock::new(|| {
-    // The suites are built without optimization, but must attack and time the published warden.
-    #[cfg(debug_assertions)]
-    if let Some(path) = std::env::var_os("QUORUN_TEST_WARDEN") {
-        return std::fs::read(path).expect("read QUORUN_TEST_WARDEN").leak();
-    }
-    include_bytes!(concat!(env!("OUT_DIR"), "/quorun-warden.bin"))
+    #[cfg(test)]
+    provide_warden(&quorun_embedded::WARDEN);
+    PROVIDED.get().expect("an earlier call of provide_warden")
 });
 
 /// Short hash that identifies this version of the program, and of the kernel beside it.

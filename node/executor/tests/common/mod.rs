@@ -335,6 +335,7 @@ pub fn options(kind: Kind, data_dir: PathBuf) -> Options {
         incarnation: 7,
     };
     quorun_harness::record_cluster(&labels.cluster);
+    quorun_executor::provide_warden(&quorun_embedded::WARDEN);
     Options {
         images: vec![(IMAGE.to_owned(), 256 << 10)],
         ..Options::new(kind, 1, labels, data_dir)
