@@ -23,6 +23,7 @@ CONFIGURATIONS = {
     "tox.ini": b"[pytest]",
     "setup.cfg": b"[tool:pytest]",
 }
+NO_TESTS = "conftest.py", "__init__.py"
 # Whatever the configuration says, all tests run, in one process and in a fixed order.
 OPTIONS = ["--maxfail=0", "-p", "no:cacheprovider", "-p", "no:xdist", "-p", "no:randomly", "-Wdefault::pytest.PytestConfigWarning"]
 
@@ -158,6 +159,12 @@ class Configuration:
                     return str(folder / name)
         return os.devnull
 
+    def has_only_helpers(self) -> bool:
+        """Returns whether pytest would take no file of the folder for a test. Its conftest.py may not even load there."""
+        is_named_otherwise = b"python_files" in Path(self.find()).read_bytes()
+        sources = [Path(name) for name in unit_python.TEST_FILES if name.endswith(".py")] if is_named_otherwise else self.scripts
+        return all(path.name in NO_TESTS for path in sources if unit_python.runs_here(path))
+
     @pytest.hookimpl(hookwrapper=True)
     def pytest_cmdline_parse(self) -> Iterator[None]:
         parsed: Any = yield
@@ -192,12 +199,16 @@ class Configuration:
         selected = [path for path in matching or self.scripts if not is_ignored(path)] or self.scripts
         config.args = [str(path) for path in selected if unit_python.runs_here(path)]
         for path in filter(unit_python.runs_here, self.scripts):
-            if path not in selected and path.name not in ("conftest.py", "__init__.py"):
+            if path not in selected and path.name not in NO_TESTS:
                 unit_python.note(f"by the configuration, {path} has no tests")
 
 
 def main() -> int:
     configuration = Configuration(unit_python.prepare())
+    if unit_python.FOLDER is not None and configuration.has_only_helpers():
+        unit_python.report.write("# end\n")
+        return 0
+
     reporter = Reporter()
     if unit_python.LISTS_SUBTESTS:
         unittest.TestCase.subTest = staticmethod(reporter.subtest)  # type: ignore[assignment]

@@ -41,12 +41,17 @@ def describe(error: BaseException) -> str:
     return "".join(traceback.format_exception_only(type(error), error)).strip()
 
 
+def is_of_tests(path: str | None) -> bool:
+    """Returns whether a module's file came with the tests. Its path can lead through `..`."""
+    return path is not None and os.path.abspath(path) in TEST_FILES
+
+
 def is_submitted(name: str, member: Any) -> bool:
     """Returns whether a test file has imported a class or a function from the submission. It must not count as a test."""
     if not isinstance(member, (type, FunctionType)) or member.__name__ != name:
         return False
     path = getattr(sys.modules.get(member.__module__), "__file__", None)
-    return path is not None and os.path.abspath(path).startswith(ROOT) and os.path.abspath(path) not in TEST_FILES
+    return path is not None and os.path.abspath(path).startswith(ROOT) and not is_of_tests(path)
 
 
 def report_broken(reason: str) -> None:
@@ -159,7 +164,7 @@ def lenient_imports() -> Iterator[None]:
     real = builtins.__import__
 
     def lenient(name: str, scope: Any = None, local: Any = None, names: Any = (), level: int = 0, **options: Any) -> Any:
-        if options or (scope or {}).get("__file__") not in TEST_FILES:
+        if options or not is_of_tests((scope or {}).get("__file__")):
             return real(name, options.get("globals", scope), local, options.get("fromlist", names), level)
         try:
             module = real(name, scope, local, names, level)
@@ -174,7 +179,7 @@ def lenient_imports() -> Iterator[None]:
     finally:
         # Another test file must not pass with the mocks of a helper.
         for name in set(sys.modules) - loaded:
-            if getattr(sys.modules[name], "__file__", None) in TEST_FILES:
+            if is_of_tests(getattr(sys.modules[name], "__file__", None)):
                 del sys.modules[name]
 
 

@@ -133,7 +133,7 @@ class TestFile:
         if not (inspect.isclass(member) or inspect.isfunction(member)):
             return False
         origin = self.module if member.__module__ == self.module.__name__ else sys.modules.get(member.__module__)
-        if member.__name__ == name and getattr(origin, "__file__", None) not in unit_python.TEST_FILES:
+        if member.__name__ == name and not unit_python.is_of_tests(getattr(origin, "__file__", None)):
             return False
         if not getattr(member, "__test__", True):
             return False

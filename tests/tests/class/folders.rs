@@ -29,6 +29,24 @@ async fn tests_start_in_their_own_folders() {
 }
 
 #[test]
+async fn folders_share_helpers_and_points() {
+    let script = r#"put tests/conftest.py 'import work'
+        put tests/common/case.py 'import unittest, work\nclass Case(unittest.TestCase): pass'
+        head='import sys; sys.path.append("../common")\nfrom case import Case\nimport work'
+        put tests/one/test_one.py "$head\nclass T(Case):\n  def test(self): assert work.ONE"
+        put tests/two/test_two.py "$head\nclass T(Case):\n  def test(self): assert work.TWO"
+        put x/whole/one/work.py 'ONE = 1'; put x/whole/two/work.py 'TWO = 2'
+        scores() { (cd tests; "$0" run --each --csv --own-folders --unit-tests . "$@" ../x | tail -n +2 | cut -d , -f 1,4); }
+        cp -r x/whole x/other; scores
+        rm -r tests/conftest.py x/other; cp -r x/whole x/half; put x/half/two/work.py 'raise ValueError'; scores
+        weight='from gradescope_utils.autograder_utils.decorators import weight'
+        put tests/two/test_two.py "$head\n$weight\nclass T(Case):\n  @weight(5)\n  def test(self): assert work.TWO"; scores"#;
+    let cluster = SharedCluster::with_containers().await;
+    let rows = "other,1\nwhole,1\nhalf,0.5\nwhole,1\nhalf,0\nwhole,1\n";
+    assert_eq!(graded_by(cluster, script).await, rows);
+}
+
+#[test]
 async fn own_folders_are_refused_where_they_have_no_effect() {
     let cluster = SharedCluster::with_containers().await;
     let files =

@@ -18,6 +18,8 @@ const TEST_MS: u64 = 10_000;
 /// Folder of the harnesses, and the file in it that tells them which files belong to the tests.
 const HARNESSES: &str = "__quorun__";
 const TEST_FILES: &str = "__quorun__/test_files";
+/// Variable that tells a harness to run only the tests of one folder.
+const FOLDER: &str = "QUORUN_FOLDER";
 
 /// Unit tests with their framework.
 #[derive(Clone, Copy)]
@@ -154,7 +156,7 @@ impl<'a> Runner<'a> {
         let in_folder = |folder: &str| {
             let mut plan = plan.clone();
             let variables = &mut plan.language.env;
-            variables.insert("QUORUN_FOLDER".into(), folder.into());
+            variables.insert(FOLDER.into(), folder.into());
             plan
         };
         folders.into_iter().map(in_folder).collect()
@@ -163,6 +165,8 @@ impl<'a> Runner<'a> {
     /// Adds the harnesses and the commands to a plan that has all other files.
     pub(super) fn install(self, plan: &mut Plan, sources: &Sources<'_>) {
         make_plain(plan);
+        // A job's own variables must not choose the tests.
+        plan.spec.env.remove(FOLDER);
         let names = sources.files.iter().map(|file| format!("{}\n", file.name));
         plan.spec
             .files

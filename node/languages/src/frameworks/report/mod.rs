@@ -232,6 +232,12 @@ impl Report {
         for test in other.tests {
             self.add(test);
         }
+        // As in one run, a test without points has none if another has some.
+        if self.tests.iter().any(|test| test.weight.is_some()) {
+            for test in &mut self.tests {
+                test.weight.get_or_insert(0.0);
+            }
+        }
         self.is_too_long |= other.is_too_long;
         self.limit_subtests();
         self.is_whole &= other.is_whole && !self.is_too_long;
