@@ -160,7 +160,7 @@ class Configuration:
         return os.devnull
 
     def has_only_helpers(self) -> bool:
-        """Returns whether pytest would take no file of the folder for a test. Its conftest.py may not even load there."""
+        """Returns whether pytest would take no file of this run for a test. Its conftest.py may not even load there."""
         is_named_otherwise = b"python_files" in Path(self.find()).read_bytes()
         sources = [Path(name) for name in unit_python.TEST_FILES if name.endswith(".py")] if is_named_otherwise else self.scripts
         return all(path.name in NO_TESTS for path in sources if unit_python.runs_here(path))
@@ -205,7 +205,7 @@ class Configuration:
 
 def main() -> int:
     configuration = Configuration(unit_python.prepare())
-    if unit_python.FOLDER is not None and configuration.has_only_helpers():
+    if unit_python.SOURCES_HERE and configuration.has_only_helpers():
         unit_python.report.write("# end\n")
         return 0
 

@@ -23,9 +23,10 @@ BEGUN = int(os.environ["QUORUN_BEGUN"])
 LISTS_SUBTESTS = "QUORUN_SUBTESTS" in os.environ
 TEST_FILES = {os.path.abspath(name) for name in Path("__quorun__/test_files").read_text(encoding="utf-8").splitlines()}
 ROOT = os.getcwd() + os.sep
-# The folder whose tests alone run, with it as their working folder. Without one, all run at the top.
-FOLDER = os.environ.get("QUORUN_FOLDER")
-START = Path(ROOT, FOLDER or "")
+# The working folder and the sources that run there, unless all run at the top.
+START_FILE = Path("__quorun__/start")
+FOLDER, *SOURCES_HERE = START_FILE.read_text(encoding="utf-8").splitlines() if START_FILE.exists() else ["."]
+START = Path(ROOT, FOLDER)
 CONDITIONAL = {"skipif", "skipIf", "skipUnless", "xfail"}
 # Names whose values do not depend on the submission.
 PLATFORM = {"os", "platform", "shutil", "sys"}
@@ -204,7 +205,7 @@ def build_programs(tests: bytes) -> None:
 
 
 def runs_here(path: Path) -> bool:
-    return FOLDER is None or path.parent == START
+    return not SOURCES_HERE or str(path.relative_to(ROOT)) in SOURCES_HERE
 
 
 def prepare() -> list[Path]:
@@ -218,7 +219,7 @@ def prepare() -> list[Path]:
     unit_gradescope.install()
     # Tests from the time of Python 2 import it under this name.
     sys.modules["subprocess32"] = subprocess
-    if FOLDER is None:
+    if FOLDER == ".":
         sys.path += [os.getcwd(), os.path.abspath("src")]
     else:
         sys.path.insert(0, os.getcwd())

@@ -487,9 +487,10 @@ pub struct UnitTestsRequest {
     /// List each subtest, with a share of its test's weight. Otherwise a test passes or fails as a whole.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub subtests: bool,
-    /// Run the test files of each directory apart from the others, as after a `cd` into it. For pytest and unittest.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub own_folders: bool,
+    /// Directories in which pytest or unittest starts, as after a `cd`. The test files within each run apart from the others.
+    #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
+    #[schema(value_type = Vec<String>, max_items = 32)]
+    pub start_in: BoundedVec<String, 32>,
     /// The tests that each run must report. A problem with a `solution` gets them from its trial.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub yardstick: Option<Yardstick>,

@@ -555,9 +555,9 @@ impl Gated for UnitTests {
             yardstick,
             total_points,
             list_tests,
-            own_folders,
+            start_in,
         } = self;
-        if *own_folders {
+        if !start_in.is_empty() {
             return RULES_EDITS;
         }
         if yardstick.is_some() || total_points.is_some() || *list_tests {

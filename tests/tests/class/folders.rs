@@ -8,7 +8,7 @@ use super::exports::graded_by;
 /// Two tasks, each with its own module `base`, and a folder of the tests that has only a helper.
 const COURSE: &str = r#"for task in one two; do
         put solution/$task/base.py "NAME = '$task'"; put solution/$task/work.py 'from base import NAME'; put tests/$task/name.txt $task
-        put tests/$task/test_$task.py 'import unittest, work\nclass T(unittest.TestCase):\n  def test(self): assert work.NAME == open("name.txt").read()'
+        put tests/$task/checks/test_$task.py 'import unittest, work\nclass T(unittest.TestCase):\n  def test(self): assert work.NAME == open("name.txt").read()'
     done
     put tests/extra/helper.py pass; mkdir x; for name in beside endless right top; do cp -r solution x/$name; done
     put x/beside/two/work.py 'import sys; sys.path.append("../words"); from word import NAME'; put x/beside/words/word.py 'NAME = "two"'
@@ -18,7 +18,7 @@ const COURSE: &str = r#"for task in one two; do
 #[test]
 async fn tests_start_in_their_own_folders() {
     let script = r#"for name in unittest pytest; do
-            "$0" run --each --csv --framework $name --own-folders --test-ms 2000 --unit-tests . --solution ../solution ../x | tail -n +2 | cut -d , -f 1,4
+            "$0" run --each --csv --framework $name --start-in one --start-in ./two/ --test-ms 2000 --unit-tests . --solution ../solution ../x | tail -n +2 | cut -d , -f 1,4
         done"#;
     let cluster = SharedCluster::with_containers().await;
     let scores = graded_by(cluster, &format!("{COURSE}\n{script}")).await;
@@ -36,28 +36,29 @@ async fn folders_share_helpers_and_points() {
         put tests/one/test_one.py "$head\nclass T(Case):\n  def test(self): assert work.ONE"
         put tests/two/test_two.py "$head\nclass T(Case):\n  def test(self): assert work.TWO"
         put x/whole/one/work.py 'ONE = 1'; put x/whole/two/work.py 'TWO = 2'
-        scores() { (cd tests; "$0" run --each --csv --own-folders --unit-tests . "$@" ../x | tail -n +2 | cut -d , -f 1,4); }
+        scores() { (cd tests; "$0" run --each --csv --start-in one --start-in two --unit-tests . "$@" ../x | tail -n +2 | cut -d , -f 1,4); }
         cp -r x/whole x/other; scores
         rm -r tests/conftest.py x/other; cp -r x/whole x/half; put x/half/two/work.py 'raise ValueError'; scores
         weight='from gradescope_utils.autograder_utils.decorators import weight'
-        put tests/two/test_two.py "$head\n$weight\nclass T(Case):\n  @weight(5)\n  def test(self): assert work.TWO"; scores"#;
+        put tests/one/test_one.py "$head\n$weight\nclass T(Case):\n  @weight(5)\n  def test(self): assert work.ONE"; scores"#;
     let cluster = SharedCluster::with_containers().await;
-    let rows = "other,1\nwhole,1\nhalf,0.5\nwhole,1\nhalf,0\nwhole,1\n";
+    let rows = "other,1\nwhole,1\nhalf,0.5\nwhole,1\nhalf,1\nwhole,1\n";
     assert_eq!(graded_by(cluster, script).await, rows);
 }
 
 #[test]
-async fn own_folders_are_refused_where_they_have_no_effect() {
+async fn folders_without_effect_are_refused() {
     let cluster = SharedCluster::with_containers().await;
     let files =
         json!([{ "name": "a/a.test.js", "content": "require('node:test')('a', () => {})" }]);
     for (tests, words) in [
         (
-            json!({ "files": files, "own_folders": true }),
-            "not for node",
+            json!({ "files": files, "start_in": ["b"] }),
+            "a directory without test files",
         ),
+        (json!({ "files": files, "start_in": ["a"] }), "not for node"),
         (
-            json!({ "files": files, "own_folders": true, "command": ["true"] }),
+            json!({ "files": files, "start_in": ["a"], "command": ["true"] }),
             "no effect with a command",
         ),
     ] {

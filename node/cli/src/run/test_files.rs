@@ -68,9 +68,10 @@ pub struct TestArgs {
     /// List each subtest of the unit tests, with a share of its test's weight
     #[arg(long)]
     subtests: bool,
-    /// Run the Python tests of each directory apart from the others, as after a cd into it
-    #[arg(long, conflicts_with = "command")]
-    own_folders: bool,
+    /// Directory in which the Python tests within it start, as after a cd; repeatable [default: the
+    /// top]
+    #[arg(long, value_name = "DIR", conflicts_with = "command")]
+    start_in: Vec<String>,
     /// Framework of the unit tests, such as pytest for a program in C [default: the language's]
     #[arg(long, value_name = "NAME")]
     framework: Option<String>,
@@ -166,7 +167,6 @@ impl TestArgs {
         for (member, value) in [
             ("test_ms", json!(self.test_ms)),
             ("subtests", json!(self.subtests.then_some(true))),
-            ("own_folders", json!(self.own_folders.then_some(true))),
             ("framework", json!(self.framework)),
             ("report", json!(self.report)),
             ("success", json!(self.success)),
@@ -178,6 +178,9 @@ impl TestArgs {
         }
         if let Some(line) = &self.command {
             members["unit_tests"]["command"] = json!(["bash", "-c", line]);
+        }
+        if !self.start_in.is_empty() {
+            members["unit_tests"]["start_in"] = json!(self.start_in);
         }
         if !self.submitted_file.is_empty() {
             members["unit_tests"]["submitted_files"] = json!(self.submitted_file);

@@ -210,7 +210,7 @@ pub struct DraftUnitTests {
     pub weights: BTreeMap<String, u32>,
     pub test_ms: Option<u64>,
     pub subtests: bool,
-    pub own_folders: bool,
+    pub start_in: Vec<String>,
     pub success: Option<String>,
     pub submitted_files: Vec<String>,
     pub yardstick: Option<Yardstick>,

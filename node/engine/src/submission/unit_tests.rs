@@ -1,7 +1,7 @@
 //! Validation of unit tests.
 
 use quorun_languages::{Family, frameworks};
-use quorun_ledger::{Language, Limits, UnitTests};
+use quorun_ledger::{Language, Limits, SourceFile, UnitTests};
 
 use super::draft::{Data, DraftFile, DraftUnitTests};
 use super::error::Invalid;
@@ -24,6 +24,21 @@ fn is_code(file: &DraftFile, command: &[String]) -> bool {
         || matches!(&file.data, Data::Text(text) if text.starts_with("#!"))
 }
 
+/// Returns a working folder without its optional `./` and `/`. It must have a test file.
+fn start_folder(asked: &str, files: &[SourceFile]) -> Result<String, Invalid> {
+    let folder = asked.trim_start_matches("./").trim_end_matches('/');
+    let start = format!("{folder}/");
+    if files.iter().any(|file| file.name.starts_with(&start)) {
+        return Ok(folder.to_owned());
+    }
+    let example = files.first().map_or("", |file| &file.name);
+    let detail = format!(
+        "unit_tests.start_in names a directory without test files, whose paths are like {example}; \
+         with --unit-tests, give the directory above it"
+    );
+    Err(Invalid::new("unit_tests.start_in", detail).with_value(asked))
+}
+
 impl Rules<'_> {
     pub(super) fn unit_tests(&self, asked: DraftUnitTests) -> Result<UnitTests, Invalid> {
         let DraftUnitTests {
@@ -40,7 +55,7 @@ impl Rules<'_> {
             yardstick,
             total_points,
             list_tests,
-            own_folders,
+            start_in,
         } = asked;
 
         let read = |field, files: Vec<DraftFile>| {
@@ -126,8 +141,8 @@ impl Rules<'_> {
                 "has no effect with a command",
             ),
             (
-                own_folders && !command.is_empty(),
-                "unit_tests.own_folders",
+                !start_in.is_empty() && !command.is_empty(),
+                "unit_tests.start_in",
                 "has no effect with a command, which can `cd` itself",
             ),
         ] {
@@ -163,6 +178,9 @@ impl Rules<'_> {
             }
         }
 
+        let start_in = start_in.iter().map(|folder| start_folder(folder, &files));
+        let start_in = start_in.collect::<Result<_, _>>()?;
+
         let yardstick = yardstick
             .map(|list| declared_yardstick(list, &weights))
             .transpose()?;
@@ -183,7 +201,7 @@ impl Rules<'_> {
             yardstick,
             total_points,
             list_tests,
-            own_folders,
+            start_in,
         })
     }
 

@@ -81,7 +81,7 @@ pub fn request(spec: &JobSpec) -> JobRequest {
             weights: BoundedMap(tests.weights.clone()),
             test_ms: tests.test_ms,
             subtests: tests.subtests,
-            own_folders: tests.own_folders,
+            start_in: BoundedVec(tests.start_in.clone()),
             yardstick: tests.yardstick.as_ref().map(yardstick),
             total_points: tests.total_points.map(Points::get),
             list_tests: tests.list_tests,

@@ -22,12 +22,12 @@ pub enum Fault {
          Jasmine, {IN_ENVIRONMENT}, and give its `command` (--command)"
     )]
     NeedsJest(String),
-    /// This framework cannot start its tests in their folders.
+    /// This framework cannot start its tests in other folders.
     #[error(
-        "`own_folders` (--own-folders) is for pytest and unittest, not for {0}; leave it out, or give \
+        "`start_in` (--start-in) is for pytest and unittest, not for {0}; leave it out, or give \
          a `command` (--command) that changes the directory"
     )]
-    OwnFolders(&'static str),
+    StartIn(&'static str),
     /// The files show none of these frameworks of their language.
     #[error("the test files show no known framework ({}); if they use one, name the `framework` (--framework); otherwise {OWN_COMMAND}", .0.join(" or "))]
     NoFramework(Vec<&'static str>),
@@ -106,7 +106,7 @@ impl Fault {
             Self::TooLarge(_) | Self::Broken(_) => Reason::NotCompiled,
             Self::OtherLanguage(_)
             | Self::NeedsJest(_)
-            | Self::OwnFolders(_)
+            | Self::StartIn(_)
             | Self::Library(_)
             | Self::Program(_)
             | Self::Terminal => Reason::NotStarted,

@@ -143,7 +143,7 @@ pub fn names() -> Vec<&'static str> {
 /// Returns the reason if they cannot.
 pub fn check_language(language: &Language, tests: &UnitTests) -> Result<(), Fault> {
     match Runner::choose(language, tests) {
-        Err(fault @ (Fault::OtherLanguage(_) | Fault::NeedsJest(_) | Fault::OwnFolders(_))) => {
+        Err(fault @ (Fault::OtherLanguage(_) | Fault::NeedsJest(_) | Fault::StartIn(_))) => {
             Err(fault)
         }
         Ok(_) | Err(_) => Ok(()),

@@ -1,6 +1,6 @@
 //! The choice of a framework, and the plan that runs it.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use quorun_ledger::job::Checker;
@@ -18,8 +18,8 @@ const TEST_MS: u64 = 10_000;
 /// Folder of the harnesses, and the file in it that tells them which files belong to the tests.
 const HARNESSES: &str = "__quorun__";
 const TEST_FILES: &str = "__quorun__/test_files";
-/// Variable that tells a harness to run only the tests of one folder.
-const FOLDER: &str = "QUORUN_FOLDER";
+/// File with the working folder of a run, and then the sources that run there.
+const START: &str = "__quorun__/start";
 
 /// Unit tests with their framework.
 #[derive(Clone, Copy)]
@@ -91,8 +91,8 @@ impl<'a> Runner<'a> {
         if framework.name() == Jest.name() && !has_jest(language) {
             return Err(Fault::NeedsJest(language.name.clone()));
         }
-        if tests.own_folders && framework.families() != [Family::Python] {
-            return Err(Fault::OwnFolders(framework.name()));
+        if !tests.start_in.is_empty() && framework.families() != [Family::Python] {
+            return Err(Fault::StartIn(framework.name()));
         }
         cargo::check_readable(sources)?;
         Ok(Self {
@@ -138,25 +138,33 @@ impl<'a> Runner<'a> {
         Ok(Prepared { plan, left_out })
     }
 
-    /// Divides a prepared plan into one for each folder with sources of the tests. Returns none if
-    /// all tests run at the top.
+    /// Divides a prepared plan into one for each folder in which sources of the tests start. Returns
+    /// none if the tests name no such folders.
     #[must_use]
     pub fn by_folder(self, plan: &Plan) -> Vec<Plan> {
-        if !self.tests.own_folders {
+        let named = &self.tests.start_in;
+        if named.is_empty() {
             return Vec::new();
         }
         let is_in_plan = |name: &str| plan.spec.files.iter().any(|file| file.name == name);
         let sources = Sources::new(self.framework, self.tests, &self.tests.files);
-        let names = sources.code.iter().map(|file| file.name.as_str());
-        let folders: BTreeSet<&str> = names
-            .filter(|name| is_in_plan(name))
-            .map(|name| name.rsplit_once('/').map_or(".", |(folder, _)| folder))
-            .collect();
+        let mut folders = BTreeMap::<&str, String>::new();
+        for file in sources.code.iter().filter(|file| is_in_plan(&file.name)) {
+            let around = named
+                .iter()
+                .filter(|folder| Path::new(&file.name).starts_with(folder));
+            let innermost = around.max_by_key(|folder| folder.len());
+            let names = folders
+                .entry(innermost.map_or(".", String::as_str))
+                .or_default();
+            names.extend([&file.name, "\n"]);
+        }
 
-        let in_folder = |folder: &str| {
+        let in_folder = |(folder, names): (&str, String)| {
             let mut plan = plan.clone();
-            let variables = &mut plan.language.env;
-            variables.insert(FOLDER.into(), folder.into());
+            plan.spec
+                .files
+                .push(file(START, format!("{folder}\n{names}")));
             plan
         };
         folders.into_iter().map(in_folder).collect()
@@ -165,8 +173,6 @@ impl<'a> Runner<'a> {
     /// Adds the harnesses and the commands to a plan that has all other files.
     pub(super) fn install(self, plan: &mut Plan, sources: &Sources<'_>) {
         make_plain(plan);
-        // A job's own variables must not choose the tests.
-        plan.spec.env.remove(FOLDER);
         let names = sources.files.iter().map(|file| format!("{}\n", file.name));
         plan.spec
             .files

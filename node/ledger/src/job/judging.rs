@@ -237,9 +237,9 @@ pub struct UnitTests {
     /// True if the result lists its tests as a yardstick.
     #[serde(skip_serializing_if = "is_false")]
     pub list_tests: bool,
-    /// True if the files of each folder run apart from the others, with it as their working folder.
-    #[serde(skip_serializing_if = "is_false")]
-    pub own_folders: bool,
+    /// Working folders. The test files within each run apart from the others.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub start_in: Vec<String>,
 }
 
 impl UnitTests {
@@ -271,6 +271,7 @@ impl UnitTests {
             .chain(self.weights.keys())
             .chain(&self.success)
             .chain(&self.submitted_files)
+            .chain(&self.start_in)
             .map(String::len);
         self.files
             .iter()

@@ -28,7 +28,7 @@ pub(super) struct Sandboxes<'a> {
 }
 
 impl Sandboxes<'_> {
-    /// Runs a prepared task at the top, or in each folder of its tests.
+    /// Runs a prepared task at the top, or in each folder in which its tests start.
     pub(super) async fn run_tests(self, task: &Task) -> Result<Run, Unavailable> {
         let mut tasks = self
             .framework
