@@ -22,7 +22,8 @@ for name in "oom_score_adj", "timerslack_ns", "coredump_filter", "personality":
         print(name, open("/proc/self/" + name).read())
     except OSError as error:
         print(name, error.errno)
-print(IS_NATIVE or (open("/proc/net/unix").read().count("\n"), len(open("/proc/sysvipc/shm").readlines())))
+# Only the warden's sockets have packets. It may close that of this process after the program has begun.
+print(IS_NATIVE or (sum(line.split()[4] != "0005" for line in open("/proc/net/unix")), len(open("/proc/sysvipc/shm").readlines())))
 "#;
 
 /// Changes everything that might persist in an interpreter, or affect the next one.
