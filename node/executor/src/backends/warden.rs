@@ -21,6 +21,7 @@ pub fn provide_warden(program: &'static [u8]) {
 pub(crate) static PROGRAM: LazyLock<&[u8]> = LazyLock::new(|| {
     #[cfg(test)]
     provide_warden(&quorun_embedded::WARDEN);
+    // The binary provides it before it reads its command, and each suite with its options.
     PROVIDED.get().expect("an earlier call of provide_warden")
 });
 
