@@ -160,8 +160,21 @@ impl Cluster {
         cluster.restart_all().await;
         if cluster.any().get("/v1/cluster").await.status == 200 {
             cluster.settle().await;
+            cluster.await_eligibility().await;
         }
         cluster
+    }
+
+    /// Waits until a leader counts all nodes as eligible for work. It shows them as ready a moment earlier.
+    async fn await_eligibility(&self) {
+        let line = format!("eligible={:?}", BTreeSet::from_iter(self.nodes.keys()));
+        eventually("all nodes are eligible for work", async || {
+            match self.nodes.values().any(|node| node.log().contains(&line)) {
+                true => Ok(()),
+                false => Err(format!("no log has {line}")),
+            }
+        })
+        .await;
     }
 
     /// Forms a cluster of the nodes 1 and 2. A member that has never started may be of an older

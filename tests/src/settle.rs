@@ -18,7 +18,7 @@ struct Report {
 
 /// Checks that the nodes of these clients have settled:
 ///
-/// - Each is ready, and all have the same leader, which knows that and so gives them jobs.
+/// - Each is ready, and all have the same leader, which knows that.
 /// - They apply the newest rules that all of them know, unless a voter has never started.
 /// - They have applied the same entries.
 /// - No sandbox is starting, or busy with anything but a job.
