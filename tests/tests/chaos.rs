@@ -111,6 +111,18 @@ async fn invariants_hold_in_containers() {
     passes(&settings, &["git after a fork", "mmap after a backup"]).await;
 }
 
+#[test(needs = long_run())]
+async fn invariants_hold_on_native_nodes() {
+    let settings = Settings {
+        executor: Executor::Native,
+        kinds: FaultPlan::usual(Executor::Native),
+        rate: 4.0,
+        mix_rate: 1.0,
+        ..usual()
+    };
+    passes(&settings, &["git after a fork", "mmap after a backup"]).await;
+}
+
 /// Returns the folder in which Debian has the programs of PostgreSQL.
 fn postgres() -> Result<PathBuf, String> {
     long_run()?;

@@ -40,6 +40,9 @@ struct Args {
     /// Run programs in containers, and add the faults of the container engine
     #[arg(long)]
     containers: bool,
+    /// Run programs in native sandboxes
+    #[arg(long, conflicts_with_all = ["containers", "postgres"])]
+    native: bool,
     /// Only give each lasting fault to a leader and a follower, and print the times to recovery
     #[arg(long, conflicts_with_all = ["validate", "plan", "json", "minutes"])]
     recovery: bool,
@@ -162,6 +165,8 @@ async fn measure_recovery(settings: &Settings) -> ExitCode {
 fn settings(args: &Args) -> Result<Settings, String> {
     let executor = if args.containers {
         Executor::Docker
+    } else if args.native {
+        Executor::Native
     } else {
         Executor::Process
     };
@@ -177,8 +182,11 @@ fn settings(args: &Args) -> Result<Settings, String> {
             return Err("a bridge needs --nodes 5".to_owned());
         }
         if !kind.suits(executor) {
-            let verb = if args.containers { "excludes" } else { "needs" };
-            return Err(format!("{} {verb} --containers", kind.name()));
+            let reason = match kind {
+                Kind::KillAfterRun => "excludes --containers and --native",
+                _ => "needs --containers",
+            };
+            return Err(format!("{} {reason}", kind.name()));
         }
         if !kinds.contains(&kind) {
             kinds.push(kind);

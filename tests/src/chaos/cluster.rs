@@ -248,15 +248,15 @@ impl ChaosCluster {
         self.is_kept.store(true, Ordering::Relaxed);
     }
 
-    /// Returns whether programs run in containers, where they reach no file of the test.
+    /// Returns whether programs run in sandboxes, where they reach no file of the test.
     #[must_use]
-    pub fn has_containers(&self) -> bool {
-        self.executor == Executor::Docker
+    pub fn has_sandboxes(&self) -> bool {
+        self.executor != Executor::Process
     }
 
     /// Returns what removes the containers of a node's cluster, if there are any.
     pub(super) async fn sweep_of(&self, client: &Client) -> Option<Sweep> {
-        if !self.has_containers() {
+        if self.executor != Executor::Docker {
             return None;
         }
         let status = client.cluster().await;

@@ -159,7 +159,7 @@ pub async fn run(settings: &Settings) -> Report {
         "{:8.2}s the cluster is ready",
         history.now().as_secs_f64()
     ));
-    let execution_log = if cluster.has_containers() {
+    let execution_log = if cluster.has_sandboxes() {
         PathBuf::from("/dev/null")
     } else {
         cluster.folder().join("executions")
@@ -226,7 +226,7 @@ pub async fn run(settings: &Settings) -> Report {
     watching.shutdown().await;
 
     let mut executed = ExecutionStats::default();
-    if !cluster.has_containers() {
+    if !cluster.has_sandboxes() {
         let text = std::fs::read_to_string(&execution_log).unwrap_or_default();
         let names = cluster.node_ids_by_place();
         executed = invariants::check_executions(&history, &text, &settled, &faults, &names);

@@ -151,7 +151,7 @@ impl Kind {
     #[must_use]
     pub fn suits(self, executor: Executor) -> bool {
         match self {
-            // Programs in containers cannot record their executions.
+            // Programs in sandboxes cannot record their executions.
             Self::KillAfterRun => executor == Executor::Process,
             Self::Lasting(sickness) if sickness.needs_containers() => executor == Executor::Docker,
             _ => true,

@@ -153,13 +153,13 @@ impl Report {
         } else {
             ""
         };
-        let containers = if *executor == Executor::Docker {
-            " --containers"
-        } else {
-            ""
+        let sandboxes = match executor {
+            Executor::Docker => " --containers",
+            Executor::Native => " --native",
+            Executor::Process | Executor::Noop => "",
         };
         format!(
-            "cargo run -p quorun-tests --bin chaos -- --seed {seed} --minutes {}{all_faults} --nodes {nodes}{containers} --rate {rate} --mix-rate {mix_rate} --sweep-s {sweep_s}{} --pause-ms {} --faults {}",
+            "cargo run -p quorun-tests --bin chaos -- --seed {seed} --minutes {}{all_faults} --nodes {nodes}{sandboxes} --rate {rate} --mix-rate {mix_rate} --sweep-s {sweep_s}{} --pause-ms {} --faults {}",
             length.as_secs_f64() / 60.0,
             postgres.unwrap_or_default(),
             pause.as_millis(),

@@ -276,7 +276,7 @@ impl Session {
             sent.len() - 1
         };
         let first = match way {
-            Way::NotRepeated if !caller.cluster.has_containers() => {
+            Way::NotRepeated if !caller.cluster.has_sandboxes() => {
                 format!("echo {number} $PWD >> '{}';", self.starts.display())
             }
             // Its checkpoint needs a stored file.
@@ -449,7 +449,7 @@ impl Session {
         let history = &caller.cluster.history;
         let starts = std::fs::read_to_string(&self.starts).unwrap_or_default();
         for (number, sent) in self.sent().iter().enumerate() {
-            if sent.way == Way::NotRepeated && !caller.cluster.has_containers() {
+            if sent.way == Way::NotRepeated && !caller.cluster.has_sandboxes() {
                 let is_own =
                     |line: &&str| line.starts_with(&format!("{number} ")) && !line.contains(TWIN);
                 let count = starts.lines().filter(is_own).count();

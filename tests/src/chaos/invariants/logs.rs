@@ -17,7 +17,7 @@ const ALLOWED: &[(&str, &str)] = &[
         "what the process executor says at every start",
     ),
     (
-        "is not among this machine's commands",
+        "is not among this machine's ",
         "a machine does not have all languages",
     ),
     ("elections fail: ", "there was no majority, or it was slow"),

@@ -115,10 +115,13 @@ impl Mix {
             last += 1;
             (!stop.load(Ordering::Relaxed)).then_some(last).into()
         })
-        .for_each_concurrent(CLIENTS, |n| self.job(caller, JobPlan::new(self.seed, n)))
+        .map(|number| JobPlan::new(self.seed, number))
+        .filter(|plan| std::future::ready(plan.kind.suits(cluster.executor)))
+        .for_each_concurrent(CLIENTS, |plan| self.job(caller, plan))
         .await;
 
-        for kind in JobKind::ALL {
+        let kinds = JobKind::ALL.into_iter();
+        for kind in kinds.filter(|kind| kind.suits(cluster.executor)) {
             if self.stats().of(kind).jobs == 0 {
                 let what = format!("no job of the kind {kind:?} began during the faults");
                 cluster.history.violated(Invariant::Coverage, what);

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::attach::Attacher;
 use super::scripts::{Judge, Pair, Program, Role};
 use super::server::Reply;
+use crate::Executor;
 
 /// A kind of job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,6 +46,11 @@ impl JobKind {
         Self::Session,
         Self::Rejudging,
     ];
+
+    /// Returns whether nodes with this executor accept such jobs.
+    pub(super) fn suits(self, executor: Executor) -> bool {
+        self != Self::Network || executor != Executor::Native
+    }
 }
 
 /// The moment at which a client cancels its job.
