@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs a platform on a runner of GitHub, and tests target/portable/quorun on it: test-platform.sh gvisor|kubernetes|podman
+# Installs a platform on a runner of GitHub, and tests target/portable/quorun on it: test-platform.sh gvisor|kubernetes|native_pods|podman
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . deploy/lib/common.sh
@@ -24,21 +24,27 @@ test_gvisor() {
         cargo nextest run --locked --workspace --test '*' --profile gvisor
 }
 
-test_kubernetes() {
+run_kubernetes() { # ARGUMENT...
     sudo apt-get update
     sudo apt-get install -y --no-install-recommends busybox containernetworking-plugins docker-registry
     # The test starts a registry of its own on the same port.
     sudo systemctl stop docker-registry
     micromamba create -q -y -p "$TOOLS" -c conda-forge kubernetes=1.34 kubernetes-helm=4 etcd coredns
 
-    docker export -o target/engine.tar "$(docker create docker:29-dind)"
-    sudo env "PATH=$PORTABLE:$TOOLS/bin:$PATH" tests/platforms/kubernetes/run.py target/engine.tar
+    sudo env "PATH=$PORTABLE:$TOOLS/bin:$PATH" tests/platforms/kubernetes/run.py "$@"
+}
+
+test_kubernetes() { run_kubernetes docker:29-dind; }
+
+test_native_pods() {
+    QUORUN_PROGRAM=$PORTABLE/quorun ./deploy.sh images --native
+    run_kubernetes --native "$NATIVE_IMAGE"
 }
 
 test_podman() {
     sudo tests/platforms/engines.sh "$PORTABLE/quorun" podman
 }
 
-declare -F "test_${1-}" > /dev/null || die "name one of gvisor, kubernetes and podman"
+declare -F "test_${1-}" > /dev/null || die "name one of gvisor, kubernetes, native_pods and podman"
 [[ ${RUNNER_ENVIRONMENT-} == github-hosted ]] || die "this changes the machine for good, so it needs a disposable runner of GitHub"
 "test_$1"

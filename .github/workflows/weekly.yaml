@@ -60,6 +60,7 @@ jobs:
         include:
           - { platform: gvisor, runner: ubuntu-24.04 }
           - { platform: kubernetes, runner: ubuntu-24.04 }
+          - { platform: native_pods, runner: ubuntu-24.04 }
           # Ubuntu 24.04 packages Podman 4.9, which cannot change a container's limits.
           - { platform: podman, runner: ubuntu-26.04 }
     runs-on: ${{ matrix.runner }}

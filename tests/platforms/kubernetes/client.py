@@ -24,7 +24,7 @@ def wait(what: str, condition: Callable[[], Any]) -> Any:
 
 
 class Client:
-    def __init__(self, token: str, image: str) -> None:
+    def __init__(self, token: str, image: str | None) -> None:
         self.token = token
         self.image = image
         # Expected output by job, and the output of all acknowledged runs by session.
@@ -62,7 +62,8 @@ class Client:
 
     def submit(self, source: str = ":", **fields: Any) -> str:
         word = uuid.uuid4().hex
-        job: str = self.ask("/v1/jobs", {"language": "bash", "source": f"{source}; echo {word}"} | fields)["id"]
+        request = {"language": "bash", "source": f"{source}; echo {word}", "limits": {"cpu_ms": 20000, "wall_ms": 60000}}
+        job: str = self.ask("/v1/jobs", request | fields)["id"]
         self.jobs[job] = f"{word}\n"
         return job
 

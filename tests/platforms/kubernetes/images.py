@@ -1,4 +1,4 @@
-"""Writes small images, made of this machine's programs, into the storage of a registry."""
+"""Writes images into the storage of a registry. Most are small ones, made of this machine's programs."""
 
 import hashlib
 import json
@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 MEDIA_TYPE = "application/vnd.oci.image."
+PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 LANGUAGES = """
 image = "quorun/sandbox:{version}"
 limits = {{ cpu_ms = 20000, wall_ms = 60000, memory_kb = 131072, processes = 128, output_kb = 400 }}
@@ -45,7 +46,17 @@ def layer(programs: list[str], files: dict[str, str]) -> bytes:
         return subprocess.check_output(["tar", "-cC", root, "."])
 
 
-def store(storage: Path, name: str, tag: str, archive: bytes, command: list[str]) -> None:
+def flatten(image: str) -> tuple[bytes, dict[str, Any]]:
+    """Returns the files of an image of the local engine as one archive, and its configuration."""
+    container = subprocess.check_output(["docker", "create", image], text=True).strip()
+    try:
+        files = subprocess.check_output(["docker", "export", container])
+    finally:
+        subprocess.check_output(["docker", "rm", "-v", container])
+    return files, json.loads(subprocess.check_output(["docker", "image", "inspect", image]))[0]["Config"]
+
+
+def store(storage: Path, name: str, tag: str, archive: bytes, config: dict[str, Any]) -> None:
     """Stores an image with one layer. It is not compressed, which saves an emulated machine most of a pull."""
     top = storage / "docker/registry/v2"
     repository = top / "repositories/quorun" / name
@@ -57,24 +68,30 @@ def store(storage: Path, name: str, tag: str, archive: bytes, command: list[str]
         return {"mediaType": MEDIA_TYPE + kind, "digest": f"sha256:{digest}", "size": len(content)}
 
     files = blob("layer.v1.tar", archive)
-    config = {
+    image = {
         "os": "linux",
         "architecture": {"x86_64": "amd64", "aarch64": "arm64"}[platform.machine()],
-        "config": {"Env": ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"], "Entrypoint": command},
+        "config": {"Env": [PATH]} | config,
         "rootfs": {"type": "layers", "diff_ids": [files["digest"]]},
     }
     manifest = {
         "schemaVersion": 2,
         "mediaType": MEDIA_TYPE + "manifest.v1+json",
-        "config": blob("config.v1+json", json.dumps(config).encode()),
+        "config": blob("config.v1+json", json.dumps(image).encode()),
         "layers": [files],
     }
     stored = blob("manifest.v1+json", json.dumps(manifest).encode(), "_manifests/revisions")
     write(repository / "_manifests/tags" / tag / "current/link", stored["digest"].encode())
 
 
-def store_all(storage: Path, version: str, engine: Path) -> None:
-    store(storage, "pause", "1", layer([], {}), ["sleep", "2147483647"])
-    store(storage, "engine", "1", engine.read_bytes(), ["dockerd-entrypoint.sh"])
-    store(storage, "node", version, layer(["quorun"], {"languages.toml": LANGUAGES.format(version=version)}), ["quorun"])
-    store(storage, "sandbox", version, layer(["bash"], {"etc/passwd": "root:x:0:0::/root:/bin/bash\n", "etc/group": "root:x:0:\n"}), [])
+def store_all(storage: Path, version: str, image: str, is_native: bool) -> None:
+    """Stores what the chart's pods need. `image` is that of the native nodes, or else that of the engine."""
+    store(storage, "pause", "1", layer([], {}), {"Entrypoint": ["sleep", "2147483647"]})
+    if is_native:
+        store(storage, "native", version, *flatten(image))
+        return
+
+    store(storage, "engine", "1", *flatten(image))
+    node = layer(["quorun"], {"languages.toml": LANGUAGES.format(version=version)})
+    store(storage, "node", version, node, {"Entrypoint": ["quorun"], "Env": [PATH, "QUORUN_LANGUAGES=/languages.toml"]})
+    store(storage, "sandbox", version, layer(["bash"], {"etc/passwd": "root:x:0:0::/root:/bin/bash\n", "etc/group": "root:x:0:\n"}), {})

@@ -1,8 +1,7 @@
-# What the suite adds to values-small.yaml: its images, and timeouts for an emulated machine.
+# What the suite adds to values-small.yaml: its images, and timeouts and disks for an emulated machine.
 probeTimeoutSeconds: 60
 service: { type: NodePort }
 settings:
-  languages: /languages.toml
   pull: never
   heartbeat-ms: 2000
   election-ms: 10000
@@ -11,8 +10,10 @@ settings:
   max-wall-ms: 600000
 voters:
   serviceAccountName: storage
+  resources: { requests: { ephemeral-storage: 1Gi } }
 executors:
   settings: { label: executor }
+  resources: { requests: { ephemeral-storage: 1Gi } }
 engine:
   image: 10.99.0.1:5000/quorun/engine:1
   args: ["--insecure-registry=10.99.0.1:5000"]
