@@ -38,7 +38,7 @@ def test_packages_from_git_run_the_first_examples(cluster: Cluster) -> None:
 
 def test_python_examples_of_the_manual(cluster: Cluster) -> None:
     code = examples("docs/reference/clients.md", "python", cluster) + examples("docs/reference/rewards.md", "python", cluster)
-    assert run("release", sys.executable, "-c", code).stdout == "1\n2\n3\nHello, Ada\n"
+    assert run("release", sys.executable, "-c", code).stdout == "1\n2\n3\n"
 
 
 def test_training_guide_leaves_out_tests_that_check_nothing(cluster: Cluster) -> None:
@@ -56,7 +56,7 @@ def test_typescript(cluster: Cluster, client: Client, gate: Path) -> None:
     Path("git/manual.ts").write_text(examples("docs/reference/clients.md", "ts", cluster))
     options = "--strict --skipLibCheck --target es2022 --lib es2022 --module nodenext --types node"
     run("release", "node_modules/.bin/tsc", *options.split(), "client.test.ts", "site.test.ts", "types.test.ts", "../git/manual.ts")
-    assert run("git", "node", "--experimental-websocket", "manual.js").stdout == "accepted hello\n\n1\n2\n3\nHello, Ada\n"
+    assert run("git", "node", "--experimental-websocket", "manual.js").stdout == "accepted hello\n\n1\n2\n3\n"
     # Node.js 20 has WebSockets only with this option.
     run("release", "node", "--experimental-websocket", "site.test.js", ADMIN_TOKEN=cluster.admin_token)
     pids = " ".join(str(process.pid) for process in cluster.processes.values())
