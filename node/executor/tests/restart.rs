@@ -3,7 +3,6 @@
 //! The test starts an engine of its own, so that it cannot harm other containers. This requires
 //! root privileges and `dockerd`.
 
-use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -228,8 +227,8 @@ fn restart_engine(folder: &Path) {
         runs(&executor).await;
         for signal in ["-TERM", "-KILL"] {
             common::sandboxes(&executor, |counts| counts["warm"] == 2).await;
-            let before: BTreeSet<_> = containers(&labels).into_iter().collect();
-            assert_eq!(before.len(), 2);
+            let before = containers(&labels);
+            assert_eq!(before.iter().filter(|id| exists(id)).count(), 2);
             stop(&mut daemon, signal);
             let mut health = executor.health();
             let away = health.wait_for(|health| matches!(health, Health::NotReady { .. }));
@@ -240,16 +239,13 @@ fn restart_engine(folder: &Path) {
             daemon = start(folder);
             common::ready(&executor).await;
             runs(&executor).await;
-            gone(|| {
-                let now: BTreeSet<_> = containers(&labels).into_iter().collect();
-                now.intersection(&before).count() == 0
-            })
-            .await;
+            gone(|| !before.iter().any(|id| exists(id))).await;
         }
         executor.shutdown().await;
         upkeep.await.unwrap();
     });
-    assert_eq!(docker(&["ps", "-aq"]), "", "left behind");
+    let listed = docker(&["ps", "-aq"]);
+    assert!(!listed.lines().any(exists), "left behind: {listed}");
     stop(&mut daemon, "-TERM");
     stop(&mut containerd, "-TERM");
 }
@@ -260,6 +256,19 @@ async fn runs(executor: &Executor) {
     let mut task = common::task(language, "");
     task.spec.limits.memory_kb = 64 << 10;
     common::assert_prints(&common::run(executor, task).await, b"hi\n");
+}
+
+/// Returns whether the engine has a container. Its list does not tell: if Docker 20.10 removes a
+/// container while it starts, it can go on listing that as dead, although nothing of it is left.
+fn exists(id: &str) -> bool {
+    let mut inspect = Command::new("docker");
+    let output = inspect.args(["container", "inspect", id]).output().unwrap();
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        output.status.success() || error.contains("No such container"),
+        "{error}"
+    );
+    output.status.success()
 }
 
 /// Waits until the engine has removed the old containers. Polls, because there is no notification.
