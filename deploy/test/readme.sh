@@ -10,10 +10,15 @@ copy_checkout() { # DIRECTORY
     cp -R --parents Cargo.toml README.md deploy.sh deploy/lib docker-compose.yaml sandbox/image/languages.toml "$1"
 }
 
+# Prints the commands in a section of a page.
+commands_of() { # PAGE HEADING
+    awk -v heading="$2" '/^##+ / { is_section = substr($0, length($1) + 2) == heading } /^```/ { is_code = /sh$/; next } is_section && is_code' "$1"
+}
+
 # Runs the commands of a section. Only their ports are replaced, by QUORUN_HTTP_PORT_1 to _3.
 run_readme() { # HEADING [WRAPPER]...
     local commands
-    commands=$(sed -n "/^## $1/,/^## /p" README.md | awk '/^```/ { inside = /sh$/; next } inside' \
+    commands=$(commands_of README.md "$1" \
         | sed -E "s#'(http://[^']*)'#\"\\1\"#; s/:808([012])/:\${ports[\\1]}/; s/8080 \\+ ([^)]*)/ports[\\1]/")
     [[ $commands ]] || die "the README has no commands under \"$1\""
     [[ $commands != *808* ]] || die "a port of the README is not replaced: $commands"

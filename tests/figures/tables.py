@@ -36,7 +36,7 @@ def machines(figures: Figures) -> str:
     text = "{cores} cores ({processor}), {memory_gib} GiB of memory and Linux {kernel}"
     described = distinct(text.format(**measurement["machine"]) for measurement in figures.values())
     builds = distinct(map(build_of, figures.values()))
-    return paragraph(f"Measured with {builds}. Three nodes, the programs and the client share a machine with {described}.")
+    return paragraph(f"Measured with {builds}. Three nodes, the programs and the client share a host with {described}.")
 
 
 def dates(figures: Figures) -> str:
@@ -200,12 +200,12 @@ def not_measured(part: str) -> str:
 
 
 def headline(figures: Figures) -> str:
-    """Returns the README's claim about a full machine."""
+    """Returns the README's claim about a full host."""
     if "busy" not in figures:
-        return f"The throughput of a fully loaded machine is {NOT_MEASURED} yet."
+        return f"The throughput of a fully loaded host is {NOT_MEASURED} yet."
 
     rates = {system: number(mean["per_core_minute"]) for system, mean in figures["busy"]["results"]["mean"].items()}
-    text = f"**On a fully loaded machine, Quorun judges {rates['quorun']} submissions per minute and core in containers.**"
+    text = f"**On a fully loaded host, Quorun judges {rates['quorun']} submissions per minute and core in containers.**"
     text += f" A judge without any sandbox manages {rates['plain']}"
     if "isolate" in rates:
         text += f", and with isolate, the sandbox of Judge0 and Piston, {rates['isolate']}"

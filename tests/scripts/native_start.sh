@@ -8,6 +8,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . deploy/test/readme.sh
 unset "${!QUORUN_@}" "${!DOCKER_@}" "${!COMPOSE_@}" CONTAINER_HOST
 
+restore=$(commands_of docs/operating/backup.md 'With native nodes')
+
 umask 022
 WORK=$(mktemp -d /tmp/qn.XXXX)
 clone="$WORK/a clone"
@@ -193,6 +195,15 @@ expect 0 'posted to node1: 45*quorun down --kill 2' quorun up
 expect 0 'is killed' quorun down --kill 2
 expect_stopped 2
 expect 0 'runs at' quorun up --start 2
+
+say "the manual restores a backup"
+cd "$XDG_DATA_HOME/quorun-local"
+job=$(get 1 '/v1/jobs?wait=50' -d '{"language": "bash", "source": "echo saved"}' | jq -r .id)
+QUORUN_URL=http://127.0.0.1:${ports[0]} quorun cluster backup quorun.backup
+later=$(get 1 '/v1/jobs?wait=50' -d '{"language": "bash", "source": "echo later"}' | jq -er .id)
+expect 0 'posted to node1: 45' timeout 300 bash -ec "$restore"
+expect 0 '"stdout":"saved' get 2 "/v1/jobs/$job"
+expect 0 '"status":404' get 2 "/v1/jobs/$later"
 expect 0 'their data are gone' quorun down --volumes
 expect_stopped 1 2 3
 say "a cluster starts, loses a node and stops without an engine"
