@@ -96,10 +96,9 @@ class Client:
         return f"kept so far: {len(self.jobs)} jobs, {runs} runs of sessions; retried: {self.retries or 'nothing'}"
 
     @contextmanager
-    def load(self) -> Iterator[None]:
-        """Keeps submitting jobs and writing in the first session."""
+    def load(self, session: str | None = None) -> Iterator[None]:
+        """Keeps submitting jobs and writing in a session, by default the first."""
         stop = threading.Event()
-        session = next(iter(self.sessions))
 
         def repeat(action: Callable[[], Any], pause_s: int) -> None:
             while not stop.wait(pause_s):
@@ -108,7 +107,7 @@ class Client:
         with ThreadPoolExecutor() as pool:
             tasks = [
                 pool.submit(repeat, lambda: self.submit("sleep 6"), LOAD_PAUSE_S),
-                pool.submit(repeat, lambda: self.write(session), 2 * LOAD_PAUSE_S),
+                pool.submit(repeat, lambda: self.write(session or next(iter(self.sessions))), 2 * LOAD_PAUSE_S),
             ]
             try:
                 yield

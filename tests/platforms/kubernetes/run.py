@@ -135,18 +135,24 @@ def killed_pod(client: Client) -> None:
     leader = client.ask("/v1/cluster")["leader"]
     pod = pod_of(client, leader)
     wait("the leader has a session", lambda: leader in map(client.node_of, client.sessions) or not client.open_session())
+    session = next(session for session in client.sessions if client.node_of(session) == leader)
+    files = client.sessions[session]
     group = control_group(pod, "node")
+    restarts = containers(pod)["node"]["restartCount"]
+    jobs: list[str] = []
 
     def job_on_leader() -> str | None:
-        jobs = [client.submit("sleep 20") for _ in VOTERS]
         shown = [client.ask(f"/v1/jobs/{job}") for job in jobs]
+        if all(job["state"] == "finished" for job in shown):
+            jobs[:] = [client.submit("sleep 20") for _ in VOTERS]
         return next((job["id"] for job in shown if job["state"] == "running" and job["node"] == leader), None)
 
-    with client.load():
+    with client.load(session):
+        wait("the load has written", lambda: client.sessions[session] != files)
         job = wait("the leader runs a job", job_on_leader)
         on_machine(f"echo 1 > {group}/../cgroup.kill")
         assert client.result(job)["attempts"] > 1
-        wait("the container restarts", lambda: containers(pod)["node"]["restartCount"])
+        wait("the container restarts", lambda: containers(pod)["node"]["restartCount"] > restarts)
         wait_until_ready(pod)
     wait("the node runs a job", lambda: leader in [client.result(job)["node"] for job in [client.submit("sleep 6") for _ in VOTERS]])
 
