@@ -61,10 +61,6 @@ const ALLOWED: &[(&str, &str)] = &[
         "a container engine has failed",
     ),
     (
-        "is not available: Error in the hyper legacy client",
-        "a container engine has failed",
-    ),
-    (
         "the sandbox has ended",
         "a node was declared lost, and its neighbours removed its sandboxes",
     ),
@@ -77,12 +73,8 @@ const ALLOWED: &[(&str, &str)] = &[
         "a node that caught up began a run of a session that had left it",
     ),
     (
-        "is not available: no answer within",
-        "a container engine has hung",
-    ),
-    (
         "the container engine cannot be reached",
-        "a container engine has failed",
+        "a container engine has failed or hung",
     ),
     ("removal: not removed", "a container engine has failed"),
     (

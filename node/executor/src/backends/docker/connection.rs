@@ -10,7 +10,7 @@ use rustix::io::Errno;
 
 use super::context::{self, Context};
 use super::host::{self, Host};
-use super::{Docker, INFO_TIMEOUT, StoreFolder, default_if_refused, describe};
+use super::{Docker, INFO_TIMEOUT, StoreFolder, causes, default_if_refused, describe, not_reached};
 use crate::backends::types::Location;
 use crate::options::{Kind, Labels};
 
@@ -148,15 +148,9 @@ impl Kind {
                 folder: socket().and(StoreFolder::of(&info)),
             })
         };
-        asked.await.map_err(|error: DockerError| {
-            (
-                format!(
-                    "the container engine cannot be reached: {}",
-                    describe(&error)
-                ),
-                remedy(),
-            )
-        })
+        asked
+            .await
+            .map_err(|error: DockerError| (not_reached(&causes(&error)), remedy()))
     }
 }
 

@@ -164,7 +164,7 @@ impl Docker {
             () = silence => PING_TIMEOUT,
             () = tokio::time::sleep(INFO_TIMEOUT) => INFO_TIMEOUT,
         };
-        Err(format!("no answer within {waited:?}"))
+        Err(not_reached(&format!("no answer within {waited:?}")))
     }
 
     /// Checks that the engine answers and, once per connection, that it is suitable for sandboxes.
@@ -181,12 +181,12 @@ impl Docker {
         };
         let reason = match asked {
             Ok(Ok(fit)) => return fit,
-            Ok(Err(error)) => describe(&error),
+            Ok(Err(error)) => causes(&error),
             Err(timeout) => format!("no answer within {timeout:?}"),
         };
         *self.lock() = None;
         self.is_suitable.store(false, Ordering::Relaxed);
-        Err(format!("the container engine cannot be reached: {reason}"))
+        Err(not_reached(&reason))
     }
 
     /// Checks that the engine supports the required limits and the configured runtime. The inner
@@ -551,12 +551,28 @@ fn classify(error: DockerError, image: &str) -> CreateError {
             CreateError::Other(gvisor::explain(message))
         }
         DockerError::JsonDataError { .. } => CreateError::Other(error.to_string()),
-        other => CreateError::Unreachable(describe(&other)),
+        other => CreateError::Unreachable(causes(&other)),
+    }
+}
+
+/// Returns the message for an engine that does not answer.
+fn not_reached(reason: &str) -> String {
+    format!("the container engine cannot be reached: {reason}")
+}
+
+/// Formats the error of a request. That of a failed connection would not name the engine by itself.
+fn describe(error: &DockerError) -> String {
+    match error {
+        DockerError::HyperLegacyError { .. }
+        | DockerError::HyperResponseError { .. }
+        | DockerError::RequestTimeoutError
+        | DockerError::SocketNotFoundError(_) => not_reached(&causes(error)),
+        _ => causes(error),
     }
 }
 
 /// Formats an error with all its causes, as the outermost error often lacks the details.
-fn describe(error: &DockerError) -> String {
+fn causes(error: &DockerError) -> String {
     let mut text = error.to_string();
     let mut source = std::error::Error::source(error);
     while let Some(cause) = source {
@@ -567,4 +583,30 @@ fn describe(error: &DockerError) -> String {
         source = cause.source();
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn broken_connection_names_the_engine_once() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("engine.sock");
+        let listener = tokio::net::UnixListener::bind(&path).unwrap();
+        let version = bollard::API_DEFAULT_VERSION;
+        let client = bollard::Docker::connect_with_unix(path.to_str().unwrap(), 60, version);
+        let client = client.unwrap();
+        let hang_up = async { drop(listener.accept().await.unwrap()) };
+        let (answer, ()) = tokio::join!(client.inspect_image("any"), hang_up);
+
+        let error = answer.unwrap_err();
+        for message in [describe(&error), classify(error, "any").to_string()] {
+            let reason = message.strip_prefix("the container engine cannot be reached: ");
+            assert!(
+                reason.is_some_and(|reason| !reason.contains("container engine")),
+                "{message}"
+            );
+        }
+    }
 }
