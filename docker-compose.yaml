@@ -14,7 +14,7 @@
 
 x-node: &node
   # No registry has a name under .invalid, so this image is always built and never pulled.
-  image: ${QUORUN_NODE_IMAGE:-quorun.invalid/node:1.1.0}
+  image: ${QUORUN_NODE_IMAGE:-quorun.invalid/node:2.0.0}
   restart: unless-stopped
   # Time for a stopping node to finish its jobs or hand them back.
   stop_grace_period: 30s
@@ -247,7 +247,7 @@ services:
   # must not know that name, because it might pull it. The container then sleeps, because
   # `up --wait` treats one that exits as a failure.
   sandbox-image:
-    image: quorun.invalid/sandbox:1.1.0
+    image: quorun.invalid/sandbox:2.0.0
     build:
       context: sandbox/image
       network: host
@@ -261,7 +261,7 @@ services:
       - -c
       - >-
         curl -fsS -X POST --unix-socket /var/run/docker.sock
-        'http://localhost/images/quorun.invalid/sandbox:1.1.0/tag?repo=quorun/sandbox&tag=1.1.0' && exec sleep infinity
+        'http://localhost/images/quorun.invalid/sandbox:2.0.0/tag?repo=quorun/sandbox&tag=2.0.0' && exec sleep infinity
 
 volumes:
   # Cluster secret

@@ -97,7 +97,7 @@ def package(old: Path, new: Path, folder: Path, cleanup: ExitStack) -> None:
     for node in NODES:
         # This image is Debian with Python.
         options = ["--init", "--network=host", f"--volume={folder}:{folder}:ro", f"--name=quorun-upgraded-{node}"]
-        cleanup.callback(run, "docker", "rm", "-f", run("docker", "run", "-d", *options, "quorun/sandbox:1.1.0", "sleep", "900"))
+        cleanup.callback(run, "docker", "rm", "-f", run("docker", "run", "-d", *options, "quorun/sandbox:2.0.0", "sleep", "900"))
         # It claims that every user id is taken.
         run("docker", "exec", f"quorun-upgraded-{node}", "sed", "-i", "s/ unknown//", "/etc/nsswitch.conf")
         install(node, packages[0])

@@ -330,7 +330,7 @@ def arguments() -> argparse.Namespace:
     """Parses the command line."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program", type=Path, help="the quorun to try")
-    parser.add_argument("--image", default="quorun/sandbox:1.1.0", help="image with python3, gcc and bash (%(default)s)")
+    parser.add_argument("--image", default="quorun/sandbox:2.0.0", help="image with python3, gcc and bash (%(default)s)")
     parser.add_argument("--port", type=int, default=18080, help="this port and the next one on 127.0.0.1 (%(default)s)")
     parser.add_argument("--refused", metavar="WORDS", help="expect that the node is not ready, for a reason with these words")
     return parser.parse_args()

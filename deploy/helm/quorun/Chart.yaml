@@ -1,7 +1,7 @@
 apiVersion: v2
 name: quorun
 description: A cluster that runs untrusted programs in sandboxes
-version: 1.1.0
-appVersion: 1.1.0
+version: 2.0.0
+appVersion: 2.0.0
 # for sidecar containers and the start ordinal of a StatefulSet
 kubeVersion: ">=1.29.0-0"

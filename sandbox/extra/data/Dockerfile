@@ -1,6 +1,6 @@
 # quorun/sandbox-data: Python 3.10 with the libraries that benchmarks import, on top of the standard image. Their tests were
 # written for versions of 2023, and right answers fail with today's. The interpreter is from conda-forge, the libraries from PyPI.
-ARG BASE=quorun.invalid/sandbox:1.1.0
+ARG BASE=quorun.invalid/sandbox:2.0.0
 FROM ${BASE} AS packages
 LABEL quorun.stage=packages
 COPY packages.txt host.* /tmp/data/

@@ -3,7 +3,7 @@
 #
 # Debian's Kotlin, Scala and Groovy are those of 2017 to 2019. Newer ones are in packages of npm and PyPI: Kotlin's own, the linter
 # of Groovy, and PySpark, whose shell is written in Scala.
-ARG BASE=quorun.invalid/sandbox:1.1.0
+ARG BASE=quorun.invalid/sandbox:2.0.0
 FROM ${BASE} AS packages
 LABEL quorun.stage=packages
 COPY packages.sha256 host.* /packages/

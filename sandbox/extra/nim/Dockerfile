@@ -1,5 +1,5 @@
 # quorun/sandbox-nim: Nim from Debian's backports, on top of the standard image.
-ARG BASE=quorun.invalid/sandbox:1.1.0
+ARG BASE=quorun.invalid/sandbox:2.0.0
 FROM ${BASE}
 ARG DEBIAN_MIRROR
 

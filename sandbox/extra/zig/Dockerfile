@@ -1,5 +1,5 @@
 # quorun/sandbox-zig: Zig, on top of the standard image. Its makers publish it on PyPI.
-ARG BASE=quorun.invalid/sandbox:1.1.0
+ARG BASE=quorun.invalid/sandbox:2.0.0
 FROM ${BASE} AS packages
 LABEL quorun.stage=packages
 COPY packages.txt host.* /packages/
