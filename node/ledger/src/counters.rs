@@ -14,7 +14,8 @@ use crate::priority::{Level, LevelScheduler, Priority, QueueSize};
 use crate::time::Timeline;
 pub use crate::versions::{
     RULES, RULES_AGE_INDEX, RULES_ATTEMPTS, RULES_EDITS, RULES_FAIR_QUEUE, RULES_FILES,
-    RULES_HEALTH, RULES_KEEPING, RULES_RECORDS, RULES_STORED_SIZE, RULES_TEMPLATES,
+    RULES_HEALTH, RULES_KEEPING, RULES_RECORDS, RULES_SAFE_DEFAULTS, RULES_STORED_SIZE,
+    RULES_TEMPLATES,
 };
 
 /// Counters and scheduling state of the ledger, kept in one record.

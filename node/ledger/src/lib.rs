@@ -97,8 +97,8 @@ pub use command::{
 pub use content::{Content, StoredContent};
 pub use counters::{
     AgeIndex, Counters, RULES, RULES_AGE_INDEX, RULES_ATTEMPTS, RULES_EDITS, RULES_FAIR_QUEUE,
-    RULES_FILES, RULES_HEALTH, RULES_KEEPING, RULES_RECORDS, RULES_STORED_SIZE, RULES_TEMPLATES,
-    SizeMethod,
+    RULES_FILES, RULES_HEALTH, RULES_KEEPING, RULES_RECORDS, RULES_SAFE_DEFAULTS,
+    RULES_STORED_SIZE, RULES_TEMPLATES, SizeMethod,
 };
 pub use event::Event;
 pub use fair_queue::{FairQueue, OwnerQueue};

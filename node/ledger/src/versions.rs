@@ -45,6 +45,10 @@ pub const RULES_ATTEMPTS: u32 = 9;
 /// Unit tests can [start in other folders](crate::UnitTests::start_in).
 pub const RULES_EDITS: u32 = 10;
 
+/// Rules 11: the record of a submission to another owner's problem outlasts the deletion of its
+/// end user, without a name. A checker can look for whole words.
+pub const RULES_SAFE_DEFAULTS: u32 = 11;
+
 /// The newest rules that this program knows. The effect of a command may only change through
 /// another command, which activates new rules once every node knows them.
-pub const RULES: u32 = RULES_EDITS;
+pub const RULES: u32 = RULES_SAFE_DEFAULTS;

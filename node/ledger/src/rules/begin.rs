@@ -9,8 +9,8 @@
 use crate::command::{Command, Reply};
 use crate::counters::{
     AgeIndex, Counters, RULES, RULES_AGE_INDEX, RULES_ATTEMPTS, RULES_EDITS, RULES_FAIR_QUEUE,
-    RULES_FILES, RULES_HEALTH, RULES_KEEPING, RULES_RECORDS, RULES_STORED_SIZE, RULES_TEMPLATES,
-    SizeMethod,
+    RULES_FILES, RULES_HEALTH, RULES_KEEPING, RULES_RECORDS, RULES_SAFE_DEFAULTS,
+    RULES_STORED_SIZE, RULES_TEMPLATES, SizeMethod,
 };
 use crate::event::Event;
 use crate::keys;
@@ -25,10 +25,10 @@ const AT_ONCE: u32 = 500;
 
 /// Rules with which a new cluster begins, and the oldest under which a node takes work. The previous
 /// release must know them, because it can form a cluster with this one.
-pub const KNOWN_TO_ALL: u32 = RULES_ATTEMPTS;
+pub const KNOWN_TO_ALL: u32 = RULES_EDITS;
 
 /// Returns the rules in their order, each with the command that begins them.
-const fn steps() -> [(u32, Command); 10] {
+const fn steps() -> [(u32, Command); 11] {
     const fn begin(rules: u32) -> (u32, Command) {
         (rules, Command::Begin { rules })
     }
@@ -44,6 +44,7 @@ const fn steps() -> [(u32, Command); 10] {
         begin(RULES_HEALTH),
         begin(RULES_ATTEMPTS),
         begin(RULES_EDITS),
+        begin(RULES_SAFE_DEFAULTS),
     ]
 }
 
@@ -71,6 +72,7 @@ pub fn next_rules(counters: &Counters) -> Option<(u32, Command)> {
         counters.rules >= RULES_HEALTH,
         counters.rules >= RULES_ATTEMPTS,
         counters.rules >= RULES_EDITS,
+        counters.rules >= RULES_SAFE_DEFAULTS,
     ];
     let mut steps = steps().into_iter().zip(apply);
     steps.find(|(_, applies)| !applies).map(|(step, _)| step)
