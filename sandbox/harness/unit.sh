@@ -2,7 +2,7 @@
 # Builds and runs unit tests. The first argument names a function below. Reports go to stdout, and all else to stderr.
 exec 3>&1 >&2
 programs=() names=() marked='' harnesses=$(cd "${0%/*}" && pwd)
-begun=0 results=0 has_timeout=0
+begun=0 results=0
 
 escaped() {
     local name=${1//\\/\\\\}
@@ -47,16 +47,16 @@ follow() { # PID [WALL_MS]
 
 # Runs a harness, and again after each test that has ended it or used its time. The harness prints `# begin: NAME` before a
 # test and `# end` after the last one, and passes over the first $QUORUN_BEGUN tests.
-supervise() { # LIMIT_MS LIMIT_MS_AFTER_A_TIMEOUT COMMAND...
-    local limit_ms pid is_late code
+supervise() { # LIMIT_MS COMMAND...
+    local limit_ms=$1 pid is_late code
     is_complete=0 is_spent=0
     while ((! is_spent)); do
-        is_running=0 limit_ms=$((has_timeout ? $2 : $1))
+        is_running=0
         # An image without Python gets a limit of wall-clock time. `timeout` only gives the harness a process group.
         local timer=(python3 -IS "$harnesses/unit_timer.py" "$limit_ms") wall_ms=()
         command -v python3 > /dev/null || timer=(timeout 1d) wall_ms=("$limit_ms")
 
-        exec 4< <(QUORUN_BEGUN=$begun exec "${timer[@]}" "${@:3}" 3>&- 4<&-)
+        exec 4< <(QUORUN_BEGUN=$begun exec "${timer[@]}" "${@:2}" 3>&- 4<&-)
         pid=$!
         follow $pid "${wall_ms[@]}"
         is_late=$?
@@ -67,7 +67,6 @@ supervise() { # LIMIT_MS LIMIT_MS_AFTER_A_TIMEOUT COMMAND...
         pass_on "not ok - $current"
         if ((is_late)); then
             printf '# timeout\n# | it took more than %s ms\n' "$limit_ms"
-            has_timeout=1
         elif ((code > 128)); then
             printf '# crash\n# | ended by signal %s\n' $((code - 128))
         else
@@ -80,10 +79,10 @@ supervise() { # LIMIT_MS LIMIT_MS_AFTER_A_TIMEOUT COMMAND...
 }
 
 # Goes on where another sandbox has ended.
-resume() { # BEGUN RESULTS HAS_TIMEOUT LINES_OF_THE_RESULTS COMMAND...
-    begun=$1 results=$2 has_timeout=$3
-    [[ ! $4 ]] || printf '%s\n' "$4" > "$harnesses/reported"
-    "${@:5}"
+resume() { # BEGUN RESULTS LINES_OF_THE_RESULTS COMMAND...
+    begun=$1 results=$2
+    [[ ! $3 ]] || printf '%s\n' "$3" > "$harnesses/reported"
+    "${@:4}"
 }
 
 # Adds the tests of a program, whose names are the lines of stdin.

@@ -309,7 +309,12 @@ async fn submitter_reads_the_job_that_counts() {
     let student = tokens.draw("student", "submit", &[]);
     let cluster = Cluster::start(tokens.plan().nodes(1).bearing(&token)).await;
     let site = cluster.any();
-    put_problem(site, "p", &json!({ "shared_with": ["*"], "tests": [{}] })).await;
+    put_problem(
+        site,
+        "p",
+        &json!({ "shared_with": ["*"], "tests": [{}], "accept_any_output": true }),
+    )
+    .await;
     let ada = as_end_user(site, "ada").await;
     let student = site.bearing(&student);
     let namesake = as_end_user(&student, "ada").await;
@@ -357,7 +362,12 @@ async fn reached_quota_is_reported() {
     let plan = Plan::new(Executor::Process).nodes(1);
     let mut cluster = Cluster::start(plan.arg("--programs-per-owner-mb=1")).await;
     let client = cluster.any();
-    put_problem(client, "p", &json!({ "tests": [{}] })).await;
+    put_problem(
+        client,
+        "p",
+        &json!({ "tests": [{}], "accept_any_output": true }),
+    )
+    .await;
     for user in ["modest", "greedy", "greedy", "greedy"] {
         let source = "#".repeat(300_000);
         let job = json!({ "problem": "p", "language": "bash", "source": source, "end_user": user });
@@ -391,7 +401,7 @@ async fn streamed_results_equal_the_pages() {
         put_problem(
             client,
             problem,
-            &json!({ "tests": [{}], "requires": ["gpu"] }),
+            &json!({ "tests": [{}], "accept_any_output": true, "requires": ["gpu"] }),
         )
         .await;
         let jobs = Vec::from_iter(users.map(|n| {
@@ -423,7 +433,12 @@ async fn purge_of_an_expired_job_removes_the_program() {
     let cluster = Cluster::start(plan.bearing(&site)).await;
     let site = cluster.any();
     let student = site.bearing(&student);
-    put_problem(site, "p", &json!({ "shared_with": ["*"], "tests": [{}] })).await;
+    put_problem(
+        site,
+        "p",
+        &json!({ "shared_with": ["*"], "tests": [{}], "accept_any_output": true }),
+    )
+    .await;
     let job = json!({ "problem": "site/p", "language": "bash", "source": "true" });
     let job = student.run(&job).await;
     let id = id_of(&job);

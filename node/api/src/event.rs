@@ -47,7 +47,9 @@ pub struct TestEvent {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub cause: Option<Cause>,
-    pub cpu_ms: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub cpu_ms: Option<u64>,
     /// Type of the exception or crash that ended the program, such as `IndexError`. A hidden test case
     /// names only standard types, and otherwise says `other exception`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -58,16 +60,22 @@ pub struct TestEvent {
     pub hidden: bool,
     /// Index of the test case, from 0.
     pub index: u32,
-    pub memory_kb: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub memory_kb: Option<u64>,
     #[schema(required = true)]
     pub message: Option<String>,
     #[schema(required = true)]
     pub name: Option<String>,
-    pub score: f64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub score: Option<f64>,
     #[schema(required = true)]
     pub signal: Option<i32>,
     pub verdict: Verdict,
-    pub wall_ms: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub wall_ms: Option<u64>,
 }
 
 /// Data of a `replaced` event: discard the events of `attempt`, because attempt `by` has replaced

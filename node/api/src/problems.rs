@@ -199,6 +199,14 @@ pub struct ProblemRequest {
     /// Compute missing expected values of `tests` by running the `solution`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fill_expected: bool,
+    /// Permit test cases without an expected value, which pass whenever the program does not fail.
+    /// A patch that has `tests` must repeat it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accept_any_output: bool,
+    /// Permit a `starter` that passes all tests unchanged, as for a refactoring. It is not stored,
+    /// so send it with each change that is tried.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub starter_may_pass: bool,
 }
 
 /// Information that a submitter gets about hidden test cases, beyond their verdicts.

@@ -73,10 +73,6 @@ pub struct JobRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 193)]
     pub problem: Option<String>,
-    /// Name of a stored problem of which only the test cases and their checker are used.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(min_length = 1, max_length = 128)]
-    pub test_set: Option<String>,
     /// Run only the sample (visible) tests of the `problem`, without recording a score.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub samples_only: bool,
@@ -91,6 +87,10 @@ pub struct JobRequest {
     /// Stop after the first test case that is not accepted.
     #[serde(default)]
     pub stop_on_failure: bool,
+    /// Permit hidden test cases without an expected value, which pass whenever the program does not
+    /// fail.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accept_any_output: bool,
     /// Method that compares the output with the expected output.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checker: Option<CheckerRequest>,
@@ -505,7 +505,15 @@ pub struct UnitTestsRequest {
 
 impl PartialSchema for CheckerRequest {
     fn schema() -> RefOr<Schema> {
-        let names = ["exact", "lines", "tokens", "floats", "contains", "regex"];
+        let names = [
+            "exact",
+            "lines",
+            "tokens",
+            "floats",
+            "contains",
+            "substring",
+            "regex",
+        ];
         let name = ObjectBuilder::new()
             .schema_type(Type::String)
             .enum_values(Some(names));

@@ -37,7 +37,7 @@ use crate::session::{InSession, Recorded, SessionLimits, SessionSettings};
 use crate::settings::Settings;
 use crate::versions::{
     RULES_ATTEMPTS, RULES_EDITS, RULES_FAIR_QUEUE, RULES_FILES, RULES_HEALTH, RULES_KEEPING,
-    RULES_RECORDS, RULES_TEMPLATES,
+    RULES_RECORDS, RULES_SAFE_DEFAULTS, RULES_TEMPLATES,
 };
 
 /// The rules of what every released version knows.
@@ -505,7 +505,8 @@ impl Gated for Checker {
             Self::Words(words) => words.rules(),
             Self::Interactor(program) => program.rules().max(RULES_FILES),
             Self::Calls(calls) => calls.rules(),
-            Self::Contains | Self::Regex => RULES_KEEPING,
+            Self::Substring | Self::Regex => RULES_KEEPING,
+            Self::ContainsWords => RULES_SAFE_DEFAULTS,
             Self::UnitTests(tests) => tests.rules(),
         }
     }

@@ -2,18 +2,43 @@
 
 use serde_json::{Value, json};
 
-use super::{PATH, one_node, put};
+use super::{PATH, one_node, patch, put};
 
 #[test]
-async fn case_without_an_answer_is_named_to_author_and_submitter() {
+async fn cases_that_check_nothing_are_refused() {
     let cluster = one_node().await;
     let client = cluster.any();
-    let mut problem = json!({ "tests": [{ "expected": "2" }, { "stdin": "5", "hidden": true }] });
+    let open = json!({ "expected": "2" });
+    for (checker, second) in [
+        ("lines", json!({ "stdin": "5", "hidden": true })),
+        ("tokens", json!({ "stdin": "5" })),
+        ("contains", json!({ "expected": "\n", "hidden": true })),
+        ("regex", json!({ "expected": "", "hidden": true })),
+    ] {
+        let mut request = json!({ "checker": checker, "tests": [open, second] });
+        let refused = put(client, &request).await.expect(422);
+        assert_eq!(refused["field"], "tests[1].expected", "{refused}");
+
+        // In a job, a visible case without an answer serves to show the output.
+        request["language"] = "bash".into();
+        request["source"] = "echo 2".into();
+        let status = client.post_json("/v1/jobs", &request).await.status;
+        assert_eq!(status == 422, second["hidden"] == true, "{request}");
+        request["accept_any_output"] = true.into();
+        assert_eq!(client.run(&request).await["verdict"], "accepted");
+    }
+    assert_eq!(client.get(PATH).await.status, 404);
+}
+
+#[test]
+async fn permitted_case_without_an_answer_is_named_to_the_submitter() {
+    let cluster = one_node().await;
+    let client = cluster.any();
+    let mut tests = json!([{ "expected": "2" }, { "stdin": "5", "hidden": true }]);
     let job = json!({ "problem": "sum", "language": "bash", "source": "echo 2" });
 
-    let stored = put(client, &problem).await.expect(201);
-    let warning = stored["warnings"][0].as_str().unwrap();
-    assert!(warning.contains("1 of 2 cases, first tests[1]"), "{stored}");
+    let problem = json!({ "tests": tests, "accept_any_output": true });
+    put(client, &problem).await.expect(201);
     let done = client.run(&job).await;
     let record = format!("/v1/submissions/{}", done["id"].as_str().unwrap());
     for result in [client.get(&record).await.expect(200), done] {
@@ -21,10 +46,36 @@ async fn case_without_an_answer_is_named_to_author_and_submitter() {
         assert_eq!(result["notices"][0]["count"], 1);
     }
 
-    problem["tests"][1]["expected"] = "10".into();
-    let stored = put(client, &problem).await.expect(200);
-    assert_eq!(stored.get("warnings"), None);
+    // The permission holds for these cases, and for no others.
+    let limits = json!({ "limits": { "cpu_ms": 900 } });
+    patch(client, &limits).await.expect(200);
+    patch(client, &json!({ "tests": tests })).await.expect(422);
+    tests[1]["expected"] = "10".into();
+    patch(client, &json!({ "tests": tests })).await.expect(200);
     assert_eq!(client.run(&job).await["notices"][0], Value::Null);
+}
+
+#[test]
+async fn unit_tests_that_a_submission_can_choose_need_a_yardstick() {
+    let cluster = one_node().await;
+    let client = cluster.any();
+    let file = |name: &str| json!([{ "name": name, "content": "echo 1..1; [[ -e own.sh ]] || printf 'not '; echo ok - a" }]);
+    let report = json!({ "command": ["bash", "t"], "report": "-", "files": file("t") });
+    let mut hidden = report.clone();
+    hidden["hidden_files"] = file("more");
+    hidden["total_points"] = 1.into();
+
+    for (tests, danger) in [(report, "add tests"), (hidden, "hidden files")] {
+        let mut problem = json!({ "unit_tests": tests, "languages": ["bash"] });
+        let refused = put(client, &problem).await.expect(422);
+        assert_eq!(refused["field"], "unit_tests.yardstick", "{refused}");
+        assert!(refused["detail"].to_string().contains(danger), "{refused}");
+
+        problem["solution"] =
+            json!({ "language": "bash", "files": [{ "name": "own.sh", "content": "true" }] });
+        let stored = put(client, &problem).await.json();
+        assert_eq!(stored["yardstick"]["tests"][0]["name"], "a", "{stored}");
+    }
 }
 
 #[test]
@@ -46,17 +97,20 @@ async fn problem_whose_generated_starter_passes_is_refused() {
 }
 
 #[test]
-async fn own_starter_that_passes_gives_a_warning() {
+async fn own_starter_passes_only_with_permission() {
     let cluster = one_node().await;
-    for (starter, warns) in [("echo 2", true), ("echo todo", false)] {
+    for (starter, may_pass, refused) in [
+        ("echo 2", false, Some("starter")),
+        ("echo 2", true, None),
+        ("echo todo", false, None),
+    ] {
         let problem = json!({
             "tests": [{ "expected": "2" }], "solution": { "language": "bash", "source": "echo 2" },
-            "starter": [{ "name": "main.sh", "content": starter }],
+            "starter": [{ "name": "main.sh", "content": starter }], "starter_may_pass": may_pass,
         });
-        let stored = put(cluster.any(), &problem).await.json();
-        let warning = stored["warnings"][0].as_str().unwrap_or_default();
-        assert!(stored["version"].is_u64(), "{stored}");
-        assert_eq!(warning.contains("passes unchanged"), warns, "{stored}");
+        let answer = put(cluster.any(), &problem).await.json();
+        assert_eq!(answer["field"].as_str(), refused, "{answer}");
+        assert_eq!(answer["version"].is_u64(), refused.is_none(), "{answer}");
     }
 }
 

@@ -57,7 +57,8 @@ async fn only_first_failure_is_revealed() {
 #[test]
 async fn exception_is_named_without_the_hidden_input() {
     let cluster = SharedCluster::with_containers().await;
-    let cases = json!([{ "stdin": "Shown" }, { "stdin": "SECRET", "hidden": true }]);
+    let cases =
+        json!([{ "stdin": "Shown" }, { "stdin": "SECRET", "expected": "", "hidden": true }]);
     #[rustfmt::skip] // a table
     let programs = [
         ("python", "{}[input()]", "KeyError"),

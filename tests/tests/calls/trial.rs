@@ -63,7 +63,7 @@ async fn time_factor_applies_to_every_limit() {
     let client = cluster.any();
     let job = json!({ "problem": "factored", "language": "bash", "source": "false", "stop_on_failure": true });
     let mut problem = json!({
-        "limits": {}, "time_factors": { "bash": 3 },
+        "limits": {}, "time_factors": { "bash": 3 }, "accept_any_output": true,
         "tests": [{}, { "limits": { "cpu_ms": 100, "wall_ms": 50_000 } }],
     });
     put(client, "factored", &problem).await.expect(201);
@@ -94,10 +94,9 @@ async fn time_factor_applies_to_every_limit() {
 async fn field_without_effect_is_named() {
     let cluster = SharedCluster::with_containers().await;
     let client = cluster.any();
-    let plain = json!({ "tests": [{}], "limits": {} });
+    let plain = json!({ "tests": [{ "expected": "1" }], "limits": {} });
     let stored = put(client, "idle", &plain).await.expect(201);
-    assert_has(&stored["warnings"], "any output passes");
-    assert_eq!(stored["warnings"].get(1), None);
+    assert_eq!(stored.get("warnings"), None);
 
     for (fields, warning) in [
         (
@@ -105,15 +104,10 @@ async fn field_without_effect_is_named() {
             "until the cluster has",
         ),
         (
-            json!({ "time_factors": { "c": 2, "gcc": 3 } }),
-            "the same language",
-        ),
-        (
             json!({ "compile_args": { "c": ["-g"] }, "languages": ["cpp"] }),
             "not in languages",
         ),
         (json!({ "statement_format": "html" }), "without a statement"),
-        (json!({ "checker": "tokens" }), "without an expected output"),
     ] {
         let stored = put(client, "idle", &with(plain.clone(), &fields)).await;
         assert_has(&stored.expect(200)["warnings"], warning);
@@ -126,6 +120,10 @@ async fn field_without_effect_is_named() {
             "compile_args.python",
         ),
         (json!({ "tests": [{}], "feedback": "all" }), "feedback"),
+        (
+            json!({ "tests": [{}], "time_factors": { "c": 2, "gcc": 3 } }),
+            "time_factors",
+        ),
         (
             json!({ "unit_tests": unit_tests, "feedback": "first_failure" }),
             "feedback",

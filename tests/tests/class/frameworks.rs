@@ -165,7 +165,7 @@ async fn last_result_reaches_a_supervisor_that_had_to_wait() {
         "((QUORUN_BEGUN)) && exit; echo '# begin: a'; sleep 0.15; kill -STOP $PPID; sleep 0.2
         echo 'ok - a'; echo '# end'; (sleep 0.2; kill -CONT $PPID) > /dev/null 2>&1 &";
     let ran = tokio::process::Command::new("bash")
-        .args([script, "supervise", "60000", "60000", "bash", "-c", harness])
+        .args([script, "supervise", "60000", "bash", "-c", harness])
         .output();
     assert_eq!(ran.await.unwrap().stdout, b"# begin: 1 a\nok - a\n1..1\n");
 }
@@ -177,7 +177,7 @@ async fn sleeping_test_is_ended_with_and_without_python() {
     for prelude in [":", "command() { false; }; export -f command"] {
         let ran = tokio::process::Command::new("bash")
             .args(["-c", &format!("{prelude}; exec bash \"$@\""), "bash"])
-            .args([script, "supervise", "200", "200", "bash", "-c", harness])
+            .args([script, "supervise", "200", "bash", "-c", harness])
             .output();
         let expected = b"# begin: 1 a\nnot ok - a\n# timeout\n# | it took more than 200 ms\n1..1\n";
         assert_eq!(ran.await.unwrap().stdout, expected);

@@ -69,6 +69,35 @@ async fn memory_of_earlier_tests_fails_no_later_one() {
 }
 
 #[test]
+async fn slow_test_behind_one_that_hangs_has_its_whole_time() {
+    let job = in_python(&["time.sleep(99)", "time.sleep(1.5)"], json!({})).await;
+    assert_eq!(verdicts(&job), ["time_limit", "accepted"], "{job:#}");
+}
+
+#[test]
+async fn right_test_behind_many_that_hang_passes() {
+    let mut bodies = vec!["while True: pass"; 16];
+    bodies.push("pass");
+    let job = in_python(&bodies, json!({})).await;
+    assert_eq!(job["tests"][16]["verdict"], "accepted", "{job:#}");
+    assert_eq!(job["tests_passed"], 1);
+    assert!(job["message"].to_string().contains("a tenth"), "{job:#}");
+}
+
+#[test]
+async fn named_folder_without_tests_is_refused() {
+    let cluster = SharedCluster::with_containers().await;
+    let test = "import unittest, main\nclass T(unittest.TestCase):\n  def test(self): pass";
+    for (name, content) in [("b/check.py", test), ("b/data.txt", "1")] {
+        let tests = files(&[("a/test_a.py", test), (name, content)]);
+        let tests = json!({ "files": tests, "start_in": ["a", "b"] });
+        let job = judged(cluster.any(), "python", &[("a/main.py", "pass")], &tests).await;
+        assert_eq!(job["verdict"], "internal_error", "{job:#}");
+        assert!(job["message"].to_string().contains("names b,"), "{job:#}");
+    }
+}
+
+#[test]
 async fn long_output_is_cut_and_a_command_keeps_its_report() {
     let cluster = SharedCluster::with_containers().await;
     let command = "echo 1..1; yes debug | head -c 5000000 | tee /dev/stderr; echo; echo ok 1 - a";

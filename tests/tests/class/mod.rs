@@ -12,6 +12,7 @@ mod litter;
 mod modes;
 pub(crate) mod oracle;
 mod records;
+mod secrecy;
 mod sharing;
 mod trial;
 mod unit_tests;

@@ -31,7 +31,7 @@ impl Class {
             ),
             (
                 "/v1/problems/p",
-                json!({ "shared_with": ["*"], "tests": [{}] }),
+                json!({ "shared_with": ["*"], "tests": [{}], "accept_any_output": true }),
             ),
         ] {
             let answer = teacher
@@ -107,7 +107,7 @@ async fn rolling_upgrade_gives_existing_submissions_their_grades() {
 
     // The old rules knew only the hash of the whole problem.
     let teacher = &class.teacher;
-    let problem = json!({ "shared_with": ["*"], "tests": [{}], "statement": "new" });
+    let problem = json!({ "shared_with": ["*"], "tests": [{}], "accept_any_output": true, "statement": "new" });
     let put = teacher.request(Method::PUT, "/v1/problems/p");
     teacher.send(put.json(&problem)).await.expect(200);
     let record = teacher

@@ -5,7 +5,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 /// Returns a cluster, and the clients of a teacher who is no admin and of two students.
-async fn class() -> ((Cluster, Tokens), [Client; 3]) {
+pub(super) async fn class() -> ((Cluster, Tokens), [Client; 3]) {
     let tokens = Tokens::new();
     let (admin, own) = (
         tokens.draw("admin", "admin", &[]),
@@ -16,7 +16,7 @@ async fn class() -> ((Cluster, Tokens), [Client; 3]) {
     ((cluster, tokens), clients)
 }
 
-async fn put(client: &Client, name: &str, problem: &Value) {
+pub(super) async fn put(client: &Client, name: &str, problem: &Value) {
     let answer = client
         .send(
             client
@@ -27,7 +27,7 @@ async fn put(client: &Client, name: &str, problem: &Value) {
     assert!(answer.status.is_success(), "{}", answer.text());
 }
 
-fn submission(problem: &str, source: &str) -> Value {
+pub(super) fn submission(problem: &str, source: &str) -> Value {
     json!({ "problem": format!("teacher/{problem}"), "language": "bash", "source": source, "labels": ["judge0"] })
 }
 
@@ -42,7 +42,7 @@ async fn students_never_see_the_grader() {
         put(
             &teacher,
             "p",
-            &json!({ "shared_with": ["*"], "tests": [{}], "grader": grader }),
+            &json!({ "shared_with": ["*"], "tests": [{}], "accept_any_output": true, "grader": grader }),
         )
         .await;
         let mut request = submission("p", "true");
@@ -77,7 +77,8 @@ async fn students_never_see_what_is_hidden() {
     let tests = json!([{ "stdin_sha256": sample }, { "stdin_sha256": stored, "expected": "SECRET", "args": ["SECRET"], "hidden": true }]);
     put(&teacher, "cases", &json!({ "shared_with": ["first"], "statement": "<b>Copy", "tests": tests, "checker": { "type": "program", "language": "bash", "source": "cat $1 # SECRET" } })).await;
     let unit = json!({ "command": ["bash", "t"], "files": [{ "name": "t", "content": ". ./main.sh >&2; echo 1..1; echo ok - a" }],
-        "hidden_files": [{ "name": "t", "content": ". ./main.sh >&2; printf '1..2\\nok - a\\nnot ok - SECRET\\n# SECRET'" }] });
+        "hidden_files": [{ "name": "t", "content": ". ./main.sh >&2; printf '1..2\\nok - a\\nnot ok - SECRET\\n# SECRET'" }],
+        "yardstick": { "tests": [{ "name": "a" }, { "name": "SECRET", "only_in": "hidden" }] } });
     put(
         &teacher,
         "unit",
@@ -149,13 +150,9 @@ async fn students_never_see_what_is_hidden() {
         ("env", json!({ "A": "b" })),
         ("args", json!(["-k"])),
         ("retention_s", json!(30)),
-        ("test_set", json!("teacher/cases")),
     ] {
         let mut request = submission("cases", "cat");
         request[field] = value;
-        if field == "test_set" {
-            request["problem"].take();
-        }
         assert_eq!(
             student
                 .post_json("/v1/jobs", &request)
@@ -303,7 +300,7 @@ async fn only_the_teacher_removes_an_attempt() {
     put(
         &teacher,
         "p",
-        &json!({ "shared_with": ["*"], "tests": [{}] }),
+        &json!({ "shared_with": ["*"], "tests": [{}], "accept_any_output": true }),
     )
     .await;
     let job = student.run(&submission("p", "false")).await;
@@ -324,7 +321,12 @@ async fn list_has_own_and_shared_problems() {
         (&first, "f", &["*"]),
         (&first, "f", &[]),
     ] {
-        put(client, name, &json!({ "shared_with": with, "tests": [{}] })).await;
+        put(
+            client,
+            name,
+            &json!({ "shared_with": with, "tests": [{}], "accept_any_output": true }),
+        )
+        .await;
     }
     let (mut names, mut cursor) = (String::new(), Some(String::new()));
     while let Some(more) = cursor {

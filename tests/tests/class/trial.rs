@@ -66,7 +66,7 @@ async fn solution_is_compiled_with_the_arguments_of_the_problem() {
     let solution = json!({ "language": "c", "source": "int main(void) { return CODE; }" });
     let path = format!("/v1/problems/{}", fastrand::u64(..));
     for (argument, status) in [("-DCODE=1", 422), ("-DCODE=0", 201)] {
-        let problem = json!({ "tests": [{}], "languages": ["c"], "compile_args": [argument], "solution": solution });
+        let problem = json!({ "tests": [{}], "accept_any_output": true, "languages": ["c"], "compile_args": [argument], "solution": solution });
         let answer = client
             .send(client.request(Method::PUT, &path).json(&problem))
             .await;

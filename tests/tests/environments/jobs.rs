@@ -269,7 +269,7 @@ async fn refusal_names_the_environment() {
         (&"a".repeat(385), 422, "1 to 384 bytes"),
     ] {
         let request = json!({ "environment": name, "language": "bash", "source": ":" });
-        let problem = json!({ "environment": name, "tests": [{}] });
+        let problem = json!({ "environment": name, "tests": [{}], "accept_any_output": true });
         let storing = client.request(Method::PUT, "/v1/problems/p").json(&problem);
         for refusal in [
             client.post_json("/v1/jobs", &request).await,

@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 fn dialogue(source: &str, interactor: &str) -> Value {
     let limits = json!({ "cpu_ms": 20_000, "wall_ms": 60_000 });
     json!({
-        "language": "python", "source": source, "tests": [{}, { "hidden": true }], "limits": limits,
+        "language": "python", "source": source, "tests": [{}, { "hidden": true }], "accept_any_output": true,
+        "limits": limits,
         "interactor": { "language": "python", "source": format!("import os, sys, time\n{interactor}"), "limits": limits },
     })
 }

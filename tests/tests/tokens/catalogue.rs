@@ -12,7 +12,10 @@ use super::{bash, create, mint, start, text, with};
 async fn put(client: &Client, name: &str, fields: Value) -> Answer {
     let request = client.request(Method::PUT, &format!("/v1/problems/{name}"));
     client
-        .send(request.json(&with(json!({ "tests": [{}] }), &fields)))
+        .send(request.json(&with(
+            json!({ "tests": [{}], "accept_any_output": true }),
+            &fields,
+        )))
         .await
 }
 
@@ -137,7 +140,6 @@ async fn drafts_do_not_exist_for_end_users() {
     ] {
         rejects(&ada, fields, 404, "problem").await;
     }
-    rejects(&ada, json!({ "test_set": "draft" }), 403, "test_set").await;
 
     let named = with(
         selection,

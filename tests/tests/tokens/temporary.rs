@@ -101,7 +101,6 @@ async fn end_user_sees_no_hidden_test() {
             422,
             "limits",
         ),
-        (json!({ "test_set": "echo" }), 403, "test_set"),
         (json!({ "stdin_sha256": hash }), 403, "stdin_sha256"),
         (
             json!({ "source": null, "files": files }),

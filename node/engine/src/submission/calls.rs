@@ -3,7 +3,7 @@
 
 use quorun_api::problems::DEFAULT_TOLERANCE;
 use quorun_languages::CaseFormat;
-use quorun_ledger::{Calls, Checker, TestCase};
+use quorun_ledger::{Calls, Checker};
 
 use super::checker::{Runs, tolerance};
 use super::draft::{Data, DraftCalls, DraftChecker, DraftTest};
@@ -198,29 +198,6 @@ pub(super) fn move_call(test: &mut DraftTest) -> Result<(), Invalid> {
         &mut test.expected,
         "expected",
     )
-}
-
-/// Rejects a function test that `counts` and would accept any result.
-pub(super) fn check_judged(
-    tests: &[TestCase],
-    checker: &Checker,
-    counts: fn(&TestCase) -> bool,
-) -> Result<(), Invalid> {
-    let compares = checker
-        .calls()
-        .is_some_and(|calls| calls.is_function() && calls.checker.is_none());
-    if compares
-        && let Some(n) = tests
-            .iter()
-            .position(|case| counts(case) && case.expected.is_none())
-    {
-        let field = format!("tests[{n}].returns");
-        let detail = format!(
-            "{field} is missing, so any result would pass; add it, a checker, or a solution with fill_expected"
-        );
-        return Err(Invalid::new(&field, detail));
-    }
-    Ok(())
 }
 
 fn take_assertion(test: &mut DraftTest, has_setup: bool) -> Result<(), Invalid> {

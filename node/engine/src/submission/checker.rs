@@ -68,7 +68,10 @@ impl Rules<'_> {
         let has_options = words != Words::default();
         match kind.as_str() {
             "exact" => Ok(Checker::Exact),
-            "lines" => Ok(Checker::Lines), "contains" => Ok(Checker::Contains), "regex" => Ok(Checker::Regex),
+            "lines" => Ok(Checker::Lines),
+            "contains" => Ok(Checker::ContainsWords),
+            "substring" => Ok(Checker::Substring),
+            "regex" => Ok(Checker::Regex),
             "tokens" if has_options => Ok(Checker::Words(words)),
             "tokens" => Ok(Checker::Tokens),
             "floats" => {
@@ -108,7 +111,7 @@ impl Rules<'_> {
                     "checker"
                 },
                 format!(
-                    "there is no checker {}; it should be \"lines\" (the default), \"exact\", \"tokens\", \"floats\", \"contains\", \"regex\" or an object of the type \"program\"",
+                    "there is no checker {}; it should be \"lines\" (the default), \"exact\", \"tokens\", \"floats\", \"contains\", \"substring\", \"regex\" or an object of the type \"program\"",
                     quoted(other)
                 ),
             )

@@ -31,8 +31,6 @@ pub struct Draft {
     pub stdin: Option<Data>,
     /// Name of a stored problem, which has the test cases and the limits.
     pub problem: Option<String>,
-    /// Name of a stored problem of which only the test cases and their checker are used.
-    pub test_set: Option<String>,
     /// Try only the tests of the problem that are not hidden.
     pub samples_only: bool,
     /// Own inputs, in place of the problem's tests.
@@ -192,6 +190,8 @@ pub struct DraftJudging {
     pub parallel: Option<u32>,
     /// Stop after the first test case that is not accepted.
     pub stop_on_failure: bool,
+    /// Permit cases that count, although they accept any answer.
+    pub accept_any_output: bool,
     /// Options of test cases that call a function or are assertions.
     pub calls: DraftCalls,
     /// Test files, in place of all of the above.
@@ -363,4 +363,6 @@ pub struct ProblemDraft {
     pub discards_programs: bool,
     /// Let the solution supply the expected values that are missing.
     pub fill_expected: bool,
+    /// Permit a starter that passes unchanged.
+    pub starter_may_pass: bool,
 }

@@ -36,12 +36,12 @@ pub(super) fn of_job(
     problem: Option<&(JobProblem, Arc<Manifest>)>,
 ) -> Result<Option<Box<JobEnvironment>>, Invalid> {
     match (asked, problem) {
-        (Some(_), Some((problem, _))) if !problem.tests_only => Err(Invalid::new(
+        (Some(_), Some(_)) => Err(Invalid::new(
             FIELD,
             "environment cannot be combined with problem; set the environment of the problem instead",
         )),
-        (Some(name), _) => named(name).map(Some),
-        (None, Some((problem, manifest))) => Ok(manifest.environment(problem.tests_only)),
+        (Some(name), None) => named(name).map(Some),
+        (None, Some((_, manifest))) => Ok(manifest.judging.environment.clone()),
         (None, None) => Ok(None),
     }
 }

@@ -6,13 +6,15 @@ use std::collections::BTreeMap;
 use quorun_executor::Ability;
 use quorun_languages::features::Feature;
 use quorun_languages::frameworks::{self, replaces};
-use quorun_ledger::{Calls, Commands, Content, JobSpec, Language, Priority, SourceFile, UnitTests};
+use quorun_ledger::{
+    Calls, Commands, Content, JobSpec, Language, Priority, SourceFile, TestCase, UnitTests,
+};
 
-use super::calls::check_judged;
 use super::containers::ContainerNeed;
 use super::draft::{Data, Draft};
 use super::end_user::check_end_user;
 use super::error::Invalid;
+use super::evidence::check_judged;
 use super::judging::Judging;
 use super::rules::{Rules, not_printable, word, words};
 use super::{callback, environment, interactive};
@@ -47,9 +49,7 @@ impl Rules<'_> {
         let has_tests = draft.judging.tests.is_some();
         let stdin = self.check_stdin(draft.stdin, has_tests, draft.interactive)?;
         words("args", &draft.args)?;
-        let has_problem = problem
-            .as_ref()
-            .is_some_and(|(problem, _)| !problem.tests_only);
+        let has_problem = problem.is_some();
         let commands = check_commands(draft.commands, has_problem)?;
         check_compile_args(&draft.compile_args, commands.as_deref(), language)?;
         check_variables(&draft.env)?;
@@ -83,6 +83,7 @@ impl Rules<'_> {
         let stops_in_problem = manifest.is_some()
             && !has_unit_tests
             && std::mem::take(&mut draft.judging.stop_on_failure);
+        let accepts_any_output = draft.judging.accept_any_output;
         let Judging {
             mut tests,
             checker,
@@ -106,8 +107,7 @@ impl Rules<'_> {
         // A job only refers to its problem, so the problem's cases and checker are in the manifest.
         let stored = manifest.map(|manifest| &manifest.judging);
         let effective_tests = match manifest {
-            Some(manifest) if has_problem => manifest.tests_in(&language.name),
-            Some(manifest) => Cow::from(&manifest.judging.tests),
+            Some(manifest) => manifest.tests_in(&language.name),
             None => Cow::from(&tests),
         };
         let effective_checker = stored.map_or(&checker, |judging| &judging.checker);
@@ -147,7 +147,8 @@ impl Rules<'_> {
         let need_of_judges = self.need_of_judges(judges)?;
 
         // A visible case without an expected value serves to show the result.
-        check_judged(&tests, &checker, |case| case.hidden)?;
+        let counts = |case: &TestCase| case.hidden && !accepts_any_output;
+        check_judged(&tests, &checker, counts, "make the case visible")?;
         if let Some(custom) = draft.custom_tests
             && let Some(manifest) = manifest
         {

@@ -72,6 +72,7 @@ mod draft;
 mod end_user;
 mod environment;
 mod error;
+mod evidence;
 mod groups;
 mod interactive;
 mod job;

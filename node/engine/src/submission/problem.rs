@@ -6,13 +6,13 @@ use std::sync::Arc;
 use quorun_api::problems::{DEFAULT_INCLUDED, MAX_PICTURES, MAX_STATEMENT};
 use quorun_api::submission::LimitsRequest;
 use quorun_ledger::{
-    Checker, JobProblem, JobSpec, Language, Limits, Manifest, ProblemLimits, SourceFile,
+    Checker, JobProblem, JobSpec, Language, Limits, Manifest, ProblemLimits, SourceFile, TestCase,
 };
 use quorun_text::statement::{FORMATS, PICTURES, is_picture};
 
-use super::calls::check_judged;
 use super::draft::{Data, Draft, DraftFile, DraftTest, ProblemDraft};
 use super::error::{Invalid, InvalidKind};
+use super::evidence::check_judged;
 use super::job::check_compile_args;
 use super::judging::Judging;
 use super::rules::{Rules, not_printable, words};
@@ -70,6 +70,7 @@ impl Rules<'_> {
         }
         let ceilings = &self.ceilings.limits;
         let runs = draft.judging.tests.as_ref().map_or(0, Vec::len);
+        let accepts_any_output = draft.judging.accept_any_output;
         // The limits follow from the language of each submission. These only bound those of tests.
         let limits = self.limits(&draft.limits, ceilings, runs)?;
         let Judging {
@@ -88,9 +89,6 @@ impl Rules<'_> {
             let detail = "feedback cannot be combined with unit_tests; their visible files show each failure";
             return Err(Invalid::new("feedback", detail));
         }
-        if !draft.fill_expected {
-            check_judged(&tests, &checker, |_| true)?;
-        }
         // Each submission is checked with its own limits. This rejects what none of them could meet.
         let least = draft.limits.wall_ms.or(draft.limits.cpu_ms);
         let least = Limits {
@@ -98,6 +96,9 @@ impl Rules<'_> {
             ..limits
         };
         self.check_wall(&tests, &checker, &least, passes)?;
+        self.check_aliases("time_factors", &draft.time_factors)?;
+        self.check_aliases("compile_args", &draft.compile_args_by_language)?;
+        self.check_aliases("included", &draft.included)?;
         let name = |name: &str| self.language_name(name);
         let mut time_factors = BTreeMap::new();
         for (language, factor) in draft.time_factors {
@@ -194,6 +195,17 @@ impl Rules<'_> {
             }
         }
 
+        if !accepts_any_output {
+            let counts = |case: &TestCase| !draft.fill_expected || case.expected.is_some();
+            let remedy = "let a solution supply it with fill_expected (--fill-expected)";
+            check_judged(
+                &manifest.judging.tests,
+                &manifest.judging.checker,
+                counts,
+                remedy,
+            )?;
+        }
+
         let solution = draft.solution.as_deref();
         if draft.fill_expected {
             usable_solution("fill_expected", solution, &manifest)?;
@@ -211,6 +223,22 @@ impl Rules<'_> {
             Some(known) => known.language.name.clone(),
             None => name.to_owned(),
         }
+    }
+
+    /// Rejects two entries for the same language, of which only one could count.
+    fn check_aliases<T>(&self, field: &str, entries: &BTreeMap<String, T>) -> Result<(), Invalid> {
+        let mut seen = BTreeMap::new();
+        for name in entries.keys() {
+            if let Some(alias) = seen.insert(self.language_name(name), name) {
+                let detail = format!(
+                    "{field} has {} and {}, which are the same language; keep one",
+                    quoted(alias),
+                    quoted(name)
+                );
+                return Err(Invalid::new(field, detail).with_value(name.as_str()));
+            }
+        }
+        Ok(())
     }
 
     /// Validates the arguments that a problem has for the compilers of single languages.
@@ -252,14 +280,8 @@ impl Rules<'_> {
                 "send custom_tests or samples_only, not both",
             ));
         }
-        let (field, name) = match (draft.problem.take(), draft.test_set.take()) {
-            (None, None) => return Ok(None),
-            (Some(name), None) => ("problem", name),
-            (None, Some(name)) => ("test_set", name),
-            (Some(_), Some(_)) => {
-                let detail = "a problem has test cases: send problem or test_set, not both";
-                return Err(Invalid::new("test_set", detail));
-            }
+        let Some(name) = draft.problem.take() else {
+            return Ok(None);
         };
         let stdin_field = match draft.stdin {
             Some(Data::Bytes(_)) => "stdin_base64",
@@ -282,14 +304,14 @@ impl Rules<'_> {
         ] {
             if there {
                 let detail =
-                    format!("{other} cannot be combined with {field}, which has the tests");
+                    format!("{other} cannot be combined with problem, which has the tests");
                 return Err(Invalid::new(other, detail));
             }
         }
         let Some((problem, manifest)) = self.problems.get(&name) else {
             let detail = format!("there is no problem {}", quoted(&name));
             let kind = InvalidKind::UnknownProblem { name };
-            return Err(Invalid::of_kind(kind, field, detail));
+            return Err(Invalid::of_kind(kind, "problem", detail));
         };
         if draft.samples_only && !has_samples(&manifest.judging) {
             let detail = "samples_only: all tests of the problem are hidden";
@@ -316,7 +338,6 @@ impl Rules<'_> {
         }
         let own_limits = draft.limits != LimitsRequest::default();
         for (other, there) in [
-            ("test_set", field == "test_set"),
             ("limits", own_limits),
             ("args", !draft.args.is_empty()),
             ("compile_args", !draft.compile_args.is_empty()),
@@ -349,19 +370,15 @@ impl Rules<'_> {
                 "files: a submission to a shared problem cannot have stored files, and so must fit --max-source-kb",
             ));
         }
-        draft
-            .requires
-            .extend_from_slice(manifest.requires(field == "test_set"));
+        draft.requires.extend_from_slice(&manifest.judging.requires);
         if is_custom && let Some(solution) = &manifest.judging.solution {
             draft.requires.extend_from_slice(&solution.requires);
         }
-        if field == "problem" {
-            self.apply(draft, manifest)?;
-        }
+        self.apply(draft, manifest, name.contains('/'))?;
         let problem = JobProblem {
             name,
             manifest: problem.content.manifest,
-            tests_only: field == "test_set",
+            tests_only: false,
             own_limits,
             samples_only: draft.samples_only || is_custom,
         };
@@ -442,7 +459,12 @@ impl Rules<'_> {
     }
 
     /// Applies the limits of a problem to a submission, unless it has its own.
-    fn apply(&self, draft: &mut Draft, manifest: &Manifest) -> Result<(), Invalid> {
+    fn apply(
+        &self,
+        draft: &mut Draft,
+        manifest: &Manifest,
+        is_shared: bool,
+    ) -> Result<(), Invalid> {
         if manifest.answers && draft.language == ANSWERS {
             print_answers(draft)?;
         }
@@ -452,6 +474,13 @@ impl Rules<'_> {
             let known = manifest.languages.join(", ");
             let detail = format!(
                 "the problem may be solved in {known}, not in {}",
+                quoted(language)
+            );
+            return Err(Invalid::new("language", detail).with_value(language.as_str()));
+        }
+        if is_shared && manifest.languages.is_empty() && !definition.network.is_empty() {
+            let detail = format!(
+                "programs in {} have a network, through which they could send the problem's hidden data; choose another language, or ask the problem's owner to name this one in its languages",
                 quoted(language)
             );
             return Err(Invalid::new("language", detail).with_value(language.as_str()));
@@ -608,12 +637,14 @@ mod tests {
     use quorun_ledger::{FileHash, Problem, ProblemContent, StoredContent};
 
     use super::*;
+    use crate::languages::registry::LanguageRegistry;
     use crate::submission::{DraftJudge, DraftTest, sample};
 
     /// Returns rules that know the problem as `p`.
     fn store(cases: usize, mut problem: ProblemDraft) -> Result<Rules<'static>, Invalid> {
         let mut rules = sample::rules();
         problem.judging.tests = Some(vec![DraftTest::default(); cases]);
+        problem.judging.accept_any_output = true;
         let manifest = rules.problem(problem)?;
         let hash: FileHash = "0".repeat(64).parse().unwrap();
         let content = ProblemContent {
@@ -697,6 +728,36 @@ mod tests {
             };
             let field = rules.check(draft).err().map(|error| error.field);
             assert_eq!(field.as_deref(), refused, "{name} {hidden}");
+        }
+    }
+
+    #[test]
+    fn shared_problem_must_name_a_language_with_a_network() {
+        for (name, languages, refused) in [
+            ("author/p", vec![], Some("language")),
+            ("author/p", vec!["python".to_owned()], None),
+            ("p", vec![], None),
+        ] {
+            let problem = ProblemDraft {
+                languages,
+                ..ProblemDraft::default()
+            };
+            let mut rules = store(1, problem).unwrap();
+            let stored = rules.problems.remove("p").unwrap();
+            rules.problems.insert(name.to_owned(), stored);
+            let mut python = rules.language("python").unwrap().clone();
+            python.network = vec!["a.host.example".to_owned()];
+            let mut file = crate::languages::load(None, &sample::CEILINGS.limits).unwrap();
+            file.retain(|language| language.name != python.name);
+            file.push(python);
+            rules.languages = LanguageRegistry::new(file).current();
+
+            let draft = Draft {
+                problem: Some(name.to_owned()),
+                ..solution(Data::Text("1".to_owned()))
+            };
+            let field = rules.check(draft).err().map(|error| error.field);
+            assert_eq!(field.as_deref(), refused, "{name}");
         }
     }
 

@@ -117,7 +117,7 @@ impl Rules<'_> {
 fn check_fields(draft: &Draft) -> Result<(), Invalid> {
     #[rustfmt::skip] // list of fields
     let Draft {
-        test_set, custom_tests, judging, commands, isolation_key, retention_s, callback, requires, network,
+        custom_tests, judging, commands, isolation_key, retention_s, callback, requires, network,
         language: _, source: _, files: _, lists_files: _, entrypoint: _, stdin: _, problem: _,
         samples_only: _, outputs: _, args: _, compile_args: _, env: _, limits: _, labels: _, end_user: _,
         priority: _, interactive: _, terminal: _, fresh_interpreter: _, output_order: _, buffered: _,
@@ -126,13 +126,13 @@ fn check_fields(draft: &Draft) -> Result<(), Invalid> {
     #[rustfmt::skip] // list of fields
     let DraftJudging {
         tests, checker, interactor, passes, parallel, unit_tests, groups: _, stop_on_failure: _, calls: _,
+        accept_any_output: _,
     } = judging;
 
     let has_checker_program = checker
         .as_ref()
         .is_some_and(|own| own.program.source.is_some() || own.program.files.is_some());
     for (field, is_set) in [
-        ("test_set", test_set.is_some()),
         ("commands", commands.is_some()),
         ("isolation_key", isolation_key.is_some()),
         ("retention_s", retention_s.is_some()),

@@ -199,12 +199,7 @@ impl Submissions {
             self.store_large_cases(caller, &mut draft.judging).await?;
         }
 
-        let problem_names = draft
-            .problem
-            .iter()
-            .chain(&draft.test_set)
-            .cloned()
-            .collect();
+        let problem_names = draft.problem.iter().cloned().collect();
         let mut spec = self
             .rules_with_problems(caller, problem_names)
             .await?
@@ -309,7 +304,7 @@ impl Submissions {
             .files
             .iter()
             .any(|file| file.content.stored().is_some());
-        if problem.tests_only || !has_stored_files {
+        if !has_stored_files {
             return Ok(());
         }
 

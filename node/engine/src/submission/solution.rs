@@ -4,7 +4,7 @@
 use std::time::Instant;
 
 use quorun_ledger::job::Answers;
-use quorun_ledger::{Checker, Content, JobSpec, Manifest, Party, StoredContent, Verdict};
+use quorun_ledger::{Content, JobSpec, Manifest, Party, StoredContent, Verdict};
 
 use super::custom_tests::without_plain_answers;
 use super::draft::Draft;
@@ -22,9 +22,10 @@ pub(super) fn usable_solution<'a>(
     solution: Option<&'a Draft>,
     manifest: &Manifest,
 ) -> Result<&'a Draft, Invalid> {
-    let obstacle = match manifest.judging.checker {
-        Checker::Contains | Checker::Regex => Some("a checker that looks for a pattern"),
-        _ => without_plain_answers(manifest),
+    let obstacle = if manifest.judging.checker.is_search() {
+        Some("a checker that looks for a pattern")
+    } else {
+        without_plain_answers(manifest)
     };
     if let Some(feature) = obstacle {
         return Err(Invalid::new(

@@ -16,9 +16,9 @@ use super::trial::TIMEOUT;
 use crate::jobs::SubmissionPermit;
 
 /// Origin of a starter.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Starter {
-    /// It follows from the signature. The problem is refused if it passes.
+    /// It follows from the signature.
     Generated,
     /// The author has written it. It may be meant to pass, as for a refactoring.
     Own,
@@ -76,13 +76,13 @@ pub(super) fn drafts(
 }
 
 impl Submissions {
-    /// Judges the starters by the finished manifest. Returns a warning if the author's own passes.
+    /// Judges the starters by the finished manifest. Returns an error if one passes.
     pub(super) async fn try_starters(
         &self,
         starters: Vec<(Starter, JobSpec)>,
         permits: Vec<SubmissionPermit>,
         manifest: &Manifest,
-    ) -> Result<Option<String>, Error> {
+    ) -> Result<(), Error> {
         let (origins, mut specs): (Vec<_>, Vec<_>) = starters.into_iter().unzip();
         for spec in &mut specs {
             // The trial may have added expected values and a yardstick.
@@ -93,7 +93,6 @@ impl Submissions {
         let jobs = specs.into_iter().zip(permits).collect();
         let results = self.run_all(jobs, Instant::now() + TIMEOUT).await?;
 
-        let mut warning = None;
         for (origin, tried) in origins.into_iter().zip(results) {
             if tried.is_lost() {
                 return Err(Error::NotTried(tried.describe()));
@@ -102,16 +101,22 @@ impl Submissions {
                 continue;
             }
             let job = tried.job;
-            match origin {
-                Starter::Generated => {
-                    let detail = format!(
-                        "the generated starter passes unchanged (job {job}): no test case needs a solution; add one that does, and note that result_argument counts from 0"
-                    );
-                    return Err(Invalid::new("tests", detail).into());
-                }
-                Starter::Own => warning = Some(format!("starter: it passes unchanged (job {job})")),
-            }
+            let (field, detail) = match origin {
+                Starter::Generated => (
+                    "tests",
+                    format!(
+                        "the generated starter passes unchanged (job {job}): no test case needs a solution; add one that does, or correct result_argument, which counts from 0"
+                    ),
+                ),
+                Starter::Own => (
+                    "starter",
+                    format!(
+                        "the starter passes unchanged (job {job}); remove the solution from it, add a test that it fails, or set starter_may_pass (--starter-may-pass) if the task is a refactoring"
+                    ),
+                ),
+            };
+            return Err(Invalid::new(field, detail).into());
         }
-        Ok(warning)
+        Ok(())
     }
 }

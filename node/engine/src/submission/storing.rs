@@ -8,8 +8,10 @@ use quorun_ledger::{Manifest, Problem, ProblemContent, RULES_ATTEMPTS, RULES_EDI
 
 use super::draft::ProblemDraft;
 use super::error::{Error, Invalid};
+use super::evidence::check_measured;
 use super::job::check_labels;
 use super::service::Submissions;
+use super::starter_trial::Starter;
 use super::trial::{Trial, TrialPlan};
 use super::yardstick;
 use crate::caller::Principal;
@@ -36,6 +38,8 @@ pub struct CheckedProblem {
     trial: TrialPlan,
     /// True if the solution must first fill in expected values. That takes another job.
     is_unfilled: bool,
+    /// False if an edit leaves the unit tests as they are stored, which can be without a yardstick.
+    has_new_unit_tests: bool,
     warnings: Vec<String>,
 }
 
@@ -89,6 +93,7 @@ impl Submissions {
             let title = draft.title.clone();
             let solution = draft.solution.clone();
             let fills = draft.fill_expected;
+            let starter_may_pass = draft.starter_may_pass;
             self.store_large_cases(caller, &mut draft.judging).await?;
             // Its checker also runs in the jobs of others.
             draft.requires.extend_from_slice(caller.requires());
@@ -144,7 +149,17 @@ impl Submissions {
                     .trial_jobs(caller, &content, Arc::clone(&manifest), solution)
                     .await?;
             }
+            if starter_may_pass {
+                trial.starters.retain(|(origin, _)| *origin != Starter::Own);
+            }
+            let has_new_unit_tests = match &change {
+                Change::Whole => true,
+                Change::Settings(stored) | Change::Texts(stored) => {
+                    stored.judging.checker != manifest.judging.checker
+                }
+            };
             Ok(CheckedProblem {
+                has_new_unit_tests,
                 base,
                 content,
                 manifest,
@@ -239,8 +254,12 @@ impl Submissions {
             if let Some(measured) = &measured {
                 yardstick::install(&mut Arc::make_mut(&mut manifest).judging, measured);
             }
-            let tried = self.try_starters(starters, starter_permits, &manifest);
-            warnings.extend(Box::pin(tried).await?);
+            if checked.has_new_unit_tests
+                && let Some(tests) = manifest.judging.checker.unit_tests()
+            {
+                check_measured(tests, trial.is_some_and(|own| own.solution.is_some()))?;
+            }
+            Box::pin(self.try_starters(starters, starter_permits, &manifest)).await?;
 
             if checked.is_unfilled || measured.is_some() {
                 let ProblemContent {

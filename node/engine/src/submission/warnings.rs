@@ -2,10 +2,8 @@
 //!
 //! They are not refused, because one problem can serve clusters with other languages and ceilings.
 
-use std::collections::BTreeMap;
-
 use quorun_api::problems::DEFAULT_INCLUDED;
-use quorun_ledger::{Checker, Manifest};
+use quorun_ledger::Manifest;
 
 use super::draft::ProblemDraft;
 use super::problem::has_further_time_limits;
@@ -32,17 +30,12 @@ impl Rules<'_> {
 
         let mut warnings = Vec::new();
         for (field, names) in fields {
-            let mut seen = BTreeMap::new();
             for name in names {
                 let language = self.language_name(name);
                 let fault = if self.languages.find(name).is_none() {
-                    "has no effect until the cluster has that language".to_owned()
+                    "has no effect until the cluster has that language"
                 } else if !permitted.is_empty() && !permitted.contains(&language) {
-                    "has no effect, because it is not in languages".to_owned()
-                } else if field != "languages"
-                    && let Some(alias) = seen.insert(language, name)
-                {
-                    format!("replaces {}, which is the same language", quoted(alias))
+                    "has no effect, because it is not in languages"
                 } else {
                     continue;
                 };
@@ -56,28 +49,12 @@ impl Rules<'_> {
     pub(super) fn warn_of_settings(&self, manifest: &Manifest) -> Vec<String> {
         let judging = &manifest.judging;
         let has_statement = manifest.statement.is_some();
-        let compares = !matches!(
-            judging.checker,
-            Checker::Lines
-                | Checker::Program(_)
-                | Checker::Interactor(_)
-                | Checker::Calls(_)
-                | Checker::UnitTests(_)
-        );
         let has_command = judging
             .checker
             .unit_tests()
             .is_some_and(|tests| !tests.command.is_empty());
 
         let mut warnings = Vec::new();
-        let unchecked = judging.unchecked();
-        if let Some(first) = unchecked.first() {
-            warnings.push(format!(
-                "tests: any output passes {} of {} cases, first tests[{first}]; add expected, a checker program, or a solution with fill_expected",
-                unchecked.len(),
-                judging.tests.len()
-            ));
-        }
         for (is_idle, field, condition) in [
             (
                 !has_statement && manifest.statement_format.is_some(),
@@ -88,11 +65,6 @@ impl Rules<'_> {
                 !has_statement && !manifest.pictures.is_empty(),
                 "pictures",
                 "without a statement",
-            ),
-            (
-                compares && judging.tests.iter().all(|case| case.expected.is_none()),
-                "checker",
-                "without an expected output",
             ),
             (
                 judging.grader.is_some() && judging.tests.iter().any(|case| case.weight != 1),

@@ -29,7 +29,10 @@ pub(crate) async fn check(
 ) -> Option<CheckResult> {
     let length = printed.len() + expected.len();
     let is_right = match checker {
-        Checker::Contains => {
+        Checker::ContainsWords => {
+            compute(length, move || pattern::contains_words(&printed, &expected)).await?
+        }
+        Checker::Substring => {
             compute(length, move || pattern::contains(&printed, &expected)).await?
         }
         Checker::Regex if printed.len() > MAX_SEARCHED => {
@@ -73,7 +76,8 @@ pub(crate) fn comparison(checker: &Checker) -> Option<Comparison> {
         | Checker::Interactor(_)
         | Checker::Calls(_)
         | Checker::UnitTests(_)
-        | Checker::Contains
+        | Checker::ContainsWords
+        | Checker::Substring
         | Checker::Regex => return None,
         Checker::Tokens => Words::default(),
         Checker::Floats { absolute, relative } => Words {

@@ -72,6 +72,7 @@ mod interaction;
 mod judge;
 mod passes;
 mod pipes;
+mod secrecy;
 mod solution;
 mod spare;
 mod summary;

@@ -1,9 +1,9 @@
 //! The result of a job as it follows from those of its test cases.
 
-use bytes::Bytes;
 use quorun_ledger::job::{Cause, Compile, JobResult, Judged, Outcome, Output, TestResult, Verdict};
 
 use super::cases::{Cases, MAX_CASE_OUTPUT, beginning, is_unjudged};
+use super::secrecy::concealed;
 use crate::running::task::Task;
 use crate::running::verdict::SYNTAX_ERROR;
 
@@ -22,22 +22,35 @@ pub(super) fn summarize_cases(cases: &Cases<'_>, compile: Option<&Compile>) -> J
         verdicts.position(|verdict| verdict.is_some_and(wanted))
     };
     let first = find(is_unjudged).or_else(|| find(|verdict| verdict != Verdict::Accepted));
-    let most = |of: fn(&Outcome) -> u64| tests.iter().map(|t| of(&t.outcome)).max().unwrap_or(0);
     let Some(case) = tests.get(first.unwrap_or(tests.len().saturating_sub(1))) else {
         return JobResult::internal_error("no test case was run");
     };
 
-    let deciding = &case.outcome;
+    let spec = &cases.task().spec;
+    let is_concealed =
+        |test: &TestResult| first.is_some() && test.is_secret() && spec.has_outside_submitter();
+    let shown = || tests.iter().filter(|test| !is_concealed(test));
+    let most = |of: fn(&Outcome) -> u64| shown().map(|t| of(&t.outcome)).max().unwrap_or(0);
+    let (deciding, reasons) = if is_concealed(case) {
+        let outcome = concealed(&case.outcome);
+        let reasons = [outcome.message.clone(), None];
+        (outcome, reasons)
+    } else {
+        (
+            case.outcome.clone(),
+            [how_it_ended(case), why_it_failed(case)],
+        )
+    };
     let outcome = Outcome {
         cpu_us: most(|outcome| outcome.cpu_us),
         wall_us: most(|outcome| outcome.wall_us),
         memory_kb: most(|outcome| outcome.memory_kb),
         message: first.map(|index| {
-            let which = format!("test {} of {}", index + 1, cases.task().spec.tests.len());
-            let parts = [Some(which), how_it_ended(case), why_it_failed(case)];
-            Vec::from_iter(parts.into_iter().flatten()).join(": ")
+            let which = format!("test {} of {}", index + 1, spec.tests.len());
+            let parts = std::iter::once(which).chain(reasons.into_iter().flatten());
+            Vec::from_iter(parts).join(": ")
         }),
-        ..deciding.clone()
+        ..deciding
     };
     JobResult {
         outcome,
@@ -80,28 +93,30 @@ fn why_it_failed(case: &TestResult) -> Option<String> {
 }
 
 /// Returns the result of a job with test cases whose program cannot run at all. The interpreter's
-/// message is reported as the compiler's output would be. It is omitted for a hidden case, because
-/// the program may have printed the input.
+/// message is reported as the compiler's output would be. A hidden case has neither that nor
+/// measurements, because the program may have passed on its input through them.
 pub(super) fn as_syntax_error(result: JobResult, hidden: bool) -> JobResult {
     let JobResult { outcome, output } = result;
-    let visible = |text: &Bytes| {
-        if hidden {
-            Bytes::new()
-        } else {
-            beginning(text, MAX_CASE_OUTPUT)
-        }
-    };
     let longest = output.stdout.len().max(output.stderr.len());
-    let compile = Compile {
-        exit_code: outcome.exit_code,
-        signal: outcome.signal,
-        stdout: visible(&output.stdout),
-        stderr: visible(&output.stderr),
-        truncated: output.stdout_truncated || output.stderr_truncated || longest > MAX_CASE_OUTPUT,
-        cpu_us: outcome.cpu_us,
-        wall_us: outcome.wall_us,
-        memory_kb: outcome.memory_kb,
-        cached: false,
+    let compile = if hidden {
+        Compile {
+            exit_code: Some(1),
+            ..Compile::default()
+        }
+    } else {
+        Compile {
+            exit_code: outcome.exit_code,
+            signal: outcome.signal,
+            stdout: beginning(&output.stdout, MAX_CASE_OUTPUT),
+            stderr: beginning(&output.stderr, MAX_CASE_OUTPUT),
+            truncated: output.stdout_truncated
+                || output.stderr_truncated
+                || longest > MAX_CASE_OUTPUT,
+            cpu_us: outcome.cpu_us,
+            wall_us: outcome.wall_us,
+            memory_kb: outcome.memory_kb,
+            cached: false,
+        }
     };
     JobResult {
         outcome: Outcome::failed(Cause::SYNTAX_ERROR, SYNTAX_ERROR),

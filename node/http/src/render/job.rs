@@ -72,11 +72,11 @@ pub fn summary(job: &ledger::Job) -> Job {
 
 /// Returns the whole job with the default parts and encoding.
 pub fn details(details: &Details) -> Job {
-    details_as(details, &ViewOptions::default())
+    details_as(details, ViewOptions::default())
 }
 
 /// Returns the whole job with the requested parts and encoding.
-pub fn details_as(details: &Details, options: &ViewOptions) -> Job {
+pub fn details_as(details: &Details, mut options: ViewOptions) -> Job {
     let Details {
         job,
         output,
@@ -85,6 +85,8 @@ pub fn details_as(details: &Details, options: &ViewOptions) -> Job {
         callback,
         submitted,
     } = details;
+    options.has_outside_submitter = job.has_outside_submitter();
+    let options = &options;
 
     let (stderr, stderr_base64) = options.encoding.output(&output.stderr);
     let (stdout, stdout_base64) = options.encoding.output(&output.stdout);
@@ -144,6 +146,17 @@ pub fn details_as(details: &Details, options: &ViewOptions) -> Job {
         ..summary(job)
     };
     results::add_program(&mut rendered, options);
+
+    // These sums would give away the times of the hidden cases.
+    if rendered.verdict != Some(words::Verdict::Accepted)
+        && output.tests.iter().any(|test| options.conceals(test))
+    {
+        rendered.runtime_ms = None;
+        if let Some(timings) = &mut rendered.timings {
+            timings.run_ms = None;
+            timings.overhead_ms = None;
+        }
+    }
     rendered
 }
 

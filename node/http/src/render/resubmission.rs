@@ -23,6 +23,7 @@ pub fn request(spec: &JobSpec) -> JobRequest {
         files: Some(files(&spec.files)),
         entrypoint: Some(spec.entrypoint.clone()),
         stop_on_failure: spec.stop_on_failure,
+        accept_any_output: spec.unchecked().into_iter().any(|n| spec.tests[n].hidden),
         outputs: BoundedVec(spec.outputs.clone()),
         args: BoundedVec(spec.args.clone()),
         compile_args: BoundedVec(spec.compile_args.clone()),
@@ -47,20 +48,11 @@ pub fn request(spec: &JobSpec) -> JobRequest {
         }),
         ..JobRequest::default()
     };
-    if spec
-        .problem
-        .as_ref()
-        .is_none_or(|problem| problem.tests_only)
-    {
+    if spec.problem.is_none() {
         request.environment = spec.environment.as_ref().map(|own| own.name.clone());
     }
     if let Some(problem) = &spec.problem {
-        let field = if problem.tests_only {
-            &mut request.test_set
-        } else {
-            &mut request.problem
-        };
-        *field = Some(problem.name.clone());
+        request.problem = Some(problem.name.clone());
         if spec.has_custom_tests() {
             request.custom_tests = Some(BoundedVec(spec.tests.iter().map(custom_test).collect()));
         } else {
@@ -228,7 +220,8 @@ pub fn judge(program: &CheckerProgram) -> InteractorRequest {
 fn checker(checker: &Checker) -> Option<CheckerRequest> {
     let object = match checker {
         Checker::Calls(_) | Checker::UnitTests(_) => return None,
-        Checker::Contains => return Some(CheckerRequest::Name("contains".to_owned())),
+        Checker::ContainsWords => return Some(CheckerRequest::Name("contains".to_owned())),
+        Checker::Substring => return Some(CheckerRequest::Name("substring".to_owned())),
         Checker::Regex => return Some(CheckerRequest::Name("regex".to_owned())),
         Checker::Lines => return Some(CheckerRequest::Name("lines".to_owned())),
         Checker::Exact => return Some(CheckerRequest::Name("exact".to_owned())),

@@ -21,9 +21,19 @@ pub struct ViewOptions {
     pub cases: Option<Vec<TestCase>>,
     /// True if the client requested them, and may see the hidden ones.
     pub reveals: bool,
+    /// True if the submitter may not see the hidden cases. Unless the client `reveals` them, they
+    /// then have no value that a program can choose.
+    pub has_outside_submitter: bool,
     /// Files of the program, name of the file that is run, and the language's name for a single
     /// source file, if the client requested the program.
     pub program: Option<(Vec<SourceFile>, String, Option<String>)>,
+}
+
+impl ViewOptions {
+    /// Returns whether a case shows only its verdict.
+    pub const fn conceals(&self, result: &ledger::TestResult) -> bool {
+        self.has_outside_submitter && result.is_secret() && !self.reveals
+    }
 }
 
 /// Converts a score to a number from 0 to 1.
@@ -155,24 +165,49 @@ pub fn groups(groups: &[ledger::GroupResult]) -> Vec<GroupResult> {
 }
 
 /// Returns the event for a test case that has just ended, without its output.
-pub fn ended(attempt: u32, index: u32, result: &ledger::TestResult) -> TestEvent {
-    let outcome = &result.outcome;
+pub fn ended(
+    attempt: u32,
+    index: u32,
+    result: &ledger::TestResult,
+    show: &ViewOptions,
+) -> TestEvent {
+    let shown = test(result, show);
     TestEvent {
         attempt,
-        cause: cause(outcome),
-        cpu_ms: us_to_ms(outcome.cpu_us),
-        exception: result.exception.clone(),
-        exit_code: outcome.exit_code,
-        hidden: result.hidden,
+        cause: shown.cause,
+        cpu_ms: shown.cpu_ms,
+        exception: shown.exception,
+        exit_code: shown.exit_code.flatten(),
+        hidden: shown.hidden,
         index,
-        memory_kb: outcome.memory_kb,
-        message: message(result, result.is_secret()),
-        name: result.name.clone(),
-        score: score(result.score()),
-        signal: outcome.signal,
-        verdict: verdict(outcome.verdict),
-        wall_ms: us_to_ms(outcome.wall_us),
+        memory_kb: shown.memory_kb,
+        message: shown.message.flatten(),
+        name: shown.name,
+        score: shown.score,
+        signal: shown.signal.flatten(),
+        verdict: verdict(result.outcome.verdict),
+        wall_ms: shown.wall_ms,
     }
+}
+
+/// Returns a case without the values that its program can choose. A failure of the checker or the
+/// cluster keeps its reason.
+fn concealed(result: &ledger::TestResult) -> TestResult {
+    let outcome = &result.outcome;
+    let mut shown = TestResult {
+        hidden: true,
+        name: result.name.clone(),
+        team_message: result.team_message.clone(),
+        verdict: Some(verdict(outcome.verdict)),
+        ..TestResult::default()
+    };
+    if !has_score(outcome.verdict) {
+        shown.cause = cause(outcome);
+        shown.message = Some(outcome.message.clone());
+    } else if [Score::NONE, Score::FULL].contains(&result.score()) {
+        shown.score = Some(score(result.score()));
+    }
+    shown
 }
 
 /// Returns the reason of the verdict, with the message of the checker unless that is secret.
@@ -205,6 +240,9 @@ fn test(result: &ledger::TestResult, show: &ViewOptions) -> TestResult {
             });
         }
         return shown;
+    }
+    if show.conceals(result) {
+        return concealed(result);
     }
     let outcome = &result.outcome;
     let mut shown = TestResult {

@@ -28,6 +28,12 @@ pub enum Fault {
          a `command` (--command) that changes the directory"
     )]
     StartIn(&'static str),
+    /// The framework finds no test in this folder, in which tests are to start.
+    #[error(
+        "`start_in` (--start-in) names {0}, where no test is found; leave it out, or rename its test \
+         files so that the framework finds them"
+    )]
+    EmptyFolder(String),
     /// The files show none of these frameworks of their language.
     #[error("the test files show no known framework ({}); if they use one, name the `framework` (--framework); otherwise {OWN_COMMAND}", .0.join(" or "))]
     NoFramework(Vec<&'static str>),
@@ -112,6 +118,7 @@ impl Fault {
             | Self::Terminal => Reason::NotStarted,
             Self::NoFramework(_)
             | Self::NoTest(_)
+            | Self::EmptyFolder(_)
             | Self::NoneCounts
             | Self::NoReport
             | Self::NoMaximum => Reason::InvalidResult,

@@ -122,6 +122,19 @@ impl Runner<'_> {
         self.tests.command.is_empty()
     }
 
+    /// Returns whether [`hurry`](Self::hurry) can help the tests that are left. An author's own limit
+    /// never changes.
+    #[must_use]
+    pub const fn can_hurry(self, progress: &Progress) -> bool {
+        self.tests.test_ms.is_none() && progress.has_timeout
+    }
+
+    /// Gives each test of a prepared plan a tenth of its time.
+    pub fn hurry(self, plan: &mut Plan) {
+        // The limit follows `bash unit.sh supervise`.
+        plan.language.run[3] = (self.test_ms(&plan.spec) / 10).to_string();
+    }
+
     /// Lets a prepared plan pass over the tests that have run. Only its run command changes, so
     /// its compiled program stays in the cache.
     #[must_use]
@@ -135,7 +148,6 @@ impl Runner<'_> {
             "resume".to_owned(),
             progress.begun.to_string(),
             results.len().to_string(),
-            u8::from(progress.has_timeout).to_string(),
             listed,
         ];
         // They follow `bash unit.sh`.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use quorun_ledger::job::Checker;
-use quorun_ledger::{Language, SourceFile, UnitTests};
+use quorun_ledger::{JobSpec, Language, SourceFile, UnitTests};
 
 use super::command::Command;
 use super::jest::{Jest, has_jest};
@@ -138,10 +138,10 @@ impl<'a> Runner<'a> {
         Ok(Prepared { plan, left_out })
     }
 
-    /// Divides a prepared plan into one for each folder in which sources of the tests start. Returns
-    /// none if the tests name no such folders.
+    /// Divides a prepared plan into one for each folder in which sources of the tests start, each
+    /// with that folder. Returns none if the tests name no such folders.
     #[must_use]
-    pub fn by_folder(self, plan: &Plan) -> Vec<Plan> {
+    pub fn by_folder(self, plan: &Plan) -> Vec<(String, Plan)> {
         let named = &self.tests.start_in;
         if named.is_empty() {
             return Vec::new();
@@ -165,7 +165,7 @@ impl<'a> Runner<'a> {
             plan.spec
                 .files
                 .push(file(START, format!("{folder}\n{names}")));
-            plan
+            (folder.to_owned(), plan)
         };
         folders.into_iter().map(in_folder).collect()
     }
@@ -184,6 +184,12 @@ impl<'a> Runner<'a> {
         }
     }
 
+    /// Returns the time limit of each test, in milliseconds.
+    pub(super) fn test_ms(self, spec: &JobSpec) -> u64 {
+        let default = TEST_MS.max(spec.limits.cpu_ms / 2);
+        self.tests.test_ms.unwrap_or(default)
+    }
+
     /// Lets the tests go on after one that crashes or uses its time.
     fn supervise(self, Plan { language, spec }: &mut Plan) {
         spec.files.push(SCRIPT.file());
@@ -193,12 +199,7 @@ impl<'a> Runner<'a> {
             language.env.insert("QUORUN_SUBTESTS".into(), "1".into());
         }
 
-        // Without a limit of their own, tests get less after the first timeout, so that the run's
-        // time lasts.
-        let test_ms = self.tests.test_ms;
-        let first_ms = test_ms.unwrap_or(TEST_MS.max(spec.limits.cpu_ms / 2));
-        let later_ms = test_ms.unwrap_or(first_ms / 10);
-        let supervisor = script(&["supervise", &first_ms.to_string(), &later_ms.to_string()]);
+        let supervisor = script(&["supervise", &self.test_ms(spec).to_string()]);
         language.run.splice(..0, supervisor);
     }
 }

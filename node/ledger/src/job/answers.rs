@@ -44,16 +44,9 @@ impl JobSpec {
     /// Returns the indices of the test cases that accept any answer.
     #[must_use]
     pub fn unchecked(&self) -> Vec<usize> {
-        let needs_expected = match &self.checker {
-            Checker::Program(_) | Checker::Interactor(_) | Checker::UnitTests(_) => false,
-            Checker::Calls(calls) => calls.is_function() && calls.checker.is_none(),
-            _ => true,
-        };
-        if needs_expected {
-            self.unanswered()
-        } else {
-            Vec::new()
-        }
+        (0..self.tests.len())
+            .filter(|index| self.checker.accepts_anything(&self.tests[*index]))
+            .collect()
     }
 
     /// Returns the job in which this program answers the [`unanswered`](Self::unanswered) cases of

@@ -192,12 +192,15 @@ pub enum Checker {
     Interactor(Box<CheckerProgram>),
     /// Calls a function of the program or runs assertions, and ignores the output.
     Calls(Box<Calls>),
-    /// Looks for the expected text in the output.
-    Contains,
+    /// Looks for the expected text in the output, also within a word.
+    #[serde(rename = "contains")]
+    Substring,
     /// Looks for a match of the expected text, which is a regular expression.
     Regex,
     /// Runs test files, whose report takes the place of test cases.
     UnitTests(Box<UnitTests>),
+    /// Looks for the expected text in the output, where it must not begin or end within a word.
+    ContainsWords,
 }
 
 /// Test files, and how they run.
@@ -363,6 +366,29 @@ pub(crate) fn is_lines(checker: &Checker) -> bool {
 }
 
 impl Checker {
+    /// Returns whether it looks for the expected text anywhere in the output.
+    #[must_use]
+    pub const fn is_search(&self) -> bool {
+        matches!(self, Self::ContainsWords | Self::Substring | Self::Regex)
+    }
+
+    /// Returns whether it accepts any answer to this case.
+    #[must_use]
+    pub fn accepts_anything(&self, case: &TestCase) -> bool {
+        let Some(expected) = &case.expected else {
+            return match self {
+                Self::Program(_) | Self::Interactor(_) | Self::UnitTests(_) => false,
+                Self::Calls(calls) => calls.is_function() && calls.checker.is_none(),
+                _ => true,
+            };
+        };
+        // Every output contains the empty text.
+        self.is_search()
+            && expected
+                .inline()
+                .is_some_and(|text| text.trim_ascii().is_empty())
+    }
+
     /// Returns the files of a program or of unit tests.
     #[must_use]
     pub fn files(&self) -> &[SourceFile] {

@@ -26,7 +26,8 @@ pub struct JobProblem {
     pub name: String,
     /// Manifest of the version that the job is judged by.
     pub manifest: StoredContent,
-    /// True if the job takes only the test cases and the checker.
+    /// True if the job takes only the test cases and the checker. Only stored jobs of 1.1.0 and
+    /// earlier have that.
     #[serde(default, skip_serializing_if = "is_false")]
     pub tests_only: bool,
     /// True if the submission has set limits of its own, in place of the problem's.
@@ -56,6 +57,13 @@ impl Job {
     #[must_use]
     pub fn owner_of_tests(&self) -> &str {
         self.sharer().or(self.owner.as_deref()).unwrap_or_default()
+    }
+
+    /// Returns whether another owner or an end user has submitted the job, and so may not see its
+    /// hidden tests.
+    #[must_use]
+    pub fn has_outside_submitter(&self) -> bool {
+        self.sharer().is_some() || self.end_user.is_some()
     }
 
     /// Returns the name of the job's problem without its owner.

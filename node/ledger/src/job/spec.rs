@@ -229,6 +229,17 @@ impl JobSpec {
         sharer.or(self.owner_name()).unwrap_or_default()
     }
 
+    /// Returns whether another owner or an end user has submitted the job, and so may not see its
+    /// hidden tests.
+    #[must_use]
+    pub fn has_outside_submitter(&self) -> bool {
+        let is_shared = self
+            .problem
+            .as_ref()
+            .is_some_and(|own| own.sharer().is_some());
+        is_shared || self.end_user.is_some()
+    }
+
     /// Returns the stored files that the job refers to. The same file may occur several times.
     pub fn stored_files(&self) -> impl Iterator<Item = &StoredContent> {
         let texts = self.tests.iter().flat_map(|test| {

@@ -16,6 +16,7 @@ use super::run::{Restarts, Run};
 use super::sandboxes::MAX_FURTHER_TIME;
 use super::sheet::{Entry, MAX_MESSAGE, Sheet, count, cut, share};
 use crate::judging::cases::{MAX_CASE_OUTPUT, beginning, is_unjudged};
+use crate::judging::secrecy::concealed;
 
 /// Maximum length of the name of a test, in bytes.
 const MAX_NAME: usize = 256;
@@ -39,6 +40,10 @@ struct Listed {
 /// Results of the runs so far.
 pub(crate) struct Grading<'a> {
     tests: &'a UnitTests,
+    /// True if the submitter must not learn from the hidden run what a program can choose.
+    conceals: bool,
+    /// Outcome of the visible run, whose measurements anybody may see.
+    visible_outcome: Outcome,
     listed: Vec<Listed>,
     cases: Vec<Entry>,
     /// Hidden cases that only hold output for the owner of the tests.
@@ -65,13 +70,15 @@ pub(crate) struct Grading<'a> {
 }
 
 impl<'a> Grading<'a> {
-    pub(crate) fn new(tests: &'a UnitTests) -> Self {
+    pub(crate) fn new(tests: &'a UnitTests, has_outside_submitter: bool) -> Self {
         let result = JobResult {
             outcome: accepted(),
             output: Output::default(),
         };
         Self {
             tests,
+            conceals: has_outside_submitter && tests.hidden > 0,
+            visible_outcome: accepted(),
             listed: Vec::new(),
             cases: Vec::new(),
             private_output: Vec::new(),
@@ -98,6 +105,10 @@ impl<'a> Grading<'a> {
 
     pub(crate) const fn has_yardstick(&self) -> bool {
         self.tests.yardstick.is_some()
+    }
+
+    pub(crate) const fn lists_tests(&self) -> bool {
+        self.tests.list_tests
     }
 
     fn has_success(&self) -> bool {
@@ -145,6 +156,7 @@ impl<'a> Grading<'a> {
             report,
             restarts,
             unbuilt,
+            tested_folders: _,
         } = run;
         if self.cases.is_empty() && self.replaced.is_empty() {
             self.replaced = left_out;
@@ -152,7 +164,7 @@ impl<'a> Grading<'a> {
         if report.is_whole && self.is_superseded_by(&report) {
             *self = Self {
                 replaced: std::mem::take(&mut self.replaced),
-                ..Self::new(self.tests)
+                ..Self::new(self.tests, self.conceals)
             };
         }
 
@@ -182,9 +194,11 @@ impl<'a> Grading<'a> {
         }
         self.add_tests(&report, hidden, &outcome);
 
+        let has_ended_early = !report.is_whole || !is_explained;
         if !hidden {
+            self.visible_outcome = outcome.clone();
             self.show(output, &report);
-        } else if !report.is_whole || !is_explained {
+        } else if has_ended_early {
             let printed = match output.compile {
                 Some(compile) if outcome.verdict == Verdict::CompileError => compile.stderr,
                 _ => output.stderr,
@@ -193,6 +207,11 @@ impl<'a> Grading<'a> {
                 TestResult::new(&TestCase::default(), outcome.clone()),
                 &printed,
             );
+        }
+        if hidden && self.conceals {
+            outcome = with_measurements(&concealed(&outcome), &outcome);
+        }
+        if hidden && has_ended_early {
             let reason = outcome.message.as_deref().unwrap_or("the run has failed");
             outcome.message = Some(format!("with the hidden files: {reason}"));
         }
@@ -405,8 +424,13 @@ impl<'a> Grading<'a> {
     /// Returns the tests that count.
     fn sheet(&self) -> Sheet {
         let Some(yardstick) = &self.tests.yardstick else {
+            let mut entries = self.cases.clone();
+            if self.conceals {
+                // The program can invent tests, and spell out a hidden file with their order.
+                entries.sort_by_key(|entry| entry.is_hidden.then_some(entry.outcome.verdict));
+            }
             return Sheet {
-                entries: self.cases.clone(),
+                entries,
                 ..Sheet::default()
             };
         };
@@ -414,7 +438,11 @@ impl<'a> Grading<'a> {
             Verdict::Accepted => failed(Reason::WrongAnswer, "it has not run"),
             _ => not_reached(&self.result.outcome),
         };
-        Sheet::measured(&self.cases, yardstick, &absent, &self.first_error)
+        let mut sheet = Sheet::measured(&self.cases, yardstick, &absent, &self.first_error);
+        if self.conceals {
+            sheet.merge_unknown_hidden();
+        }
+        sheet
     }
 
     /// Returns the declared total, if it is not that of the tests.
@@ -512,6 +540,7 @@ impl<'a> Grading<'a> {
         }
         if let Some(total) = self.differing_total(sheet)
             && self.is_whole
+            && !self.conceals
         {
             let reported = Points::new(sheet.total()).unwrap_or_default().get();
             notes.push(format!(
@@ -569,8 +598,13 @@ impl<'a> Grading<'a> {
         if self.restarts.count > 0 {
             notes.push("after a limit, the tests went on in a new sandbox".to_owned());
         }
+        let seconds = MAX_FURTHER_TIME.as_secs();
+        if self.restarts.is_hurried {
+            notes.push(format!(
+                "after {seconds} s in further sandboxes, each test got a tenth of its time"
+            ));
+        }
         if self.restarts.is_given_up {
-            let seconds = MAX_FURTHER_TIME.as_secs();
             notes.push(format!("further sandboxes have used their {seconds} s"));
         }
         if self.result.output.stderr_truncated {
@@ -606,6 +640,9 @@ impl<'a> Grading<'a> {
         {
             outcome.fail(cause, reason);
         }
+        if self.conceals && outcome.verdict != Verdict::Accepted {
+            *outcome = with_measurements(outcome, &self.visible_outcome);
+        }
         let message = outcome.message.take().into_iter().chain(notes);
         outcome.message = message.reduce(|all, note| format!("{all}; {note}"));
         if outcome.verdict == Verdict::InternalError {
@@ -620,6 +657,16 @@ impl<'a> Grading<'a> {
             output.yardstick = Some(Box::new(sheet.to_yardstick()));
         }
         self.result
+    }
+}
+
+/// Returns an outcome with the times and the memory of another.
+fn with_measurements(outcome: &Outcome, measured: &Outcome) -> Outcome {
+    Outcome {
+        cpu_us: measured.cpu_us,
+        wall_us: measured.wall_us,
+        memory_kb: measured.memory_kb,
+        ..outcome.clone()
     }
 }
 

@@ -15,7 +15,7 @@ mod run;
 mod sandboxes;
 mod sheet;
 
-use quorun_languages::frameworks::Runner;
+use quorun_languages::frameworks::{Fault, Runner};
 use quorun_ledger::job::{JobResult, Verdict};
 use tokio_util::sync::CancellationToken;
 
@@ -49,7 +49,8 @@ pub(crate) async fn judge_unit_tests(
         framework,
         cancel,
     };
-    let mut result = Box::pin(run_rounds(sandboxes, rounds, Grading::new(tests))).await?;
+    let grading = Grading::new(tests, task.spec.has_outside_submitter());
+    let mut result = Box::pin(run_rounds(sandboxes, rounds, grading)).await?;
     result.output.framework = Some(framework.name().into());
     Ok(result)
 }
@@ -76,6 +77,17 @@ async fn run_rounds(
             if let Some(refusal) = round.refusal(&run, control, runner.pool.backend().kind()) {
                 return Ok(refusal);
             }
+        }
+
+        // Only a model solution is believed without a control run.
+        if let Some(folder) = round.idle_folder(&run)
+            && (grading.lists_tests()
+                || sandboxes
+                    .lacks_tests(&round.without_submission(), folder)
+                    .await?)
+        {
+            let fault = Fault::EmptyFolder(folder.clone());
+            return Ok(refusal(&fault, runner.pool.backend().kind()));
         }
 
         let has_yardstick = grading.has_yardstick();

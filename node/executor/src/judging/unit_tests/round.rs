@@ -87,10 +87,23 @@ impl<'a> Round<'a> {
         if is_early || is_unjudged(run.outcome.verdict) || !self.runner.is_doubtful(&run.report) {
             return None;
         }
-        Some(
-            self.task
-                .with_plan(self.runner.control(self.task.plan(), &self.files)),
-        )
+        Some(self.without_submission())
+    }
+
+    pub(crate) fn without_submission(&self) -> Task {
+        let plan = self.runner.control(self.task.plan(), &self.files);
+        self.task.with_plan(plan)
+    }
+
+    /// Returns a folder that `start_in` names, and in which this run has found no test. A stored
+    /// problem has none, because it goes on judging as its trial has allowed.
+    pub(crate) fn idle_folder(&self, run: &Run) -> Option<&'a String> {
+        let spec = &self.task.spec;
+        if !self.is_last || spec.problem.is_some() || is_unjudged(run.outcome.verdict) {
+            return None;
+        }
+        let mut named = spec.checker.unit_tests()?.start_in.iter();
+        named.find(|folder| !run.tested_folders.contains(folder))
     }
 
     /// Returns the job's result, if the control run shows that the submission cannot get a score.

@@ -19,6 +19,8 @@ pub(crate) struct Run {
     pub(super) restarts: Restarts,
     /// Submitted sources that it has left out, because it did not compile with them.
     pub(super) unbuilt: Vec<String>,
+    /// Folders in which tests have started, if the job names any.
+    pub(super) tested_folders: Vec<String>,
 }
 
 /// The further sandboxes that tests have got after limits.
@@ -27,12 +29,15 @@ pub(super) struct Restarts {
     pub(super) count: usize,
     /// True if tests were left when their time was over.
     pub(super) is_given_up: bool,
+    /// True if the last tests have got less time, because so many before them have hung.
+    pub(super) is_hurried: bool,
 }
 
 impl Restarts {
     pub(super) const fn add(&mut self, other: Self) {
         self.count += other.count;
         self.is_given_up |= other.is_given_up;
+        self.is_hurried |= other.is_hurried;
     }
 }
 

@@ -14,7 +14,8 @@ use crate::running::task::Task;
 use crate::running::work::Work;
 use crate::sandboxes::health::Unavailable;
 
-/// Time of all further sandboxes after which no other one is started.
+/// Time of all further sandboxes after which no other one is started. If tests that hang have used
+/// it, the rest gets it once more with shorter limits, so that the right ones among them can pass.
 pub(super) const MAX_FURTHER_TIME: Duration = Duration::from_secs(120);
 /// Least time with which a sandbox counts.
 const SANDBOX_TIME: Duration = Duration::from_millis(500);
@@ -30,21 +31,46 @@ pub(super) struct Sandboxes<'a> {
 impl Sandboxes<'_> {
     /// Runs a prepared task at the top, or in each folder in which its tests start.
     pub(super) async fn run_tests(self, task: &Task) -> Result<Run, Unavailable> {
-        let mut tasks = self
-            .framework
-            .by_folder(&task.plan())
-            .into_iter()
-            .map(|plan| task.with_plan(plan));
-        let first = tasks.next();
-        let mut run = Box::pin(self.run_to_end(first.as_ref().unwrap_or(task))).await?;
-        for task in tasks {
-            if is_unjudged(run.outcome.verdict) {
+        let mut joined: Option<Run> = None;
+        let mut tested_folders = Vec::new();
+        for (folder, plan) in self.framework.by_folder(&task.plan()) {
+            if joined
+                .as_ref()
+                .is_some_and(|run| is_unjudged(run.outcome.verdict))
+            {
                 break;
             }
-            let next = Box::pin(self.run_to_end(&task)).await?;
-            run = followed_by(run, next, task.spec.limits.output_kb);
+            let next = Box::pin(self.run_to_end(&task.with_plan(plan))).await?;
+            if !next.report.is_empty {
+                tested_folders.push(folder);
+            }
+            joined = Some(match joined {
+                Some(run) => followed_by(run, next, task.spec.limits.output_kb),
+                None => next,
+            });
         }
-        Ok(run)
+        let run = match joined {
+            Some(run) => run,
+            None => Box::pin(self.run_to_end(task)).await?,
+        };
+        Ok(Run {
+            tested_folders,
+            ..run
+        })
+    }
+
+    /// Returns whether the tests in a folder are missing also in the task of a control run.
+    pub(super) async fn lacks_tests(
+        self,
+        control: &Task,
+        folder: &str,
+    ) -> Result<bool, Unavailable> {
+        let mut plans = self.framework.by_folder(&control.plan()).into_iter();
+        let Some((_, plan)) = plans.find(|(name, _)| name == folder) else {
+            return Ok(true);
+        };
+        let result = self.run_once(control.with_plan(plan)).await?;
+        Ok(self.framework.read_report(&result.output.stdout).is_empty)
     }
 
     /// Runs a task until each of its tests has run.
@@ -60,6 +86,7 @@ impl Sandboxes<'_> {
             output: result.output,
             restarts,
             unbuilt: Vec::new(),
+            tested_folders: Vec::new(),
         })
     }
 
@@ -81,11 +108,19 @@ impl Sandboxes<'_> {
             && !result.output.stdout_truncated
         {
             if used >= MAX_FURTHER_TIME {
-                restarts.is_given_up = true;
-                break;
+                if restarts.is_hurried || !self.framework.can_hurry(&progress) {
+                    restarts.is_given_up = true;
+                    break;
+                }
+                restarts.is_hurried = true;
+                used = Duration::ZERO;
             }
             has_failed_test |= ending == Ending::FailedTest;
-            let plan = self.framework.resume(task.plan(), &progress);
+            let mut plan = task.plan();
+            if restarts.is_hurried {
+                self.framework.hurry(&mut plan);
+            }
+            let plan = self.framework.resume(plan, &progress);
             let next = self.run_once(task.with_plan(plan)).await?;
 
             ending = progress.add(&next.output.stdout, &next.outcome);
@@ -108,7 +143,7 @@ impl Sandboxes<'_> {
 /// Joins the runs of two folders. The outcome is the first that is no success, but a run that has
 /// not reported all its tests comes before one that has.
 fn followed_by(mut run: Run, next: Run, output_kb: u64) -> Run {
-    // A folder can have only helpers, for which pytest exits with an error.
+    // The top can have only helpers, for which pytest exits with an error.
     if next.report.is_empty && !is_unjudged(next.outcome.verdict) {
         return run;
     }

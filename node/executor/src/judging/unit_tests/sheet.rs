@@ -179,6 +179,14 @@ impl Sheet {
         }
     }
 
+    /// Keeps one of the unknown hidden tests, a failed one if there is any, because the program can
+    /// choose their number.
+    pub(super) fn merge_unknown_hidden(&mut self) {
+        let hidden = self.unknown.extract_if(.., |entry| entry.is_hidden);
+        let kept = hidden.max_by_key(|entry| (entry.fails_job(), !entry.name.is_empty()));
+        self.unknown.extend(kept);
+    }
+
     /// Returns the public names of the unknown tests. A planned one that was not reached has none.
     pub(super) fn unknown_names(&self) -> Vec<&str> {
         let named = self.unknown.iter().filter(|entry| !entry.name.is_empty());

@@ -40,7 +40,6 @@ pub fn job(request: JobRequest) -> Result<Draft, Invalid> {
         entrypoint: request.entrypoint,
         stdin: stdin.decode("", "stdin", "stdin_sha256")?,
         problem: request.problem,
-        test_set: request.test_set,
         samples_only: request.samples_only,
         custom_tests: request
             .custom_tests
@@ -60,6 +59,7 @@ pub fn job(request: JobRequest) -> Result<Draft, Invalid> {
                 .transpose()?,
             parallel: request.parallel,
             stop_on_failure: request.stop_on_failure,
+            accept_any_output: request.accept_any_output,
             calls: DraftCalls {
                 function: request.function,
                 signature: request
@@ -147,6 +147,7 @@ pub fn problem(request: ProblemRequest) -> Result<ProblemDraft, Invalid> {
                 .transpose()?,
             parallel: request.parallel,
             stop_on_failure: request.stop_on_failure,
+            accept_any_output: request.accept_any_output,
             calls: DraftCalls {
                 function: request.function,
                 signature: request
@@ -180,6 +181,7 @@ pub fn problem(request: ProblemRequest) -> Result<ProblemDraft, Invalid> {
         keep_solution: request.keep_solution,
         discards_programs: request.keep_programs == Some(false),
         fill_expected: request.fill_expected,
+        starter_may_pass: request.starter_may_pass,
     })
 }
 

@@ -206,21 +206,17 @@ fn problem_names(bytes: &[u8]) -> BTreeSet<String> {
     #[derive(Deserialize)]
     struct Names {
         problem: Option<String>,
-        test_set: Option<String>,
     }
     #[derive(Deserialize)]
     struct Jobs {
         jobs: BoundedVec<Names, MAX_JOBS>,
     }
     let text = std::str::from_utf8(bytes).unwrap_or_default();
-    if !text.contains("\"problem\"") && !text.contains("\"test_set\"") {
+    if !text.contains("\"problem\"") {
         return BTreeSet::new();
     }
     let jobs = serde_json::from_str::<Jobs>(text).map_or_else(|_| Vec::new(), |jobs| jobs.jobs.0);
-    let names = jobs
-        .into_iter()
-        .flat_map(|names| [names.problem, names.test_set]);
-    names.flatten().collect()
+    jobs.into_iter().filter_map(|job| job.problem).collect()
 }
 
 /// Returns the jobs of a batch, and whether the batch is atomic.

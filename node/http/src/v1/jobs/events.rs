@@ -36,6 +36,7 @@ use crate::render;
 use crate::render::json::text;
 use crate::render::notices::waiting_for_resource;
 use crate::render::results;
+use crate::render::results::ViewOptions;
 use crate::render::values::{Encoding, state, stream};
 use crate::request::Requester;
 use crate::request::path_parameters::{job_id, path};
@@ -99,7 +100,11 @@ pub async fn events(
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
     let waits = requester.waiting_slot()?;
-    // Clients rely on the score of each `test` event. A case without one is in the finished job.
+    let show = ViewOptions {
+        has_outside_submitter: job.has_outside_submitter(),
+        ..ViewOptions::default()
+    };
+    // A case that was not judged is only in the finished job.
     let events = jobs.follow(id, cursor, until).filter(|item| {
         std::future::ready(match item {
             Ok((JobEvent::Case { result, .. }, _)) => has_score(result.outcome.verdict),
@@ -108,7 +113,7 @@ pub async fn events(
     });
     let events = events.map(move |item| {
         let _waits = &waits;
-        Ok::<_, Infallible>(event(visible_part(&requester, item)))
+        Ok::<_, Infallible>(event(visible_part(&requester, item), &show))
     });
     let mut response = Sse::new(events)
         .keep_alive(KeepAlive::new().interval(KEEP_ALIVE))
@@ -158,7 +163,7 @@ impl Params {
     }
 }
 
-fn event(item: Result<StreamEvent, Error>) -> Event {
+fn event(item: Result<StreamEvent, Error>, show: &ViewOptions) -> Event {
     let (followed, position) = match item {
         Ok(item) => item,
         Err(error) => {
@@ -166,13 +171,13 @@ fn event(item: Result<StreamEvent, Error>) -> Event {
             return Event::default().event("error").data(problem.to_string());
         }
     };
-    let (name, data) = name_and_data(followed);
+    let (name, data) = name_and_data(followed, show);
     let event = Event::default().event(name).id(position.to_string());
     event.data(data)
 }
 
 /// Returns the name of an event and its data.
-fn name_and_data(followed: JobEvent) -> (&'static str, String) {
+fn name_and_data(followed: JobEvent, show: &ViewOptions) -> (&'static str, String) {
     match followed {
         JobEvent::State {
             state: word,
@@ -210,7 +215,7 @@ fn name_and_data(followed: JobEvent) -> (&'static str, String) {
             attempt,
             index,
             result,
-        } => ("test", text(&results::ended(attempt, index, &result))),
+        } => ("test", text(&results::ended(attempt, index, &result, show))),
         JobEvent::Replaced(replaced) => {
             let event = ReplacedEvent {
                 attempt: replaced.attempt,

@@ -127,7 +127,7 @@ impl JobRenderer {
                     .sees_hidden(details.job.owner_of_tests());
             }
         }
-        let mut job = render::job::details_as(details, &options);
+        let mut job = render::job::details_as(details, options);
         job.submission = submission;
         // The owner's URL may contain a secret.
         if requester.caller.is_end_user() {

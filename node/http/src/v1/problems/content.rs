@@ -157,6 +157,8 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         keep_solution: solution.is_some(),
         keep_programs: manifest.discards_programs.then_some(false),
         fill_expected: false,
+        accept_any_output: !manifest.judging.unchecked().is_empty(),
+        starter_may_pass: false,
         solution: solution.map(Box::new),
         statement: manifest.statement.clone(),
         statement_format: manifest.statement_format.clone(),

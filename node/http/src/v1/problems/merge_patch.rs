@@ -15,8 +15,8 @@ use crate::request::body;
 
 /// Maximum depth of the objects in a patch. No field of a problem is nested as deeply.
 const MAX_DEPTH: usize = 8;
-/// Fields that only people read.
-const TEXTS: [&str; 7] = [
+/// Fields that do not change how a submission is judged.
+const TEXTS: [&str; 8] = [
     "title",
     "labels",
     "shared_with",
@@ -24,6 +24,7 @@ const TEXTS: [&str; 7] = [
     "statement_format",
     "pictures",
     "starter",
+    "starter_may_pass",
 ];
 
 type Members = BTreeMap<String, Box<RawValue>>;
@@ -60,6 +61,10 @@ impl Patch {
     pub fn apply(&self, mut stored: ProblemRequest) -> Result<ProblemRequest, ApiError> {
         if self.0.get("solution").is_some_and(|own| is_null(own)) {
             stored.keep_solution = false;
+        }
+        // The permission was for the stored cases.
+        if self.0.contains_key("tests") {
+            stored.accept_any_output = false;
         }
         let stored = to_raw_value(&stored).map_err(|error| unreadable(&error))?;
         let merged = merge(members(&stored)?.unwrap_or_default(), self.0.clone(), 0)?;

@@ -41,6 +41,8 @@ pub fn names(stored: &ProblemContent, manifest: &Manifest) -> BTreeSet<String> {
     request.tests.0.truncate(1);
     // It is the same part as the solution.
     request.keep_solution = false;
+    // It follows from the tests.
+    request.accept_any_output = false;
 
     let mut names = BTreeSet::new();
     let is_given = |value: &Value| match value {
