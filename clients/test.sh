@@ -13,8 +13,8 @@ Docker and the standard image. PORTS can name nine free ports.
 Without options, the Python examples of two guides then run on native nodes. For all examples there, set EXECUTOR=native and
 pass -k test_guides; that needs sqlite3.
 
-With FORM=long and no options, the client tests of the last release follow, against the same packages and PROGRAM. They come
-from the history of git. One may fail only if clients/corrected.toml names the wrong result that it expects.
+With FORM=long and no options, the examples of the last release's guides run too, where they differ from today's. They come
+from the history of git.
 END
     exit
 fi
@@ -63,37 +63,28 @@ wait "$!"
 
 export PROGRAM PORTS=${PORTS:-$(free_ports 9)} TMPDIR=$WORK
 
-# Runs the tests of a tree in a new folder, beside copies of the installed packages.
-run_tests() ( # TREE FOLDER [OPTION]...
-    local tests=$1/clients/python/tests
-    mkdir "$2"
-    cp -R "$WORK"/{git,release} "$2"
-    cd "$2"
-    PYTHONPATH=$2/release/python MSWEA_GLOBAL_CONFIG_DIR=$2 \
-        timeout --foreground 900 pytest -q -W error -p no:cacheprovider --ignore "$tests/adapters" "$tests" "${@:3}"
+# Runs the tests in a new folder, beside copies of the installed packages.
+run_tests() ( # FOLDER [OPTION]...
+    local tests=$PWD/clients/python/tests
+    mkdir "$1"
+    cp -R "$WORK"/{git,release} "$1"
+    cd "$1"
+    PYTHONPATH=$1/release/python MSWEA_GLOBAL_CONFIG_DIR=$1 \
+        timeout --foreground 900 pytest -q -W error -p no:cacheprovider --ignore "$tests/adapters" "$tests" "${@:2}"
 )
 
-run_released_tests() {
-    local code=0
-    unpack_last_release "$WORK/tree"
-    # An example may build on the standard image, which is here only under today's name.
-    sed -i -E "s#quorun/sandbox:[0-9.]*[0-9]#$SANDBOX_IMAGE#" "$WORK"/tree/docs/guides/*.md
-    NODE_OPTIONS=--test-reporter=tap run_tests "$WORK/tree" "$WORK/old" --junit-xml "$WORK/junit.xml" || code=$?
-    # 1 means that the tests have run, and some have failed
-    ((code == 0)) || { ((code == 1)) && grep -qE '<(failure|error)[ >]' "$WORK/junit.xml"; } \
-        || die "the tests of the last release have not run to their end"
-    tests/scripts/corrected.py "$WORK/junit.xml" clients/corrected.toml
-}
+released=
+if [[ ${FORM-} == long ]] && (($# == 0)); then
+    if has_last_release; then
+        released=$WORK/guides
+        tests/scripts/released_guides.sh "$released"
+    else
+        say "NOT CHECKED: $NO_LAST_RELEASE"
+    fi
+fi
 
 say "testing"
-run_tests "$PWD" "$WORK/new" "$@"
+RELEASED_GUIDES=$released run_tests "$WORK/new" "$@"
 (($# == 0)) || exit 0
 say "testing the Python of the two guides for agents on native nodes; TypeScript and the other guides are left to --long"
-EXECUTOR=native run_tests "$PWD" "$WORK/native" -k 'test_examples_print_the_shown_output[agent and -python]'
-[[ ${FORM-} == long ]] || exit 0
-if has_last_release; then
-    say "testing with the tests of the last release"
-    run_released_tests
-else
-    say "NOT CHECKED: $NO_LAST_RELEASE"
-fi
+EXECUTOR=native run_tests "$WORK/native" -k 'test_examples_print_the_shown_output[agent and -python]'

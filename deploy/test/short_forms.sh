@@ -8,7 +8,7 @@ declare -grA LEFT_TO_LONG=(
   sandboxes; a dead engine; grades in a backup; contests and forks without namespaces; all poor toolchains but one;
   slow comparisons with other tools; three benchmarks; the extra images; cgroup v2'
     [clients]='the adapters for agent benchmarks; slow comparisons with other systems; the generated TypeScript client; one revision of MCP;
-  the tests of the last release; generated requests; most guides on native nodes'
+  the guides of the last release; generated requests; most guides on native nodes'
     [deploy]='the Debian package, the archive and the Helm chart'
     [containerd]='the rehearsal of publishing'
 )

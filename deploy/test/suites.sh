@@ -109,7 +109,7 @@ run_scripted_steps() { # PROGRAM
     ! wants deploy || beside "deploy: one machine" try_deployment
     ! wants clients || step "clients: Python and TypeScript" env FORM="$TEST_PROFILE" clients/test.sh "$1"
     if wants clients && [[ $TEST_PROFILE == long ]] && ! has_last_release; then
-        echo "client tests of the last release: $NO_LAST_RELEASE" >> "$WORK/skipped-tests"
+        echo "Python and TypeScript of the last release's guides: $NO_LAST_RELEASE" >> "$WORK/skipped-tests"
     fi
     if wants deploy; then
         step "deploy: settings" tests/scripts/deploy_settings.sh

@@ -1,6 +1,7 @@
 """Runs the Python and TypeScript examples of the guides, and compares their output with the page.
 
 With `EXECUTOR=native`, they run on native nodes, which must refuse those that are marked as needing Docker.
+`RELEASED_GUIDES` names a folder with the guides of the last release. Their examples run too, unless they are the same as today's.
 """
 
 import os
@@ -25,13 +26,25 @@ REFUSAL = "needs a node with --executor docker"
 # Time limit of a program whose first request is refused. Most of it is for the interpreter's start on a busy machine.
 REFUSAL_TIMEOUT_S = 20
 
-# The output of this section comes from a second process, so it has its own test.
-WEBHOOK = [block for block in PAGES["run-code"] if block.section == "Receive a webhook"]
-GUIDES = {
-    name: [block for block in blocks if block not in WEBHOOK]
-    for name, blocks in PAGES.items()
-    if any(block.fence in ("python", "ts", OUTPUT) for block in blocks)
-}
+
+def collect_examples(pages: dict[str, list[Block]], of_webhook: bool) -> dict[str, list[Block]]:
+    """Returns the blocks that are run, by page. A page with the same ones as an earlier page is left out."""
+    found: dict[tuple[tuple[str, str], ...], tuple[str, list[Block]]] = {}
+    for name, page in pages.items():
+        blocks = [block for block in page if (block.section == "Receive a webhook") == of_webhook]
+        if any(block.fence in ("python", "ts", OUTPUT) for block in blocks):
+            fences = ("python", "ts", OUTPUT, "sh") if of_webhook else ("python", "ts", OUTPUT)
+            executed = tuple((block.fence, block.text) for block in blocks if block.fence in fences or " file=" in block.fence)
+            found.setdefault(executed, (name + "-webhook" if of_webhook else name, blocks))
+    return dict(found.values())
+
+
+RELEASED_FOLDER = os.environ.get("RELEASED_GUIDES")
+RELEASED_FILES = sorted(Path(RELEASED_FOLDER).glob("*.md")) if RELEASED_FOLDER else []
+RELEASED_PAGES = {f"released-{page.stem}": read(page, REPLACED_PORTS) for page in RELEASED_FILES}
+GUIDES = collect_examples(PAGES | RELEASED_PAGES, of_webhook=False)
+# The output of a receiver comes from a second process, so it has its own test.
+WEBHOOKS = collect_examples(PAGES | RELEASED_PAGES, of_webhook=True)
 
 
 def command(language: str, name: str) -> list[str]:
@@ -61,7 +74,7 @@ def texts(blocks: list[Block], fence: str) -> list[str]:
 def examples() -> Path:
     """A folder for each guide, beside the installed packages, with its TypeScript checked and compiled."""
     top = Path("release/guides").resolve()
-    for name, blocks in (GUIDES | {"webhook": WEBHOOK}).items():
+    for name, blocks in (GUIDES | WEBHOOKS).items():
         save(blocks, top / name)
     options = "--strict --skipLibCheck --target es2022 --lib es2022 --module nodenext --types node"
     run(["node_modules/.bin/tsc", *options.split(), *map(str, top.glob("*/*.mts"))], top.parent)
@@ -83,7 +96,7 @@ def test_examples_print_the_shown_output(
         assert_refused(command(language, "main"), examples / guide)
         return
 
-    if guide == "install-packages":
+    if guide.endswith("install-packages"):
         # Jobs in an environment need containers.
         monkeypatch.setenv("QUORUN_URL", request.getfixturevalue("single_node"))
         monkeypatch.delenv("QUORUN_TOKEN")
@@ -99,12 +112,13 @@ def test_examples_print_the_shown_output(
 
 @pytest.mark.usefixtures("single_node")
 @pytest.mark.parametrize("language", ["python", "ts"])
-def test_receiver_accepts_only_signed_webhooks(language: str, examples: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("guide", WEBHOOKS)
+def test_receiver_accepts_only_signed_webhooks(guide: str, language: str, examples: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("QUORUN_TOKEN")
-    folder = examples / "webhook"
+    folder = examples / guide
     log = folder / f"{language}.log"
-    [curl] = texts(WEBHOOK, "sh")
-    [shown] = texts(WEBHOOK, OUTPUT)
+    [curl] = texts(WEBHOOKS[guide], "sh")
+    [shown] = texts(WEBHOOKS[guide], OUTPUT)
     client = Client(f"http://127.0.0.1:{NODE_PORT}")
 
     with log.open("w") as stdout, subprocess.Popen(command(language, "receiver"), cwd=folder, stdout=stdout) as receiver:
@@ -138,6 +152,15 @@ def test_excerpts_agree_with_their_files() -> None:
         remaining = map(str.strip, file.read_text().splitlines())
         for line in block.text.splitlines():
             assert line.strip() in remaining, f"{file} lacks this line, or has it earlier: {line}"
+
+
+def test_only_changed_examples_run_again() -> None:
+    page = PAGES["run-code"]
+    reworded = [*page, Block("More", "json", "{}", needs_docker=False)]
+    changed = [*page, Block("More", "python", "print()", needs_docker=False)]
+    pages = {"today": page, "reworded": reworded, "changed": changed}
+    assert list(collect_examples(pages, of_webhook=False)) == ["today", "changed"]
+    assert list(collect_examples(pages, of_webhook=True)) == ["today-webhook"]
 
 
 def test_only_dots_match_other_output() -> None:

@@ -1,13 +1,13 @@
 //! Runs the examples of the documentation as they stand there, and compares their answers. The
 //! reference pages share one shell and one cluster. Each guide begins with nothing, so it gets its
-//! own.
+//! own. The guides of the last release run in the same way.
 //!
 //! Every call of the API needs an example. The OpenAPI document lists the calls; the nodes' metrics
 //! show which of them were made.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
@@ -39,6 +39,8 @@ const PAGES: [&str; 17] = [
 const AUTHENTICATION: &str = "docs/reference/authentication.md";
 /// Folder whose pages are all run.
 const GUIDES: &str = "docs/guides";
+/// Script that writes the guides of the last release into a folder.
+const RELEASED_GUIDES: &str = "tests/scripts/released_guides.sh";
 /// Marks the rest of a section, or in the introduction the whole guide.
 const NEEDS_DOCKER: &str = "**Needs Docker:**";
 /// Part of the error with which native nodes refuse a marked step.
@@ -65,8 +67,9 @@ struct Example {
     docker_mark: Option<usize>,
 }
 
-fn repository(file: &str) -> String {
-    format!("{}/../{file}", env!("CARGO_MANIFEST_DIR"))
+/// Returns the path of a file in the repository. An absolute one stays as it is.
+fn repository(file: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(file)
 }
 
 /// Returns the pages in a folder of the repository and below it.
@@ -446,24 +449,61 @@ async fn start_node(executor: Executor, examples: &mut [Example], tokens: &Token
     Cluster::start(plan.arg(format!("--tokens={file}")).bearing(&token)).await
 }
 
+/// Runs the examples of a guide on a new cluster.
+async fn check_guide(guide: &str) {
+    let mut examples = examples(guide);
+    assert!(!examples.is_empty(), "{guide} has no examples");
+    let tokens = Tokens::new();
+    // Jobs in an environment need containers, and so does a server on a fixed port.
+    let needs_containers = guide.contains("install-packages") || guide.contains("agent-sandbox");
+    let cluster = if needs_containers || uses_tokens(&examples) {
+        start_node(Executor::Docker, &mut examples, &tokens).await
+    } else {
+        Cluster::of_processes().await
+    };
+    check(&examples, &cluster).await;
+}
+
 #[test]
 async fn guides_lead_to_their_results() {
     require_tools();
     let guides = pages(GUIDES);
     assert!(!guides.is_empty(), "the guides are not found");
     for guide in guides {
-        let mut examples = examples(&guide);
-        assert!(!examples.is_empty(), "{guide} has no examples");
-        let tokens = Tokens::new();
-        // Jobs in an environment need containers, and so does a server on a fixed port.
-        let needs_containers =
-            guide.contains("install-packages") || guide.contains("agent-sandbox");
-        let cluster = if needs_containers || uses_tokens(&examples) {
-            start_node(Executor::Docker, &mut examples, &tokens).await
-        } else {
-            Cluster::of_processes().await
-        };
-        check(&examples, &cluster).await;
+        check_guide(&guide).await;
+    }
+}
+
+/// Runs the script for the guides of the last release. Returns its complaint if it fails.
+fn released_guides(argument: &str) -> Result<(), String> {
+    let mut script = std::process::Command::new(repository(RELEASED_GUIDES));
+    let output = script.arg(argument).output().expect("the script");
+    if output.status.success() {
+        return Ok(());
+    }
+    Err(String::from_utf8_lossy(&output.stderr).trim().to_owned())
+}
+
+/// Returns the commands of a page with their answers.
+fn transcript(page: &str) -> Vec<(String, String)> {
+    let examples = examples(page).into_iter();
+    Vec::from_iter(examples.map(|example| (example.command, example.answer)))
+}
+
+#[test(needs = released_guides("--available"))]
+async fn guides_of_the_last_release_still_work() {
+    require_tools();
+    let folder = tempfile::tempdir().expect("a folder");
+    let folder = folder.path().to_str().expect("a path");
+    released_guides(folder).unwrap_or_else(|complaint| panic!("{complaint}"));
+    let guides = pages(folder);
+    assert!(!guides.is_empty(), "the guides are not found");
+
+    let current = Vec::from_iter(pages(GUIDES).iter().map(|guide| transcript(guide)));
+    for guide in guides {
+        if !current.contains(&transcript(&guide)) {
+            check_guide(&guide).await;
+        }
     }
 }
 
