@@ -106,8 +106,8 @@ async fn fields_without_effect_are_named_once() {
     let cluster = SharedCluster::join().await;
     let client = cluster.any();
     let new = json!({
-        "pausedRetentionSeconds": 90 * 86_400, "iam": { "tokens": "hidden" }, "mcp": null, "secure": true,
-        "network": { "exposeLocalhostPorts": false, "allowPublicTraffic": true },
+        "pausedRetentionSeconds": 30 * 86_400, "iam": { "tokens": "hidden" }, "mcp": null, "secure": true,
+        "network": { "exposeLocalhostPorts": true, "allowPublicTraffic": true },
     });
     let id = create(client, &new).await;
     post(client, &id, "pause", json!({})).await;
@@ -122,15 +122,48 @@ async fn fields_without_effect_are_named_once() {
     );
     assert_eq!(
         shown["warnings"][0],
-        r#"these fields of the sandbox have no effect: "exposeLocalhostPorts", "iam""#
+        r#"these fields of the sandbox have no effect: "iam""#
     );
 
     post(client, &id, "connect", json!({ "memoryMB": 2048 })).await;
     for is_first in [true, false] {
         let cell = to(client, &id, Method::POST, "/execute").json(&json!({ "code": "1" }));
         let lines = client.send(cell).await.text();
-        for name in ["iam", "pausedRetentionSeconds", "memoryMB"] {
+        for name in ["iam", "memoryMB"] {
             assert_eq!(lines.contains(name), is_first, "{name}: {lines}");
         }
     }
+}
+
+#[test]
+async fn protection_and_retention_are_granted_or_refused() {
+    let cluster = SharedCluster::join().await;
+    let client = cluster.any();
+    let id = create(client, &json!({})).await;
+    let sandbox = format!("/e2b/sandboxes/{id}");
+    let closed = json!({ "exposeLocalhostPorts": false });
+    for (call, field, value) in [
+        (None, "pausedRetentionSeconds", json!(31 * 86_400)),
+        (None, "pausedRetentionSeconds", json!("long")),
+        (None, "network", closed),
+        (None, "network", json!({ "denyIn": ["10.0.0.0/8"] })),
+        (Some("connect"), "autoPause", json!(true)),
+        (Some("pause"), "pausedRetentionSeconds", json!(60)),
+        (Some("fork"), "allow_internet_access", json!(false)),
+    ] {
+        let path = call.map_or("/e2b/sandboxes".to_owned(), |call| {
+            format!("{sandbox}/{call}")
+        });
+        let refusal = client.post_json(&path, &json!({ field: value })).await;
+        let text = refusal.text();
+        assert!(
+            refusal.status == 400 && text.contains(field),
+            "{field}: {text}"
+        );
+    }
+
+    let template = json!({ "name": "large", "memoryMB": 1 << 30 });
+    let refusal = client.post_json("/e2b/v3/templates", &template).await;
+    let text = refusal.text();
+    assert!(refusal.status == 400 && text.contains("memoryMB"), "{text}");
 }

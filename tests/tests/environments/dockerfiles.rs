@@ -59,6 +59,7 @@ impl Site {
         let plan = Plan::new(Executor::Docker)
             .nodes(1)
             .slots(1)
+            .arg("--network-allow=a.example")
             .arg("--pull=never");
         let cluster = Cluster::start(plan.arg(format!("--session-images={base}"))).await;
         Self {
@@ -206,6 +207,15 @@ COPY --chmod=700 src/a/b.c new/"#;
         run["stdout"], "# $A \\\na.b\n4\npython\n\"a\"\n$A\nc\nit's\n744\n755\n",
         "{run}"
     );
+
+    let offline = "RUN --network=none true";
+    let refusal = site
+        .build(offline, json!({ "network": ["a.example"] }))
+        .await;
+    assert_has(&refusal["detail"], "line 3: RUN --network=none");
+    let build = site.build(offline, json!({})).await;
+    assert_eq!(build["state"], "ready", "{build}");
+    assert_eq!(build["warnings"], json!([]), "{build}");
 
     site.close().await;
 }

@@ -327,4 +327,14 @@ async fn e2b_names_and_headers_reach_servers() {
         get("/", &headers).await.expect(200)["host"],
         format!("app:{port}")
     );
+
+    // An update closes a sandbox that was public.
+    let (id, [port, _]) = sandbox(client, json!({})).await;
+    let name = format!("{port}-{id}.localhost");
+    let headers = [("host", name.as_str())];
+    get("/", &headers).await.expect(200);
+    let update = client.request(Method::PUT, &format!("/e2b/sandboxes/{id}/network"));
+    let update = update.json(&json!({ "allowPublicTraffic": false }));
+    assert_eq!(client.send(update).await.status, 204);
+    get("/", &headers).await.expect(403);
 }

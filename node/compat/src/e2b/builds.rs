@@ -29,6 +29,7 @@ use url::form_urlencoded::parse;
 
 use super::Answer;
 use super::ignored::Ignored;
+use super::state::MEMORY_KB;
 use super::templates::{self, TEMPLATES};
 
 /// Images of E2B for which the standard image stands in.
@@ -69,9 +70,14 @@ async fn announce(client: SessionClient, headers: HeaderMap, body: Body) -> Answ
         new.tags.unwrap_or_default(),
     )?;
     let memory_kb = new.memory_mb.map(|mb| mb.saturating_mul(1024));
+    // The SDKs send the usual size by themselves, so that is lowered to what a small cluster has.
+    let most_kb = client.sessions.policy().sizes.max_memory_kb;
+    if let Some(asked_kb) = memory_kb.filter(|asked| *asked > most_kb.max(MEMORY_KB)) {
+        return Err(ApiError::over_limit("memoryMB", asked_kb >> 10, most_kb >> 10).into());
+    }
     let millicpus = new.cpu_count.map(|count| count.saturating_mul(1000));
     new.ignored.add_key(&headers);
-    let warning = new.ignored.warning("the template");
+    let warning = new.ignored.warning("the template")?;
     let build = client
         .sessions
         .environments()
@@ -299,7 +305,7 @@ async fn recipe(
     }
     recipe
         .warnings
-        .extend(definition.ignored.warning("the build"));
+        .extend(definition.ignored.warning("the build")?);
     if definition.from_image_registry.is_some() {
         recipe.warnings.push(
             "the credentials for the registry are not used; the operator provides private images"

@@ -1,9 +1,10 @@
-//! Fields of requests that have no effect here. They are accepted, and named in a warning.
+//! Fields of requests that have no effect here. They are named in a warning, unless they ask
+//! for protection or for a retention. Those are refused.
 
 use std::collections::BTreeMap;
 
 use http::HeaderMap;
-use quorun_http::error::quoted;
+use quorun_http::error::{ApiError, quoted};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -21,6 +22,8 @@ const HARMLESS: [&str; 6] = [
 ];
 /// Switches with the value that describes what Quorun does anyway.
 const AS_HERE: [(&str, bool); 1] = [("exposeLocalhostPorts", true)];
+/// Fields that protect a sandbox or its files, and that only some requests honour.
+const GUARDS: [&str; 3] = ["allow_internet_access", "network", "pausedRetentionSeconds"];
 /// Number of fields that a warning names.
 const NAMED: usize = 16;
 
@@ -46,25 +49,40 @@ impl Ignored {
         }
     }
 
-    /// Returns a sentence about those that ask for something. It omits the values, which can be secrets.
-    pub fn warning(&self, call: &str) -> Option<String> {
-        let mut asking = self.0.iter().filter(|(name, value)| {
+    /// Returns the names of those that ask for something.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        let asking = self.0.iter().filter(|(name, value)| {
             let is_as_here = value
                 .as_bool()
                 .is_some_and(|value| AS_HERE.contains(&(name.as_str(), value)));
             !is_empty(value) && !is_as_here && !HARMLESS.contains(&name.as_str())
         });
-        let mut names = Vec::from_iter(asking.by_ref().take(NAMED).map(|(name, _)| quoted(name)));
+        asking.map(|(name, _)| name.as_str())
+    }
+
+    /// Returns a sentence about those that ask for something. It omits the values, which can be secrets.
+    ///
+    /// # Errors
+    /// Returns an error if one of them would protect the sandbox or its files.
+    pub fn warning(&self, call: &str) -> Result<Option<String>, ApiError> {
+        if let Some(guard) = self.names().find(|name| GUARDS.contains(name)) {
+            let text =
+                format!("{guard} is not supported in {call}; set it when you create the sandbox");
+            return Err(ApiError::invalid(guard, text));
+        }
+
+        let mut asking = self.names();
+        let mut names = Vec::from_iter(asking.by_ref().take(NAMED).map(quoted));
         if names.is_empty() {
-            return None;
+            return Ok(None);
         }
         if let more @ 1.. = asking.count() {
             names.push(format!("and {more} more"));
         }
-        Some(format!(
+        Ok(Some(format!(
             "these fields of {call} have no effect: {}",
             names.join(", ")
-        ))
+        )))
     }
 }
 

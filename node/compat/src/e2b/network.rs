@@ -1,6 +1,6 @@
 //! Hosts that a sandbox reaches. What E2B calls the internet is the operator's `--session-network`.
 
-use quorun_http::error::ApiError;
+use quorun_http::error::{ApiError, quoted};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -23,7 +23,7 @@ pub struct Network {
     #[serde(flatten)]
     pub ingress: Ingress,
     #[serde(flatten)]
-    pub ignored: Ignored,
+    unknown: Ignored,
 }
 
 impl Network {
@@ -42,6 +42,15 @@ impl Network {
                 return Err(ApiError::invalid(field, text));
             }
         }
+        // Any of them can be meant to keep somebody in or out.
+        if let Some(name) = self.unknown.names().next() {
+            let text = format!(
+                "the network setting {} is not supported; leave it out, and restrict the sandbox with allowOut, denyOut and allowPublicTraffic",
+                quoted(name)
+            );
+            return Err(ApiError::invalid("network", text));
+        }
+
         let is_everything = |host: &String| EVERYTHING.contains(&host.as_str());
         let (mut hosts, denied) = (
             self.allow_out.unwrap_or_default(),

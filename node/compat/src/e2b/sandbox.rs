@@ -1,6 +1,7 @@
 //! Sandboxes: how they begin, change and end.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 
 use axum::body::Body;
 use axum::extract::Path;
@@ -58,7 +59,7 @@ struct New {
     auto_pause: Option<bool>,
     auto_pause_memory: Value,
     auto_resume: Value,
-    paused_retention_seconds: Value,
+    paused_retention_seconds: Option<NonZeroU64>,
     #[serde(rename = "allow_internet_access")]
     has_internet: Option<bool>,
     network: Option<Network>,
@@ -69,30 +70,29 @@ struct New {
 
 impl New {
     /// Returns the data of a sandbox with this lifetime, with warnings about what it does not get.
-    fn sandbox(&mut self, client: &SessionClient, network: &mut Network, seconds: u64) -> Sandbox {
+    fn sandbox(
+        &mut self,
+        client: &SessionClient,
+        network: &Network,
+        seconds: u64,
+    ) -> Result<Sandbox, ApiError> {
         let resumes = self.auto_resume["enabled"] == true;
         let forgets = self.auto_pause_memory == false;
         if forgets && resumes {
             self.ignored.add("autoPauseMemory");
         }
-        let asked_s = self
-            .paused_retention_seconds
-            .as_u64()
-            .filter(|asked| *asked > 0);
-        if asked_s.is_none() && !self.paused_retention_seconds.is_null() {
-            self.ignored.add("pausedRetentionSeconds");
-        }
-        self.ignored.append(&mut network.ignored);
-
-        let mut warnings = Vec::from_iter(self.ignored.warning("the sandbox"));
+        let paused_retention_s = self.paused_retention_seconds.map(NonZeroU64::get);
         let longest = client.sessions.longest_retention_s();
-        if asked_s > Some(longest) {
-            warnings.push(format!(
-                "pausedRetentionSeconds is lowered to {longest}, the most that this cluster allows"
+        if let Some(asked) = paused_retention_s.filter(|asked| *asked > longest) {
+            return Err(ApiError::over_limit(
+                "pausedRetentionSeconds",
+                asked,
+                longest,
             ));
         }
+        let warnings = Vec::from_iter(self.ignored.warning("the sandbox")?);
 
-        Sandbox {
+        Ok(Sandbox {
             template: self
                 .template
                 .take()
@@ -102,13 +102,13 @@ impl New {
             resumes_s: resumes.then_some(seconds.max(LIFETIME_S)),
             pauses: self.auto_pause.unwrap_or_default(),
             pauses_without_memory: forgets && !resumes,
-            paused_retention_s: asked_s.map(|asked| asked.min(longest)),
+            paused_retention_s,
             paused_ms: None,
             warnings,
             contexts: Vec::new(),
             watchers: Vec::new(),
             ingress: network.ingress.clone(),
-        }
+        })
     }
 }
 
@@ -140,7 +140,7 @@ pub async fn create(client: SessionClient, headers: HeaderMap, body: Body, defau
     // A mask that is no host name is refused now, not with each request.
     network.ingress.host(u16::MAX)?;
     let seconds = lifetime(&client, new.timeout, default)?;
-    let mut sandbox = new.sandbox(&client, &mut network, seconds);
+    let mut sandbox = new.sandbox(&client, &network, seconds)?;
     let hosts = network.hosts(&client.sessions.policy().network)?;
     let environments = client.sessions.environments();
     let point = match TEMPLATES.contains(&sandbox.template.as_str()) {
@@ -234,11 +234,15 @@ pub async fn connect(
     let mut request: Connect = client.read(&headers, body).await?;
     let seconds = lifetime(&client, request.timeout, LIFETIME_S)?;
     let mut found = known(&client, &id).await?;
+    if request.auto_pause == true && !found.sandbox.pauses {
+        let text = "autoPause is not supported in connect; set it when you create the sandbox, or pause that before its timeout";
+        return Err(ApiError::invalid("autoPause", text).into());
+    }
     if !request.auto_pause.is_null() && request.auto_pause != found.sandbox.pauses {
         request.ignored.add("autoPause");
     }
     found
-        .warn(&client, request.ignored.warning("connect"))
+        .warn(&client, request.ignored.warning("connect")?)
         .await?;
 
     let was_running = found.is_running(&client);
@@ -298,7 +302,7 @@ pub async fn set_timeout(
     let seconds = lifetime(&client, Some(asked?), 0)?;
     let mut found = known(&client, &id).await?;
     found
-        .warn(&client, request.ignored.warning("a timeout"))
+        .warn(&client, request.ignored.warning("a timeout")?)
         .await?;
     if !found.is_running(&client) {
         return Err(Failure::new(
@@ -317,17 +321,26 @@ pub async fn set_network(
     headers: HeaderMap,
     body: Body,
 ) -> Answer {
-    let mut network: Network = client.read(&headers, body).await?;
-    if network.ingress.allow_public_traffic.is_some() {
-        network.ignored.add("allowPublicTraffic");
-    }
-    if network.ingress.mask_request_host.is_some() {
-        network.ignored.add("maskRequestHost");
-    }
-    let warning = network.ignored.warning("a network update");
+    let network: Network = client.read(&headers, body).await?;
+    let asked = network.ingress.clone();
+    asked.host(u16::MAX)?;
     let hosts = network.hosts(&client.sessions.policy().network)?;
-    known(&client, &id).await?.warn(&client, warning).await?;
-    let set = |settings: &mut SessionSettings| settings.network.clone_from(&hosts);
+    known(&client, &id).await?;
+
+    let set = |settings: &mut SessionSettings| {
+        settings.network.clone_from(&hosts);
+        Sandbox::change(settings, |sandbox| {
+            let ingress = &mut sandbox.ingress;
+            if asked.allow_public_traffic.is_some() {
+                ingress.allow_public_traffic = asked.allow_public_traffic;
+            }
+            if asked.mask_request_host.is_some() {
+                ingress
+                    .mask_request_host
+                    .clone_from(&asked.mask_request_host);
+            }
+        });
+    };
     client.sessions.change(&client.user, &id, &set).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
@@ -355,7 +368,7 @@ pub async fn pause(
             "the sandbox is paused already",
         ));
     }
-    let warning = request.ignored.warning("a pause");
+    let warning = request.ignored.warning("a pause")?;
     let pause = |settings: &mut SessionSettings| {
         settings.paused = true;
         Sandbox::change(settings, |sandbox| {
@@ -389,7 +402,7 @@ pub async fn fork(
     body: Body,
 ) -> Answer {
     let (request, key) = read_with_key::<Fork>(&client, &headers, body).await?;
-    let warning = request.ignored.warning("a fork");
+    let warning = request.ignored.warning("a fork")?;
     let seconds = lifetime(&client, request.timeout, LIFETIME_S)?;
     let count = request.count.unwrap_or(1);
     if count > MAX_COPIES {

@@ -55,7 +55,7 @@ pub async fn create(
     let mut found = state::known(&client, &id).await?;
     new.ignored.add_key(&headers);
     found
-        .warn(&client, new.ignored.warning("a snapshot"))
+        .warn(&client, new.ignored.warning("a snapshot")?)
         .await?;
     let (sessions, principal) = (&client.sessions, &client.user.principal);
     let mut fork = None;

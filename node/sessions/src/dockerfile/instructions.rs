@@ -67,6 +67,8 @@ pub(super) struct Reading<'a> {
     /// Finds what the value of a `from` stands for.
     pub(super) source: &'a dyn Fn(&str) -> Result<Source, String>,
     pub(super) warnings: Vec<String>,
+    /// True if the line asks to run without a network.
+    pub(super) is_offline: bool,
 }
 
 impl Instruction {
@@ -149,6 +151,7 @@ impl Reading<'_> {
             match (name.as_str(), value.as_str()) {
                 ("mount", _) => mounts.extend(self.mount(value)?),
                 ("network", "default") | ("security", "sandbox") => {}
+                ("network", "none") => self.is_offline = true,
                 ("network", _) => self.warnings.push(format!(
                     "RUN --network={value:.20} has no effect; all steps have the build's `network`"
                 )),

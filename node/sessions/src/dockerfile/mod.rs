@@ -45,6 +45,8 @@ pub(crate) struct Stage {
     /// Instructions, each with its text for the log.
     pub(crate) steps: Vec<(String, Instruction)>,
     warnings: Vec<String>,
+    /// Number of its first line with `RUN --network=none`.
+    offline_line: Option<usize>,
 }
 
 impl Stage {
@@ -55,6 +57,12 @@ impl Stage {
 }
 
 impl Dockerfile {
+    /// Returns the number of the first line that is built, and asks to run without a network.
+    pub(crate) fn offline_line(&self) -> Option<usize> {
+        let mut stages = self.stages.iter().flatten();
+        stages.find_map(|stage| stage.offline_line)
+    }
+
     /// Returns the images that the build needs.
     pub(crate) fn images(&self) -> BTreeSet<&str> {
         let sources = self.stages.iter().flatten().flat_map(Stage::sources);
@@ -190,9 +198,11 @@ impl Parser {
             escape: self.escape,
             source: &|name| self.source(name),
             warnings: Vec::new(),
+            is_offline: false,
         };
         let instruction = reading.instruction(line)?;
         let warnings = reading.warnings;
+        let is_offline = reading.is_offline;
 
         let parts = match &instruction {
             Instruction::Arg(all) => all.len(),
@@ -219,6 +229,9 @@ impl Parser {
             (Some(stage), instruction) => {
                 let at_line = |text: String| format!("line {}: {text}", line.number);
                 stage.warnings.extend(warnings.into_iter().map(at_line));
+                if is_offline {
+                    stage.offline_line.get_or_insert(line.number);
+                }
                 let title = shortened(&format!("{} {}", line.keyword, line.rest));
                 stage.steps.push((title, instruction));
             }
@@ -279,6 +292,7 @@ impl Parser {
                 .map_or(Source::Image(image), Source::Stage),
             steps: Vec::new(),
             warnings,
+            offline_line: None,
         });
         Ok(())
     }

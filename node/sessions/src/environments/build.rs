@@ -132,6 +132,15 @@ impl Environments {
             retention_ms: RETENTION_MS.min(sessions.longest_retention_s() * 1000),
             ..sessions.default_settings()
         };
+        if let Base::Dockerfile(dockerfile) = &recipe.base
+            && let Some(line) = dockerfile.offline_line()
+            && !settings.network.is_empty()
+        {
+            let detail = format!(
+                "line {line}: RUN --network=none would have the build's network like every step; remove the option, or build with an empty `network`"
+            );
+            return Err(Invalid::new("dockerfile", detail).into());
+        }
         sessions.job_of(user, Uuid::nil(), &settings, &Step::default())?;
         for image in images {
             let settings = SessionSettings {
