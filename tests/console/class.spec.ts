@@ -21,6 +21,9 @@ async function share(ui: Console, name: string): Promise<void> {
   await ui.page.getByLabel("Name", { exact: true }).fill(name);
   await ui.page.getByLabel("Statement").fill(STATEMENT);
   await ui.page.getByLabel("Shared with").fill("*");
+  for (const choice of await ui.page.getByLabel("Show submitters the test that").all()) {
+    await choice.check();
+  }
   await ui.click("Save");
 }
 
@@ -85,6 +88,33 @@ test("test cases are shared, solved and graded", async ({ ui }) => {
   await page.getByLabel("Owner").fill("reader");
   await page.keyboard.press("Enter");
   await expect(main).toContainText("No job matches");
+});
+
+test("saving shows and drops nothing unasked", async ({ ui }) => {
+  const { page } = ui;
+  const send = (method: string, path: string, body?: object) =>
+    guarded.cluster.send<{ content: object }>(guarded.tokens.admin, method, path, body);
+  const kept = { statement: "Echo.", checker: "tokens", keep_programs: false, labels: ["kept"] };
+  const secret = { stdin: "7", expected: "7" };
+  const tests = [{ ...secret, hidden: true }];
+  await send("PUT", "problems/echo", { ...kept, tests, limits: { cpu_ms: 1234 } });
+
+  const typed = [secret, { stdin: "8", expected: "8" }];
+  await ui.write(guarded.cluster.url(1), { ...python("# echo"), mode: "tests", tests: typed });
+  await signIn(ui, guarded.tokens.admin);
+  await ui.click("Save as a problem");
+  await page.getByLabel("Name", { exact: true }).fill("echo");
+  await ui.click("Save");
+  await ui.expectAccessible();
+  await ui.click("Replace");
+  await expect(page.getByRole("main")).toContainText("version 2");
+  const { content } = await send("GET", "problems/echo?include=content");
+  expect(content).toMatchObject({
+    ...kept,
+    tests: [{ hidden: true }, { hidden: true }],
+    limits: { cpu_ms: 1234 },
+  });
+  await send("DELETE", "problems/echo");
 });
 
 test("a task is read, begun, corrected and rejudged", async ({ ui, request }) => {
@@ -222,6 +252,11 @@ test("unit tests are shared and solved", async ({ ui }) => {
   await ui.run();
   await expect(page.getByLabel("Message")).toContainText("assert 3 == -3");
   await ui.expectAccessible();
+  await share(ui, "add");
+  await expect(page.getByRole("dialog").getByRole("alert")).toContainText("test_secret");
+  await ui.click("Cancel");
+  await ui.click("calc.py");
+  await ui.edit("def add(a, b): return a + b");
   await share(ui, "add");
   await expect(page.getByLabel("Hidden unit tests")).toContainText("test_secret.py");
 

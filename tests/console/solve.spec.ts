@@ -226,7 +226,6 @@ test("a job that is opened in the editor loses no field", async ({ ui }) => {
     { source, tests, function: "pick", tolerance: 0.5, any_order: true, share_process: true },
     { source, tests, signature, labels: ["a"], priority: "low", retention_s: 900 },
     { source, problem: "own", custom_tests: [{ arguments: [[8], 0] }], limits: { cpu_ms: 1234 } },
-    { source, test_set: "own" },
     {
       source,
       unit_tests: {

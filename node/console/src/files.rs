@@ -3,16 +3,16 @@
 /// Name and compressed content of each file.
 #[rustfmt::skip]
 pub(crate) const FILES: &[(&str, &[u8])] = &[
+    ("chunk-2VESCW7D.js", include_bytes!("../assets/chunk-2VESCW7D.js.gz")),
     ("chunk-E2U7XVHF.js", include_bytes!("../assets/chunk-E2U7XVHF.js.gz")),
-    ("chunk-GN743TBO.js", include_bytes!("../assets/chunk-GN743TBO.js.gz")),
     ("chunk-MEAWCKHD.js", include_bytes!("../assets/chunk-MEAWCKHD.js.gz")),
     ("chunk-OOJM4CTU.js", include_bytes!("../assets/chunk-OOJM4CTU.js.gz")),
     ("chunk-RV4PN2O2.js", include_bytes!("../assets/chunk-RV4PN2O2.js.gz")),
     ("chunk-U55K35FY.js", include_bytes!("../assets/chunk-U55K35FY.js.gz")),
     ("chunk-WHHL7ACF.js", include_bytes!("../assets/chunk-WHHL7ACF.js.gz")),
     ("clike-4T3B6FZ6.js", include_bytes!("../assets/clike-4T3B6FZ6.js.gz")),
+    ("console-H2V5VMXY.js", include_bytes!("../assets/console-H2V5VMXY.js.gz")),
     ("console-LERCBO3C.css", include_bytes!("../assets/console-LERCBO3C.css.gz")),
-    ("console-QVSPZ73D.js", include_bytes!("../assets/console-QVSPZ73D.js.gz")),
     ("dist-2BPCW4LG.js", include_bytes!("../assets/dist-2BPCW4LG.js.gz")),
     ("dist-C42H5P7P.js", include_bytes!("../assets/dist-C42H5P7P.js.gz")),
     ("dist-FTUMMYWW.js", include_bytes!("../assets/dist-FTUMMYWW.js.gz")),
@@ -21,7 +21,7 @@ pub(crate) const FILES: &[(&str, &[u8])] = &[
     ("dist-OGXNKKQS.js", include_bytes!("../assets/dist-OGXNKKQS.js.gz")),
     ("dist-WIUVLDPR.js", include_bytes!("../assets/dist-WIUVLDPR.js.gz")),
     ("dist-XNMZABWA.js", include_bytes!("../assets/dist-XNMZABWA.js.gz")),
-    ("editor-EZ52H4XW.js", include_bytes!("../assets/editor-EZ52H4XW.js.gz")),
+    ("editor-QL3IHH6Q.js", include_bytes!("../assets/editor-QL3IHH6Q.js.gz")),
     ("icon-JFQ5XNPJ.svg", include_bytes!("../assets/icon-JFQ5XNPJ.svg.gz")),
     ("index.html", include_bytes!("../assets/index.html.gz")),
     ("list-N5PNVRIP.js", include_bytes!("../assets/list-N5PNVRIP.js.gz")),

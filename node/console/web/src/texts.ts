@@ -140,6 +140,8 @@ export const texts = {
       action: "Save as a problem",
       about:
         "The problem gets these tests, limits and environment, but not your program, its arguments or its variables.",
+      solution:
+        "Your program must pass the tests. It shows which hidden tests there are, and is not stored.",
       name: "Name",
       nameHint: "Letters, digits, dots, hyphens and underscores",
       title: "Title",
@@ -147,7 +149,11 @@ export const texts = {
         "Submitters cannot see the test files, so state the file name that the tests expect.",
       sharedHint: "Comma-separated token owners, or * for everybody",
       taken:
-        "A problem with this name already exists. Replacing it keeps only its labels and submissions.",
+        "A problem with this name already exists. Its tests will be replaced. What you have left empty stays as it is.",
+      shows: (count: number) =>
+        `Show submitters the ${count === 1 ? "test that is" : `${count} tests that are`} not marked as hidden`,
+      resets: "Replace its checker too, and compare lines",
+      showsFiles: (names: string) => `Stop hiding ${names}`,
       save: "Save",
       replace: "Replace",
     },
@@ -202,7 +208,8 @@ export const texts = {
         tokens: "Words, ignoring whitespace",
         exact: "Exact match",
         floats: "Words, with a tolerance for numbers",
-        contains: "Contains the text",
+        contains: "Contains the text as whole words",
+        substring: "Contains the text, also within a word",
         regex: "Matches a regular expression",
       },
       hiddenHint: "In a shared problem, others see neither its input nor its output",
@@ -576,7 +583,8 @@ export const texts = {
       exact: "Exact match",
       tokens: "Words",
       floats: "Words, with a tolerance for numbers",
-      contains: "Substring match",
+      contains: "Contains the text as whole words",
+      substring: "Substring match",
       regex: "A regular expression",
       program: "A checker program",
       interactor: "An interactor",

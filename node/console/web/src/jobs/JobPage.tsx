@@ -100,7 +100,7 @@ function Details({ job, onChange }: { job: Job; onChange: () => void }) {
         </p>
       )}
       {message && <p class="message">{message}</p>}
-      {isNews && <Notices job={job} showsMessage />}
+      {isNews && <Notices job={job} />}
       <Timeline job={job} />
       <div class="columns">
         <div>
@@ -217,10 +217,7 @@ function Facts({ job }: { job: Job }) {
     [texts.run.options.environment, job.environment],
     [texts.jobs.priority, texts.priorities[job.priority]],
     [texts.jobs.labels, job.labels.join(", ")],
-    [
-      job.samples_only ? texts.job.samples : texts.job.problem,
-      job.problem ?? job.submission?.test_set,
-    ],
+    [job.samples_only ? texts.job.samples : texts.job.problem, job.problem],
     [texts.job.args, job.submission?.args?.map(quoted).join(" ")],
     [texts.job.submitted, fullTime(job.submitted_at)],
     [texts.job.finished, job.finished_at && fullTime(job.finished_at)],

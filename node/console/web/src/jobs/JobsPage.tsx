@@ -201,7 +201,7 @@ function JobTable({ jobs }: { jobs: JobSummary[] }) {
         {
           title: names.time,
           class: "number",
-          show: ({ wall_ms: wall }) => wall !== null && duration(wall),
+          show: ({ wall_ms: wall }) => typeof wall === "number" && duration(wall),
         },
         {
           title: names.memory,

@@ -179,7 +179,7 @@ function JobNotes({ job, hasOutput }: { job: Job; hasOutput: boolean }) {
       {(truncated.stdout || truncated.stderr) && <p class="note">{texts.run.truncated}</p>}
       {isSilent && <p class="note">{texts.run.silent}</p>}
       {message && verdict !== "accepted" && <p class="note">{sentence(message)}</p>}
-      <Notices job={job} showsMessage={verdict !== "accepted"} />
+      <Notices job={job} />
     </>
   );
 }

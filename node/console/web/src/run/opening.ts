@@ -51,7 +51,7 @@ function modeOf(job: Submission): Mode {
   if (job.unit_tests) {
     return "unit";
   }
-  if (job.tests || job.problem || job.test_set) {
+  if (job.tests || job.problem) {
     return "tests";
   }
   return job.interactive ? "terminal" : "input";
@@ -78,7 +78,7 @@ function programOf(job: Submission): Program {
     // As in the job, a file replaces an earlier one of the same name.
     files: [...new Map(files.map((file) => [file.name, file])).values()],
     mode: modeOf(job),
-    problem: job.problem ?? job.test_set,
+    problem: job.problem,
     stdin: job.stdin,
     tests: job.tests,
     checker: job.checker,

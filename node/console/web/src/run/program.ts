@@ -9,7 +9,7 @@ import { exampleOf, filesOf, type SourceFile } from "./files";
 
 const modes = ["input", "terminal", "tests", "unit"] as const;
 export type Mode = (typeof modes)[number];
-const checkers = ["lines", "tokens", "exact", "floats", "contains", "regex"] as const;
+const checkers = ["lines", "tokens", "exact", "floats", "contains", "substring", "regex"] as const;
 export type CheckerName = (typeof checkers)[number];
 
 /** Texts of the option fields. An empty one stands for the default. */

@@ -62,7 +62,7 @@ function Judgement({ job, kind, calls }: JudgementProps) {
       {hasRun && <TestResults job={job} calls={calls} nameOf={caseNames[kind]} />}
       <CompilerOutput job={job} />
       {!hasRun && job.message && <p class="note">{sentence(job.message)}</p>}
-      {!hasRun && <Notices job={job} showsMessage />}
+      {!hasRun && <Notices job={job} />}
     </>
   );
 }

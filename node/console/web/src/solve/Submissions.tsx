@@ -91,7 +91,7 @@ function Summary({ record }: { record: SubmissionRecord }) {
       <JobBadge state={verdict ? "finished" : "running"} verdict={verdict} />
       {score !== null && <span>{percent(score)}</span>}
       <span class="grow">{language && titleOf(language)}</span>
-      {verdict === "accepted" && record.runtime_ms !== undefined && (
+      {verdict === "accepted" && typeof record.runtime_ms === "number" && (
         <span title={texts.measures.runtimeHint}>
           {texts.measures.runtime} {duration(record.runtime_ms)}
         </span>

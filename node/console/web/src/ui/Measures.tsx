@@ -13,13 +13,14 @@ export function Measures({ job, showsSlowest = false }: MeasuresProps) {
   if (job.verdict === "compile_error") {
     return null;
   }
+  // A submitter gets none of these from a hidden case.
   const { exit_code: code, signal, cpu_ms: cpu, wall_ms: wall, memory_kb: memory } = job;
-  const runtime = "runtime_ms" in job ? job.runtime_ms : undefined;
+  const runtime = "runtime_ms" in job ? (job.runtime_ms ?? undefined) : undefined;
   const hasTimes = runtime === undefined || showsSlowest;
   return (
     <dl class="measures">
-      {code !== null && code !== 0 && <Measure name={texts.results.exit(code)} />}
-      {signal !== null && <Measure name={texts.results.signal(signal)} />}
+      {!!code && <Measure name={texts.results.exit(code)} />}
+      {!!signal && <Measure name={texts.results.signal(signal)} />}
       {runtime !== undefined && (
         <Measure
           name={texts.measures.runtime}
@@ -27,11 +28,13 @@ export function Measures({ job, showsSlowest = false }: MeasuresProps) {
           hint={texts.measures.runtimeHint}
         />
       )}
-      {hasTimes && cpu !== null && <Measure name={texts.measures.cpu} value={duration(cpu)} />}
-      {hasTimes && wall !== null && <Measure name={texts.measures.wall} value={duration(wall)} />}
-      {memory !== null && memory > 0 && (
-        <Measure name={texts.measures.memory} value={size(memory)} />
+      {hasTimes && typeof cpu === "number" && (
+        <Measure name={texts.measures.cpu} value={duration(cpu)} />
       )}
+      {hasTimes && typeof wall === "number" && (
+        <Measure name={texts.measures.wall} value={duration(wall)} />
+      )}
+      {!!memory && <Measure name={texts.measures.memory} value={size(memory)} />}
     </dl>
   );
 }

@@ -75,7 +75,7 @@ export function TestResults({ job, calls, nameOf = texts.run.test.name }: TestRe
           ),
       )}
       {job.message && showsMessage && <p class="note">{sentence(job.message)}</p>}
-      <Notices job={job} showsMessage={showsMessage} />
+      <Notices job={job} />
       {job.stderr && (
         <div class="test-details">
           <Text title={texts.results.framework} text={job.stderr} />
