@@ -16,7 +16,9 @@ from ._tasks import Servers, internet_hosts
 from .options import EnvironmentOptions, Limits, SessionOptions
 
 _NEEDLESS = {"init", "expose", "labels", "mem_reservation", "memswap_limit", "pull_policy", "stdin_open", "stop_grace_period", "tty"}
-_WITHOUT_EFFECT = {"hostname", "platform", "ports", "restart", "shm_size", "ulimits"}
+_CHANGING_RESULTS = {"hostname", "restart", "shm_size", "ulimits"}
+"""Keys without an effect on which a task's score can depend. They are refused unless `x-quorun.ignore` names them."""
+_WITHOUT_EFFECT = {"platform", "ports", *_CHANGING_RESULTS}
 _DEFAULT_MEMORY_KB = 1 << 20
 _SECONDS = {"us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
 
@@ -118,6 +120,7 @@ class _Extension(BaseModel):
 
     model_config = ConfigDict(extra="forbid")
 
+    ignore: list[str] = []
     limits: Limits = {}
     network: list[str] | None = None
     servers: Servers = {}
@@ -137,6 +140,7 @@ class _Service(_Section):
     cpus: float | None = None
     mem_limit: Kibibytes | None = None
     pids_limit: int | None = None
+    shm_size: Kibibytes | None = None
     deploy: _Deploy = _Deploy()
     healthcheck: Healthcheck = Healthcheck()
     quorun: _Extension = Field(default=_Extension(), alias="x-quorun")
@@ -191,8 +195,21 @@ def plan_service(document: Any, folder: Path, variables: Mapping[str, str]) -> S
         session={"env": _resolve(_variables(service, folder), variables), "limits": limits, "network": _hosts(service, file)},
         healthcheck=service.healthcheck,
         servers=service.quorun.servers,
-        ignored=sorted(document["services"][name].keys() & _WITHOUT_EFFECT),
+        ignored=_ignored_keys(document["services"][name], service, limits),
     )
+
+
+def _ignored_keys(section: Mapping[str, object], service: _Service, limits: Limits) -> list[str]:
+    """Returns the keys that have no effect, but raises for those that can change a score."""
+    keys = {key for key in _WITHOUT_EFFECT if section.get(key) and section[key] != "no"} - set(service.quorun.ignore)
+    # Half of a session's memory is shared memory.
+    if service.shm_size and 2 * service.shm_size <= limits.get("memory_kb", 0):
+        keys.discard("shm_size")
+
+    if refused := ", ".join(sorted(keys & _CHANGING_RESULTS)):
+        hint = " For shm_size, a mem_limit of twice that size is enough." if "shm_size" in keys else ""
+        raise ValueError(f"Quorun does not support {refused}; if the task works without, add `x-quorun: {{ignore: [{refused}]}}`.{hint}")
+    return sorted(keys)
 
 
 def _dockerfile(service: _Service, folder: Path) -> str:

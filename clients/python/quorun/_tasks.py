@@ -17,7 +17,6 @@ from .results import Loss, Run
 LONGEST_S = 24 * 3600
 """Time limit of a command for which the framework names none."""
 SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-_SLEEPERS = {"sh -c sleep infinity", "sleep infinity", "tail -f /dev/null"}
 _HARMLESS_LOSSES = {
     "variables_changed",
     "image_changed",
@@ -54,26 +53,24 @@ def has_not_started(run: Run) -> bool:
     return run.cause is not None and run.cause.reason == "not_started"
 
 
+def reason_of(run: Run) -> str:
+    """Returns why a command was ended, with the notices of its run."""
+    return "; ".join(filter(None, [run.message, *(notice.text for notice in run.notices)]))
+
+
 def stderr_of(run: Run) -> str:
     """Returns the error output, with the reason if a limit has ended the command."""
     if run.ok or (run.cause is not None and run.cause.reason in ("exit_code", "signal")):
         return run.stderr
-    return f"{run.stderr}\nquorun: {run.message}\n"
+    return f"{run.stderr}\nquorun: {reason_of(run)}\n"
 
 
 def repeated_entrypoint(run: Run) -> JobError:
     return JobError("the session was restored, and its entrypoint has run again over the agent's files; set `ready` to accept that", run)
 
 
-def _read_released_losses(run: Run) -> list[Loss]:
-    """Returns the harmful losses of a run on a node of 1.0.0 or earlier, which reports them only in words."""
-    losses = []
-    for change in run.restored.changed if run.restored else []:
-        if change.startswith("files that were not saved") and change != "files that were not saved: its machine has ended":
-            losses.append(Loss(kind="files_missing", text=change))
-    if run.not_saved and not run.not_saved.startswith("paths of more than"):
-        losses.append(Loss(kind="state_not_saved", text=run.not_saved))
-    return losses
+def missing_files(run: Run, loss: Loss) -> JobError:
+    return JobError(f"the session was restored without {loss.text}", run)
 
 
 async def reject_lost_time(session: AsyncSession) -> None:
@@ -157,22 +154,19 @@ class TaskSession:
         await self.command(":", {"cwd": "/", "env": {"PATH": SYSTEM_PATH, "BASH_ENV": ""}})
 
     async def _reject_losses(self, run: Run) -> None:
-        for loss in run.losses or _read_released_losses(run):
+        for loss in run.losses:
             if loss.kind == "files_missing":
-                raise JobError(f"the session was restored without {loss.text}", run)
+                raise missing_files(run, loss)
             if loss.kind not in _HARMLESS_LOSSES:
                 raise JobError(f"the session's files were not saved: {loss.text}", run)
-        # Nodes of version 0.3.0 say it only in the message.
-        if run.not_ready or (has_not_started(run) and "the session is not ready" in (run.message or "")):
+        if run.not_ready:
             raise JobError(str(run.message), run)
         # With `ready`, the task itself says what must be back, and the run has waited for it.
-        if run.restored and (run.restored.processes or run.restored.entrypoint_repeated) and not (info := await self.session.info()).ready:
+        if run.restored and (run.restored.processes or run.restored.entrypoint_repeated) and not (await self.session.info()).ready:
             if run.restored.entrypoint_repeated:
                 raise repeated_entrypoint(run)
-            # Nodes of version 0.3.0 count the sleeper as a process. Unless it is the whole entrypoint, it shows a repetition.
-            only_sleeps = any(command.replace("'", "").removeprefix("exec ") in _SLEEPERS for command in info.start)
-            if lost := ", ".join(name for name in run.restored.processes if not (only_sleeps and name in _SLEEPERS)):
-                raise JobError(f"the session was restored without its processes: {lost}; register servers with `start` and `ready`", run)
+            lost = ", ".join(run.restored.processes)
+            raise JobError(f"the session was restored without its processes: {lost}; register servers with `start` and `ready`", run)
 
         # This follows a run, because the cluster may not have noticed a dead node before.
         is_time_up = self._is_time_up()

@@ -120,12 +120,7 @@ class Trials:
             return None
 
         plain = row.with_plain_assertions()
-        try:
-            reward = await self._judge.reward([solution], plain, True)
-        except RequestError as error:
-            if error.status not in (400, 409, 422):
-                raise
-            return None  # a node of an older version does not know the field
+        reward = await self._judge.reward([solution], plain, True)
         if not reward.score:
             return None
 

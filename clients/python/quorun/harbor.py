@@ -140,7 +140,6 @@ class QuorunEnvironment(BaseEnvironment):  # type: ignore[misc]
     async def start(self, force_build: bool) -> None:
         if (first := _first_tasks.get(id(self.trial_paths))) and first.loss:
             raise first.loss
-        # Environments without `task-` are those of version 0.3.0, which have another CMD.
         name = f"harbor-task-{self.environment_id}"
         async with _builds[name]:
             if force_build or not await self._is_built(name):

@@ -13,7 +13,7 @@ from pydantic import BaseModel, ConfigDict
 
 from ._blocking import Client
 from ._loop import start
-from ._tasks import Launcher, has_not_started, reject_lost_time, repeated_entrypoint
+from ._tasks import Launcher, has_not_started, missing_files, reason_of, reject_lost_time, repeated_entrypoint
 from ._transport import log
 from .errors import QuorunError
 from .options import Limits, RunOptions
@@ -85,6 +85,9 @@ class QuorunEnvironment:
         run = self.session.command(f"exec 2>&1; {command}", **options)
         if has_not_started(run) and cwd == _SWE_BENCH_CWD and not self._has_own_image:
             raise QuorunError(f"the standard image has no {cwd}; `quorun-mini-extra swebench` gives each instance its own image")
+        for loss in run.losses:
+            if loss.kind == "files_missing":
+                raise missing_files(run, loss)
         if run.restored and run.restored.entrypoint_repeated and not self.session.info().ready:
             raise repeated_entrypoint(run)
         return run
@@ -93,7 +96,7 @@ class QuorunEnvironment:
         """Runs a command. A failure of the cluster raises, so the model never sees it as its own."""
         run = self._run(action.get("command", ""), cwd or self.config.cwd, timeout)
         exited = run.ok or (run.cause is not None and run.cause.reason == "exit_code")
-        notes = _losses(run) if exited else [f"The command was stopped: {run.message}.", *_losses(run)]
+        notes = _losses(run) if exited else [f"The command was stopped: {reason_of(run)}.", *_losses(run)]
         first, _, rest = run.stdout.lstrip().partition("\n")
         if run.ok and first.strip() == _SUBMIT and not run.truncated.stdout:
             raise Submitted({"role": "exit", "content": rest, "extra": {"exit_status": "Submitted", "submission": rest}})

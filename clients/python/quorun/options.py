@@ -130,7 +130,7 @@ class _Judging(TypedDict, total=False):
     plain_assertions: bool
     unit_tests: Mapping[str, Any]
     stop_on_failure: bool
-    checker: Literal["lines", "exact", "tokens", "floats", "contains", "regex"] | Mapping[str, Any]
+    checker: Literal["lines", "exact", "tokens", "floats", "contains", "substring", "regex"] | Mapping[str, Any]
     interactor: Mapping[str, Any]
     groups: Sequence[Mapping[str, Any]]
     passes: int
@@ -144,7 +144,6 @@ class JobOptions(_Input, _Judging, total=False):
     idempotency_key: str
     entrypoint: str
     problem: str
-    test_set: str
     samples_only: bool
     custom_tests: Sequence[CustomCase]
     interactive: bool
@@ -186,6 +185,7 @@ class ProblemOptions(_Judging, total=False):
     keep_solution: bool
     keep_programs: bool
     fill_expected: bool
+    accept_any_output: bool
     source_kb: int
     languages: Sequence[str]
     included: Mapping[str, Any]

@@ -154,8 +154,6 @@ class Notice(_Answer):
 
     kind: str
     text: str
-    in_message: bool = False
-    """Whether the job's `message` contains the text too."""
     image: str | None = None
     wanted_image: str | None = None
     count: int | None = None
@@ -236,7 +234,6 @@ class CodeError(_Answer):
 
 class Restored(_Answer):
     from_run: int
-    files: bool = True
     state: str
     lost: list[str]
     changed: list[str]
@@ -381,12 +378,6 @@ class Build(_Answer):
     """Job of the step that runs now, for `stream`."""
     log: list[LogEntry] = []
     warnings: list[str] = []
-
-    @model_validator(mode="after")
-    def _add_warnings(self) -> "Build":
-        """Older nodes have the warnings only in the log."""
-        self.warnings = self.warnings or [entry.text for entry in self.log if entry.kind == "warning"]
-        return self
 
 
 class Environment(_Answer):

@@ -25,6 +25,18 @@ def test_variables_have_the_order_of_compose(tmp_path: Path) -> None:
     assert plan(tmp_path, "image: x, environment: [A=b=c, E=, SET]").session["env"] == {"A": "b=c", "E": "", "SET": "value"}
 
 
+@pytest.mark.parametrize("setting", ["hostname: db", "restart: always", "shm_size: 2g", "ulimits: {stack: -1}"])
+def test_key_that_can_change_a_score_is_ignored_only_by_name(tmp_path: Path, setting: str) -> None:
+    key = setting.partition(":")[0]
+    with pytest.raises(ValueError, match=rf"ignore: \[{key}\]"):
+        plan(tmp_path, f"image: x, mem_limit: 3g, {setting}")
+    assert plan(tmp_path, f"image: x, {setting}, x-quorun: {{ignore: [{key}]}}").ignored == []
+
+
+def test_settings_that_a_session_has_anyway_pass(tmp_path: Path) -> None:
+    assert plan(tmp_path, "image: x, restart: 'no', shm_size: 1g, mem_limit: 2g").ignored == []
+
+
 def test_limits_are_converted(tmp_path: Path) -> None:
     service = plan(tmp_path, "image: x, mem_limit: 0.5gb, deploy: {resources: {limits: {cpus: '2'}}}, ports: [80], init: true")
     assert (service.session["limits"], service.ignored) == ({"memory_kb": 524288, "cpus": 2}, ["ports"])

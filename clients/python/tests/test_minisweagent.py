@@ -32,6 +32,15 @@ def test_real_agent_solves_a_task() -> None:
         environment.execute({"command": "true"})
 
 
+def test_lost_files_are_no_submission(image: str) -> None:
+    environment = QuorunEnvironment(image=image)
+    environment.execute({"command": "mkdir -p $(printf '%0200d/' {1..30})"})
+    with environment.session as original:
+        environment.session = original.fork()
+    with environment.session, pytest.raises(JobError, match="restored without"):
+        environment.execute({"command": SUBMIT})
+
+
 def test_time_lost_to_a_failover_is_no_empty_submission(cluster: Cluster) -> None:
     environment = QuorunEnvironment()
     agent = DefaultAgent(DeterministicModel(outputs=[]), environment, system_template="", instance_template="", wall_time_limit_seconds=1)

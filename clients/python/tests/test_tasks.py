@@ -46,11 +46,9 @@ def test_long_paths_are_lost_only_by_a_restore(image: str) -> None:
         ({"not_saved": "other words", "losses": [{"kind": "long_paths_not_saved", "text": "other words"}]}, False),
         ({"losses": [{"kind": "files_missing", "text": "other words"}]}, True),
         ({"losses": [{"kind": "of_a_later_version", "text": ""}]}, True),
-        ({"not_saved": "paths of more than 4096 bytes are left out"}, False),
-        ({"not_saved": "the run was ended"}, True),
     ],
 )
-def test_kind_of_a_loss_decides_unless_the_node_sends_none(fields: dict[str, object], is_harmful: bool) -> None:
+def test_kind_of_a_loss_decides(fields: dict[str, object], is_harmful: bool) -> None:
     async def check() -> None:
         async with await AsyncClient(timeout_s=120).session() as session:
             run = Run.model_validate((await session.command(":")).model_dump() | fields)

@@ -12,11 +12,10 @@ import { WAIT_MS } from "./waiting.js";
 const ATTEMPTS = 3;
 const LOG_INTERVAL_MS = 1_000;
 
-/** A build as any version of a node describes it. */
+/** A build as a node describes it. Only some responses have its log. */
 type BuildAnswer = Omit<Build, "log" | "warnings"> & Partial<Build>;
 
-export function buildOf({ log = [], warnings, ...build }: BuildAnswer): Build {
-  warnings ??= log.filter(({ kind }) => kind === "warning").map(({ text }) => text);
+export function buildOf({ log = [], warnings = [], ...build }: BuildAnswer): Build {
   return { ...build, log, warnings };
 }
 

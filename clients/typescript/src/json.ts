@@ -1,7 +1,5 @@
 import { ClusterError } from "./errors.js";
 
-/** Significant digits that a `number` always keeps. */
-const EXACT_DIGITS = 15;
 /** An integer that may be too long for a `number`. */
 const LONG_INTEGER = /(?<![\w.+-])-?[1-9]\d{15,}(?![\w.])/;
 const TOKENS = new RegExp(String.raw`\\.|"|${LONG_INTEGER.source}`, "g");
@@ -13,14 +11,14 @@ function randomMark(): string {
 
 /**
  * Like `JSON.stringify`, but writes a `bigint` with all its digits. Throws a `RangeError` for NaN
- * and infinity, and warns of a `long` of a signature that JavaScript may have rounded.
+ * and infinity, and for a `long` of a signature that JavaScript may have rounded.
  */
 export function stringify(body: unknown): string | undefined {
   const rounded = longs((body ?? {}) as TypedRequest).map(findRounded);
   const first = rounded.find((value) => value !== undefined);
   if (first !== undefined) {
-    console.warn(
-      `quorun: the long ${first} may have been rounded; pass a bigint, and read JSON with parseJson`,
+    throw new RangeError(
+      `the long ${first} may have been rounded; pass a bigint, and read JSON with parseJson`,
     );
   }
 
@@ -74,25 +72,13 @@ function findRounded(value: unknown): number | undefined {
       .map(findRounded)
       .find((item) => item !== undefined);
   }
-  if (typeof value !== "number" || !Number.isInteger(value) || Number.isSafeInteger(value)) {
-    return undefined;
-  }
-  const digits = String(BigInt(Math.abs(value))).replace(/0+$/, "");
-  return digits.length > EXACT_DIGITS ? value : undefined;
+  const isUnsafe =
+    typeof value === "number" && Number.isInteger(value) && !Number.isSafeInteger(value);
+  return isUnsafe ? value : undefined;
 }
 
 /** Like `JSON.parse`, but returns a `bigint` for an integer from 2⁵³ on. */
 export function parseJson<T = unknown>(text: string): T {
-  return parseIntegers(text, (digits) => Number.isSafeInteger(Number(digits)));
-}
-
-/** Returns whether a `number` has exactly this value, or is written with these digits. */
-function fitsNumber(digits: string): boolean {
-  const value = Number(digits);
-  return String(value) === digits || (Number.isFinite(value) && BigInt(value) === BigInt(digits));
-}
-
-function parseIntegers<T>(text: string, staysNumber: (digits: string) => boolean): T {
   // This also reports a mistake at its place in the original text.
   const rounded = JSON.parse(text);
   if (!LONG_INTEGER.test(text)) {
@@ -106,17 +92,17 @@ function parseIntegers<T>(text: string, staysNumber: (digits: string) => boolean
       isInString = !isInString;
       return token;
     }
-    return isInString || staysNumber(token) ? token : `"${mark}${token}"`;
+    return isInString || Number.isSafeInteger(Number(token)) ? token : `"${mark}${token}"`;
   });
   return JSON.parse(marked, (_name, value: unknown) =>
     typeof value === "string" && value.startsWith(mark) ? BigInt(value.slice(mark.length)) : value,
   );
 }
 
-/** Reads a response. Only an integer that a `number` would round becomes a `bigint`. */
+/** Reads a response. Its long integers can be sent again, because each is a `bigint`. */
 export function parse<T>(text: string): T {
   try {
-    return parseIntegers<T>(text || "null", fitsNumber);
+    return parseJson<T>(text || "null");
   } catch {
     throw new ClusterError(`the response is not JSON: ${text.slice(0, 200)}`);
   }

@@ -117,7 +117,14 @@ interface Judging extends StarterOptions {
   unit_tests?: Record<string, unknown>;
   stop_on_failure?: boolean;
   checker?:
-    "lines" | "exact" | "tokens" | "floats" | "contains" | "regex" | Record<string, unknown>;
+    | "lines"
+    | "exact"
+    | "tokens"
+    | "floats"
+    | "contains"
+    | "substring"
+    | "regex"
+    | Record<string, unknown>;
   interactor?: Record<string, unknown>;
   groups?: Record<string, unknown>[];
   passes?: number;
@@ -131,7 +138,6 @@ export interface JobOptions extends Input, Judging, Interaction {
   idempotency_key?: string;
   entrypoint?: string;
   problem?: string;
-  test_set?: string;
   samples_only?: boolean;
   custom_tests?: CustomCase[];
   outputs?: string[];
@@ -173,6 +179,8 @@ export interface ProblemOptions extends Judging {
   /** With `false`, the records of submissions hold no program. */
   keep_programs?: boolean;
   fill_expected?: boolean;
+  /** Lets cases without an expected value pass. They are refused otherwise. */
+  accept_any_output?: boolean;
   source_kb?: number;
   languages?: string[];
   included?: Record<string, unknown>;

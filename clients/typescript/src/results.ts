@@ -112,8 +112,6 @@ export interface Connections {
 export interface Notice {
   kind: string;
   text: string;
-  /** True if the job's `message` contains the text too. */
-  in_message: boolean;
   image?: string;
   wanted_image?: string;
   count?: number;
@@ -201,7 +199,6 @@ export interface Run extends Job {
   error: { name: string; value: string; traceback: string } | null;
   restored: {
     from_run: number;
-    files: boolean;
     state: string;
     lost: string[];
     changed: string[];

@@ -76,26 +76,28 @@ test("long integers keep their digits", async () => {
   assert.deepEqual([job.verdict, job.tests[0].returned], ["accepted", "9007199254740995"]);
 });
 
-test("only a long that may be rounded gives a warning", (context) => {
-  const warn = context.mock.method(console, "warn", () => {}).mock;
+test("a long that may be rounded is refused", async () => {
   const parameters = [
     { name: "a", type: "long[]" },
     { name: "b", type: "double" },
   ];
   const signature = { name: "f", parameters, returns: "long" };
   for (const body of [
-    { signature, tests: [{ arguments: [[1e18], 2 ** 60], returns: -1e18 }] },
+    { signature, tests: [{ arguments: [[2 ** 53 - 1], 2 ** 60], returns: 1 }] },
     { function: "f", tests: [{ arguments: [1e18], returns: 2 ** 60 }] },
   ]) {
     assert.equal(stringifyJson(body), JSON.stringify(body));
   }
-  assert.equal(warn.callCount(), 0);
-  for (const rounded of [{ arguments: [[2 ** 53 + 3], 0] }, { returns: 2 ** 53 }]) {
-    const body = { signature, tests: [rounded] };
-    assert.equal(stringifyJson(body), JSON.stringify(body));
+  for (const rounded of [{ arguments: [[2 ** 53 + 3], 0] }, { returns: 1e18 + 1 }]) {
+    const tests = [rounded];
+    await assert.rejects(client.run("python", "", { signature, tests }), /may have been rounded/);
   }
-  assert.equal(warn.callCount(), 2);
-  assert.match(String(warn.calls[1]?.arguments[0]), /9007199254740992 may have been rounded/);
+
+  const tests = [{ arguments: [[2n ** 60n], 0.5], returns: 10n ** 18n }];
+  await client.putProblem("longs", { signature, tests });
+  const path = "/v1/problems/longs?include=content";
+  const { content } = await client.request<{ content: object }>("GET", path);
+  assert.match(stringifyJson(content) ?? "", /1152921504606846976/);
 });
 
 test("invalid custom input is a result", async () => {
