@@ -550,7 +550,7 @@ async fn death_of_node_loses_only_what_is_named() {
         (&after["results"], &after["restored"]),
         (
             &shown,
-            &json!({ "from_run": 2, "files": true, "state": "partial", "lost": ["lock"], "changed": [], "processes": [] })
+            &json!({ "from_run": 2, "state": "partial", "lost": ["lock"], "changed": [], "processes": [] })
         )
     );
 }

@@ -218,7 +218,9 @@ async fn base_image_serves_until_the_standard_image_arrives() {
     assert_has(&first.header("quorun-notice"), &images.base());
     let failed = client.run(&job("python", "1/0")).await;
     assert_eq!(failed["verdict"], "runtime_error", "{failed}");
-    assert_has(&failed["message"], &images.base());
+    assert_eq!(failed["message"], Value::Null, "{failed}");
+    let plain = client.lang("python", "1/0").await;
+    assert_has(&plain.text(), &images.base());
     let notice = &failed["notices"][0];
     assert_eq!(notice["kind"], "image_replaced", "{failed}");
     assert_eq!(notice["image"], images.base());
@@ -355,7 +357,7 @@ async fn image_of_an_earlier_version_is_used_or_replaced() {
     let mut cluster = images.cluster(1).await;
     let done = cluster.any().run(&job("python", "import numpy")).await;
     assert_eq!(done["verdict"], "accepted", "{done}");
-    assert_has(&done["message"], &current);
+    assert_has(&done["notices"][0]["text"], &current);
     cluster.stop().await;
 
     let mut cluster = Cluster::start(Plan::new(Executor::Docker).nodes(1)).await;

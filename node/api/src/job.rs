@@ -243,8 +243,6 @@ pub struct Notice {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub image: Option<String>,
-    /// True if the job's `message` contains the text too.
-    pub in_message: bool,
     pub kind: NoticeKind,
     /// With `library_missing`: the name that the program has failed to import.
     #[serde(skip_serializing_if = "Option::is_none")]

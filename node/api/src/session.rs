@@ -333,8 +333,6 @@ pub struct SessionList {
 pub struct Restored {
     /// Run after which the files and variables were saved.
     pub from_run: u32,
-    /// Always true, because a run starts only after all files are restored.
-    pub files: bool,
     pub state: RestoredState,
     /// Variables that could not be saved or recreated, such as connections.
     pub lost: Vec<String>,

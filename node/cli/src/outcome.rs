@@ -64,10 +64,10 @@ pub fn words(job: &Job) -> String {
     words
 }
 
-/// Returns a line for each notice that the job's message does not contain.
+/// Returns a line for each notice of a job.
 pub fn notices_beside_message(job: &Job) -> String {
     let mut lines = String::new();
-    for notice in job.notices.iter().filter(|notice| !notice.in_message) {
+    for notice in &job.notices {
         lines += &format!("quorun: {}\n", printable::line(&notice.text));
     }
     lines
@@ -111,13 +111,9 @@ pub fn code(job: &Job) -> u8 {
     }
 }
 
-/// Returns the score of a job. A failure of the cluster or of the tests has none, although nodes of
-/// version 0.2 send one.
-pub fn score(job: &Job) -> Option<f64> {
-    match job.verdict? {
-        Verdict::Cancelled | Verdict::InternalError => None,
-        _ => job.score,
-    }
+/// Returns the score of a job. A failure of the cluster or of the tests has none.
+pub const fn score(job: &Job) -> Option<f64> {
+    job.score
 }
 
 /// Returns [`code`] as the exit code of this process.
@@ -228,22 +224,15 @@ mod tests {
     fn every_notice_is_printed_once() {
         let outdated = "the environment was built on another version of a:1; build it again";
         let notices = serde_json::json!([
-            { "kind": "environment_outdated", "image": "a:1", "text": outdated, "in_message": true },
-            { "kind": "of_a_newer_node", "data": [1], "text": "news", "in_message": false },
+            { "kind": "environment_outdated", "image": "a:1", "text": outdated },
+            { "kind": "of_a_newer_node", "data": [1], "text": "news" },
         ]);
-        for (verdict, prefix) in [
-            (Verdict::Accepted, ""),
-            (Verdict::RuntimeError, "runtime_error: "),
-        ] {
+        for verdict in [Verdict::Accepted, Verdict::RuntimeError] {
             let job = Job {
-                message: Some(outdated.to_owned()),
                 notices: serde_json::from_value(notices.clone()).unwrap(),
                 ..job(verdict)
             };
-            assert_eq!(
-                words(&job),
-                format!("quorun: {prefix}{outdated}\nquorun: news\n")
-            );
+            assert_eq!(words(&job), format!("quorun: {outdated}\nquorun: news\n"));
         }
     }
 }

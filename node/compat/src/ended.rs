@@ -137,7 +137,7 @@ impl<'a> Ended<'a> {
         let mut parts: Vec<String> = first.into_iter().collect();
         for notice in self.job_outcome.into_iter().flat_map(Outcome::notices) {
             let text = notice.to_string();
-            // A part may quote the job's message, which repeats some notices.
+            // The message of a result that 1.1.0 or earlier has stored can contain it.
             if !parts.iter().any(|part| part.contains(&text)) {
                 parts.push(text);
             }

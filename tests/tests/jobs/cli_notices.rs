@@ -16,15 +16,14 @@ const UNKNOWN: &str = "a fact that only newer nodes know";
 fn finished_job(tests_total: Option<u32>) -> Value {
     let mut job = json!(Job {
         exit_code: Some(0),
-        message: Some(OUTDATED.to_owned()),
         tests_total,
         ..Job::default()
     });
     job["state"] = "finished".into();
     job["verdict"] = "accepted".into();
     job["notices"] = json!([
-        { "kind": "environment_outdated", "image": "a:1", "text": OUTDATED, "in_message": true },
-        { "kind": "of_a_newer_node", "data": [1], "text": UNKNOWN, "in_message": false },
+        { "kind": "environment_outdated", "image": "a:1", "text": OUTDATED },
+        { "kind": "of_a_newer_node", "data": [1], "text": UNKNOWN },
     ]);
     job
 }

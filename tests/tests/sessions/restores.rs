@@ -43,7 +43,7 @@ pub async fn check(client: &Client, language: &str, cases: &str) {
         let is_exact = case["lost"].is_null() && case["changed"].is_null();
         let names = |field| case.get(field).cloned().unwrap_or_else(|| json!([]));
         let expected = json!({
-            "from_run": 0, "files": true, "state": if is_exact { "full" } else { "partial" },
+            "from_run": 0, "state": if is_exact { "full" } else { "partial" },
             "lost": names("lost"), "changed": names("changed"), "processes": [],
         });
         assert_eq!(after["restored"], expected, "{name}: {after}");

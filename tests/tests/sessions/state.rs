@@ -130,7 +130,7 @@ async fn lost_run_is_reported_on_request() {
     assert_eq!(next["stdout"], "1\n");
     assert_eq!(
         next["restored"],
-        json!({ "from_run": 1, "files": true, "state": "full", "lost": [], "changed": [], "processes": [] })
+        json!({ "from_run": 1, "state": "full", "lost": [], "changed": [], "processes": [] })
     );
 }
 

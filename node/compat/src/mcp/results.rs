@@ -126,12 +126,8 @@ impl Report {
 pub fn of_job(details: &Details, note: Option<String>) -> Value {
     let mut report = Report::new(details);
     report.notes.extend(note);
-    for notice in details.notices() {
-        // The text of a failure includes its message.
-        if !(report.has_failed() && notice.is_in_message()) {
-            report.notes.push(notice.to_string());
-        }
-    }
+    let notices = details.notices();
+    report.notes.extend(notices.iter().map(ToString::to_string));
     report.into_result()
 }
 

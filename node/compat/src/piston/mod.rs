@@ -220,7 +220,7 @@ fn result(runtime: &Runtime, details: &Details) -> Value {
             stdout_truncated: false,
             stderr_truncated: false,
             compile: Some(compile),
-            job_outcome: None,
+            job_outcome: ended.job_outcome.filter(|_| failed),
         });
         if failed {
             answer["run"] = answer["compile"].clone();

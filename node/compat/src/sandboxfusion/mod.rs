@@ -336,7 +336,7 @@ fn result(details: &Details, compiled: bool) -> Value {
     answer["run_result"] = step_result(status, code, ended.outcome.wall_us, streams);
     if status == "Error" {
         answer["status"] = "SandboxError".into();
-        answer["message"] = ended.outcome.message.clone().into();
+        answer["message"] = ended.with_notices(ended.outcome.message.clone()).into();
     } else if status == "Finished" && code == Some(0) {
         answer["status"] = "Success".into();
     }

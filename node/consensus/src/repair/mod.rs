@@ -34,7 +34,7 @@ use quorun_storage::{
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_stream::StreamExt as _;
-use tonic::{Code, Streaming};
+use tonic::Streaming;
 
 pub(crate) use self::start::open_stores;
 use crate::handle::Handle;
@@ -62,9 +62,6 @@ fn pause(failed_rounds: u32) -> Duration {
 }
 
 fn refused(status: &tonic::Status) -> io::Error {
-    if status.code() == Code::Unimplemented {
-        return io::Error::other("its version is too old to send a copy");
-    }
     io::Error::other(status.message())
 }
 

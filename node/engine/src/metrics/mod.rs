@@ -161,8 +161,6 @@ pub struct Inner {
     aborted: Counters,
     session_runs: Counters,
     failed_checkpoints: Counter,
-    /// Stays for the dashboards that read it.
-    _started_early: Counter,
     retries: Counter,
     finishes: Counter,
     /// The counters under their names.
@@ -233,10 +231,6 @@ impl Default for Metrics {
             failed_checkpoints: counter(
                 "quorun_session_checkpoints_failed",
                 "Checkpoints that this node could not take or store, after runs and between them",
-            ),
-            _started_early: counter(
-                "quorun_runs_started_early",
-                "Always 0: no run starts before it is committed",
             ),
             retries: counter(
                 "quorun_ledger_retries",

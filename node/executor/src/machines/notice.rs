@@ -75,6 +75,7 @@ impl Notice {
             .changed
             .extend(losses.iter().map(|loss| loss.text.clone()));
         restored.entrypoint_repeated = is_entrypoint_repeated;
+        // A node of 1.1.0 shows this field, and reads a report without it as a loss of files.
         restored.files = true;
         restored.from_run = base.run;
         restored.processes = base.processes;

@@ -388,12 +388,11 @@ pub(crate) mod tests {
     use super::*;
     use crate::sandboxes::failure::sandbox_failed;
 
-    /// Asserts that an outcome has a cause that fits its verdict, and that a cluster with older rules,
-    /// which does not record it, recovers the same one.
+    /// Asserts that a failure has a cause, and that this fits its verdict.
     pub(crate) fn assert_recoverable(outcome: &Outcome) {
-        let mut stored = outcome.clone();
-        let cause = stored.recorded_cause.take();
-        assert_eq!(stored.cause(), cause, "{outcome:?}");
+        let cause = outcome.recorded_cause;
+        let has_failed = !matches!(outcome.verdict, Verdict::Accepted | Verdict::Cancelled);
+        assert_eq!(cause.is_some(), has_failed, "{outcome:?}");
         assert!(
             cause.is_none_or(|cause| Verdict::of(cause) == outcome.verdict),
             "{outcome:?}"

@@ -151,7 +151,6 @@ pub fn details_as(details: &Details, options: &ViewOptions) -> Job {
 pub fn restored(restored: quorun_sessions::Restored) -> Restored {
     Restored {
         from_run: restored.from_run,
-        files: restored.files,
         state: match restored.state {
             quorun_sessions::Completeness::Full => RestoredState::Full,
             quorun_sessions::Completeness::Partial => RestoredState::Partial,

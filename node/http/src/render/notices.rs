@@ -10,7 +10,6 @@ pub fn notice(notice: &ledger::Notice) -> Notice {
     let without_data = |kind| Notice {
         count: None,
         image: None,
-        in_message: notice.is_in_message(),
         kind,
         library: None,
         text: notice.to_string(),
@@ -77,7 +76,6 @@ pub fn missing_library(details: &Details) -> Option<Notice> {
     Some(Notice {
         count: None,
         image: None,
-        in_message: false,
         kind: NoticeKind::LibraryMissing,
         text: format!(
             "the program imports {library}, which is neither installed nor among its files"

@@ -51,17 +51,6 @@ pub enum Notice {
     },
 }
 
-impl Notice {
-    /// Returns whether the outcome's message repeats the text, for programs that know no notices.
-    #[must_use]
-    pub const fn is_in_message(&self) -> bool {
-        matches!(
-            self,
-            Self::ImageReplaced { .. } | Self::EnvironmentOutdated { .. }
-        )
-    }
-}
-
 impl fmt::Display for Notice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -2,8 +2,7 @@
 //!
 //! An outcome has no recorded cause if it was stored before the rules
 //! [`RULES_KEEPING`](crate::RULES_KEEPING) began. This module recovers the cause from its message, and
-//! is the only code that reads one. The texts are frozen, because they exist on disks. While a
-//! cluster can have rules 5, the executor must keep them too, which its tests verify.
+//! is the only code that reads one. The texts are frozen, because they exist on disks.
 //!
 //! The same holds for notices and awaited resources before [`RULES_ATTEMPTS`](crate::RULES_ATTEMPTS).
 

@@ -165,14 +165,6 @@ impl Outcome {
             return;
         }
 
-        if notice.is_in_message() {
-            self.message = Some(match (&self.message, self.exit_code) {
-                (Some(message), _) => format!("{message}; {notice}"),
-                (None, None | Some(0)) => notice.to_string(),
-                // Clients show the exit code of a failure only if it has no message.
-                (None, Some(code)) => format!("exit code {code}; {notice}"),
-            });
-        }
         self.recorded_notices.get_or_insert_default().push(notice);
     }
 

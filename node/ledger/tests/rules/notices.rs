@@ -40,7 +40,7 @@ fn replaced() -> Notice {
 }
 
 #[test]
-fn notices_and_message_are_alike_under_both_rules() {
+fn notices_are_recovered_from_a_released_message() {
     let outdated = Notice::EnvironmentOutdated {
         image: "b:2".to_owned(),
     };
@@ -57,27 +57,23 @@ fn notices_and_message_are_alike_under_both_rules() {
     ] {
         let mut result = result("");
         result.outcome.exit_code = Some(exit_code);
-        for notice in &notices {
-            result.outcome.add_notice(notice.clone());
-        }
+        result.outcome.message = Some(message.clone());
 
-        for rules in [RULES_HEALTH, RULES_ATTEMPTS] {
-            let outcome = store(rules, result.clone());
-            assert_eq!(outcome.notices(), notices);
-            assert_eq!(outcome.message.as_ref(), Some(&message));
-            assert_eq!(outcome.recorded_notices.is_some(), rules == RULES_ATTEMPTS);
-        }
+        let outcome = store(RULES_HEALTH, result);
+        assert_eq!(outcome.notices(), notices);
+        assert_eq!(outcome.message, Some(message));
     }
 }
 
 #[test]
-fn other_notices_leave_the_message_alone() {
-    let notice = Notice::CheckpointsDropped { count: 2 };
-    let mut result = result("");
-    result.outcome.add_notice(notice.clone());
-    let outcome = store(RULES_ATTEMPTS, result);
-    assert_eq!(outcome.notices(), [notice]);
-    assert_eq!(outcome.message, None);
+fn notices_leave_the_message_alone() {
+    for notice in [replaced(), Notice::CheckpointsDropped { count: 2 }] {
+        let mut result = result("");
+        result.outcome.add_notice(notice.clone());
+        let outcome = store(RULES_ATTEMPTS, result);
+        assert_eq!(outcome.notices(), [notice]);
+        assert_eq!(outcome.message, None);
+    }
 }
 
 #[test]

@@ -11,7 +11,7 @@ use crate::machines::process::{Process, Start};
 
 /// Variables that Quorun adds to those of an image, unless the session sets them.
 const VARIABLES: [(&str, &str); 2] = [("PYTHONUNBUFFERED", "1"), ("MPLBACKEND", "Agg")];
-/// Further ones on which the installations of released clients rely, in any image.
+/// Variables with which `apt-get` and `pip` install packages without a question or a refusal.
 const INSTALLER_VARIABLES: [(&str, &str); 2] = [
     ("DEBIAN_FRONTEND", "noninteractive"),
     ("PIP_BREAK_SYSTEM_PACKAGES", "1"),

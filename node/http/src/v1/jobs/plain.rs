@@ -245,7 +245,7 @@ fn behind_stdout(details: &Details, last: Option<u8>) -> Vec<u8> {
     rest
 }
 
-/// Returns the verdict and its reason in one line.
+/// Returns the verdict, its reason and the notices in one line.
 fn reason(outcome: &Outcome) -> String {
     let verdict = outcome.verdict.as_str().replace('_', " ");
     let why = match (outcome.public_message(), outcome.exit_code) {
@@ -253,10 +253,15 @@ fn reason(outcome: &Outcome) -> String {
         (None, Some(code)) => format!("exit code {code}"),
         (None, None) => String::new(),
     };
-    if why.is_empty() || why == verdict {
+
+    let mut parts = Vec::from_iter(outcome.notices().iter().map(ToString::to_string));
+    if !why.is_empty() && why != verdict {
+        parts.insert(0, why);
+    }
+    if parts.is_empty() {
         return format!("{verdict}\n");
     }
-    format!("{verdict}: {why}\n")
+    format!("{verdict}: {}\n", parts.join("; "))
 }
 
 /// Returns whether stderr has a warning, notice or deprecation of PHP.
