@@ -238,7 +238,7 @@ async fn base_image_serves_until_the_standard_image_arrives() {
     .await;
     let sum = run(client, &runs, "sum(prices)").await;
     assert_eq!(sum["results"], json!([{ "text/plain": "42" }]), "{sum}");
-    assert_has(&sum["message"], &images.base());
+    assert_has(&sum["notices"][0]["text"], &images.base());
     let code = "import numpy; print(numpy.sum(prices), open('kept').read())";
     let arrive = async {
         let id = eventually("the run is submitted", async || {
@@ -261,7 +261,7 @@ async fn base_image_serves_until_the_standard_image_arrives() {
         assert!(!done.to_string().contains("quorun/base"), "{done}");
     }
     let later = client.run(&job("python", "1")).await;
-    assert_eq!(later["message"], Value::Null, "{later}");
+    assert_eq!(later["notices"], Value::Null, "{later}");
     let engine = Engine::find().await;
     let id = cluster.id().await;
     let base = own_images::base_of(&own_images::standard()).unwrap();

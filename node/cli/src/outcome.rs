@@ -112,8 +112,11 @@ pub fn code(job: &Job) -> u8 {
 }
 
 /// Returns the score of a job. A failure of the cluster or of the tests has none.
-pub const fn score(job: &Job) -> Option<f64> {
-    job.score
+pub fn score(job: &Job) -> Option<f64> {
+    match job.verdict? {
+        Verdict::Cancelled | Verdict::InternalError => None,
+        _ => job.score,
+    }
 }
 
 /// Returns [`code`] as the exit code of this process.
