@@ -218,7 +218,9 @@ async fn base_image_serves_until_the_standard_image_arrives() {
     assert_has(&first.header("quorun-notice"), &images.base());
     let failed = client.run(&job("python", "1/0")).await;
     assert_eq!(failed["verdict"], "runtime_error", "{failed}");
-    assert_has(&failed["message"], &images.base());
+    assert_eq!(failed["message"], Value::Null, "{failed}");
+    let plain = client.lang("python", "1/0").await;
+    assert_has(&plain.text(), &images.base());
     let notice = &failed["notices"][0];
     assert_eq!(notice["kind"], "image_replaced", "{failed}");
     assert_eq!(notice["image"], images.base());
@@ -236,7 +238,7 @@ async fn base_image_serves_until_the_standard_image_arrives() {
     .await;
     let sum = run(client, &runs, "sum(prices)").await;
     assert_eq!(sum["results"], json!([{ "text/plain": "42" }]), "{sum}");
-    assert_has(&sum["message"], &images.base());
+    assert_has(&sum["notices"][0]["text"], &images.base());
     let code = "import numpy; print(numpy.sum(prices), open('kept').read())";
     let arrive = async {
         let id = eventually("the run is submitted", async || {
@@ -259,7 +261,7 @@ async fn base_image_serves_until_the_standard_image_arrives() {
         assert!(!done.to_string().contains("quorun/base"), "{done}");
     }
     let later = client.run(&job("python", "1")).await;
-    assert_eq!(later["message"], Value::Null, "{later}");
+    assert_eq!(later["notices"], Value::Null, "{later}");
     let engine = Engine::find().await;
     let id = cluster.id().await;
     let base = own_images::base_of(&own_images::standard()).unwrap();
@@ -355,7 +357,7 @@ async fn image_of_an_earlier_version_is_used_or_replaced() {
     let mut cluster = images.cluster(1).await;
     let done = cluster.any().run(&job("python", "import numpy")).await;
     assert_eq!(done["verdict"], "accepted", "{done}");
-    assert_has(&done["message"], &current);
+    assert_has(&done["notices"][0]["text"], &current);
     cluster.stop().await;
 
     let mut cluster = Cluster::start(Plan::new(Executor::Docker).nodes(1)).await;
