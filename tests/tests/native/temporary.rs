@@ -103,3 +103,30 @@ async fn removed_folder_loses_no_session_and_the_node_returns() {
         .await;
     assert_eq!(done["stdout"], "1\n", "{done}");
 }
+
+#[test(needs = landlock())]
+async fn file_that_a_cleaner_removes_returns_from_the_checkpoint() {
+    let folder = tempfile::tempdir().unwrap();
+    let temporary = folder.path().join("tmp");
+    std::fs::create_dir(&temporary).unwrap();
+    let plan = plan_with(&["python", "bash"], &[], folder.path());
+    let cluster = Cluster::start(plan.env("TMPDIR", temporary.to_str().unwrap())).await;
+    let client = cluster.any();
+    let runs = new_session(client).await;
+    run_in(
+        client,
+        &runs,
+        json!({ "command": "echo kept > work.txt; touch own" }),
+    )
+    .await;
+    let removal = run_in(client, &runs, json!({ "command": "rm own" })).await;
+    assert_eq!(removal["restored"], json!(null), "{removal}");
+
+    let mut cleaner = std::process::Command::new("find");
+    cleaner.arg(&temporary);
+    cleaner.args(["-name", "work.txt", "-print", "-delete"]);
+    assert!(!cleaner.output().unwrap().stdout.is_empty());
+    let after = run_in(client, &runs, json!({ "command": "ls; cat work.txt" })).await;
+    assert_eq!(after["stdout"], "work.txt\nkept\n", "{after}");
+    assert!(after["restored"].is_object(), "{after}");
+}

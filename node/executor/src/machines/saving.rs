@@ -98,6 +98,12 @@ impl Machine {
         Ok(snapshot.checkpoint)
     }
 
+    /// Returns whether the machine is in a folder that others clean, and has ended because they have
+    /// removed one of its files. Its warden can tell that only until the next program runs.
+    pub async fn was_cleaned(self: &Arc<Self>) -> bool {
+        self.container.pool.backend().native().is_some() && self.snapshot().await.is_err()
+    }
+
     /// Saves what can be saved now. An error is final.
     pub(super) async fn snapshot(self: &Arc<Self>) -> io::Result<Snapshot> {
         let _step = Step::begin(2 * DISK_TIMEOUT);

@@ -96,6 +96,11 @@ impl Hosted {
         activity.users > 0 || activity.loses.processes
     }
 
+    /// Returns whether files of an idle machine were removed from outside. Its next user must ask.
+    pub(super) async fn was_cleaned(&self) -> bool {
+        !self.is_active() && self.machine.was_cleaned().await
+    }
+
     /// Returns the state of its machine, and notes the memory.
     pub(super) async fn status(&self) -> std::io::Result<Status> {
         let status = self.machine.status().await?;

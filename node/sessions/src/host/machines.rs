@@ -106,7 +106,7 @@ impl Host {
             if hosted.epoch > session.epoch {
                 return Err(not_run("its session was rewound or moved"));
             }
-            if hosted.epoch == session.epoch {
+            if hosted.epoch == session.epoch && !hosted.was_cleaned().await {
                 if own_images::is_base(&hosted.image) && hosted.image != *image {
                     let checkpoint = self.leave_base(&hosted, image).await?;
                     return self.start_machine(session, task, checkpoint).await;

@@ -168,7 +168,6 @@ impl Host {
     /// Receives the request for a machine, and replies to it.
     async fn carry_out(&self, hosted: Arc<Hosted>, mut channel: Channel) -> io::Result<()> {
         let done = match channel.receiver.receive().await? {
-            // Watching a session does not keep it live.
             HostRequest::Warden(Call::Status) => {
                 let status = hosted.machine.status().await?;
                 return channel.sender.send(&Ok::<_, String>(status)).await;
@@ -180,6 +179,9 @@ impl Host {
                     }
                     _ => None,
                 };
+                if matches!(call, Call::Start(_)) && hosted.was_cleaned().await {
+                    return Err(io::ErrorKind::BrokenPipe.into());
+                }
                 let _in_use = InUse::new(Arc::clone(&hosted));
                 if matches!(call, Call::Connect(_)) {
                     hosted.machine.ready_for_connection().await?;

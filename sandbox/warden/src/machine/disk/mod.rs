@@ -64,6 +64,8 @@ struct Disk {
     tracker: Tracker,
     /// `None` until the machine has a session.
     journal: Option<Journal>,
+    /// True if all removals up to the last survey of the programs are in the checkpoint.
+    are_removals_saved: bool,
 }
 
 impl DiskThread {
@@ -84,6 +86,7 @@ impl DiskThread {
             tracker: Tracker::new(root, node.clone(), links)?,
             node,
             journal: None,
+            are_removals_saved: false,
         };
 
         let (sender, work) = mpsc::channel();
@@ -162,6 +165,32 @@ impl Disk {
                 std::process::exit(1);
             }
         }
+    }
+
+    /// Does the same if a path has gone while no program ran. Only a native sandbox is in a folder that
+    /// others clean.
+    fn end_if_cleaned(&mut self) -> io::Result<()> {
+        if !std::mem::take(&mut self.are_removals_saved) {
+            return Ok(());
+        }
+        self.tracker.refresh()?;
+        if self.tracker.has_removal()
+            && self.tracker.error().is_none()
+            && self.programs.are_still()?
+        {
+            eprintln!("a file of the session was removed from the host");
+            std::process::exit(1);
+        }
+        Ok(())
+    }
+
+    /// Begins the time in which [`end_if_cleaned`](Self::end_if_cleaned) finds removals.
+    fn watch_for_cleaners(&mut self) {
+        self.are_removals_saved = crate::supervision::is_on()
+            && self.programs.are_still().is_ok()
+            && self.tracker.refresh().is_ok()
+            && self.tracker.error().is_none()
+            && !self.tracker.has_removal();
     }
 
     /// Sends all folders of the image, in pieces. An empty piece ends the listing.
@@ -249,6 +278,8 @@ impl Disk {
 
     /// Makes a checkpoint, and sends its new segments.
     fn save(&mut self, segment_bytes: u64, replies: &Sender) -> io::Result<()> {
+        self.end_if_cleaned()?;
+
         // After an error, the journal no longer describes what the node has.
         let mut journal = self
             .journal
@@ -280,6 +311,7 @@ impl Disk {
         };
 
         self.journal = Some(journal);
+        self.watch_for_cleaners();
         self.node.reply(replies, &end)
     }
 }

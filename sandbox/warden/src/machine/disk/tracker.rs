@@ -305,6 +305,12 @@ impl Tracker {
         std::mem::take(&mut self.changed)
     }
 
+    /// Returns whether a path that has changed since the last checkpoint is gone.
+    pub(super) fn has_removal(&self) -> bool {
+        let is_gone = |path: &Vec<u8>| !matches!(self.seen(path), Some(Seen::Present(_)));
+        self.changed.iter().any(is_gone)
+    }
+
     /// Notes that a changed path has not been saved.
     pub(super) fn postpone(&mut self, path: Vec<u8>) {
         self.suspects.insert(path.clone());
