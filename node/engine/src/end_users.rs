@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use quorun_ledger::owner::Removed;
 use quorun_ledger::usage::Usage;
 use quorun_ledger::view::{UsageFilter, UsageGroup};
-use quorun_ledger::{Command, RULES_HEALTH, Reply};
+use quorun_ledger::{Command, Reply};
 
 use crate::cluster::Error;
-use crate::jobs::rules::wait_for_rules;
 use crate::jobs::{self, Jobs};
 use crate::ledger;
 
 /// Maximum number of jobs removed by one command, so that no batch takes long to apply.
 const REMOVED_AT_ONCE: u32 = 200;
 
-/// Removes the jobs, sessions and grades of an end user. Unfinished jobs are cancelled.
+/// Removes the jobs, sessions and grades of an end user. Unfinished jobs are cancelled. Grades for the
+/// problems of other owners stay, without the end user.
 ///
 /// # Errors
 /// Returns an error if the cluster did not confirm. A part may be removed then.
@@ -46,14 +46,13 @@ pub async fn remove(jobs: &Jobs, owner: String, name: String) -> Result<Removed,
 /// Returns the sums of the first `limit` groups that follow `behind`. The read is linearizable.
 ///
 /// # Errors
-/// Returns an error if the cluster cannot be reached, or has older nodes and so counts nothing yet.
+/// Returns an error if the cluster cannot be reached.
 pub async fn usage(
     jobs: &Jobs,
     filter: UsageFilter,
     behind: Option<UsageGroup>,
     limit: usize,
 ) -> Result<BTreeMap<UsageGroup, Usage>, jobs::Error> {
-    wait_for_rules(jobs.consensus(), RULES_HEALTH).await?;
     jobs.linearize().await?;
     let page = ledger::read(jobs.consensus(), move |view| {
         view.usage(&filter, behind.as_ref(), limit)

@@ -573,6 +573,8 @@ pub enum Command {
         /// The key.
         key: TokenKey,
     },
+    /// Records that a node asks its clients for tokens. Nothing undoes that.
+    NoteTokenFile,
     /// Creates or replaces an environment, or removes it if it has no builds.
     SetEnvironment {
         /// The record, with a new revision. Its owner must have all of its files.
@@ -649,6 +651,7 @@ impl Command {
             Self::CreateToken { .. } => "create_token",
             Self::RevokeTokens { .. } => "revoke_tokens",
             Self::RegisterTokenKey { .. } => "register_token_key",
+            Self::NoteTokenFile => "note_token_file",
             Self::Identify { .. } => "identify",
             Self::ForgetFiles { .. } => "forget_files",
             Self::CreateSession { .. } => "create_session",

@@ -263,6 +263,7 @@ impl Command {
             => RULES_ATTEMPTS,
             Self::RevokeTokens { tokens: _ } => RULES_HEALTH,
             Self::RegisterTokenKey { key } => key.rules(),
+            Self::NoteTokenFile => crate::versions::RULES_SAFE_DEFAULTS,
             Self::SaveSession { id: _, epoch: _, saved, new: _, max_bytes: _ } => saved.rules(),
             Self::AdoptSession { id: _, owner: _, settings, max_bytes: _, limit: _ }
             | Self::ChangeSession { id: _, expected: _, settings, max_bytes: _ } => settings.rules(),

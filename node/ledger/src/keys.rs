@@ -162,6 +162,14 @@ fn below(start: &[u8]) -> Range {
     ([start, &[0]].concat(), [start, &[1]].concat())
 }
 
+/// Ranges of the jobs, files, problems, sessions, environments and grades that have an owner.
+pub(crate) fn of_owners() -> [Range; 6] {
+    let grades = grades::owners().0;
+    // The empty name is followed by the byte 0, or by nothing.
+    [&b"u"[..], b"l", b"p", b"U", b"X", &grades]
+        .map(|start| ([start, &[1]].concat(), [start, &[u8::MAX]].concat()))
+}
+
 /// Key of a job's record.
 #[must_use]
 pub fn job(id: JobId) -> Vec<u8> {

@@ -68,7 +68,7 @@ pub struct Session {
     /// Nodes on which attempts have failed since its last checkpoint.
     #[serde(default, skip_serializing_if = "is_default")]
     pub failed_on: BTreeSet<NodeId>,
-    /// Time of its last run or change, in [steady time](crate::time).
+    /// Time of its last run or change, in [steady time](crate::time). Other uses cause a change.
     #[serde(default, skip_serializing_if = "is_default")]
     pub used_ms: u64,
     /// Number of [dropped checkpoints](Run::checkpoint_dropped) that its next run reports.

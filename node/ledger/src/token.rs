@@ -196,7 +196,8 @@ pub struct Rotation {
 /// Counts of the tokens.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TokenTotals {
-    /// Number of changes so far. It tells a node whether its copy is current.
+    /// Number of changes so far. It tells a node whether its copy is current. The first
+    /// [token file](crate::Command::NoteTokenFile) counts as one.
     pub changes: u64,
     /// Number of tokens that were revoked so far.
     pub revoked: u64,

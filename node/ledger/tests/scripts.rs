@@ -14,6 +14,11 @@
 //! drain n1 | undrain n1
 //! submit j1 lang=python key=k1 request=a attempts=3 keep=60000 size=8 owner=a level=high
 //!           callback=http://host/ requires="gpu,memory>=32g" file=1    (the last one refers to f1)
+//! submit j1 owner=a user=ada problem=b/sum
+//! erase ada owner=a             removes an end user
+//! tidy owner=a records=2        enforces a quota of records
+//! records                       prints the records of submissions
+//! token-file | owners           notes a token file; prints what the ledger shows of tokens
 //! assign j1 n1
 //! complete j1 attempt=1 node=1 text=hello verdict=accepted output=1 size=10 max=100
 //!                               (the last three store f1 as an output file)
@@ -44,16 +49,17 @@ use std::fmt::Write as _;
 use std::str::FromStr;
 
 use goldenscript::{ArgumentConsumer, Context};
+use quorun_ledger::grades::Quota;
 use quorun_ledger::requirement::{format_label, parse_label};
 use quorun_ledger::{
     AgeIndex, Applied, Callback, Command, Content, Definition, DeliveryAttempt, FileFilter,
-    FileTotals, IdempotencyKey, JobFilter, JobId, NodeId, OutputFile, Owner, Pinned, Priority,
-    ProblemContent, QueueBound, RULES_FAIR_QUEUE, Settings, SizeMethod, StoredContent, Verdict,
-    keys,
+    FileTotals, IdempotencyKey, JobFilter, JobId, JobProblem, NodeId, OutputFile, Owner, Pinned,
+    Priority, ProblemContent, QueueBound, RULES_FAIR_QUEUE, Settings, SizeMethod, StoredContent,
+    Verdict, keys,
 };
 
 use crate::common::invariants::{InvariantChecker, submitted};
-use crate::common::{Ledger, file, id, language, node_up, result, spec};
+use crate::common::{Ledger, file, grades, id, language, node_up, result, spec};
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
 
@@ -74,6 +80,7 @@ scripts!(
     attempts,
     cancel,
     drain,
+    end_users,
     fencing,
     files,
     incarnations,
@@ -93,6 +100,7 @@ scripts!(
     retention,
     settings,
     time,
+    token_file,
     turns,
     weights,
 );
@@ -161,6 +169,12 @@ impl goldenscript::Runner for Stage {
                 }
             }
             "place" => output = self.apply(Vec::new()),
+            "records" => output = self.records()?,
+            "owners" => {
+                let view = self.ledger.view();
+                let (had, has) = (view.has_had_tokens()?, view.has_owners()?);
+                output = format!("has had tokens: {had}, has owners: {has}");
+            }
             "dump" => output = self.dump()?,
             name => {
                 let command = command(name, &mut args)?;
@@ -191,6 +205,29 @@ impl Stage {
         let applied = self.ledger.batch(commands);
         self.checker.check(&jobs, &applied, &self.ledger.store);
         render(&applied)
+    }
+
+    fn records(&self) -> Outcome<String> {
+        let view = self.ledger.view();
+        let mut text = String::new();
+        for grade in grades(&self.ledger.store) {
+            writeln!(
+                text,
+                "{}: {}/{} for {}/{}, {}, program {}, {} dropped, {} lost",
+                short(grade.id),
+                grade.owner,
+                grade.end_user,
+                grade.author,
+                grade.problem,
+                grade
+                    .result
+                    .map_or("unfinished", |result| result.verdict.as_str()),
+                view.program(grade.id)?.is_some(),
+                grade.dropped,
+                view.grade_totals(&grade.owner)?.lost,
+            )?;
+        }
+        Ok(text)
     }
 
     fn dump(&self) -> Outcome<String> {
@@ -465,6 +502,20 @@ fn command(kind: &str, args: &mut ArgumentConsumer<'_>) -> Outcome<Command> {
         },
         "cancel" => Command::Cancel { job: job(args)? },
         "purge" => Command::Purge { job: job(args)? },
+        "erase" => Command::RemoveEndUser {
+            owner: args.take_key("owner").unwrap_or_default().to_owned(),
+            limit: option(args, "limit", 1_000)?,
+            name: positional(args, "name")?.to_owned(),
+        },
+        "tidy" => Command::TidyGrades {
+            owner: args.take_key("owner").unwrap_or_default().to_owned(),
+            limit: 1_000,
+            quota: Quota {
+                grades: option(args, "records", u64::MAX)?,
+                bytes: u64::MAX,
+            },
+        },
+        "token-file" => Command::NoteTokenFile,
         "begin" => Command::Begin {
             rules: option(args, "rules", RULES_FAIR_QUEUE)?,
         },
@@ -603,6 +654,19 @@ fn submit(args: &mut ArgumentConsumer<'_>) -> Outcome<Command> {
     spec.owner = args.take_key("owner").map(|name| Owner {
         name: name.to_owned(),
         ..Owner::default()
+    });
+    spec.end_user = args.take_key("user").map(str::to_owned);
+    spec.problem = args.take_key("problem").map(|name| {
+        Box::new(JobProblem {
+            name: name.to_owned(),
+            manifest: StoredContent {
+                hash: file(1),
+                size: 10,
+            },
+            tests_only: false,
+            own_limits: false,
+            samples_only: false,
+        })
     });
     spec.callback = args.take_key("callback").map(|url| Callback {
         url: url.to_owned(),

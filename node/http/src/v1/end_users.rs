@@ -18,7 +18,7 @@ use crate::request::query::{Parameters, RawQuery};
 /// Remove an end user's data
 #[utoipa::path(
     delete, path = "/v1/end-users/{name}", operation_id = "remove_end_user", tag = "usage",
-    description = "Removes the end user's jobs, sessions and grades. Unfinished jobs are cancelled, and pending webhooks are not sent. Usage is kept. The request is safe to repeat; for an unknown name, all counts are 0.",
+    description = "Removes the end user's jobs, sessions and grades. Unfinished jobs are cancelled, and pending webhooks are not sent. Usage is kept. The records of submissions to other owners' problems stay, without the end user, labels, program and output. The request is safe to repeat; for an unknown name, all counts are 0.",
     params(
         ("name" = String, Path, min_length = 1, max_length = 128, description = "The end user"),
         ("owner" = Option<String>, Query, description = "Owner of the end user (admins only); the caller by default"),

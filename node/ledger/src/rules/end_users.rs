@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::command::{QueueBound, Rejection, Reply};
-use crate::job::{Job, JobSpec};
+use crate::job::{Job, JobId, JobSpec};
 use crate::keys;
 use crate::owner::{EndUserLoad, Removed};
 use crate::store::{Store, StoreError};
@@ -12,7 +12,8 @@ use crate::transaction::Transaction;
 use crate::versions::RULES_ATTEMPTS;
 use crate::view;
 
-use super::{file_shares, grades, purge};
+use super::grades::Anonymous;
+use super::{cancel, file_shares, grades, purge};
 
 /// Number of unfinished jobs that are within an end user's share however small the queue is. It is
 /// part of the rules.
@@ -151,7 +152,8 @@ pub(super) fn change<S: Store>(
 }
 
 /// Removes up to `limit` jobs and records of grades. A session goes with its last run. Grades go
-/// last, because a job that expires between two commands leaves one.
+/// last, because a job that expires between two commands leaves one. Those for the problems of other
+/// owners stay, without the end user.
 pub(super) fn remove<S: Store>(
     tx: &mut Transaction<S>,
     owner: &str,
@@ -168,8 +170,12 @@ pub(super) fn remove<S: Store>(
     for _ in 0..limit {
         if let Some((key, _)) = tx.first(&jobs.0, &jobs.1)? {
             let id = keys::job_of_owned(&key).ok_or_else(|| view::malformed(&key))?;
+            let kept = grade_to_keep(tx, id)?;
             removed.jobs += purge::remove_submission(tx, id)?;
             let job = purge::discard(tx, id)?;
+            if let Some(kept) = kept {
+                kept.write(tx)?;
+            }
             removed.jobs += 1;
             removed.sessions += u64::from(job.is_last_run());
         } else if let Some((key, _)) = tx.first(&graded.0, &graded.1)? {
@@ -180,7 +186,11 @@ pub(super) fn remove<S: Store>(
                 removed.grades += count;
             }
         } else if let Some(grade) = tx.view().first_grade(&history)? {
+            let kept = Anonymous::of(tx, &grade)?;
             removed.jobs += purge::remove_submission(tx, grade.id)?;
+            if let Some(kept) = kept {
+                kept.write(tx)?;
+            }
             removed.grades += u64::from(is_migrated);
         } else if let Some((key, hash)) = tx.first(&files.0, &files.1)? {
             file_shares::erase(tx, owner, view::decode(&key, &hash)?)?;
@@ -190,4 +200,20 @@ pub(super) fn remove<S: Store>(
     }
     removed.more = true;
     Ok(Reply::EndUserRemoved(removed))
+}
+
+/// Returns what stays of a job's grade. Such a job is cancelled first, so that the grade has a result.
+fn grade_to_keep<S: Store>(
+    tx: &mut Transaction<S>,
+    id: JobId,
+) -> Result<Option<Anonymous>, StoreError> {
+    let grade = tx.view().stored_grade(id)?;
+    if !grade.is_some_and(|grade| grades::is_protected(tx, &grade)) {
+        return Ok(None);
+    }
+    cancel::cancel(tx, id)?;
+    match tx.view().stored_grade(id)? {
+        Some(grade) => Anonymous::of(tx, &grade),
+        None => Ok(None),
+    }
 }

@@ -323,6 +323,7 @@ fn apply<S: Store>(
         } => tokens::create(tx, &token, rotation, revoked),
         Command::RevokeTokens { tokens } => tokens::revoke(tx, &tokens),
         Command::RegisterTokenKey { key } => tokens::register_key(tx, &key),
+        Command::NoteTokenFile => tokens::note_file(tx),
         Command::SetEnvironment {
             environment,
             expected,

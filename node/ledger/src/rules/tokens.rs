@@ -106,6 +106,15 @@ pub(super) fn register_key<S: Store>(
     count_change(tx, totals)
 }
 
+/// Counts the first token file as a change, so that the totals show it for ever.
+pub(super) fn note_file<S: Store>(tx: &mut Transaction<S>) -> Result<Reply, StoreError> {
+    let totals = tx.view().token_totals()?;
+    if totals.changes > 0 {
+        return Ok(Reply::TokensChanged);
+    }
+    count_change(tx, totals)
+}
+
 fn remove<S: Store>(
     tx: &mut Transaction<S>,
     totals: &mut TokenTotals,

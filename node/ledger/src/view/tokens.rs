@@ -14,6 +14,32 @@ impl<S: Store> View<S> {
         Ok(self.read(keys::TOKEN_TOTALS)?.unwrap_or_default())
     }
 
+    /// Returns whether the cluster has a token, or anything that belongs to an owner.
+    ///
+    /// # Errors
+    /// Returns an error if the store cannot be read.
+    pub fn has_owners(&self) -> Result<bool, StoreError> {
+        let totals = self.token_totals()?;
+        if totals.tokens > 0 || totals.file_keys > 0 {
+            return Ok(true);
+        }
+        for (from, to) in keys::of_owners() {
+            if self.store.first(&from, &to)?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns whether a node of the cluster has ever asked for tokens. Before the rules
+    /// [`RULES_SAFE_DEFAULTS`](crate::RULES_SAFE_DEFAULTS), only what their bearers have left shows that.
+    ///
+    /// # Errors
+    /// Returns an error if the store cannot be read.
+    pub fn has_had_tokens(&self) -> Result<bool, StoreError> {
+        Ok(self.token_totals()?.changes > 0 || self.has_owners()?)
+    }
+
     /// Returns a token.
     ///
     /// # Errors

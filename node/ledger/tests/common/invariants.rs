@@ -416,6 +416,9 @@ fn check_owners(now: &State<'_>) {
         let spec = view.spec(job.id).unwrap().unwrap();
         assert_eq!(spec.owner.map(|owner| owner.name).as_ref(), Some(owner));
         owned.insert(keys::owned(owner, job.id));
+        if job.problem.is_some() {
+            owned.insert(keys::owned(job.owner_of_tests(), job.id));
+        }
         if let Some(key) = &job.key {
             assert_eq!(view.key(Some(owner), key).unwrap().unwrap().job, job.id);
         }

@@ -14,8 +14,8 @@ use quorun_ledger::{
     Applied, Batch, Command, Content, Event, FileHash, JobFilter, JobId, JobResult, JobSpec,
     Labels, Language, Limits, MemoryStore, NodeId, Outcome, Output, Owner, Priority, QueueBound,
     RULES, RULES_ATTEMPTS, RULES_EDITS, RULES_FAIR_QUEUE, RULES_FILES, RULES_HEALTH, RULES_KEEPING,
-    RULES_RECORDS, RULES_TEMPLATES, Reply, SourceFile, StepLimits, Transaction, Verdict, View,
-    first_commands,
+    RULES_RECORDS, RULES_SAFE_DEFAULTS, RULES_TEMPLATES, Reply, SourceFile, StepLimits,
+    Transaction, Verdict, View, first_commands,
 };
 
 /// Selects all usage, as one sum.
@@ -122,7 +122,7 @@ impl Ledger {
 }
 
 /// Returns the commands that convert a released ledger to the newest rules.
-pub fn begin_rules() -> [Vec<Command>; 10] {
+pub fn begin_rules() -> [Vec<Command>; 11] {
     let limit = u32::MAX;
     let (order, reweigh) = (Command::OrderByAge { limit }, Command::Reweigh { limit });
     [
@@ -148,6 +148,9 @@ pub fn begin_rules() -> [Vec<Command>; 10] {
             rules: RULES_ATTEMPTS,
         }],
         vec![Command::Begin { rules: RULES_EDITS }],
+        vec![Command::Begin {
+            rules: RULES_SAFE_DEFAULTS,
+        }],
     ]
 }
 

@@ -45,6 +45,7 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
             tokens: vec![file(7)],
         }),
         "register-token-key" => encode(&Command::RegisterTokenKey { key }),
+        "note-token-file" => encode(&Command::NoteTokenFile),
         "token-origin" => encode(&TokenOrigin {
             request: file(7),
             fingerprint: "f".into(),

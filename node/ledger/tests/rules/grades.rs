@@ -277,7 +277,7 @@ fn purge_and_erasure_leave_no_copy_of_the_program() {
         name: "ada".to_owned(),
         limit: 9,
     };
-    for removal in [erase, Command::Purge { job: id(1) }] {
+    for (removal, left) in [(erase, &[1, 2][..]), (Command::Purge { job: id(1) }, &[2])] {
         for has_expired in [false, true] {
             let mut ledger = with_problem(Ledger::newest());
             let mut private = solution("other", "ada");
@@ -297,7 +297,14 @@ fn purge_and_erasure_leave_no_copy_of_the_program() {
             ledger.run(removal.clone());
             settle(&mut ledger, true);
             assert!(!has_program(&ledger));
-            assert_eq!(numbers(&ledger), [2]);
+            assert_eq!(numbers(&ledger), left);
+            // No index has the end user, and the problem's owner still has the score.
+            if let Some(kept) = ledger.view().grade(id(1)).unwrap() {
+                assert_eq!((&*kept.owner, &*kept.end_user), ("other", ""));
+                assert_eq!(kept.result.unwrap().verdict, Verdict::Accepted);
+                let mut keys = ledger.store.iter().filter(|(key, _)| key[0] == b'@');
+                assert!(!keys.any(|(key, _)| String::from_utf8_lossy(key).contains("other\0ada")));
+            }
             check_and_clear(ledger);
         }
     }

@@ -128,16 +128,16 @@ fn begin_rejects_unknown_rules() {
 fn new_ledger_has_the_rules_of_the_previous_release() {
     let mut ledger = Ledger::released();
     ledger.batch(quorun_ledger::first_commands().collect());
-    assert_eq!(ledger.view().counters().unwrap().rules, RULES_ATTEMPTS);
-    ledger.run(Command::Begin { rules: RULES_EDITS });
+    assert_eq!(ledger.view().counters().unwrap().rules, RULES_EDITS);
+    ledger.run(Command::Begin { rules: RULES });
     assert_eq!(ledger.store, Ledger::newest().store);
 }
 
 #[test]
-fn ledger_formed_by_the_previous_release_gets_the_newest_rules() {
+fn ledger_formed_by_an_earlier_release_gets_the_newest_rules() {
     let mut ledger = Ledger::default();
     assert_eq!(ledger.view().counters().unwrap().rules, RULES_HEALTH);
-    for expected in [RULES_ATTEMPTS, RULES_EDITS] {
+    for expected in [RULES_ATTEMPTS, RULES_EDITS, RULES] {
         let (rules, command) = next_rules(&ledger.view().counters().unwrap()).unwrap();
         assert_eq!(rules, expected);
         ledger.run(command);
@@ -159,7 +159,7 @@ fn released_ledger_is_converted_in_steps() {
         begun.push(rules);
         ledger.run(command);
     }
-    assert_eq!(begun, [1, 1, 1, 2, 2, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
+    assert_eq!(begun, [1, 1, 1, 2, 2, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]);
     let counters = ledger.view().counters().unwrap();
     assert_eq!(counters.rules, RULES);
     assert!(counters.queued_bytes > by_payload + 500 * counters.queued);

@@ -1,11 +1,13 @@
 //! Rules of [grades](crate::grades), and the work on them that is done in batches.
 
+mod anonymous;
 pub(super) mod migration;
 mod quota;
 pub(super) mod records;
 pub(super) mod released;
 mod submissions;
 
+pub(super) use self::anonymous::{Anonymous, is_protected};
 pub(super) use self::submissions::{
     accepted, adopt, assess, discard_report, finished, job_removed, remove, replace,
     version_replaced,

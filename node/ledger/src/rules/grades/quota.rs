@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 
+use super::anonymous::{Anonymous, is_protected};
 use super::migration::cost_of;
 use super::records;
 use crate::grades::{Grade, Keeping, rank};
@@ -10,6 +11,7 @@ use crate::keys::grades::{self as keys, Measure};
 use crate::rules::purge;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
+use crate::versions::RULES_SAFE_DEFAULTS;
 use crate::view::decode;
 
 fn largest_holder<S: Store>(
@@ -58,11 +60,14 @@ fn supersedes(later: &Grade, earlier: &Grade) -> bool {
 
 /// Removes the worse of two grades for the same problem, so that the best score stays. If no end user
 /// has such a pair, removes the oldest finished grade. Returns the cost, or `None` if there is none.
+///
+/// A protected grade only loses its end user then. It so joins the owner's own, where it can form a pair.
 pub(super) fn drop_grade<S: Store>(
     tx: &mut Transaction<S>,
     owner: &str,
 ) -> Result<Option<u64>, StoreError> {
     let end_user = largest_holder(tx, owner, Measure::Grades)?;
+    let mut kept = None;
     let dropped = if let Some((earlier, later)) = find_pair(tx, owner, &end_user)? {
         let (worse, mut better) = if supersedes(&later, &earlier) {
             (earlier, later)
@@ -75,14 +80,18 @@ pub(super) fn drop_grade<S: Store>(
             .saturating_add(1);
         records::write(tx, &better)?;
         worse
-    } else if let Some(oldest) = oldest_finished(tx, owner, &end_user)? {
+    } else if let Some(oldest) = next_to_lose(tx, owner, &end_user)? {
         records::count_lost(tx, &keys::owner_totals(owner), 1)?;
+        kept = Anonymous::of(tx, &oldest)?;
         oldest
     } else {
         return Ok(None);
     };
     // Without the grade, an erasure of the end user would not find the copies of the program.
     let copies = purge::remove_submission(tx, dropped.id)?;
+    if let Some(kept) = kept {
+        kept.write(tx)?;
+    }
     Ok(Some(cost_of(dropped.bytes) + copies))
 }
 
@@ -101,6 +110,28 @@ fn find_pair<S: Store>(
     Ok(None)
 }
 
+/// Returns the grade whose score is lost. The protected grades of the owner itself cannot give way. If
+/// it holds the most with those alone, the end user who holds the most after it loses one.
+fn next_to_lose<S: Store>(
+    tx: &Transaction<S>,
+    owner: &str,
+    end_user: &str,
+) -> Result<Option<Grade>, StoreError> {
+    let oldest = oldest_finished(tx, owner, end_user)?;
+    if oldest.is_some() || !end_user.is_empty() || tx.counters.rules < RULES_SAFE_DEFAULTS {
+        return Ok(oldest);
+    }
+    let Some(second) = tx
+        .view()
+        .pairs(keys::holders(owner, Measure::Grades))
+        .nth(1)
+    else {
+        return Ok(None);
+    };
+    let (key, value) = second?;
+    oldest_finished(tx, owner, &decode::<String>(&key, &value)?)
+}
+
 fn oldest_finished<S: Store>(
     tx: &Transaction<S>,
     owner: &str,
@@ -109,7 +140,7 @@ fn oldest_finished<S: Store>(
     let all = keys::by_submitter(owner, end_user);
     let mut rest = all.clone();
     while let Some(grade) = tx.view().first_grade(&rest)? {
-        if grade.result.is_some() {
+        if grade.result.is_some() && !(end_user.is_empty() && is_protected(tx, &grade)) {
             return Ok(Some(grade));
         }
         rest.0 = keys::entry(&all, grade.id);
