@@ -6,6 +6,7 @@ mod diff;
 mod disk;
 mod docker_run;
 mod images;
+mod in_use;
 mod instant;
 mod layers;
 mod libraries;
@@ -41,6 +42,23 @@ use serde_json::{Value, json};
 async fn create(client: &Client, request: &Value) -> String {
     let session = client.post_json("/v1/sessions", request).await.expect(201);
     format!("/v1/sessions/{}", session["id"].as_str().expect("an id"))
+}
+
+/// Returns a session as the list shows it, which is no use of it.
+async fn from_list(client: &Client, session: &str) -> Value {
+    let mut path = "/v1/sessions".to_owned();
+    loop {
+        let page = client.get(&path).await.expect(200);
+        let listed = page["sessions"].as_array().expect("sessions");
+        let id = |shown: &Value| shown["id"].as_str().expect("an id").to_owned();
+        if let Some(found) = listed.iter().find(|shown| session.ends_with(&id(shown))) {
+            return found.clone();
+        }
+        path = format!(
+            "/v1/sessions?cursor={}",
+            id(listed.last().expect("the session"))
+        );
+    }
 }
 
 async fn run(client: &Client, session: &str, code: &str) -> Value {

@@ -7,6 +7,7 @@ mod error;
 pub mod follow;
 mod purge;
 pub mod rules;
+pub mod session_use;
 mod submit;
 pub mod throughput;
 mod waiting_for;
@@ -28,6 +29,7 @@ use quorun_opaque::OpaqueArc;
 
 use crate::admission::disk_space::DiskSpace;
 use crate::admission::retry_after::RetryEstimator;
+use crate::jobs::session_use::SessionUses;
 use crate::jobs::throughput::Throughput;
 use crate::jobs::watchers::{Watch, Watchers};
 use crate::languages::registry::LanguageRegistry;
@@ -72,6 +74,7 @@ struct Inner {
     throughput: Throughput,
     registry: LanguageRegistry,
     in_flight: Arc<submit::InFlight>,
+    session_uses: SessionUses,
 }
 
 /// Parts of the node that [`Jobs`] uses.
@@ -105,6 +108,7 @@ impl Jobs {
         Self {
             inner: OpaqueArc::new(Inner {
                 node: parts.node,
+                session_uses: SessionUses::new(parts.consensus.clone()),
                 consensus: parts.consensus,
                 watchers: parts.watchers,
                 outputs: parts.outputs,
@@ -162,8 +166,13 @@ impl Jobs {
     }
 
     async fn wait_for_end(&self, job: JobId, watch: &mut Watch) -> Result<Option<Details>, Error> {
+        let mut session_use = None;
         loop {
-            match self.inner.local(job).await? {
+            let details = self.inner.local(job).await?;
+            if let (None, Some(details)) = (&session_use, &details) {
+                session_use = self.inner.session_uses.open_run(&details.job);
+            }
+            match details {
                 Some(details) if details.job.state == JobState::Finished => {
                     if let Some(at) = watch.finished() {
                         self.inner.metrics.notify.since(at);
@@ -241,11 +250,25 @@ impl Jobs {
                     self.inner.local(job).await?.ok_or(Error::NotFound(job))?
                 }
             };
+            self.note_use(&details.job);
             if details.job.state == JobState::Queued {
                 details.waits = self.inner.waits(details.job.clone()).await?;
             }
             Ok(details)
         })
+    }
+
+    /// Returns the sessions that are used through this node.
+    #[must_use]
+    pub fn session_uses(&self) -> &SessionUses {
+        &self.inner.session_uses
+    }
+
+    /// Counts a request about a run as a use of its session.
+    fn note_use(&self, job: &Job) {
+        if let Some(run) = job.run_id() {
+            self.inner.session_uses.note(run.session);
+        }
     }
 
     /// Returns the resource for which a job waits.

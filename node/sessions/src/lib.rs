@@ -17,7 +17,7 @@
 //! there directly. When it is idle or its node is gone, the session is parked: it
 //! is only data, and its next run restores it on any node. The epoch fences the old machine.
 //!
-//! **End.** A session expires with its last run. Removing it takes that run and the record at once.
+//! **End.** A session expires with its last run, which every request about it renews. Removing it takes that run and the record at once.
 //!
 //! # Modules
 //!

@@ -22,7 +22,7 @@ async fn start(plan: Plan) -> Cluster {
 }
 
 async fn is_parked(client: &Client, session: &str) -> bool {
-    client.get(session).await.expect(200)["state"] == "parked"
+    super::from_list(client, session).await["state"] == "parked"
 }
 
 async fn until_parked(client: &Client, session: &str) {

@@ -222,6 +222,7 @@ impl Jobs {
             let mut watches: Vec<_> = ids.iter().map(|id| (*id, self.watch(*id))).collect();
             self.inner.linearize().await?;
             let mut known = self.records(&ids, caller).await?;
+            known.values().flatten().for_each(|job| self.note_use(job));
             let finished =
                 |job: &Option<Job>| job.as_ref().is_none_or(|j| j.state == JobState::Finished);
             watches.retain(|(id, _)| !known.get(id).is_none_or(finished));

@@ -20,6 +20,7 @@ use quorun_proto::v1::{Stream as WireStream, WatchRequest, watch_reply::Event};
 use tokio::time::Instant;
 use tracing::debug;
 
+use crate::jobs::session_use::OpenUse;
 use crate::jobs::watchers::Watch;
 use crate::streams::cursor::{self, Position, Replaced, StreamCursor};
 
@@ -106,6 +107,8 @@ struct Follower {
     jobs: Jobs,
     job: JobId,
     watch: Watch,
+    /// Keeps the session of a run.
+    session_use: Option<OpenUse>,
     /// Events to deliver before anything else is read.
     ready: VecDeque<StreamEvent>,
     cursor: StreamCursor,
@@ -128,6 +131,7 @@ pub(crate) fn follow(
 ) -> impl Stream<Item = Result<StreamEvent, Error>> + Send {
     let follower = Follower {
         watch: jobs.watch(job),
+        session_use: None,
         jobs,
         job,
         ready: VecDeque::new(),
@@ -258,6 +262,9 @@ impl Follower {
             return Err(Error::NotFound(self.job));
         };
         let job = &details.job;
+        if self.session_use.is_none() {
+            self.session_use = self.jobs.session_uses().open_run(job);
+        }
         let attempt = cursor::current_attempt(job.state, job.attempt);
         if attempt != self.cursor.position().attempt {
             self.log = None;

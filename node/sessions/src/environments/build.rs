@@ -5,9 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use quorun_engine::jobs;
-use quorun_engine::jobs::rules::wait_for_rules;
 use quorun_engine::submission::Invalid;
-use quorun_ledger::RULES_ATTEMPTS;
 use quorun_ledger::environment::BuildState;
 use quorun_ledger::session::SessionSettings;
 use tracing::debug;
@@ -92,8 +90,6 @@ impl Environments {
     ) -> Result<(StartingPoint, SessionSettings), Error> {
         recipe.check()?;
         let sessions = &self.sessions;
-        // An older node lacks operations of a build.
-        wait_for_rules(&sessions.node.consensus, RULES_ATTEMPTS).await?;
 
         let mut point = StartingPoint::default();
         let mut images = BTreeSet::new();

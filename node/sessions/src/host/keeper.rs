@@ -209,7 +209,18 @@ impl Host {
             return Ok(());
         }
 
-        let is_unused = activity.users == 0 && activity.used.elapsed() >= activity.idle;
+        // The ledger has the requests that other nodes have answered.
+        let unasked_ms = self
+            .0
+            .node
+            .consensus
+            .steady_ms()
+            .saturating_sub(session.used_ms);
+        let unused_for = activity
+            .used
+            .elapsed()
+            .min(Duration::from_millis(unasked_ms));
+        let is_unused = activity.users == 0 && unused_for >= activity.idle;
         if is_unused && status.processes.is_empty() {
             return self.park_unless_postponed(hosted).await;
         }

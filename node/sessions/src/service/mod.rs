@@ -10,6 +10,7 @@ mod native;
 mod packing;
 pub(crate) mod reading;
 mod records;
+mod renewal;
 pub(crate) mod run;
 mod validation;
 

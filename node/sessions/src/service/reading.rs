@@ -69,7 +69,14 @@ impl Sessions {
     /// Like [`stat`](Self::stat).
     pub async fn open_file(&self, place: Place<'_>) -> Result<(FileInfo, FileStream), Error> {
         let (mut found, content) = self.inspect(place, FileAction::Read).await?;
-        Ok((found.pop().ok_or_else(|| damaged("no answer"))?, content))
+        let in_use = self.keep_in_use(place.session);
+        let content = content.inspect(move |_| {
+            let _held = &in_use;
+        });
+        Ok((
+            found.pop().ok_or_else(|| damaged("no answer"))?,
+            content.boxed(),
+        ))
     }
 
     async fn inspect(

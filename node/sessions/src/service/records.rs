@@ -5,15 +5,12 @@ use std::time::Instant;
 
 use futures::future::BoxFuture;
 use quorun_engine::caller::Principal;
-use quorun_engine::jobs::rules::wait_for_rules;
 use quorun_engine::limits::RUNS_REMOVED_AT_ONCE;
 use quorun_engine::submission::end_user_of;
 use quorun_engine::{jobs, ledger};
 use quorun_ledger::action::{self, Action};
 use quorun_ledger::session::{Session, SessionSettings};
-use quorun_ledger::{
-    Command, IdempotencyKey, Job, JobId, JobState, RULES_HEALTH, Rejection, Reply,
-};
+use quorun_ledger::{Command, IdempotencyKey, Job, JobId, JobState, Rejection, Reply};
 use uuid::Uuid;
 
 use super::run::Run;
@@ -196,7 +193,8 @@ impl Sessions {
         })
     }
 
-    /// Returns a session that the caller reaches, as this node's ledger has it.
+    /// Returns a session that the caller reaches, as this node's ledger has it. That counts as a
+    /// use of the session.
     ///
     /// # Errors
     /// Returns an error if the ledger cannot be read.
@@ -216,7 +214,11 @@ impl Sessions {
                 principal.reaches(session.owner.as_deref().unwrap_or_default())
                     && session.is_for(principal.end_user())
             };
-            Ok(session.filter(reaches))
+            let session = session.filter(reaches);
+            if session.is_some() {
+                self.node.jobs.session_uses().note(id);
+            }
+            Ok(session)
         })
     }
 
@@ -317,7 +319,7 @@ impl Sessions {
     }
 
     /// Proposes new settings. Returns `false` if another client was faster.
-    async fn change_record(&self, session: &Session) -> Result<bool, Error> {
+    pub(super) async fn change_record(&self, session: &Session) -> Result<bool, Error> {
         let command = Command::ChangeSession {
             id: session.id,
             expected: session.version,
@@ -357,8 +359,6 @@ impl Sessions {
     ) -> BoxFuture<'a, Result<(), Error>> {
         Box::pin(async move {
             let jobs = &self.node.jobs;
-            // Under older rules, nobody would finish a removal that breaks off.
-            wait_for_rules(&self.node.consensus, RULES_HEALTH).await?;
             let session = match self.get(principal, id).await {
                 // The settings of a chain are in a file, which may be lost.
                 Err(Error::Files(_) | Error::Damaged(_)) => {

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use futures::stream;
 use http::header;
 use quorun_engine::admission::{Permit, Resource};
+use quorun_engine::jobs::session_use::OpenUse;
 use quorun_sessions::{Archive, Entry, PIECE};
 use tar::{Builder, EntryType, Header};
 
@@ -37,10 +38,9 @@ pub async fn archive(
     client: SessionClient,
     id: Result<extract::Path<String>, PathRejection>,
 ) -> Result<Response, ApiError> {
-    let (archive, entries) = client
-        .sessions
-        .files(&client.user.principal, &path(id)?)
-        .await?;
+    let id = path(id)?;
+    let (archive, entries) = client.sessions.files(&client.user.principal, &id).await?;
+    let session = client.sessions.find(&client.user.principal, &id).await?;
     let size = entries
         .iter()
         .map(|entry| size_of::<Entry>() + 2 * entry.name.len())
@@ -50,6 +50,7 @@ pub async fn archive(
             Resource::BodyBytes,
             size.min(client.requester.largest_body()) as u64,
         )?,
+        _session_use: client.sessions.keep_in_use(&session),
         archive,
         entries: entries.into_iter(),
         current: None,
@@ -74,6 +75,7 @@ struct Tar {
     padding: usize,
     is_over: bool,
     _memory: Permit,
+    _session_use: OpenUse,
 }
 
 impl Tar {

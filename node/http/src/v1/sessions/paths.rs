@@ -8,6 +8,7 @@ use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, StatusCode};
 use quorun_api::session::{PathEntries, PathEntry, PathType};
 use quorun_engine::admission::Permit;
+use quorun_engine::jobs::session_use::OpenUse;
 use quorun_ledger::Content;
 use quorun_ledger::action::{FileAction, FileCall};
 use quorun_ledger::session::Session;
@@ -37,6 +38,7 @@ pub(super) struct PathCall {
     account: Option<String>,
     parameters: Parameters,
     _waits: Permit,
+    _session_use: OpenUse,
 }
 
 impl PathCall {
@@ -47,9 +49,12 @@ impl PathCall {
         query: RawQuery,
     ) -> Result<Self, ApiError> {
         let parameters = Parameters::new(query)?;
+        let waits = client.requester.waiting_slot()?;
+        let session = client.session(&id).await?;
         Ok(Self {
-            _waits: client.requester.waiting_slot()?,
-            session: client.session(&id).await?,
+            _waits: waits,
+            _session_use: client.sessions.keep_in_use(&session),
+            session,
             path: match base {
                 Base::Home => path,
                 Base::Root => format!("/{}", path.trim_start_matches('/')),

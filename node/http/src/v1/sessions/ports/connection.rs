@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorun_engine::admission::{Permit, Resource};
+use quorun_engine::jobs::session_use::OpenUse;
 use quorun_ledger::session::Session;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
@@ -25,6 +26,7 @@ pub(super) struct Lease {
     shutdown: Shutdown,
     requester: Requester,
     _permits: [Permit; 2],
+    _session_use: OpenUse,
 }
 
 impl Lease {
@@ -60,6 +62,7 @@ pub(super) async fn open(
             shutdown,
             requester: client.requester.clone(),
             _permits: permits,
+            _session_use: client.sessions.keep_in_use(session),
         },
     ))
 }

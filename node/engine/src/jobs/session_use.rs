@@ -1,0 +1,123 @@
+//! The sessions about which this node has had requests, until the ledger has recorded their use.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use quorun_consensus::Handle;
+use quorun_ledger::Job;
+use tokio::sync::Notify;
+use uuid::Uuid;
+
+/// Uses of sessions through this node. Cheap to clone.
+#[derive(Clone)]
+pub struct SessionUses(Arc<Shared>);
+
+struct Shared {
+    consensus: Handle,
+    uses: Mutex<BTreeMap<Uuid, Use>>,
+    /// Notified when a session is added.
+    news: Notify,
+}
+
+#[derive(Default)]
+struct Use {
+    /// Steady time of the last request, in milliseconds.
+    last_ms: u64,
+    /// Number of open streams and connections.
+    open: usize,
+    /// Steady time before which the ledger need not hear of it, in milliseconds.
+    due_ms: u64,
+}
+
+/// A stream or a connection, which uses its session until it is dropped.
+pub struct OpenUse {
+    uses: SessionUses,
+    session: Uuid,
+}
+
+impl SessionUses {
+    pub(super) fn new(consensus: Handle) -> Self {
+        Self(Arc::new(Shared {
+            consensus,
+            uses: Mutex::default(),
+            news: Notify::new(),
+        }))
+    }
+
+    fn all(&self) -> MutexGuard<'_, BTreeMap<Uuid, Use>> {
+        self.0.uses.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn change(&self, session: Uuid, edit: impl FnOnce(&mut Use)) {
+        let now_ms = self.0.consensus.steady_ms();
+        let mut all = self.all();
+        let entry = all.entry(session).or_insert_with(|| {
+            self.0.news.notify_one();
+            Use::default()
+        });
+        entry.last_ms = now_ms;
+        edit(entry);
+    }
+
+    /// Notes a request about a session.
+    pub fn note(&self, session: Uuid) {
+        self.change(session, |_| {});
+    }
+
+    /// Notes the start of a stream or a connection.
+    #[must_use]
+    pub fn open(&self, session: Uuid) -> OpenUse {
+        self.change(session, |entry| entry.open += 1);
+        OpenUse {
+            uses: self.clone(),
+            session,
+        }
+    }
+
+    /// Like [`open`](Self::open), for the session of a job that is a run.
+    pub(super) fn open_run(&self, job: &Job) -> Option<OpenUse> {
+        job.run_id().map(|run| self.open(run.session))
+    }
+
+    /// Returns the sessions that are due, each with the steady time of its last use.
+    #[must_use]
+    pub fn due(&self) -> Vec<(Uuid, u64)> {
+        let now_ms = self.0.consensus.steady_ms();
+        let mut due = Vec::new();
+        for (session, entry) in self.all().iter_mut() {
+            if entry.open > 0 {
+                entry.last_ms = now_ms;
+            }
+            if entry.due_ms <= now_ms {
+                due.push((*session, entry.last_ms));
+            }
+        }
+        due
+    }
+
+    /// Forgets a session unless it was used after `recorded_ms`. It is then due at `due_ms`.
+    pub fn settle(&self, session: Uuid, recorded_ms: u64, due_ms: u64) {
+        let mut all = self.all();
+        match all.get_mut(&session) {
+            Some(entry) if entry.open > 0 || entry.last_ms > recorded_ms => entry.due_ms = due_ms,
+            _ => drop(all.remove(&session)),
+        }
+    }
+
+    /// Returns whether there is nothing to record.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.all().is_empty()
+    }
+
+    /// Returns when a session has been added since the last call.
+    pub async fn added(&self) {
+        self.0.news.notified().await;
+    }
+}
+
+impl Drop for OpenUse {
+    fn drop(&mut self) {
+        self.uses.change(self.session, |entry| entry.open -= 1);
+    }
+}
