@@ -57,6 +57,7 @@ Optional settings, from the environment or a .env file in this directory (defaul
   QUORUN_PROGRAM               a released program, to use instead of compiling one
   QUORUN_FILES                 a local directory that is mounted in the nodes at /etc/quorun, such as ./conf
   QUORUN_TOKENS                path of the API token file inside the nodes, such as /etc/quorun/tokens.toml
+  QUORUN_OPEN                  true gives every client full access, even if the cluster has had tokens or has a proxy
   QUORUN_SLOTS, QUORUN_LOG, QUORUN_CALLBACK_ALLOW_PRIVATE, QUORUN_MAX_QUEUE, ...
                                any setting of the nodes (quorun serve --help); docker-compose.yaml lists them
   QUORUN_TOKEN, QUORUN_TOKEN_FILE

@@ -52,7 +52,7 @@ start_nodes() {
     for id in 1 2 3; do
         ADDRESSES+=("127.0.0.1:${ports[id + 2]}")
         "$PROGRAM" serve --id "$id" --peers "1=127.0.0.1:${ports[0]},2=127.0.0.1:${ports[1]},3=127.0.0.1:${ports[2]}" \
-            --http "${ADDRESSES[-1]}" --publish 127.0.0.1 --data "$data/$id" --executor process \
+            --http "${ADDRESSES[-1]}" --open --data "$data/$id" --executor process \
             --election-ms 1000 --node-timeout-ms 5000 --log error &
         NODES+=("$!")
     done

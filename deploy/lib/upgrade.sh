@@ -36,6 +36,10 @@ drain() { # SERVICE
         say "$1 drains when it stops, for 16 s at most: QUORUN_TOKEN or QUORUN_TOKEN_FILE names no admin's token"
         return
     fi
+    if [[ $answer == 503*--tokens* ]]; then
+        say "$1 drains when it stops, for 16 s at most: it has no tokens yet, and so refuses all clients"
+        return
+    fi
     [[ $answer == 200* ]] || die "$1 could not be drained: ${answer:-no answer}"
     began=$SECONDS
     while ((SECONDS - began < NOTICE_SECONDS)) || leads "$DRAINED" || runs_jobs "$DRAINED"; do

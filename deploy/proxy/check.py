@@ -93,7 +93,7 @@ class Proxy:
                 self.fails("a job has another output")
 
     def passes_its_name(self) -> None:
-        """Nodes without tokens have to accept the name of the site from the proxy."""
+        """Open nodes have to accept the name of the site from the proxy."""
         headers = {"Host": f"{SITE}", "Origin": f"https://{SITE}"}
         request = urllib.request.Request(f"{self.url}/v1/languages", headers=headers)
         with urllib.request.urlopen(request, timeout=PATIENCE_S, context=self.context) as answer:

@@ -1,6 +1,8 @@
 //! Authentication and authorization: tokens, roles and owners at the API, secrets and certificates
 //! between the nodes, and TLS for clients.
 
+mod opening;
+
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;

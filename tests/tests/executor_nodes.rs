@@ -307,17 +307,22 @@ async fn executor_reports_all_jobs_and_its_oldest_attempt() {
 }
 
 #[test]
-async fn executor_needs_tokens_if_the_cluster_has_them() {
+async fn joining_node_needs_tokens_if_the_cluster_has_them() {
     let tokens = Tokens::new();
     let admin = tokens.draw("root", "admin", &[]);
     let mut cluster = Cluster::start(tokens.plan().bearing(&admin)).await;
-    let mut settings = cluster.joining();
-    settings.args = vec!["--executor-only".to_owned()];
-    settings.env.push(("QUORUN_TOKEN".to_owned(), admin));
-    let log = settings.data.with_extension("log");
-    let mut node = Node::new(settings, log);
-    node.start();
-    assert!(!node.ends().await.success());
-    assert!(node.log().contains("the same --tokens"), "{}", node.log());
-    assert_eq!(ids(&cluster.any().cluster().await, "executor"), [].into());
+    for role in ["--executor-only=true", "--executor-only=false"] {
+        let mut settings = cluster.joining();
+        settings.args = vec![role.to_owned()];
+        settings
+            .env
+            .push(("QUORUN_TOKEN".to_owned(), admin.clone()));
+        let log = settings.data.with_extension("log");
+        let mut node = Node::new(settings, log);
+        node.start();
+        assert!(!node.ends().await.success());
+        assert!(node.log().contains("the same --tokens"), "{}", node.log());
+    }
+    let shown = cluster.any().cluster().await;
+    assert_eq!(shown["nodes"].as_array().map(Vec::len), Some(3), "{shown}");
 }

@@ -649,6 +649,14 @@ async fn rolling_upgrade_holds_work_and_requests_until_old_rules_end() {
     let mut executor = cluster.joining();
     executor.args.push("--executor-only".into());
     let executor = cluster.start_joining(executor).await;
+    let client = cluster.client(1).clone();
+    let change = async |method: Method, problem: Value| {
+        let request = client.request(method, "/v1/problems/p");
+        client.send(request.json(&problem)).await
+    };
+    let problem = json!({ "tests": [{ "expected": "1" }] });
+    change(Method::PUT, problem).await.expect(201);
+    let edit = || change(Method::PATCH, json!({ "title": "new" }));
 
     // The executor node is not lost for a long time, and may be of any version until it reports.
     cluster.kill_all();
@@ -665,15 +673,14 @@ async fn rolling_upgrade_holds_work_and_requests_until_old_rules_end() {
         })
         .await;
     }
-    let client = cluster.client(1).clone();
     let job = json!({ "language": "bash", "source": "echo done" });
     let job = client.submit(&job).await;
-    client.get("/v1/results").await.problem(409, "older-nodes");
+    edit().await.problem(409, "older-nodes");
     assert_eq!(client.job(&job).await["state"], "queued");
 
     let restart = cluster.node(executor).restart();
-    let (results, ()) = tokio::join!(client.get("/v1/results"), restart);
-    results.expect(200);
+    let (edited, ()) = tokio::join!(edit(), restart);
+    edited.expect(200);
     let done = client.finished(&job).await;
     assert_eq!(done["stdout"], "done\n", "{done}");
     assert_eq!(done["attempts"], 1, "{done}");

@@ -19,7 +19,31 @@ fn check(variables: &[(&str, &str)]) -> (bool, String) {
     )
 }
 
-const LISTED: [(&str, &str); 2] = [("QUORUN_ID", "1"), ("QUORUN_PEERS", "1=a:7000,2=b:7000")];
+const LISTED: [(&str, &str); 2] = [
+    ("QUORUN_ID", "1"),
+    ("QUORUN_PEERS", "1=localhost:7000,2=b:7000"),
+];
+
+#[test]
+fn peer_port_beyond_loopback_needs_a_secret() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let secret = format!("{}/secret", folder.path().display());
+    std::fs::write(&secret, "s".repeat(32)).expect("a file");
+    for public in [
+        ("QUORUN_PEERS", "1=a:7000,2=b:7000"),
+        ("QUORUN_PEER", "0.0.0.0:7000"),
+    ] {
+        let variables = [LISTED[0], LISTED[1], public, ("QUORUN_OPEN", "true")];
+        let (is_valid, said) = check(&variables);
+        assert!(
+            !is_valid && said.contains("--cluster-secret-file"),
+            "{said}"
+        );
+        let with_secret = [("QUORUN_CLUSTER_SECRET_FILE", &*secret)];
+        let (is_valid, said) = check(&[&variables[..], &with_secret].concat());
+        assert!(is_valid, "{said}");
+    }
+}
 
 #[test]
 fn empty_variables_count_as_not_set() {

@@ -213,7 +213,7 @@ impl Config {
             settings.data.clone(),
         );
         options.max_jobs_per_sandbox = settings.max_jobs_per_sandbox.map(|jobs| jobs.max(1));
-        options.zygotes = settings.zygotes || !settings.fresh_interpreters;
+        options.zygotes = !settings.fresh_interpreters;
         options.cores = settings.cores.clone().unwrap_or_default().0;
         options.templates = !settings.fresh_interpreters;
         options.session_image_bytes = sessions::image_cache_mb(settings) << 20;

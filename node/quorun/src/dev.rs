@@ -47,6 +47,9 @@ pub struct DevArgs {
     /// users have full access]
     #[arg(long, env = "QUORUN_TOKENS", value_name = "FILE")]
     tokens: Option<PathBuf>,
+    /// Start without --tokens, although the cluster in --data has had them
+    #[arg(long)]
+    open: bool,
     /// Allow webhooks (callbacks) to private addresses, such as this machine's
     #[arg(long, env = "QUORUN_CALLBACK_ALLOW_PRIVATE", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     callback_allow_private: Option<bool>,
@@ -74,6 +77,9 @@ impl DevArgs {
                 })?;
                 more.push(format!("{option}={path}"));
             }
+        }
+        if self.open {
+            more.push("--open=true".to_owned());
         }
         if let Some(allowed) = self.callback_allow_private {
             more.push(format!("--callback-allow-private={allowed}"));

@@ -526,6 +526,7 @@ mod tests {
         let own = config(dir.path(), 1, "1=a:1,2=b:2");
         let folder = lock(dir.path()).unwrap();
         let source = Restored {
+            has_had_tokens: false,
             origin: quorun_consensus::ClusterId([9; 16]),
             incarnation: 6,
             entries: 1,

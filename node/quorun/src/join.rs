@@ -89,7 +89,7 @@ pub async fn join(
     Ok(identity)
 }
 
-/// Checks that an executor node without tokens does not open a cluster that has them. Any node lets its
+/// Checks that a node without tokens does not open a cluster that has them. Any node lets its
 /// clients read all jobs and change the cluster, as far as its own tokens allow.
 ///
 /// # Errors

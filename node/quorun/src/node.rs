@@ -10,6 +10,7 @@ mod certificates;
 #[cfg(test)]
 #[cfg(not(feature = "jemalloc"))]
 mod costs;
+pub mod exposure;
 pub mod preflight;
 mod services;
 
@@ -19,7 +20,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use quorun_api::cluster::Admission;
 use quorun_consensus::Handle;
-use quorun_http::access::config::is_loopback;
+use quorun_engine::tokens;
 use quorun_http::middleware::audit;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
@@ -70,6 +71,9 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     certificates::follow(&config, &mut tasks);
     let incarnation = identify(&folder, &mut config, &stop).await?;
     log_start(&config, incarnation);
+    if config.access.tokens.is_some() {
+        exposure::note_tokens(&config.settings.data)?;
+    }
     let object_storage = file_store::check(&config, Unowned::Claim).await?;
 
     let (stop_traces, closing) = (CancellationToken::new(), CancellationToken::new());
@@ -78,7 +82,12 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
         Base::start(&config, incarnation, peer_listener, &stop, &mut tasks).await?;
     let services = Services::start(&config, &base, notices, &closing, &mut tasks).await?;
     let app = api::state(&config, &base, &services, &closing);
+    let guard = app.opening_guard.clone();
+    if config.access.tokens.is_some() {
+        tasks.spawn(tokens::note_token_file(base.consensus.clone()));
+    }
     tasks.spawn(app.sessions.clone().convert_chains());
+    tasks.spawn(app.sessions.clone().renew_used());
     if base.executor.has_images() {
         let supply = base.executor.machines().clone();
         tasks.spawn(
@@ -89,7 +98,11 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     }
     let server = api::serve(routes, app, http_listener, &mut tasks)?;
 
-    let result = take_part(&config, &base, &services, object_storage.as_ref(), &stop).await;
+    let result = tokio::select! {
+        biased;
+        refusal = exposure::refusal(guard.as_ref()) => Err(refusal),
+        result = take_part(&config, &base, &services, object_storage.as_ref(), &stop) => result,
+    };
     if result.is_ok() {
         let sessions_saved = Box::pin(services.host.emptied());
         services.worker.leave(sessions_saved).await;
@@ -138,6 +151,10 @@ async fn identify(
         let identity = match identity::joined(folder)? {
             Some(identity) => identity,
             None => {
+                // Otherwise the node would be refused only as a member, which somebody has to remove.
+                if exposure::needs_guard(config) && !config.settings.executor_only {
+                    join::require_open(&config.join, stop).await?;
+                }
                 let admission = Admission {
                     peer: config.advertise_peer.clone(),
                     http: Some(config.advertise_http.clone()),
@@ -178,15 +195,6 @@ fn log_start(config: &Config, incarnation: u64) {
         version = quorun_engine::VERSION,
         "node starts"
     );
-    if config.peer_access.secrets.is_empty()
-        && config.peer_access.tls.is_none()
-        && !is_loopback(config.peer.ip())
-    {
-        warn!(
-            address = %config.peer,
-            "whoever reaches the peer port can take part in the cluster: give all nodes a --cluster-secret-file, or --peer-tls-…"
-        );
-    }
 }
 
 /// Exports spans to the collector, if there is one, until `stop` is cancelled.

@@ -21,6 +21,7 @@ use quorun_storage::{RestoreTarget, Restored, Source};
 use self::files::FileSource;
 use crate::config::Config;
 use crate::identity::{self, DataFolder};
+use crate::node::exposure;
 use crate::settings::Settings;
 
 /// Create a node's data folder for a new cluster, from a backup or from the data folder of a
@@ -51,10 +52,10 @@ pub struct RestoreArgs {
     #[arg(long, env = "QUORUN_CLUSTER", value_name = "NAME")]
     cluster: Option<String>,
     /// Keep finished jobs, sessions and stored files for at least S seconds after the backup was
-    /// made; use the same value for every node. Without it, those whose retention has expired are
-    /// removed seconds after the start
-    #[arg(long, value_name = "S", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=LONGEST_S))]
-    retention_s: u64,
+    /// made; use the same value for every node. A backup of version 0.2.0 or earlier needs it if
+    /// some of them have expired since; 0 lets them go
+    #[arg(long, value_name = "S", value_parser = clap::value_parser!(u64).range(..=LONGEST_S))]
+    retention_s: Option<u64>,
     /// Restore what is readable from a damaged SOURCE, and list what is lost. Also passes a log entry
     /// that stops every node
     #[arg(long)]
@@ -85,7 +86,7 @@ pub async fn restore(args: RestoreArgs) -> anyhow::Result<ExitCode> {
         cluster: config.cluster,
         members: config.members.clone(),
         data_dir: config.settings.data.clone(),
-        retention: Duration::from_secs(args.retention_s),
+        retention: Duration::from_secs(args.retention_s.unwrap_or(0)),
         salvage: args.salvage,
     };
     let explain = |error| refused(&displayed, error, args.salvage);
@@ -102,23 +103,33 @@ pub async fn restore(args: RestoreArgs) -> anyhow::Result<ExitCode> {
     let restored = quorun_storage::restore(source, target)
         .await
         .map_err(explain)?;
+    let has_expired = restored.expired != Expired::default();
+    if has_expired && args.retention_s.is_none() {
+        let advice = expiry_advice(&restored);
+        return Err(usage(&anyhow!(
+            "{advice}; to let them go, pass --retention-s 0"
+        )));
+    }
     let folder = config.settings.data.join("files");
     let files = files::restore(stored_files, &folder, &restored.files, args.salvage)
         .await
         .map_err(explain)?;
     identity::restored(&new_folder.folder, &config, &restored)?;
+    if restored.has_had_tokens {
+        exposure::note_tokens(&config.settings.data)?;
+    }
     new_folder.keep();
     for loss in &restored.losses {
         println!("lost: {loss}");
     }
     println!("{}", summary(&config, &restored, files));
-    if restored.expired != Expired::default() {
-        eprintln!("quorun: {}", expiry_warning(&restored));
+    if has_expired {
+        eprintln!("quorun: {}", expiry_advice(&restored));
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn expiry_warning(restored: &Restored) -> String {
+fn expiry_advice(restored: &Restored) -> String {
     const DAY_S: u64 = 86_400;
     let Expired {
         jobs,
@@ -129,7 +140,7 @@ fn expiry_warning(restored: &Restored) -> String {
     // Whole days, so that all nodes print the same value.
     let days = now.as_secs().saturating_sub(restored.time_ms / 1000) / DAY_S + 2;
     format!(
-        "{jobs} finished jobs, {sessions} sessions and {files} stored files are over their retention, and will be removed seconds after the start. To keep them for at least another day, empty the folder and restore every node with --retention-s {}, which counts from {}",
+        "{jobs} finished jobs, {sessions} sessions and {files} stored files are over their retention, and go seconds after the start. To keep them for at least another day, restore every node into an empty folder with --retention-s {}, which counts from {}",
         days * DAY_S,
         time(restored)
     )
@@ -148,8 +159,12 @@ fn summary(config: &Config, restored: &Restored, files: usize) -> String {
         unfinished,
         ..
     } = restored;
+    let tokens = match restored.has_had_tokens {
+        true => ", and with --tokens",
+        false => "",
+    };
     format!(
-        "{}: node {} of a new cluster, with {finished} finished jobs, {unfinished} in the queue and {files} stored files, as of {} (entry {entries} of term {term}); start it with the same --id, --peers and --cluster",
+        "{}: node {} of a new cluster, with {finished} finished jobs, {unfinished} in the queue and {files} stored files, as of {} (entry {entries} of term {term}); start it with the same --id, --peers and --cluster{tokens}",
         config.settings.data.display(),
         config.id,
         time(restored)

@@ -47,7 +47,9 @@ struct Alone {
 pub fn check(arguments: &[OsString]) -> anyhow::Result<Settings> {
     let Alone { args } = parse(arguments.iter().cloned()).map_err(|error| of_clap(&error))?;
     let LayeredSettings(settings) = args.settings;
-    Config::new(settings.clone()).map_err(|error| usage(&error))?;
+    Config::new(settings.clone())
+        .and_then(|config| node::exposure::check(&config))
+        .map_err(|error| usage(&error))?;
     Ok(settings)
 }
 
@@ -136,15 +138,13 @@ mod tests {
     /// Settings that docker-compose.yaml does not pass on, for one of these reasons:
     ///
     /// - The setting is for a single start after an accident.
-    /// - It would publish the cluster without tokens.
     /// - Its value differs between nodes.
     /// - It is about TLS for clients, which the file's health check does not support.
     /// - It is pointless, because the file has a cluster secret, or three nodes that vote.
     /// - It is only for tests.
-    const LEFT_OUT: [&str; 12] = [
+    const LEFT_OUT: [&str; 11] = [
         "QUORUN_FORM_INCOMPLETE",
         "QUORUN_EXECUTOR_ONLY",
-        "QUORUN_OPEN",
         "QUORUN_ADVERTISE_PEER",
         "QUORUN_TLS_CERT",
         "QUORUN_TLS_KEY",

@@ -161,9 +161,6 @@ pub struct Settings {
     /// By default, sandboxes are also replaced after 100 jobs while the node is idle.
     #[arg(long, value_name = "N")]
     pub max_jobs_per_sandbox: Option<u32>,
-    /// Start interpreters before their job arrives even with --fresh-interpreters
-    #[arg(long)]
-    pub zygotes: bool,
     /// Start a new interpreter and compiler for each program, after its job arrives
     ///
     /// By default, --executor docker starts interpreters in advance and keeps a Java compiler
@@ -321,8 +318,8 @@ pub struct Settings {
     /// It is reloaded when it changes, and on SIGHUP.
     #[arg(long, value_name = "FILE")]
     pub tokens: Option<PathBuf>,
-    /// Accept requests from other machines without --tokens. Anyone who can reach the node then has
-    /// full access
+    /// Run without --tokens although other machines can reach the node, or the cluster has had
+    /// tokens. Anyone who can reach the node then has full access
     #[arg(long)]
     pub open: bool,
     /// Address at which a container engine publishes the HTTP port [default: the address of --http]
@@ -347,7 +344,7 @@ pub struct Settings {
     pub tls_key: Option<PathBuf>,
     /// Shared cluster secret file (at least 32 characters)
     ///
-    /// If it has several lines, the node sends the first and accepts any of them.
+    /// A peer port beyond loopback needs it, or TLS between the nodes. If it has several lines, the node sends the first and accepts any of them.
     #[arg(long, value_name = "FILE")]
     pub cluster_secret_file: Option<PathBuf>,
     /// Create --cluster-secret-file if it does not exist

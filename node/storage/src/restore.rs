@@ -84,8 +84,11 @@ pub struct Restored {
     pub unfinished: u64,
     /// Time of the last entry, in Unix milliseconds.
     pub time_ms: u64,
-    /// Records whose retention has already ended. The new cluster removes them soon after its start.
+    /// Records whose retention has ended while the source lay unused.
+    /// The new cluster removes them soon after its start.
     pub expired: Expired,
+    /// True if the source's cluster has had tokens.
+    pub has_had_tokens: bool,
     /// Stored files that the ledger names. Their contents are not part of it.
     pub files: Vec<FileHash>,
     /// Descriptions of what a salvage has left out.
@@ -263,6 +266,7 @@ fn begin(
         unfinished: counters.queued + counters.running,
         time_ms: counters.time_ms,
         expired: Expired::default(),
+        has_had_tokens: view.has_had_tokens().map_err(io::Error::other)?,
         files: Vec::new(),
         losses: Vec::new(),
     };
@@ -277,10 +281,13 @@ fn begin(
         _ => counters.steady_ms().saturating_add(retention_ms),
     };
     let begin = ledger.begin_anew(membership(target.members), keep_until_ms)?;
-    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    let now_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
-    let expired = ledger.view().expired(now_ms.max(counters.time_ms));
-    restored.expired = expired.map_err(io::Error::other)?;
+    // With a steady time, nothing ages in a backup.
+    if counters.timeline.is_none() {
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let now_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
+        let expired = ledger.view().expired(now_ms.max(counters.time_ms));
+        restored.expired = expired.map_err(io::Error::other)?;
+    }
     Ok((restored, begin))
 }
 

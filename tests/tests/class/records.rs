@@ -87,9 +87,9 @@ async fn grades_survive_a_backup() {
 }
 
 #[test(needs = program::last_release())]
-async fn rolling_upgrade_gives_existing_submissions_their_grades() {
+async fn rolling_upgrade_keeps_the_grades() {
     let old = program::last_release().expect("the last release");
-    // Without its third node, the last release keeps to rules that have no grades.
+    // Without its third node, the last release keeps to the rules that it begins with.
     let start = async |plan: Plan| Cluster::start_without_third(plan.program(old)).await;
     let mut class = Class::begin(start, RETENTION_S).await;
     let before = class.teacher.get("/v1/results").await.expect(200);
@@ -101,11 +101,10 @@ async fn rolling_upgrade_gives_existing_submissions_their_grades() {
     node.settings().program = None;
     node.stop().await;
     node.restart().await;
-    // This waits until the grades are converted.
     assert_eq!(class.teacher.get("/v1/results").await.expect(200), before);
     assert_eq!(class.grades_without_job().await, before);
 
-    // The old rules knew only the hash of the whole problem.
+    // Both versions agree on what judges a problem.
     let teacher = &class.teacher;
     let problem = json!({ "shared_with": ["*"], "tests": [{}], "statement": "new" });
     let put = teacher.request(Method::PUT, "/v1/problems/p");

@@ -9,6 +9,7 @@
 //! A copy counts for [`TRUSTED_FOR`] from the *start* of its last confirmation. It shows every change
 //! that was committed before that start, so no node honours a token for longer after its revocation.
 
+mod guard;
 mod validation;
 
 use std::collections::HashMap;
@@ -28,6 +29,7 @@ use tracing::debug;
 use crate::jobs;
 use crate::ledger::{self, Unavailable};
 
+pub use guard::{OpeningGuard, note_token_file};
 pub use validation::{MARK, check_description, check_end_user_limits, check_grant, check_name};
 
 /// Interval at which a node looks for changes of the tokens.

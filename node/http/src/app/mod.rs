@@ -24,6 +24,7 @@ use quorun_engine::monitoring::history::History;
 use quorun_engine::problems::Problems;
 use quorun_engine::rejudgings::Rejudgings;
 use quorun_engine::submission::Submissions;
+use quorun_engine::tokens::OpeningGuard;
 use quorun_ledger::NodeId;
 use quorun_opaque::OpaqueArc;
 use quorun_sessions::Sessions;
@@ -65,6 +66,8 @@ pub struct AppState {
     pub options: Arc<Options>,
     /// API tokens.
     pub authenticator: Arc<Authenticator>,
+    /// Guard of a node that has no tokens, and was not told to be open.
+    pub opening_guard: Option<OpeningGuard>,
     /// Language registry.
     pub languages: LanguageRegistry,
     /// Languages with their state on the nodes.

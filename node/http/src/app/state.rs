@@ -28,6 +28,7 @@ parts! {
     languages: quorun_engine::languages::registry::LanguageRegistry,
     membership: quorun_engine::cluster::membership::Membership,
     metrics: quorun_engine::metrics::Metrics,
+    opening_guard: Option<quorun_engine::tokens::OpeningGuard>,
     options: std::sync::Arc<super::Options>,
     problems: quorun_engine::problems::Problems,
     rejudgings: quorun_engine::rejudgings::Rejudgings,

@@ -341,8 +341,8 @@ error_types! {
         example r#"{"detail": "the cluster has 10000 valid tokens, which is the maximum", "limit": 10000}"#
 
     ForeignOrigin "foreign-origin" FORBIDDEN "Cross-origin request not allowed"
-        means "A web page from another origin has called a node that has authentication disabled."
-        remedy "Allow the origin with `--cors-origin` (CORS), or enable [authentication](../operating/security.md#tokens)."
+        means "A web page from another origin, or a proxy, has called a node that has authentication disabled."
+        remedy "Allow the origin with `--cors-origin` (CORS) or the proxy with `--open`, or enable [authentication](../operating/security.md#tokens)."
         member "field" "`Origin`"
         member "value" "the origin"
         example r#"{"detail": "cross-origin requests are not allowed while authentication is disabled; allow the origin with --cors-origin", "field": "Origin", "value": "https://pages.example"}"#
@@ -419,7 +419,7 @@ error_types! {
         example r#"{"detail": "the cluster did not confirm within 10s; the request may or may not have been applied: look for job 01900000-0000-7000-8000-000000000000, or send the request again with the same Idempotency-Key", "job": "01900000-0000-7000-8000-000000000000"}"#
 
     NodeFailing "node-failing" SERVICE_UNAVAILABLE "This node is failing"
-        means "This node cannot read its disk or keep its ledger up to date. An executor node also returns this error if it cannot reach a member, or is asked for a backup."
+        means "This node cannot read its disk or keep its ledger up to date. An executor node also returns this error if it cannot reach a member, or is asked for a backup. So does a node without `--tokens` whose cluster has got tokens."
         remedy "Try another node. The node's log has the cause."
         retry true
         example r#"{"detail": "the ledger could not be read: input/output error; try another node"}"#
@@ -565,7 +565,7 @@ error_types! {
 
     UnknownSession "unknown-session" NOT_FOUND "Session not found"
         means "No session of the caller has this id, or it has expired."
-        remedy "Create a new session. `ttl_s` says how long one is kept after its last run."
+        remedy "Create a new session. `ttl_s` says how long one is kept after its last use."
         member "session" "the id"
         example r#"{"detail": "there is no such session; it may have expired", "session": "01900000-0000-7000-8000-000000000000"}"#
 

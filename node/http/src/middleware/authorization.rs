@@ -27,7 +27,7 @@ use quorun_ledger::Job;
 
 use super::scopes::{NeededScopes, admits_temporary};
 use super::siblings::FromSibling;
-use super::{revocation, token_protocol};
+use super::{opening, revocation, token_protocol};
 use crate::access::Caller;
 use crate::access::authenticator::{Authenticator, Denial};
 use crate::access::config::Origins;
@@ -40,6 +40,9 @@ use crate::request::body;
 use crate::request::path_parameters::job_id;
 use crate::request::query::{Parameters, allows_stale};
 
+/// Header by which a proxy names itself, and says that it has checked the host's name, as TLS does.
+/// Browsers let no page set a header that begins with `Sec-`.
+const FROM_PROXY: &str = "sec-quorun-proxy";
 /// Name of the rate limit in `RateLimit-Policy` and `RateLimit`.
 const POLICY: &str = "requests";
 pub const RATE_LIMIT_POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
@@ -168,10 +171,22 @@ pub async fn authorize(app: &App, mut request: Request, next: Next) -> Response 
             return serve_bearer(&app.authenticator, least, request, next).await;
         }
         Identified::report(&request, &Caller::Anybody);
-        let checked = check_host(access.hosts, &access.origins, &request)
-            .and_then(|()| check_origin(&access.origins, &request));
+        let checked = if !request.headers().contains_key(FROM_PROXY) {
+            check_host(access.hosts, &access.origins, &request)
+        } else if app.opening_guard.is_some() {
+            Err(Refusal::new(ApiError::new(ErrorType::ForeignOrigin,
+                "a proxy lets other machines use this node, and authentication is disabled; start the nodes with --tokens FILE, or with --open to give everybody full access",
+            ).with("field", FROM_PROXY)))
+        } else {
+            Ok(())
+        };
+        let checked = checked.and_then(|()| check_origin(&access.origins, &request));
         if let Err(refusal) = checked {
             return refusal.answer(request).await;
+        }
+        if let Some(guard) = &app.opening_guard {
+            request.extensions_mut().insert(Caller::Anybody);
+            return opening::serve(guard, request, next).await;
         }
     }
     request.extensions_mut().insert(Caller::Anybody);
@@ -349,7 +364,7 @@ fn check_host(hosts: HostNames, origins: &Origins, request: &Request) -> Result<
     };
     let authority = Authority::try_from(asked).ok();
     let host = authority.as_ref().map_or("", Authority::host);
-    if hosts.admits(host, request.headers()) || origins.name(host) {
+    if hosts.admits(host) || origins.name(host) {
         return Ok(());
     }
     Err(Refusal::new(ApiError::new(ErrorType::ForeignOrigin,

@@ -3,6 +3,7 @@
 pub mod audit;
 pub(crate) mod authorization;
 pub(crate) mod cors;
+pub mod opening;
 pub(crate) mod response_memory;
 mod revocation;
 pub(crate) mod scopes;

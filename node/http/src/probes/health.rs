@@ -7,10 +7,12 @@ use quorun_engine::cluster::health::Cause;
 use quorun_engine::cluster::membership::Membership;
 use quorun_engine::cluster::{Cluster, Purpose};
 use quorun_engine::languages::Catalogue;
+use quorun_engine::tokens::OpeningGuard;
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::error::{ApiError, ErrorType};
+use crate::middleware::opening;
 use crate::render::json::Json;
 use crate::request::query::{Parameters, RawQuery};
 
@@ -59,6 +61,7 @@ pub async fn readyz(
     State(cluster): State<Cluster>,
     State(membership): State<Membership>,
     State(catalogue): State<Catalogue>,
+    State(guard): State<Option<OpeningGuard>>,
     query: RawQuery,
 ) -> Result<(StatusCode, Json<Readiness>), ApiError> {
     let parameters = Parameters::new(query)?;
@@ -81,6 +84,14 @@ pub async fn readyz(
         && let Some((_, detail)) = refusal(&membership, false)
     {
         reasons.push(detail);
+    }
+    // A node that has started still runs jobs, and so counts while the others are restarted.
+    if let Some(guard) = guard
+        && (purpose == Purpose::Requests || !guard.may_start())
+        && reasons.is_empty()
+        && guard.is_closed().await.unwrap_or(false)
+    {
+        reasons.push(opening::CLOSED.to_owned());
     }
     if needs_image && !catalogue.has_standard_image() {
         reasons.push("this node lacks the standard sandbox image".to_owned());

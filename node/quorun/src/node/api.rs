@@ -7,8 +7,8 @@ use anyhow::Context;
 use quorun_engine::admission::AdmissionControl;
 use quorun_engine::cluster::Cluster;
 use quorun_engine::monitoring::Exporter;
+use quorun_engine::tokens::OpeningGuard;
 use quorun_http::access::authenticator::Authenticator;
-use quorun_http::access::config::is_loopback;
 use quorun_http::{self as http, App, AppState, Clients, RequestMetrics, Server};
 use quorun_sessions::Sessions;
 use tokio::task::JoinHandle;
@@ -43,6 +43,8 @@ pub fn state(
     };
     App::from(AppState {
         authenticator: Authenticator::new(config.access.tokens.clone(), base.consensus.clone()),
+        opening_guard: super::exposure::needs_guard(config)
+            .then(|| OpeningGuard::new(base.consensus.clone())),
         languages: services.registry.clone(),
         catalogue: services.catalogue.clone(),
         submissions: services.submissions.clone(),
@@ -132,7 +134,7 @@ pub fn serve(
     let (admission, metrics) = (app.admission.clone(), app.metrics.clone());
     let secure = certificate.is_some();
     info!(%address, tls = secure, tokens = access.tokens.is_some(), "listening for clients");
-    if access.tokens.is_none() && !is_loopback(address.ip()) {
+    if access.tokens.is_none() && app.opening_guard.is_none() {
         warn!(
             %address,
             "there are no tokens: whoever reaches this address can run programs and change the cluster (--open)"

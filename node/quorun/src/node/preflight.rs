@@ -8,6 +8,7 @@ use std::path::Path;
 
 use anyhow::{Context, ensure};
 use quorun_cli::local::ExecutorKind;
+use quorun_client::error::usage;
 use quorun_executor::{Kind, Labels, native};
 use rustix::fs::{Access, access};
 use tokio::net::TcpSocket;
@@ -25,6 +26,7 @@ const MAX_NAME: usize = 255;
 /// Returns an error about the first setting with which the node cannot start here.
 pub fn check(config: &Config) -> anyhow::Result<()> {
     let settings = &config.settings;
+    super::exposure::check(config).map_err(|error| usage(&error))?;
     data_folder(&settings.data)?;
     if let Some(file) = secret_to_create(settings) {
         may_write_folder(file)

@@ -9,10 +9,8 @@ use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, Method, StatusCode, header};
 use quorun_api::token::{TemporaryToken, TemporaryTokenRequest};
 use quorun_engine::caller::Restrictions;
-use quorun_engine::jobs::rules::wait_for_rules;
 use quorun_engine::submission::{Invalid, Rules, check_end_user, check_labels};
 use quorun_engine::tokens::check_end_user_limits;
-use quorun_ledger::RULES_ATTEMPTS;
 use quorun_ledger::token::{EndUserLimits, Grant, Scope};
 use serde_json::json;
 
@@ -68,11 +66,6 @@ pub async fn create(
         limits: limits(&asked, parent.grant.end_user_limits)?,
         restrictions: restrictions(asked, &app.submissions.rules())?,
     };
-
-    if !claims.restrictions.problem_labels.is_empty() {
-        // An older node would reject the token.
-        wait_for_rules(&app.consensus, RULES_ATTEMPTS).await?;
-    }
 
     let signer = signer(&headers)?;
     let token = signer.sign(&claims);
