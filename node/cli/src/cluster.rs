@@ -337,11 +337,7 @@ fn different_images(all: &LanguageList) -> String {
             }
         }
     }
-    // Older nodes report the engine's ID, which has another prefix. Only IDs of one kind compare.
-    images.retain(|_, builds| {
-        let kinds = builds.keys().map(|id| id.split_once(':').unzip().0);
-        builds.len() > BTreeSet::from_iter(kinds).len()
-    });
+    images.retain(|_, builds| builds.len() > 1);
     let lines = images.into_iter().map(|(image, builds)| {
         let builds = builds.into_iter().map(|(id, nodes)| {
             let nodes = Vec::from_iter(nodes.iter().map(u64::to_string));
@@ -473,7 +469,6 @@ mod tests {
         };
         let languages = vec![
             language("same", ["a"; 3]),
-            language("upgraded", ["sha256:a", "content:b", "content:b"]),
             language("native", ["process-1", "process-2", "process-3"]),
             language("other", ["b", "c", "b"]),
         ];

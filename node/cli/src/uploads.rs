@@ -17,7 +17,6 @@ use quorun_client::error::usage;
 use quorun_client::{Client, RequestBody, success_body};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
-use tokio::sync::OnceCell;
 use tokio_util::io::ReaderStream;
 
 use crate::progress;
@@ -171,8 +170,6 @@ fn too_large(request: &Value) -> Vec<Content> {
 pub struct Uploads<'a> {
     client: &'a Client,
     bar: ProgressBar,
-    /// True if the cluster stores files.
-    possible: OnceCell<bool>,
 }
 
 impl Drop for Uploads<'_> {
@@ -186,23 +183,12 @@ impl<'a> Uploads<'a> {
         Self {
             client,
             bar: progress::bar(0),
-            possible: OnceCell::new(),
         }
     }
 
     /// Prints a line without disturbing the progress bar.
     pub fn print(&self, line: &str) {
         self.bar.suspend(|| println!("{line}"));
-    }
-
-    /// Returns whether the cluster stores files. Older versions do not.
-    async fn are_possible(&self) -> anyhow::Result<bool> {
-        let ask = || async {
-            let path = "/v1/files?limit=1&consistency=stale";
-            let answer = self.client.send(Method::GET, path, None).await?;
-            anyhow::Ok(answer.status() != StatusCode::NOT_FOUND)
-        };
-        self.possible.get_or_try_init(ask).await.copied()
     }
 
     /// Stores a file unless the cluster has it. `-` is the stdin of this process.
@@ -249,24 +235,19 @@ impl<'a> Uploads<'a> {
         Ok(stored)
     }
 
-    /// Stores a large file, and returns its SHA-256. Returns `None` if the file is not large, or if the
-    /// cluster does not store files.
+    /// Stores a large file, and returns its SHA-256. Returns `None` if the file is not large.
     pub async fn large_file(&self, file: &Path) -> anyhow::Result<Option<String>> {
         let about = std::fs::metadata(file);
         let is_large = about.is_ok_and(|about| about.is_file() && about.len() > LARGE as u64);
-        if !is_large || !self.are_possible().await? {
+        if !is_large {
             return Ok(None);
         }
         Ok(Some(self.file(file).await?.sha256))
     }
 
     /// Stores the contents of a submission that are too large to be sent with it, and refers to them.
-    /// Does nothing if the cluster does not store files.
     pub async fn replace_large(&self, request: &mut Value) -> anyhow::Result<()> {
         let large = too_large(request);
-        if large.is_empty() || !self.are_possible().await? {
-            return Ok(());
-        }
         let checker = &request["checker"];
         let is_exact = *checker == "exact" || checker["type"] == "exact";
         let stored = large.into_iter().map(|content| {

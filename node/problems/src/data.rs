@@ -108,6 +108,7 @@ pub struct Reader<'a> {
     /// The groups have the settings of the older form. Drafts of the newer one may have them too.
     pub has_graders: bool,
     pub warnings: &'a mut Vec<String>,
+    pub gaps: &'a mut Vec<String>,
     pub unused: &'a mut BTreeSet<String>,
 }
 
@@ -161,10 +162,7 @@ impl Reader<'_> {
             .last()
             .context("no test cases: data/secret has no files that end with .in")?;
         if last.name == "sample" {
-            self.warnings.push(
-                "only the samples are judged: data/secret has no cases, and generators are not run"
-                    .to_owned(),
-            );
+            self.gaps.push("data/secret has no cases".to_owned());
         }
         let mut plan = None;
         if self.has_graders {
@@ -210,8 +208,7 @@ impl Reader<'_> {
                 return true;
             }
             if group.name.contains('/') {
-                self.warnings
-                    .push(format!("data/{} is skipped: it has no cases", group.name));
+                self.gaps.push(format!("data/{} has no cases", group.name));
             }
             removed.insert(group.name.clone());
             false
@@ -361,8 +358,14 @@ impl Reader<'_> {
                 inherited.validator_args = [self.settings.validator_args.clone(), args].concat();
             }
         }
-        if let Some(is_public) = keys.boolean("full_feedback")? {
-            inherited.is_public = is_public;
+        match keys.boolean("full_feedback")? {
+            Some(false) => inherited.is_public = false,
+            // It asks to show a case after a failure, but a visible one can be read at any time.
+            Some(true) if !inherited.is_public => {
+                let unused = keys.error("full_feedback is not used: only samples are visible");
+                self.warnings.push(unused.to_string());
+            }
+            _ => {}
         }
         for name in ["input_validator_args", "input_validator_flags"] {
             if keys.has(name) {

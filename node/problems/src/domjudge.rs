@@ -32,10 +32,9 @@ pub fn complete(
         settings.timing.limit_s = Some(seconds(&path, unquoted(&files.text(&path)?))?);
     }
     if let (None, Some(path)) = (settings.limits.memory_mb, files.top(MEMORY_LIMIT)) {
-        settings.limits.memory_mb = files.text(&path)?.trim().parse().ok();
-        if settings.limits.memory_mb.is_none() {
-            warnings.push(format!("{path} is skipped: it is not a number of MiB"));
-        }
+        let size = files.text(&path)?.trim().parse();
+        settings.limits.memory_mb =
+            Some(size.with_context(|| format!("{path} must have a number of MiB"))?);
     }
     Ok(())
 }

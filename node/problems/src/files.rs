@@ -17,10 +17,11 @@ use zip::ZipArchive;
 use crate::ReadOptions;
 use crate::budget::Budget;
 use crate::layout::{
-    INPUT_VALIDATORS, Layout, MEMORY_LIMIT, OUTPUT_VALIDATORS, TIME_LIMIT, is_part, is_starter,
-    is_statement, root, top,
+    GENERATORS, INPUT_VALIDATORS, Layout, MEMORY_LIMIT, OUTPUT_VALIDATORS, TIME_LIMIT, is_part,
+    is_starter, is_statement, root, top,
 };
 use crate::lines::UnixLines;
+use crate::naming::{is_sample, is_secret, is_word_for_samples};
 use crate::utf8::Utf8;
 
 /// Maximum number of files in a package.
@@ -53,7 +54,7 @@ pub struct Files {
     /// Name of the folder or archive, without its extension.
     pub name: String,
     /// Folders within it that all files are in, with a slash behind each.
-    pub root: String,
+    root: String,
     /// Names that were skipped although they look like parts of the package.
     pub(crate) warnings: Vec<String>,
     /// Names at the top of the package that the reader does not use.
@@ -175,7 +176,11 @@ impl Files {
         }
         self.resolve(&needed, &links)?;
         self.entries.retain(|path, _| {
-            uses(path) || is_statement(path) || is_starter(path) || is_picture(path)
+            uses(path)
+                || is_statement(path)
+                || is_starter(path)
+                || is_picture(path)
+                || path == GENERATORS
         });
         let mut total = 0_u64;
         for (path, entry) in &self.entries {
@@ -254,6 +259,19 @@ impl Files {
             (rest.to_owned(), PackageFile { path, size })
         });
         inside.collect()
+    }
+
+    /// Returns whether a path, or a folder up to the given one, marks a case as secret.
+    pub fn is_secret(&self, path: &str) -> bool {
+        is_secret(&format!("{}/{}{path}", self.name, self.root))
+    }
+
+    /// Returns whether the path of a case marks it as a sample.
+    pub(crate) fn is_sample(&self, path: &str) -> bool {
+        // The top folder of an archive is the given folder itself, whose name shows no case.
+        let is_in_samples =
+            self.archive.is_none() && is_word_for_samples(self.root.trim_end_matches('/'));
+        (is_in_samples || is_sample(path)) && !self.is_secret(path)
     }
 
     /// Returns the file with this path.

@@ -55,7 +55,7 @@ pub struct Test {
     pub(crate) input_args: BTreeMap<String, Vec<String>>,
     /// Files that are added to the folder of the submission, by name.
     pub files: BTreeMap<String, PackageFile>,
-    /// Users may see the case after they failed it.
+    /// The case is a sample, which users may see.
     pub is_public: bool,
     /// Score of an accepted output, unless the validator sets it: without a bound, it must.
     pub points: Option<f64>,

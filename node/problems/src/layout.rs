@@ -2,6 +2,8 @@
 
 use anyhow::{bail, ensure};
 
+use crate::naming::is_secret;
+
 /// File with DOMjudge's settings.
 pub const INI: &str = "domjudge-problem.ini";
 /// File with the time limit in seconds.
@@ -10,6 +12,8 @@ pub const TIME_LIMIT: &str = ".timelimit";
 pub const MEMORY_LIMIT: &str = ".memlimit";
 /// File that makes the cases function tests, and has their signature.
 pub const FUNCTION_FILE: &str = "function.json";
+/// File in which BAPCtools lists the cases that it generates.
+pub const GENERATORS: &str = "generators/generators.yaml";
 /// Folders of the programs that check inputs.
 pub const INPUT_VALIDATORS: [&str; 2] = ["input_validators", "input_format_validators"];
 /// Folders of the programs that check outputs.
@@ -146,5 +150,5 @@ pub fn is_statement(path: &str) -> bool {
 pub fn is_starter(path: &str) -> bool {
     let lower = path.to_lowercase();
     let words = ["skeleton", "starter", "stub", "template"];
-    top(path) == "attachments" && words.iter().any(|word| lower.contains(word))
+    top(path) == "attachments" && words.iter().any(|word| lower.contains(word)) && !is_secret(path)
 }

@@ -7,12 +7,14 @@
 //! - [`PackageProgram`], [`Solution`]: validators, and reference solutions with the verdicts they stand for
 //!
 //! Packages come from many hands. What the reader does not use is listed; a key or file that it
-//! does not know is a warning; what would make the judge wrong is an error that names the file.
+//! does not know is a warning; what would make the judge wrong is an error that names the file, or a
+//! [gap](Package::gaps) if somebody may want the package without it.
 
 mod budget;
 mod data;
 mod domjudge;
 mod files;
+mod generators;
 mod glob;
 mod grader;
 mod grading;
@@ -71,7 +73,7 @@ pub struct Package {
     pub settings: ProblemSettings,
     /// Outermost groups, such as `sample` and `secret`. Each has cases.
     pub groups: Vec<Group>,
-    /// Validators, which must all accept an output. Without one, words are compared.
+    /// Validators, which must all accept an output. Without one, the format decides.
     pub validators: Vec<PackageProgram>,
     /// Interactor of Polygon. The validator checks what it writes.
     pub interactor: Option<PackageProgram>,
@@ -89,6 +91,8 @@ pub struct Package {
     pub solutions: Vec<Solution>,
     /// Parts of the package that are not used, although they look as if they should be.
     pub warnings: Vec<String>,
+    /// Cases that are missing and settings that are not supported, without which verdicts are wrong.
+    pub gaps: Vec<String>,
 }
 
 impl Package {
@@ -125,12 +129,15 @@ impl Package {
                 has_validator: !own.validators.is_empty(),
                 has_graders: own.settings.is_legacy,
                 warnings: &mut own.warnings,
+                gaps: &mut own.gaps,
                 unused: &mut own.unused,
             };
             (own.groups, own.plan) = reader.read()?;
+            own.check_generated_cases();
         } else {
             own.groups = plain::groups(&own.files, &own.settings, &mut own.warnings)?;
             own.unused = own.beside_cases();
+            own.check_secret_cases();
         }
         own.read_grader()?;
         own.bound_partial_solutions();
@@ -151,6 +158,10 @@ impl Package {
         let Some(file) = files::join(folder, path).and_then(|path| self.files.get(&path)) else {
             return Ok(None);
         };
+        ensure!(
+            !file.path.starts_with("data/secret/"),
+            "it is among the secret data"
+        );
         let content = self.files.bytes(&file.path)?;
         ensure!(content.is_some(), "it is too large");
         Ok(content)
@@ -175,12 +186,42 @@ impl Package {
             input_validators: Vec::new(),
             included: BTreeMap::new(),
             solutions: Vec::new(),
+            gaps: Vec::new(),
+        }
+    }
+
+    fn check_secret_cases(&mut self) {
+        if self.tests().all(|test| test.is_public) {
+            self.gaps.push("all cases are samples".to_owned());
+        }
+    }
+
+    fn check_generated_cases(&mut self) {
+        let path = layout::GENERATORS;
+        let secret = self.tests().filter(|test| test.name.starts_with("secret/"));
+        let found = secret.count();
+        match generators::secret_cases(&self.files) {
+            Ok(listed) if listed > found => self.gaps.push(format!(
+                "{path} lists {listed} secret cases, but data/secret has {found}"
+            )),
+            Ok(_) => {}
+            Err(error) => self
+                .warnings
+                .push(format!("{path} is not compared with the data: {error:#}")),
         }
     }
 
     fn read_programs(&mut self) -> anyhow::Result<()> {
         let (files, settings, warnings) = (&self.files, &self.settings, &mut self.warnings);
         self.validators = programs::validators(files, settings.is_legacy, warnings)?;
+        let has_source = layout::OUTPUT_VALIDATORS
+            .iter()
+            .flat_map(|folder| files.folder(folder))
+            .any(|(name, _)| !name.ends_with(".md") && !name.ends_with(".txt"));
+        if has_source && self.validators.is_empty() && settings.custom_validator.is_none() {
+            self.gaps
+                .push("the output validator has no known language".to_owned());
+        }
         if settings.custom_validator == Some(false) && !self.validators.is_empty() {
             warnings.push(
                 "the validators are not used: problem.yaml has validation: default".to_owned(),

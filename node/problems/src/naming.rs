@@ -1,29 +1,57 @@
-//! What the path of a test case says about who may see it.
+//! What the path of a test says about who may see it.
 
-/// Returns whether a path marks its case as a sample, which makes it visible in a package.
+/// Words that mark a sample.
+const SAMPLES: [&str; 4] = ["example", "examples", "sample", "samples"];
+/// Words that mark a secret.
+const SECRETS: [&str; 3] = ["hidden", "private", "secret"];
+/// Endings that such a word can have.
+const ENDINGS: [&str; 6] = ["", "s", "case", "cases", "test", "tests"];
+
+/// Returns whether a path marks its case as a sample, and not also as secret.
 #[must_use]
 pub fn is_sample(path: &str) -> bool {
-    has_word(path, &["sample", "samples"])
+    let mut words = path.split(|letter: char| !letter.is_alphabetic());
+    words.any(is_word_for_samples) && !is_secret(path)
 }
 
-/// Returns whether a path marks its case as secret, which hides it in a folder of tests.
+/// Returns whether a path marks its test as secret, as `private/1` and `HiddenTest.java` do.
 #[must_use]
 pub fn is_secret(path: &str) -> bool {
-    has_word(path, &["hidden", "secret"])
+    // A capital after a small letter begins a word.
+    let mut words = path.as_bytes().chunk_by(|one, next| {
+        one.is_ascii_alphabetic()
+            && next.is_ascii_alphabetic()
+            && !(one.is_ascii_lowercase() && next.is_ascii_uppercase())
+    });
+    words.any(|word| {
+        let word = String::from_utf8_lossy(word).to_lowercase();
+        let word = word.strip_prefix("test").unwrap_or(&word);
+        let mut endings = SECRETS.iter().filter_map(|start| word.strip_prefix(start));
+        endings.any(|ending| ENDINGS.contains(&ending))
+    })
 }
 
-/// Returns whether its author probably means a case to be visible, or to be hidden.
-#[must_use]
-pub fn seems_visible(path: &str) -> Option<bool> {
-    if is_secret(path) || has_word(path, &["private"]) {
-        return Some(false);
+pub(crate) fn is_word_for_samples(word: &str) -> bool {
+    SAMPLES.iter().any(|own| word.eq_ignore_ascii_case(own))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secret_words_win() {
+        for (path, sample, secret) in [
+            ("Samples/1", true, false),
+            ("example_2", true, false),
+            ("resampled", false, false),
+            ("secretary/1", false, false),
+            ("private/sample1", false, true),
+            ("CalcHiddenTest.java", false, true),
+            ("secrettests/example", false, true),
+        ] {
+            assert_eq!(is_sample(path), sample, "{path}");
+            assert_eq!(is_secret(path), secret, "{path}");
+        }
     }
-    let is_shown = has_word(path, &["example", "examples", "public", "visible"]);
-    (is_shown || is_sample(path)).then_some(true)
-}
-
-fn has_word(path: &str, wanted: &[&str]) -> bool {
-    let lower = path.to_lowercase();
-    let mut words = lower.split(|letter: char| !letter.is_alphabetic());
-    words.any(|word| wanted.contains(&word))
 }

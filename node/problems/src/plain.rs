@@ -6,7 +6,6 @@ use anyhow::{bail, ensure};
 
 use crate::files::{Files, PackageFile};
 use crate::group::{Group, Test};
-use crate::naming::is_sample;
 use crate::settings::ProblemSettings;
 
 /// Words for an input in the name of a file or a folder.
@@ -16,6 +15,8 @@ const ANSWERS: [&str; 12] = [
     "ans", "expected", "answer", "answers", "exp", "out", "output", "outputs", "stdout", "a", "ok",
     "sol",
 ];
+/// Words that only an answer has.
+const EXPECTED: [&str; 5] = ["ans", "expected", "answer", "answers", "exp"];
 /// Extensions of inputs.
 const DATA: [&str; 7] = ["", "dat", "in", "inp", "input", "stdin", "txt"];
 
@@ -32,7 +33,7 @@ pub fn groups(
         files
             .budget
             .spend_on_texts(&name, &settings.validator_args)?;
-        let is_public = is_sample(&name);
+        let is_public = files.is_sample(&name);
         if !is_public {
             folders.insert(
                 name.rsplit_once('/')
@@ -170,6 +171,14 @@ fn cases(
             continue;
         };
         for other in others {
+            let is_output = has_word(&answer.path, &EXPECTED) && !has_word(&other.path, &EXPECTED);
+            ensure!(
+                is_output || are_equal(files, answer, other)?,
+                "{} has two answers, {} and {}; remove one of them",
+                input.path,
+                answer.path,
+                other.path
+            );
             warnings.push(format!(
                 "{} is not used: the answer is {}",
                 other.path, answer.path
@@ -204,6 +213,11 @@ fn cases(
         }
     }
     Ok(cases)
+}
+
+fn are_equal(files: &Files, one: &PackageFile, other: &PackageFile) -> anyhow::Result<bool> {
+    let content = files.bytes(&one.path)?;
+    Ok(content.is_some() && content == files.bytes(&other.path)?)
 }
 
 /// Returns a key by which `2` comes before `10`.

@@ -29,10 +29,11 @@ pub fn read(files: Files) -> anyhow::Result<Package> {
     let title = names.min_by_key(|name| name.get("language") != "english");
     let title = title.map(|name| name.get("value").to_owned());
     package.settings.title = title.filter(|title| !title.is_empty());
-    let set = test_set(child(problem, "judging")?, &mut package.warnings)?;
+    let set = test_set(child(problem, "judging")?, &mut package)?;
     package.settings.timing.limit_s = Some(number(set, "time-limit")? as f64 / 1000.0);
     package.settings.limits.memory_mb = Some(number(set, "memory-limit")?.div_ceil(1 << 20));
     read_tests(&mut package, set)?;
+    package.check_secret_cases();
     read_programs(&mut package, problem)?;
     if !problem.all("statements/statement").is_empty() {
         package.unused.insert("statements".to_owned());
@@ -67,7 +68,7 @@ fn points(element: &Element) -> anyhow::Result<f64> {
 }
 
 /// Returns the set of tests by which submissions are judged.
-fn test_set<'a>(judging: &'a Element, warnings: &mut Vec<String>) -> anyhow::Result<&'a Element> {
+fn test_set<'a>(judging: &'a Element, package: &mut Package) -> anyhow::Result<&'a Element> {
     let place = at(judging);
     ensure!(
         matches!(judging.get("run-count"), "" | "1"),
@@ -76,8 +77,8 @@ fn test_set<'a>(judging: &'a Element, warnings: &mut Vec<String>) -> anyhow::Res
     for (key, stream) in [("input-file", "stdin"), ("output-file", "stdout")] {
         let name = judging.get(key);
         if !name.is_empty() && name != stream {
-            warnings.push(format!(
-                "{place}: {key} {name} is not used: submissions must use {stream}"
+            package.gaps.push(format!(
+                "{place}: {key} {name} is not supported, so submissions must use {stream}"
             ));
         }
     }
@@ -86,7 +87,7 @@ fn test_set<'a>(judging: &'a Element, warnings: &mut Vec<String>) -> anyhow::Res
     let (set, others) = sets
         .split_first()
         .with_context(|| format!("{place}: <testset> is missing"))?;
-    warnings.extend(
+    package.warnings.extend(
         others
             .iter()
             .map(|set| format!("{}: the testset {} is skipped", at(set), set.get("name"))),

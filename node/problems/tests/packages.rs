@@ -458,9 +458,9 @@ fn unknown_parts_are_warnings() {
                 .to_owned(),
             "submissions/maybe/b.py is skipped: its folder stands for no verdict".to_owned(),
             format!("data/secret/1 copy.in is skipped: {names}"),
-            "data/secret/empty is skipped: it has no cases".to_owned(),
         ]
     );
+    assert_eq!(package.gaps, ["data/secret/empty has no cases"]);
     assert_eq!(
         Vec::from_iter(&package.unused),
         ["data/extra", "generators"]
@@ -721,7 +721,53 @@ fn unusual_names_and_encodings_are_read() {
         .read();
     assert_eq!(names(&package), ["sample/a.in.b", "sample/n=1+é"]);
     assert_eq!(package.solutions.len(), 1);
-    assert!(package.warnings[0].starts_with("only the samples"));
+    assert_eq!(package.gaps, ["data/secret has no cases"]);
+}
+
+#[test]
+fn what_changes_verdicts_is_a_gap() {
+    let listed = "data:\n  secret:\n    data:\n      - a: {copy: manual}\n      - large:\n          data: {b: gen 1, c: {generate: gen, count: 2}}";
+    let generated = Draft::new().with("generators/generators.yaml", listed);
+    assert_eq!(
+        generated.read().gaps,
+        ["generators/generators.yaml lists 4 secret cases, but data/secret has 1"]
+    );
+    let complete = generated.group("secret/a", "").group("secret/b", "");
+    assert_eq!(complete.read().gaps, [""; 0]);
+
+    let unknown = Draft::new().with("output_validators/check.xyz", "");
+    assert_eq!(unknown.read().gaps.len(), 1);
+    let samples = Draft::of("sample.in sample.out").read();
+    assert_eq!(samples.gaps, ["all cases are samples"]);
+}
+
+#[test]
+fn only_samples_are_public() {
+    let public = |package: Package| {
+        let tests = package.tests().filter(|test| test.is_public);
+        Vec::from_iter(tests.map(|test| test.name.clone()))
+    };
+    let feedback = Draft::new().with("data/secret/1.yaml", "full_feedback: true");
+    assert_eq!(public(feedback.read()), [""; 0]);
+    let plain = Draft::of("1.in 1.out example.in example.out private/sample.in private/sample.out");
+    assert_eq!(public(plain.read()), ["example"]);
+    assert_eq!(
+        public(Draft::of("samples/1.in samples/1.out").read()),
+        ["1"]
+    );
+
+    let (_folder, path) = Draft::of("1.in 1.out").archive("examples/");
+    assert_eq!(public(Package::read(&path).unwrap()), [""; 0]);
+}
+
+#[test]
+fn case_has_one_answer() {
+    let draft = |other: &str| Draft::of("1.in 1.out").with(other, "2");
+    assert_eq!(
+        draft("1.ok").error(),
+        "1.in has two answers, 1.out and 1.ok; remove one of them"
+    );
+    assert_eq!(all_tests(&draft("1.ans").read())[0].answer.path, "1.ans");
 }
 
 #[test]

@@ -65,6 +65,8 @@ const OTHERS: [&str; 12] = [
     "teacher",
     "tutor",
 ];
+/// Parts of the heads of columns that tell people with the same name apart.
+const NUMBERS: [&str; 4] = ["matrikel", "number", "nummer", "studentid"];
 /// Maximum length of an owner's name without its number, in bytes.
 const MAX_NAME: usize = 56;
 /// Maximum number of lines above the heads.
@@ -262,8 +264,8 @@ impl Roster {
         Some(row[self.teams?].trim()).filter(|name| !name.is_empty())
     }
 
-    /// Returns a name for the owner of a row that is not taken, and whether it has needed a number for that.
-    pub fn owner(&self, row: &[String], taken: &BTreeSet<String>) -> (String, bool) {
+    /// Returns the person or team of a row.
+    pub fn person(&self, row: &[String]) -> Person {
         let below = |heads: &[&str]| {
             Vec::from_iter(
                 self.head
@@ -282,24 +284,60 @@ impl Roster {
             .find(|word| word.contains('@'))
             .unwrap_or_default()
             .to_owned();
-        let names = [
-            self.team(row).unwrap_or_default().to_owned(),
-            below(HEADS[0]),
-            address,
-            below(HEADS[2]),
-            all,
-        ]
-        .map(|text| slug(text.split('@').next().unwrap_or_default()));
-        let name = names
-            .into_iter()
-            .find(|name| !name.is_empty())
-            .unwrap_or_else(|| "student".to_owned());
-        let (mut owner, mut number) = (name.clone(), 1);
-        while taken.contains(&owner) {
-            number += 1;
-            owner = format!("{name}-{number}");
+        let numbers = self.head.iter().zip(row).filter(|(head, _)| {
+            let head = key(head);
+            head == "id" || NUMBERS.iter().any(|word| head.contains(word))
+        });
+        let numbers = Vec::from_iter(numbers.map(|(_, cell)| cell.as_str())).join(" ");
+
+        // Each source of a name comes with what else it needs to identify somebody.
+        let sources = [
+            (self.team(row).unwrap_or_default(), ""),
+            (&below(HEADS[0]), ""),
+            (&address, ""),
+            (&below(HEADS[2]), &numbers),
+            (&all, ""),
+        ];
+        let found = sources.into_iter().find_map(|(text, more)| {
+            let name = slug(text.split('@').next().unwrap_or_default());
+            Some((name, format!("{text} {more}"))).filter(|(name, _)| !name.is_empty())
+        });
+        let (name, identity) = found.unwrap_or_else(|| ("student".to_owned(), all.clone()));
+        let identity = identity.to_lowercase().replace('>', "");
+        Person {
+            name,
+            identity: Vec::from_iter(identity.split_whitespace()).join(" "),
+            address: Some(address.to_lowercase().replace('>', ""))
+                .filter(|text| !text.is_empty() && self.team(row).is_none()),
         }
-        (owner, number > 1)
+    }
+}
+
+/// Somebody who gets a token.
+pub struct Person {
+    /// Name of the owner, unless somebody else has it.
+    name: String,
+    /// Text from which that name is derived, such as the user name or the whole address.
+    pub identity: String,
+    /// E-mail address of a single person.
+    pub address: Option<String>,
+}
+
+impl Person {
+    /// Returns whether this name is one of its [`owners`](Self::owners).
+    pub fn can_be(&self, owner: &str) -> bool {
+        let is_number = |rest: &str| {
+            rest.strip_prefix('-')
+                .is_some_and(|own| own.parse::<u32>().is_ok())
+        };
+        let rest = owner.strip_prefix(&self.name);
+        rest.is_some_and(|rest| rest.is_empty() || is_number(rest))
+    }
+
+    /// Returns the names that the owner can have, in their order: `ada`, `ada-2` and so on.
+    pub fn owners(&self) -> impl Iterator<Item = String> {
+        let numbered = (2..=u32::MAX).map(|number| format!("{}-{number}", self.name));
+        std::iter::once(self.name.clone()).chain(numbered)
     }
 }
 
@@ -345,7 +383,11 @@ mod tests {
             roster.group_by(None).unwrap();
             let mut taken = BTreeSet::new();
             for row in &roster.rows {
-                taken.insert(roster.owner(row, &taken).0);
+                let free = roster
+                    .person(row)
+                    .owners()
+                    .find(|name| !taken.contains(name));
+                taken.insert(free.unwrap());
             }
             assert_eq!(Vec::from_iter(taken).join(" "), expected);
         }

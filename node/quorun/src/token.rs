@@ -1,6 +1,8 @@
 //! The command `quorun token`, with the parts for the token file. [`remote`] has those for a cluster.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod handout;
+
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{ErrorKind, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
@@ -9,6 +11,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, ensure};
 use clap::{Args, Subcommand};
+use quorun_api::words::TokenRole;
 use quorun_cli::token::{self as remote, IssueCommand, NewToken, TokenOptions};
 use quorun_cli::{print, println};
 use quorun_client::error::usage;
@@ -19,6 +22,7 @@ use quorun_http::access::secret::{self, Source};
 use quorun_http::access::tokens::Token;
 use quorun_text::document::text_of;
 
+use self::handout::{Existing, Handout, MARK, Namesakes};
 use crate::roster::Roster;
 
 /// Create, list, rotate and revoke API tokens.
@@ -36,7 +40,7 @@ pub enum TokenCommand {
         file: Option<PathBuf>,
     },
     /// Create a token with the `submit` role for each person in a list. Prints the list as CSV,
-    /// with owners and tokens added
+    /// with owners and new tokens added. People who have a token keep it
     Import(Box<ImportArgs>),
     /// List the tokens of the cluster, or of a file
     List(Place),
@@ -82,6 +86,9 @@ pub struct ImportArgs {
     /// team, user name, e-mail address or name]
     #[arg(long, value_name = "COLUMN")]
     owner: Option<String>,
+    /// Who the existing owners with the same names are, if their tokens do not show it
+    #[arg(long, value_name = "WHO")]
+    namesakes: Option<Namesakes>,
     /// Lifetime of tokens in the cluster, such as 120d [default: unlimited]
     #[arg(long, value_name = "TIME", value_parser = remote::seconds)]
     expires_in: Option<u64>,
@@ -253,57 +260,27 @@ fn append(path: &Path, entries: &[String]) -> anyhow::Result<()> {
         .with_context(|| format!("write {}", path.display()))
 }
 
-/// A list of people, with the owner of each row.
-struct Handout {
-    roster: Roster,
-    owners: Vec<String>,
+/// Reads the list, and finds the owners of its rows.
+fn read_list(args: &ImportArgs, existing: &[Existing]) -> anyhow::Result<Handout> {
+    let list = || args.list.display().to_string();
+    let mut roster =
+        Roster::parse(&quorun_cli::run::test_files::text_of(&args.list)?).with_context(list)?;
+    roster.group_by(args.owner.as_deref()).with_context(list)?;
+    Handout::new(roster, existing, args.namesakes)
 }
 
-impl Handout {
-    /// Reads the list, and chooses owners whose names are not `taken`.
-    fn read(args: &ImportArgs, mut taken: BTreeSet<String>) -> anyhow::Result<Self> {
-        let list = || args.list.display().to_string();
-        let mut roster =
-            Roster::parse(&quorun_cli::run::test_files::text_of(&args.list)?).with_context(list)?;
-        roster.group_by(args.owner.as_deref()).with_context(list)?;
+/// Returns the line of an entry that names its owner. The mark is a comment, which nodes need not know.
+fn name_line(owner: &str, mark: &str) -> String {
+    format!("name = \"{owner}\" # {mark}")
+}
 
-        let mut owners = Vec::new();
-        let mut teams = BTreeMap::<&str, String>::new();
-        for row in &roster.rows {
-            let team = roster.team(row);
-            if let Some(shared) = team.and_then(|name| teams.get(name)) {
-                owners.push(shared.clone());
-                continue;
-            }
-            let (owner, is_numbered) = roster.owner(row, &taken);
-            if is_numbered {
-                eprintln!("quorun: {owner} has a number, because another owner has its name");
-            }
-            taken.insert(owner.clone());
-            if let Some(name) = team {
-                teams.insert(name, owner.clone());
-            }
-            owners.push(owner);
-        }
-        Ok(Self { roster, owners })
-    }
-
-    /// Prints the rows whose owners have tokens.
-    fn print(&self, tokens: &BTreeMap<&String, String>) {
-        let mut rows = vec![
-            [
-                &self.roster.head[..],
-                &["owner", "token"].map(str::to_owned),
-            ]
-            .concat(),
-        ];
-        for (row, owner) in self.roster.rows.iter().zip(&self.owners) {
-            if let Some(token) = tokens.get(owner) {
-                rows.push([&row[..], &[owner.clone(), token.clone()]].concat());
-            }
-        }
-        print!("{}", quorun_text::sheet::csv(&rows));
-    }
+/// Returns the mark of an owner in the text of a token file.
+fn mark_in(text: &str, owner: &str) -> Option<String> {
+    let start = name_line(owner, MARK);
+    let digest = text
+        .lines()
+        .find_map(|line| line.trim().strip_prefix(&start))?;
+    Some(format!("{MARK}{digest}"))
 }
 
 fn import_to_file(args: &ImportArgs, file: &Path) -> anyhow::Result<()> {
@@ -311,26 +288,29 @@ fn import_to_file(args: &ImportArgs, file: &Path) -> anyhow::Result<()> {
         args.expires_in.is_none(),
         "--expires-in: the tokens of a file do not expire"
     );
-    let mut taken = BTreeSet::new();
+    let mut existing = Vec::new();
     if file.metadata().is_ok_and(|about| about.len() > 0) {
-        taken.extend(
-            read(file)?
-                .1
-                .all()
-                .iter()
-                .map(|token| token.grant.name.clone()),
-        );
+        let (text, table) = read(file)?;
+        existing.extend(table.all().iter().map(|token| Existing {
+            owner: token.grant.name.clone(),
+            mark: mark_in(&text, &token.grant.name),
+            can_be_imported: token.grant.role.name() == "submit",
+            is_expired: false,
+        }));
     }
-    let handout = Handout::read(args, taken)?;
+    let handout = read_list(args, &existing)?;
 
     let mut tokens = BTreeMap::new();
     let mut entries = Vec::new();
-    for owner in BTreeSet::from_iter(&handout.owners) {
+    for (owner, mark) in &handout.new {
         let (token, entry) = generate(owner, "submit", &args.options)?;
         tokens.insert(owner, token);
-        entries.push(entry);
+        let line = format!("name = \"{owner}\"");
+        entries.push(entry.replacen(&line, &name_line(owner, mark), 1));
     }
-    append(file, &entries)?;
+    if !entries.is_empty() {
+        append(file, &entries)?;
+    }
     handout.print(&tokens);
     eprintln!("{} tokens added to {}", entries.len(), file.display());
     Ok(())
@@ -338,15 +318,21 @@ fn import_to_file(args: &ImportArgs, file: &Path) -> anyhow::Result<()> {
 
 async fn import_to_cluster(args: &ImportArgs) -> anyhow::Result<()> {
     let client = args.place.target.client()?;
-    let taken = remote::all(&client)
+    let existing = remote::all(&client)
         .await?
         .into_iter()
-        .map(|known| known.name);
-    let handout = Handout::read(args, taken.collect()).map_err(|error| usage(&error))?;
+        .map(|token| Existing {
+            owner: token.name,
+            mark: token.description.filter(|text| text.starts_with(MARK)),
+            can_be_imported: token.role == TokenRole::Submit,
+            is_expired: token.expired,
+        });
+    let handout = read_list(args, &Vec::from_iter(existing)).map_err(|error| usage(&error))?;
 
     let mut tokens = BTreeMap::new();
-    for owner in BTreeSet::from_iter(&handout.owners) {
-        let request = args.options.request(owner, "submit", args.expires_in);
+    for (owner, mark) in &handout.new {
+        let mut request = args.options.request(owner, "submit", args.expires_in);
+        request["description"] = mark.as_str().into();
         match remote::post(&client, &request).await {
             Ok(created) => tokens.insert(owner, created.token.unwrap_or_default()),
             Err(error) => {

@@ -1,7 +1,7 @@
 //! `quorun problem put`, `push`, `edit` and `delete`.
 
 use quorun_tests::{Client, program};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{PATH, content, one_node};
 
@@ -48,26 +48,150 @@ async fn edit_changes_only_what_its_options_name() {
     assert!(printed.contains("no such field\ncode 2"), "{printed}");
 }
 
+/// Returns the names of the visible cases of a problem.
+fn visible(content: &Value) -> Vec<&str> {
+    let cases = content["tests"].as_array().unwrap().iter();
+    let cases = cases.filter(|case| case["hidden"] != true);
+    cases.map(|case| case["name"].as_str().unwrap()).collect()
+}
+
 #[test]
-async fn put_and_push_say_what_is_visible_and_what_they_drop() {
+async fn all_commands_read_a_folder_alike() {
     let cluster = one_node().await;
-    let printed = run(cluster.any(), PUT).await;
-    assert!(printed.contains("3 tests, 3 visible"), "{printed}");
-    assert!(printed.contains("not only sample1 is visible"), "{printed}");
+    let client = cluster.any();
+    let mut stored = Vec::new();
+    for command in [
+        "problem put sum --tests cases",
+        "problem push cases --name sum --time-limit 2 --replace",
+        "problem edit sum --tests cases",
+    ] {
+        let script =
+            format!("mkdir cases/private; echo 9 | tee cases/private/sample.{{in,out}}; {command}");
+        let printed = run(client, &script).await;
+        assert!(printed.contains("4 tests, 1 visible"), "{printed}");
+        let mut content = content(client).await;
+        content["limits"].take();
+        stored.push(content);
+    }
+    assert_eq!(visible(&stored[0]), ["sample1"]);
+    assert_eq!([&stored[1], &stored[2]], [&stored[0]; 2]);
 
-    let printed = run(
-        cluster.any(),
-        "problem push cases --name sum --time-limit 2",
-    )
-    .await;
-    assert!(printed.contains("3 tests, 1 visible"), "{printed}");
-    assert!(printed.contains("earlier version: feedback"), "{printed}");
-    assert!(!printed.contains("not only"), "{printed}");
+    let package = "echo 'name: Sum' > cases/problem.yaml; problem put sum --tests cases";
+    run(client, package).await;
+    assert_eq!(content(client).await["checker"]["case_sensitive"], false);
+    run(client, "problem push cases --name sum").await;
+    assert_eq!(content(client).await["checker"], stored[0]["checker"]);
+}
 
-    let script =
-        "cp cases/a.in cases/c.in; cp cases/a.out cases/c.out; problem edit sum --tests cases";
+#[test]
+async fn no_write_unhides_unasked() {
+    let cluster = one_node().await;
+    let client = cluster.any();
+    run(client, PUT).await;
+    let rename = "mv cases/a.in cases/sample2.in; mv cases/a.out cases/sample2.out";
+    let sheet = r"printf 'name,input,expected,hidden\nb,3,6,no\nc,2,4,\n' > cases.csv";
+    for (command, expected) in [
+        ("problem put sum --tests cases --replace", &["sample1"][..]),
+        ("problem push cases --name sum --time-limit 2", &["sample1"]),
+        ("problem edit sum --tests cases.csv", &["b"]),
+        (
+            "problem put sum --tests cases --visible unmarked",
+            &["sample1", "sample2", "b"],
+        ),
+    ] {
+        run(client, &format!("{rename}; {sheet}; {command}")).await;
+        assert_eq!(visible(&content(client).await), expected, "{command}");
+    }
+}
+
+#[test]
+async fn put_and_push_keep_what_they_are_not_given() {
+    let cluster = one_node().await;
+    let client = cluster.any();
+    let options = "--no-keep-programs --statement model.sh --lang bash --limit memory_kb=300000 --checker tokens";
+    run(client, &format!("{PUT} {options}")).await;
+    let first = content(client).await;
+
+    run(client, "problem put sum --tests cases").await;
+    assert_eq!(content(client).await, first);
+    let printed = run(client, "problem push cases --name sum").await;
+    assert!(
+        printed.contains("--replace: checker, feedback"),
+        "{printed}"
+    );
+    let mut pushed = content(client).await;
+    for limit in ["stack_kb", "output_kb"] {
+        pushed["limits"].as_object_mut().unwrap().remove(limit);
+    }
+    assert_eq!(pushed, first);
+
+    let printed = run(client, "problem put sum --tests cases --replace").await;
+    assert!(printed.contains("keep_programs: false"), "{printed}");
+    assert!(content(client).await["statement"].is_null());
+}
+
+#[test]
+async fn unit_tests_replace_cases_and_are_hidden_by_name() {
+    let cluster = one_node().await;
+    let script = r#"mkdir unit; echo 'def twice(n): return 2 * n' > calc.py
+        write() { printf 'import unittest, calc\nclass T(unittest.TestCase):\n  def test(self): assert calc.twice(%s) == %s' $2 $(($2 * 2)) > $1; }
+        write unit/test_easy.py 1; write unit/test_private.py 8123
+        problem put sum --unit-tests unit --framework unittest --solution calc.py
+        problem put sum --unit-tests unit --starter . || echo code $?
+        mv unit/test_private.py unit/test_more.py; problem edit sum --unit-tests unit --solution calc.py
+        echo 'def twice(n): return 2' > calc.py; "$0" run --problem sum calc.py || true"#;
+    let printed = run(cluster.any(), &format!("{PUT}\n{script}")).await;
+    for expected in [
+        "dropped from the earlier version: feedback, solution, tests",
+        "hidden files: test_private.py\n",
+        "own directory\ncode 2",
+        "hidden files: test_more.py\n",
+        "1 of 2 accepted",
+    ] {
+        assert!(printed.contains(expected), "{expected}: {printed}");
+    }
+    assert!(!printed.contains("8123"), "{printed}");
+}
+
+#[test]
+async fn tests_that_check_nothing_give_no_scores() {
+    let cluster = one_node().await;
+    let script = r#"echo '[{"stdin": "1", "expected": "2"}, {"stdin": "21"}]' > open.json
+        "$0" run --tests open.json model.sh
+        "$0" run --each --tests open.json model.sh || echo each $?
+        "$0" run --each --tests open.json model.sh --accept-any-output
+        mkdir -p sum/data/sample; cp cases/a.* sum/data/sample; echo 'name: Sum' > sum/problem.yaml
+        problem push sum --time-limit 2 || echo push $?
+        problem push sum --time-limit 2 --allow-incomplete
+        problem verify sum || echo verify $?"#;
     let printed = run(cluster.any(), script).await;
-    assert!(printed.contains("4 tests, 1 visible"), "{printed}");
+    for expected in [
+        "printed:   42",
+        "unchecked\n1 of 2 accepted, 1 without an expected value; no score",
+        "--accept-any-output\neach 2",
+        "1 of 1 files accepted",
+        "--allow-incomplete\npush 2",
+        "sum: version 1",
+        "--allow-incomplete\nverify 2",
+    ] {
+        assert!(printed.contains(expected), "{expected}: {printed}");
+    }
+}
+
+#[test]
+async fn roster_can_be_imported_again() {
+    let cluster = one_node().await;
+    let script = r#"import() { printf "$1" > list; "$0" token import list --file tokens.toml; }
+        import 'al@a.example' > /dev/null; import 'al@b.example\nal@a.example'; grep -c sha256 tokens.toml"#;
+    let printed = run(cluster.any(), script).await;
+    for expected in [
+        "al@b.example,al-2,quorun_",
+        "al@a.example,al,",
+        "stay valid: al\n",
+        "\n2\n",
+    ] {
+        assert!(printed.contains(expected), "{expected}: {printed}");
+    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! All submissions are measured by the same tests: those of the solution, of a declaration, or of the class.
+//! All submissions are measured by the same tests: those of the solution or of a declaration.
 
 use quorun_tests::{Client, SharedCluster};
 use reqwest::Method;
@@ -253,22 +253,25 @@ async fn class_gains_nothing_by_other_totals() {
         put t/b.t 'line=$(sed -n 2p own.py); test "$line" || exit 0; echo 1..1; echo $line - large'
         put x/right/own.py 'ok\nok'; put x/short/own.py ok; put x/shorter/own.py 'not ok'
         put x/own/own.py 'not ok\nok'; put x/own/c.t 'echo 1..2; echo ok - mine; echo ok - more'
-        for options in '' '--total-points 2' '--expected-test small --expected-test large' '--solution x/right' '--solution x/right --env A=1'; do
+        "$0" run --each --unit-tests t --command 'for t in *.t; do bash $t; done' x || echo $?
+        for options in '--total-points 2' '--expected-test small --expected-test large' '--solution x/right' '--solution x/right --env A=1'; do
             "$0" run --each --csv --unit-tests t --command 'for t in *.t; do bash $t; done' $options x | tail -n +2 | cut -d , -f 1,3,4
         done"#;
     let rows =
         "own,wrong_answer,0.5\nright,accepted,1\nshort,wrong_answer,0.5\nshorter,wrong_answer,0\n";
-    assert_eq!(graded(script).await, rows.repeat(5));
+    assert_eq!(graded(script).await, format!("2\n{}", rows.repeat(4)));
 }
 
 #[test]
-async fn odd_run_does_not_become_the_list_of_the_class() {
-    let script = r#"put t 'grep -qs = own.py || exec echo -e "1..1\nnot ok"; . own.py; echo ok - ${name:-file}; test $hook && echo not ok - hook; echo 1..$((1 + hook)) # small'
-        for student in a b c; do put x/$student/own.py name=small; done; put x/d/own.py name=; put x/e/own.py 'name=small hook=1'; cp -r x/e x/f
-        "$0" run --each --csv --unit-tests t --command 'bash t' x | tail -n +2 | cut -d , -f 3,4"#;
+async fn class_with_other_tests_gets_no_scores() {
+    let script = r#"put t 'grep -qs = own.py || exec echo -e "1..1\nnot ok"; . own.py; echo 1..1; echo ok - $name'
+        put x/a/own.py name=small; put x/b/own.py name=small; put x/c/own.py wrong
+        each() { "$0" run --each --csv --unit-tests t --command 'bash t' x; }
+        each | tail -n +2 | cut -d , -f 4
+        put x/d/own.py name=mine; each 2>&1 | grep -o 'd has run other tests.*--solution'"#;
     assert_eq!(
         graded(script).await,
-        "accepted,1\n".repeat(3) + "wrong_answer,0\nwrong_answer,1\nwrong_answer,1\n"
+        "1\n1\n0\nd has run other tests than the hand-ins before it; list the tests with --solution\n"
     );
 }
 

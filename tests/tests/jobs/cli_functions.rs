@@ -126,7 +126,7 @@ async fn first_failure_is_printed() {
 async fn learner_starts_and_tries_own_cases() {
     let user = Workspace::new().await;
     let options = "--solution right.py --keep-solution --fill-expected";
-    user.write_tests(&json!([{ "arguments": [[1, 2], 3] }]));
+    user.write_tests(&json!([{ "name": "example", "arguments": [[1, 2], 3] }]));
     user.expect(
         &format!("problem put scale --tests scale.json {options}"),
         0,

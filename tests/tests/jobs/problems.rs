@@ -115,12 +115,13 @@ async fn push_sets_limits_within_the_maxima() {
             .expect(200)["content"]
             .clone()
     };
+    bench.expect("push", 2, &["at most 4096", "--output"]).await;
+    bench.write(
+        "problem.yaml",
+        "limits: {time_limit: 1, validation_time: 60}",
+    );
     bench
-        .expect(
-            "push",
-            0,
-            &["limits.output_kb is lowered from 6554 to 4096"],
-        )
+        .expect("push", 0, &["checker.limits.cpu_ms is lowered"])
         .await;
     let problem = stored().await;
     assert_eq!(problem["limits"]["memory_kb"], 2048 << 10);
@@ -411,14 +412,7 @@ async fn submission_is_judged_by_the_problem_that_it_names() {
         put(client, "sum", &sum("4")).await.expect(200)["version"],
         2
     );
-    let batch =
-        json!({ "jobs": [job, { "test_set": "sum", "language": "bash", "source": "echo 4" }] });
-    let answer = client
-        .post_json("/v1/jobs/batch?wait=60", &batch)
-        .await
-        .expect(200);
-    let verdicts = [0, 1].map(|n| answer["jobs"][n]["job"]["verdict"].clone());
-    assert_eq!(verdicts, ["wrong_answer", "wrong_answer"], "{answer}");
+    assert_eq!(client.run(&job).await["verdict"], "wrong_answer");
 
     for (change, status, kind, field) in [
         (
@@ -428,12 +422,6 @@ async fn submission_is_judged_by_the_problem_that_it_names() {
             "language",
         ),
         (json!({ "stdin": "1" }), 422, "invalid-request", "stdin"),
-        (
-            json!({ "test_set": "sum" }),
-            422,
-            "invalid-request",
-            "test_set",
-        ),
         (
             json!({ "problem": "none" }),
             404,
@@ -484,11 +472,11 @@ async fn test_data_of_a_problem_is_stored_once() {
     let done = client.run(&job).await;
     assert_eq!(done["verdict"], "accepted", "{done}");
 
-    let missing = json!([{ "stdin_sha256": "ab".repeat(32) }]);
+    let missing = json!([{ "stdin_sha256": "ab".repeat(32), "expected": "" }]);
     let problem = put(client, "lost", &json!({ "tests": missing })).await;
     let problem = problem.problem(404, "unknown-file");
     assert_eq!(problem["field"], "tests[0].stdin_sha256");
-    let wrong = json!({ "tests": [{}], "time_factors": { "c": 0 } });
+    let wrong = json!({ "tests": [{ "expected": "" }], "time_factors": { "c": 0 } });
     let problem = put(client, "lost", &wrong)
         .await
         .problem(422, "invalid-request");
@@ -512,7 +500,7 @@ async fn problem_says_what_its_nodes_need() {
     assert!(reason.contains("gpu and quantum"), "{reason}");
     client.delete(&format!("/v1/jobs/{id}")).await.expect(200);
 
-    let wrong = json!({ "tests": [{}], "requires": ["a b"] });
+    let wrong = json!({ "tests": [{ "expected": "" }], "requires": ["a b"] });
     let problem = put(client, "rare", &wrong).await;
     let problem = problem.problem(422, "invalid-request");
     assert_eq!(problem["field"], "requires[0]");

@@ -186,7 +186,7 @@ pub async fn run(client: &Client, request: &Value, key: &str) -> anyhow::Result<
 }
 
 /// Returns the HTTP status with which the cluster has refused a request.
-pub fn status(error: &anyhow::Error) -> Option<u16> {
+fn status(error: &anyhow::Error) -> Option<u16> {
     Some(error.downcast_ref::<ErrorResponse>()?.status().as_u16())
 }
 

@@ -139,20 +139,15 @@ impl Trial<'_> {
         }
 
         let plain = self.problem.with_plain_assertions();
-        match self.judge(&plain, solution).await {
-            Ok(judged) if judged.has_passed() => {
-                let control = self.judge(&plain, &EMPTY).await?;
-                Ok(match failure.fault {
-                    // A stand-in can also crash a test that only prints.
-                    Some(_) => control.is_among(&[Verdict::WrongAnswer]),
-                    None => !control.has_passed(),
-                })
-            }
-            Ok(_) => Ok(false),
-            // A node of an older version does not know the field.
-            Err(error) if matches!(judge::status(&error), Some(400 | 409 | 422)) => Ok(false),
-            Err(error) => Err(error),
+        if !self.judge(&plain, solution).await?.has_passed() {
+            return Ok(false);
         }
+        let control = self.judge(&plain, &EMPTY).await?;
+        Ok(match failure.fault {
+            // A stand-in can also crash a test that only prints.
+            Some(_) => control.is_among(&[Verdict::WrongAnswer]),
+            None => !control.has_passed(),
+        })
     }
 
     /// Fails if the prompt imports a library that the language lacks.

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use quorun_problems::{Package, PackageFile};
 use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
@@ -16,6 +18,8 @@ const ALL_SMALL: u64 = 1 << 20;
 pub struct Contents<'a> {
     package: &'a Package,
     sent: u64,
+    /// True if all contents are put into the request, whatever their size.
+    is_inline: bool,
     /// Files to be stored, by their SHA-256, each with its size.
     pub stored: BTreeMap<String, (PackageFile, u64)>,
 }
@@ -25,7 +29,16 @@ impl<'a> Contents<'a> {
         Self {
             package,
             sent: 0,
+            is_inline: false,
             stored: BTreeMap::new(),
+        }
+    }
+
+    /// Returns contents for a caller that reads them, and stores the large ones itself.
+    pub fn inline(package: &'a Package) -> Self {
+        Self {
+            is_inline: true,
+            ..Self::new(package)
         }
     }
 
@@ -37,6 +50,25 @@ impl<'a> Contents<'a> {
         hash: &str,
         file: &PackageFile,
     ) -> anyhow::Result<()> {
+        if self.is_inline {
+            let mut bytes = Vec::new();
+            self.package.files.copy(file, &mut bytes)?;
+            match String::from_utf8(bytes) {
+                Ok(content) => object.insert(text.to_owned(), content.into()),
+                Err(error) => {
+                    eprintln!(
+                        "quorun: {} is not UTF-8, and is used byte for byte",
+                        file.path
+                    );
+                    object.insert(
+                        format!("{text}_base64"),
+                        BASE64.encode(error.as_bytes()).into(),
+                    )
+                }
+            };
+            return Ok(());
+        }
+
         let (name, value) = match self.small(file)? {
             Some(content) => (text, content),
             None => (hash, self.store(file)?),
@@ -69,6 +101,7 @@ impl<'a> Contents<'a> {
         match self.package.source(file)? {
             Some(content) => Ok(json!({ "name": name, "content": content })),
             // A program may read data that is not text.
+            None if self.is_inline => self.file(name, file),
             None => Ok(json!({ "name": name, "sha256": self.store(file)? })),
         }
     }

@@ -3,27 +3,13 @@
 use std::process::ExitCode;
 
 use anyhow::{anyhow, ensure};
-use http::Method;
-use quorun_api::problems::Problem;
 use quorun_client::error::usage;
 use quorun_client::target::Target;
 use serde_json::{Value, json};
 
+use super::earlier::Earlier;
 use super::fields::FieldArgs;
-use crate::run::trial::Destination;
-
-/// Fields that each take the place of some others.
-const REPLACES: [(&str, &[&str]); 7] = [
-    ("statement", &["statement_format", "pictures"]),
-    ("tests", &["unit_tests"]),
-    ("unit_tests", &["tests"]),
-    ("signature", &["function"]),
-    ("function", &["signature"]),
-    ("checker", &["interactor"]),
-    ("interactor", &["checker"]),
-];
-/// Objects that a file of tests has whole, although a patch would merge them.
-const WHOLE: [&str; 3] = ["signature", "checker", "interactor"];
+use super::stale::Extent;
 
 /// Changes to a problem.
 #[derive(Debug, clap::Args)]
@@ -46,45 +32,30 @@ pub struct EditArgs {
 }
 
 pub async fn edit(args: &EditArgs) -> anyhow::Result<ExitCode> {
-    let path = super::path(&args.name)?;
-    let client = args.target.client()?;
-    let query = format!("{path}?include=content");
-    let stored: Problem = client.ask(Method::GET, &query, None).await?;
-    let content = stored.content.unwrap_or_default();
-    let mut patch = args.fields.read(&content)?;
-
-    for (field, others) in REPLACES {
-        if !patch[field].is_null() {
-            for other in others {
-                // This adds null, unless the patch has the field.
-                patch[other] = patch[other].take();
-            }
-        }
-    }
+    let earlier = Earlier::read(&args.target.client()?, super::path(&args.name)?).await?;
+    let fields = args.fields.read(&earlier, Extent::Fields)?;
+    let mut patch = fields.clone();
     for field in &args.remove {
-        remove(&mut patch, &content, field).map_err(|error| usage(&error))?;
-    }
-
-    // What follows depends on the stored problem, so it must not change meanwhile.
-    let independent = patch.clone();
-    for field in WHOLE {
-        if let Some(Value::Object(members)) = patch.get_mut(field) {
-            for stale in content[field].as_object().into_iter().flatten() {
-                members.entry(stale.0).or_insert(Value::Null);
-            }
-        }
+        remove(&mut patch, earlier.kept(), field).map_err(|error| usage(&error))?;
     }
     if !args.label.is_empty() || !args.remove_label.is_empty() {
-        patch["labels"] = json!(labels(stored.labels, args).map_err(|error| usage(&error))?);
+        let current = earlier.problem.iter().flat_map(|own| own.labels.clone());
+        patch["labels"] = json!(labels(current.collect(), args).map_err(|error| usage(&error))?);
     }
-    let if_match = stored.etag.as_deref().filter(|_| patch != independent);
 
-    let destination = Destination::Patch {
-        path: &path,
-        if_match,
-        stored: &content,
-    };
-    args.fields.store(destination, &patch, &args.target).await
+    // Only these are built from the stored problem. Other edits may arrive at the same time.
+    let mut destination = earlier.destination();
+    if ["tests", "unit_tests", "labels"]
+        .iter()
+        .all(|field| patch.get(field).is_none())
+    {
+        destination.precondition = None;
+    }
+    args.fields
+        .store(&destination, &patch, &args.target)
+        .await?;
+    earlier.report_dropped(&fields);
+    Ok(ExitCode::SUCCESS)
 }
 
 /// Adds the removal of a field, or of a member such as `limits.cpu_ms`, to a patch.

@@ -12,17 +12,21 @@ use std::process::ExitCode;
 use anyhow::{Context as _, anyhow, ensure};
 use http::{Method, StatusCode};
 use quorun_api::problems::{Problem, ProblemList};
-use quorun_client::error::usage;
+use quorun_client::Client;
+use quorun_client::error::{ErrorResponse, usage};
 use quorun_client::target::Target;
-use quorun_client::{Client, success_body};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::PackageArgs;
+use super::earlier::{Earlier, say};
 use super::push::{PushOptions, print_stored};
+use super::stale::is_set;
 use crate::files::download;
 use crate::pages::{all_pages, escaped, problem_path};
 use crate::partial_file::{PartialFile, free};
+use crate::run::trial::Destination;
+use crate::run::visibility::list;
 use crate::uploads::{self, Uploads};
 
 /// File with the body of `PUT /v1/problems/{name}`.
@@ -31,6 +35,15 @@ const REQUEST: &str = "quorun-problem.json";
 const FILES: &str = "files";
 /// File in that directory by which an import notices that a yardstick no longer fits the tests.
 const MEASURED: &str = "yardstick.sha256";
+
+/// Fields that judge nothing, so that a problem keeps them if the export has none. Each comes with
+/// those that belong to it.
+const KEPT: [&[&str]; 4] = [
+    &["title"],
+    &["statement", "statement_format", "pictures"],
+    &["starter"],
+    &["keep_programs"],
+];
 
 /// Problems to export.
 #[derive(Debug, clap::Args)]
@@ -211,23 +224,61 @@ pub async fn import(
     }
 
     let path = format!("/v1/problems/{}", escaped(&name));
-    let replaced = super::find(&client, &path).await?;
+    let earlier = Earlier::find(&client, path, options.replace).await?;
+    let replaced = earlier.problem.as_ref();
+    let unit_tests = request["unit_tests"].clone();
+    earlier.keep_hidden(&mut request, None);
+    // Its yardstick would not fit files that become hidden.
+    ensure!(
+        request["unit_tests"] == unit_tests,
+        usage(&anyhow!(
+            "the export shows test files that the stored problem hides; pull it again, or choose another --name"
+        ))
+    );
+    let mut kept = Vec::new();
+    for fields in KEPT {
+        let first = fields[0];
+        if request[first].is_null() && is_set(first, &earlier.kept()[first]) {
+            kept.push(first.to_owned());
+            for field in fields {
+                if let Some(value) = earlier.kept().get(field) {
+                    request[field] = value.clone();
+                }
+            }
+        }
+    }
+
     // In another cluster, the names of the original can belong to strangers.
     let original = request["shared_with"].take();
-    request["shared_with"] = json!(replaced.as_ref().map_or(&[][..], |own| &own.shared_with));
-    options.set_audience(&mut request, replaced.as_ref());
+    request["shared_with"] = json!(list(&earlier.kept()["shared_with"]));
+    options.set_audience(&mut request, replaced);
     if !original.is_null() && request["shared_with"] != original {
         eprintln!("warning: the original is shared with {original}; for the same, add --share");
     }
 
-    let mut response = client.send(Method::PUT, &path, Some(&request)).await?;
-    if response.status() == StatusCode::PAYLOAD_TOO_LARGE {
+    // An export has all that judges, so it is no patch.
+    let destination = Destination {
+        patched: None,
+        ..earlier.destination()
+    };
+    let mut stored = destination.send(&client, &request).await;
+    let refusal = stored.as_ref().err().and_then(|error| error.downcast_ref());
+    if refusal.map(ErrorResponse::status) == Some(StatusCode::PAYLOAD_TOO_LARGE) {
         // The other cluster may have allowed more inline content.
         uploads.replace_large(&mut request).await?;
-        response = client.send(Method::PUT, &path, Some(&request)).await?;
+        stored = destination.send(&client, &request).await;
     }
     drop(uploads);
-    print_stored(&name, &request, &success_body(response).await?, target)
+
+    let stored = stored?;
+    if options.replace {
+        earlier.report_dropped(&request);
+    }
+    say(
+        "kept from the earlier version, unless you give --replace",
+        &kept,
+    );
+    print_stored(&name, &request, &stored, target)
 }
 
 /// Returns the name and the request of an export, with the options applied.
@@ -236,6 +287,7 @@ fn read_request(args: &PackageArgs, options: &PushOptions) -> anyhow::Result<(St
         package: folder,
         name,
         plain,
+        allow_incomplete: _,
         links_within,
         scoring,
         language,
@@ -246,7 +298,7 @@ fn read_request(args: &PackageArgs, options: &PushOptions) -> anyhow::Result<(St
         *plain || links_within.is_some() || scoring.is_some() || !language.is_empty();
     ensure!(
         !reads_package && !options.converts_package(),
-        "an export takes only --name, --label, --no-labels, --share, --environment and --require; \
+        "an export takes only --name, --label, --no-labels, --share, --replace, --environment and --require; \
          change other settings in {label}"
     );
 

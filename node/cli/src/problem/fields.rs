@@ -1,16 +1,21 @@
 //! The options that `quorun problem put` and `edit` share, and the request that both send.
 
 use std::path::PathBuf;
-use std::process::ExitCode;
 
+use anyhow::{anyhow, ensure};
 use quorun_api::problems::Problem;
+use quorun_client::error::usage;
 use quorun_client::parse;
 use quorun_client::target::Target;
+use quorun_problems::naming::is_secret;
 use serde_json::{Value, json};
 
-use super::{task, visibility};
-use crate::run::test_files::TestArgs;
+use super::earlier::{Earlier, report_visible};
+use super::stale::Extent;
+use super::task;
+use crate::run::test_files::{Purpose, TestArgs};
 use crate::run::trial::Destination;
+use crate::run::visibility::{contents, list, name};
 use crate::run::{job, trial};
 
 /// Fields of a problem.
@@ -72,18 +77,38 @@ fn language_and_word(text: &str) -> Result<(String, String), &'static str> {
 }
 
 impl FieldArgs {
-    /// Returns the fields that the options name, except for the solution. `stored` is the content
-    /// of the problem that they edit, or null.
-    pub fn read(&self, stored: &Value) -> anyhow::Result<Value> {
-        let mut problem = self.tests.read_for(stored)?;
+    /// Returns the fields that the options name, except for the solution, and the removal of those
+    /// that do not fit them.
+    pub fn read(&self, earlier: &Earlier, extent: Extent) -> anyhow::Result<Value> {
+        ensure!(
+            self.tests.visible.is_none() || self.tests.paths().next().is_some(),
+            usage(&anyhow!(
+                "--visible needs the tests: give --tests or --unit-tests"
+            ))
+        );
+        let mut problem = self.tests.read(Purpose::Problem, earlier.kept())?;
         if problem.is_null() {
             problem = json!({});
         }
+        earlier.keep_hidden(&mut problem, self.tests.visible);
+        if !self.tests.names_hidden_tests() {
+            keep_hidden_files(&mut problem, earlier.kept());
+        }
+
         if let Some(path) = &self.statement {
             let (path, text) = task::read_statement(path)?;
             task::add_statement(&mut problem, &path, &text, &task::local_file);
         }
         if !self.starter.is_empty() {
+            let has_secrets = list(&problem["tests"])
+                .iter()
+                .any(|case| case["hidden"] == true)
+                || !list(&problem["unit_tests"]["hidden_files"]).is_empty();
+            let tests = self.tests.paths().filter(|_| has_secrets);
+            task::check_starter(
+                &self.starter,
+                tests.chain(&self.solution).map(PathBuf::as_path),
+            )?;
             problem["starter"] = task::read_starter(&self.starter)?.into();
         }
         if !self.limit.is_empty() {
@@ -115,7 +140,6 @@ impl FieldArgs {
             }
         }
 
-        // Older nodes reject these fields, even if they are false.
         if self.no_keep_programs {
             problem["keep_programs"] = false.into();
         }
@@ -125,16 +149,17 @@ impl FieldArgs {
         if self.fill_expected {
             problem["fill_expected"] = true.into();
         }
+        earlier.remove_stale(&mut problem, extent);
         Ok(problem)
     }
 
     /// Sends a request with the solution, and prints the result.
     pub async fn store(
         &self,
-        destination: Destination<'_>,
+        destination: &Destination<'_>,
         request: &Value,
         target: &Target,
-    ) -> anyhow::Result<ExitCode> {
+    ) -> anyhow::Result<()> {
         let client = target.client()?;
         let stored =
             trial::store_problem(&client, destination, request, &self.tests, &self.solution)
@@ -148,11 +173,11 @@ impl FieldArgs {
             warnings,
             ..
         } = parse(&stored)?;
-        visibility::report(request);
+        report_visible(request);
         super::warn(&warnings);
         if target.json {
             println!("{stored:#}");
-            return Ok(ExitCode::SUCCESS);
+            return Ok(());
         }
 
         trial::show(&client, trial).await?;
@@ -162,6 +187,38 @@ impl FieldArgs {
             }
             _ => println!("{name}: version {version}, not shared"),
         }
-        Ok(ExitCode::SUCCESS)
+        Ok(())
     }
+}
+
+/// Adds the stored hidden files to those that `--unit-tests` has brought, because a patch replaces
+/// the list. Those are left out whose place the new files take.
+fn keep_hidden_files(patch: &mut Value, stored: &Value) {
+    let old = list(&stored["unit_tests"]["hidden_files"]);
+    let tests = &patch["unit_tests"];
+    if old.is_empty() || tests["files"].is_null() {
+        return;
+    }
+
+    let mut hidden = list(&tests["hidden_files"]).to_vec();
+    let has_secret_names = hidden.iter().any(|file| is_secret(name(file)));
+    let had_namesake = |file: &Value| {
+        let mut visible = list(&stored["unit_tests"]["files"]).iter();
+        visible.any(|other| name(other) == name(file))
+    };
+    let is_replaced = |file: &Value| {
+        let digests = contents(file);
+        let is_same = |new: &Value| {
+            name(new) == name(file) || contents(new).iter().any(|own| digests.contains(own))
+        };
+        has_secret_names && is_secret(name(file))
+            || hidden.iter().any(is_same)
+            || !had_namesake(file)
+                && list(&tests["files"])
+                    .iter()
+                    .any(|new| name(new) == name(file))
+    };
+    let kept = Vec::from_iter(old.iter().filter(|file| !is_replaced(file)).cloned());
+    hidden.splice(..0, kept);
+    patch["unit_tests"]["hidden_files"] = hidden.into();
 }

@@ -58,36 +58,82 @@ pub struct LimitOptions {
 }
 
 impl LimitOptions {
-    /// Sets the limits of a problem, except its [time](set_time).
-    pub fn apply(&self, package: &Package, problem: &mut Value) -> anyhow::Result<()> {
+    /// Sets the limits of a problem, except its [time](set_time). Those of the `stored` problem go
+    /// before the defaults.
+    pub fn apply(
+        &self,
+        package: &Package,
+        problem: &mut Value,
+        stored: &Value,
+    ) -> anyhow::Result<()> {
         let own = &package.settings.limits;
-        let mut limits = memory(self.memory.or(own.memory_mb), self.stack);
-        let output = self.output.or(own.output_mb).unwrap_or(OUTPUT_MB);
+        let kept = |name: &str| stored["limits"][name].as_u64();
+        let memory_mb = self.memory.or(own.memory_mb);
+        let output_mb = self.output.or(own.output_mb);
+        let output = output_mb.unwrap_or(OUTPUT_MB);
         if output > CHECKED_MB {
             eprintln!(
                 "warning: the output limit is {output} MiB, but output beyond {CHECKED_MB} MiB is a wrong answer unless the case's answer is as long"
             );
         }
+
+        let kept_mb = kept("memory_kb").map(|size| size.div_ceil(1024));
+        let usual = memory(memory_mb.or(kept_mb), self.stack);
         // A program may print ten times what is kept of its output.
-        limits["output_kb"] = output.saturating_mul(1024).div_ceil(10).into();
-        if let Some(seconds) = self.wall {
-            limits["wall_ms"] = milliseconds(seconds)?.into();
+        let output_kb = json!(output.saturating_mul(1024).div_ceil(10));
+        let has_new_memory = memory_mb.is_some() && memory_mb != kept_mb;
+        let mut limits = json!({});
+        for (name, value, is_given) in [
+            ("memory_kb", &usual["memory_kb"], memory_mb.is_some()),
+            (
+                "stack_kb",
+                &usual["stack_kb"],
+                self.stack.is_some() || has_new_memory,
+            ),
+            ("output_kb", &output_kb, output_mb.is_some()),
+        ] {
+            if is_given || kept(name).is_none() {
+                limits[name] = value.clone();
+            }
         }
-        limits["processes"] = self.processes.into();
-        limits["open_files"] = self.open_files.into();
-        limits["file_kb"] = self.file_size.map(|size| size.saturating_mul(1024)).into();
+        for (name, value) in [
+            ("wall_ms", self.wall.map(milliseconds).transpose()?),
+            ("processes", self.processes),
+            ("open_files", self.open_files),
+            (
+                "file_kb",
+                self.file_size.map(|size| size.saturating_mul(1024)),
+            ),
+        ] {
+            if let Some(value) = value {
+                limits[name] = value.into();
+            }
+        }
         problem["limits"] = limits;
         if let Some(code_kb) = self.code.or(own.code_kb) {
             problem["source_kb"] = code_kb.into();
         }
-        if let Some(grader) = problem.get_mut("grader") {
-            grader["limits"] = self.of_validator(package)?;
+
+        let mut has_validator = false;
+        for role in ["checker", "interactor", "grader"] {
+            if !problem[role]["language"].is_string() {
+                continue;
+            }
+            has_validator = true;
+            let mut limits = self.of_validator(package)?;
+            let has_memory = self.validator_memory.or(own.validation_mb).is_some();
+            for (name, is_given) in [
+                ("cpu_ms", self.validator_time.or(own.validation_s).is_some()),
+                ("memory_kb", has_memory),
+                ("stack_kb", has_memory),
+            ] {
+                if let (false, Some(kept)) = (is_given, stored[role]["limits"][name].as_u64()) {
+                    limits[name] = kept.into();
+                }
+            }
+            problem[role]["limits"] = limits;
         }
-        if let Some(validator) = validator(problem) {
-            validator["limits"] = self.of_validator(package)?;
-        } else if package.plan.is_none()
-            && (self.validator_time.is_some() || self.validator_memory.is_some())
-        {
+        if !has_validator && (self.validator_time.is_some() || self.validator_memory.is_some()) {
             eprintln!("warning: the validator's limits are not used: the package has none");
         }
         Ok(())
@@ -105,12 +151,14 @@ impl LimitOptions {
         Ok(limits)
     }
 
-    /// Returns whether a limit of a problem must not be lowered: it is a time limit, or the user's.
-    pub fn is_fixed(&self, field: &str) -> bool {
+    /// Returns whether a limit of a problem must not be lowered: it is the user's, or the package
+    /// sets it for submissions.
+    pub fn is_fixed(&self, package: &Package, field: &str) -> bool {
+        let own = &package.settings.limits;
         match field.split_once("limits.") {
-            Some(("", "memory_kb")) => self.memory.is_some(),
+            Some(("", "memory_kb")) => self.memory.or(own.memory_mb).is_some(),
             Some(("", "stack_kb")) => self.stack.is_some(),
-            Some(("", "output_kb")) => self.output.is_some(),
+            Some(("", "output_kb")) => self.output.or(own.output_mb).is_some(),
             Some(("", _)) | None => true,
             Some((_, "cpu_ms")) => self.validator_time.is_some(),
             Some((_, "memory_kb")) => self.validator_memory.is_some(),
@@ -175,6 +223,21 @@ pub async fn within_maxima<T>(
             _ => return Err(error),
         }
     }
+}
+
+/// Adds the option that lowers it to the refusal of a limit above the cluster's maximum.
+pub fn explain_maximum(error: anyhow::Error) -> anyhow::Error {
+    let refusal = to_json(&error);
+    let option = match refusal["field"].as_str() {
+        _ if refusal["limit"].is_null() => return error,
+        Some("limits.memory_kb") => "--memory",
+        Some("limits.output_kb") => "--output",
+        Some("limits.cpu_ms") => "--time-limit",
+        _ => return error,
+    };
+    usage(&anyhow!(
+        "{error:#}; raise the cluster's maximum, or choose a lower limit with {option}"
+    ))
 }
 
 /// Converts a time limit.

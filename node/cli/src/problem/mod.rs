@@ -1,7 +1,9 @@
 //! The `quorun problem` commands.
 
+mod cases;
 mod contents;
 mod default_validator;
+mod earlier;
 mod edit;
 mod export;
 mod fields;
@@ -14,12 +16,12 @@ mod put;
 mod removal;
 mod request;
 mod results;
+mod stale;
 mod task;
 mod timing;
 mod upload;
 mod validators;
 mod verify;
-mod visibility;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -28,7 +30,7 @@ use std::sync::Arc;
 use anyhow::{anyhow, ensure};
 use clap::Subcommand;
 use futures::future::LocalBoxFuture;
-use http::{Method, StatusCode};
+use http::Method;
 use quorun_api::problems::{Problem, ProblemList};
 use quorun_client::Client;
 use quorun_client::error::usage;
@@ -36,6 +38,7 @@ use quorun_client::target::Target;
 use quorun_problems::{Layout, Package, ReadOptions, Scoring};
 use serde_json::{Value, json};
 
+pub(crate) use self::cases::read_cases;
 use self::push::PushOptions;
 use self::removal::delete;
 use self::verify::VerifyOptions;
@@ -54,7 +57,7 @@ const DIALECTS: [(&str, &str, bool); 4] = [
 #[derive(Debug, Subcommand)]
 pub enum ProblemCommand {
     /// Import a Kattis, DOMjudge or Polygon problem package, a directory of inputs and answers, or the
-    /// result of `pull`. A problem with the same name is replaced
+    /// result of `pull`. A problem with the same name keeps what the package and the options do not give
     Push {
         /// Package and problem.
         #[command(flatten)]
@@ -80,7 +83,8 @@ pub enum ProblemCommand {
         #[command(flatten)]
         target: Target,
     },
-    /// Create a problem from test cases or unit tests, or replace all of it
+    /// Create a problem from test cases or unit tests. A problem with the same name keeps what the
+    /// options do not give
     Put(Box<put::PutArgs>),
     /// Change the parts of a problem that the options name, and keep the rest
     Edit(Box<edit::EditArgs>),
@@ -116,6 +120,10 @@ pub struct PackageArgs {
     /// Read the package as a directory of inputs and answers, whatever its format
     #[arg(long)]
     plain: bool,
+    /// Take the package although secret or generated cases are missing, or although a setting that
+    /// changes verdicts is not supported
+    #[arg(long)]
+    allow_incomplete: bool,
     /// Follow symbolic links that lead from the package into this directory, such as its repository
     #[arg(long, value_name = "DIR")]
     links_within: Option<PathBuf>,
@@ -151,6 +159,17 @@ impl PackageArgs {
         }
         for warning in &package.warnings {
             eprintln!("warning: {warning}");
+        }
+        let gaps = package.gaps.join("; ");
+        if !gaps.is_empty() {
+            ensure!(
+                self.allow_incomplete,
+                usage(&anyhow!(
+                    "verdicts would be wrong: {gaps}. Complete the package, for example by running its generators, \
+                     or add --allow-incomplete"
+                ))
+            );
+            eprintln!("warning: {gaps}");
         }
         let name = self.name.as_ref().unwrap_or(&package.files.name).clone();
         path(&name)?;
@@ -193,6 +212,7 @@ pub fn problem(command: ProblemCommand) -> LocalBoxFuture<'static, anyhow::Resul
                 if export::is_export(&package.package) {
                     return export::import(&package, &options, &target).await;
                 }
+                options.check_starter(&package.package)?;
                 let (package, name) = package.read(&target).await?;
                 push::push(&package, &name, &options, &target).await
             }
@@ -247,21 +267,6 @@ async fn content(client: &Client, name: &str) -> anyhow::Result<Value> {
     let path = path(name)? + "?include=content";
     let stored: Problem = client.ask(Method::GET, &path, None).await?;
     Ok(stored.content.unwrap_or_default())
-}
-
-/// Returns the problem at this API path, which is about to be replaced.
-async fn find(client: &Client, path: &str) -> anyhow::Result<Option<Problem>> {
-    let (status, body) = client.json(Method::GET, path, None).await?;
-    if status.is_success() {
-        return quorun_client::parse(&body).map(Some);
-    }
-    // A problem whose manifest is lost must remain replaceable.
-    if body["type"] == "urn:quorun:error:file-unavailable" {
-        eprintln!("warning: the stored problem cannot be read, so its labels are not kept");
-    } else if status != StatusCode::NOT_FOUND {
-        return Err(quorun_client::error::ErrorResponse::new(status, body).into());
-    }
-    Ok(None)
 }
 
 async fn list(

@@ -1,12 +1,11 @@
 //! `quorun problem push`.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::{anyhow, ensure};
-use http::Method;
 use quorun_api::problems::Problem;
 use quorun_client::error::usage;
 use quorun_client::target::Target;
@@ -15,13 +14,19 @@ use quorun_text::statement::{format_of, pictures};
 use serde_json::{Value, json};
 
 use super::contents::Contents;
+use super::earlier::{Earlier, report_visible};
 use super::judge::Judge;
 use super::labels::LabelArgs;
-use super::limits::{ALL_RUNS_MS, LimitOptions, milliseconds, runs, set_time, within_maxima};
+use super::limits::{
+    ALL_RUNS_MS, LimitOptions, explain_maximum, milliseconds, runs, set_time, within_maxima,
+};
 use super::request::request;
+use super::stale::Extent;
 use super::upload::upload;
-use super::{delete, find, path, task, temporary_name, timing, validators};
+use super::{delete, path, task, temporary_name, timing, validators};
 use crate::run::job;
+use crate::run::trial::Destination;
+use crate::run::visibility::Visible;
 
 /// CPU time with which the reference solutions run while the problem has no limit.
 const TIMING_MS: u64 = 10_000;
@@ -37,7 +42,7 @@ pub struct PushOptions {
     /// File or directory with starter code; repeatable [default: templates in attachments]
     #[arg(long, value_name = "PATH")]
     starter: Vec<PathBuf>,
-    /// Points that a Polygon checker awards with quitp for a fully correct test case [default: 1]
+    /// Points that a Polygon checker awards with quitp for a fully correct test case
     #[arg(long, value_name = "POINTS")]
     full_points: Option<f64>,
     /// Multiply the time limit for a language, for example python=3
@@ -55,6 +60,12 @@ pub struct PushOptions {
     /// Share the problem with these owners (comma-separated), or '*' for everyone
     #[arg(long, value_name = "OWNERS", value_delimiter = ',')]
     share: Vec<String>,
+    /// Cases that submitters can read, also if the stored problem hides them [default: samples]
+    #[arg(long, value_name = "WHICH")]
+    visible: Option<Visible>,
+    /// Keep nothing of a problem with this name but its labels. Hidden tests stay hidden
+    #[arg(long)]
+    pub(super) replace: bool,
     #[command(flatten)]
     labels: LabelArgs,
 }
@@ -64,8 +75,8 @@ impl PushOptions {
     pub(super) fn converts_package(&self) -> bool {
         #[rustfmt::skip] // list of fields
         let Self {
-            limits, statement, starter, full_points, time_factor, parallel,
-            require: _, environment: _, share: _, labels: _,
+            limits, statement, starter, full_points, time_factor, parallel, visible,
+            require: _, environment: _, share: _, replace: _, labels: _,
         } = self;
         *limits != LimitOptions::default()
             || statement.is_some()
@@ -73,6 +84,19 @@ impl PushOptions {
             || full_points.is_some()
             || !time_factor.is_empty()
             || parallel.is_some()
+            || visible.is_some()
+    }
+
+    /// Rejects a starter directory that has the package at this path in it.
+    pub(super) fn check_starter(&self, package: &Path) -> anyhow::Result<()> {
+        // Any of its entries stands for its cases.
+        let entry = package.read_dir().ok().and_then(|mut all| all.next()?.ok());
+        let inside = entry.map(|entry| entry.path()).filter(|_| {
+            let same = |path: &PathBuf| path.canonicalize().ok() == package.canonicalize().ok();
+            self.starter.iter().any(same)
+        });
+        let secrets = std::iter::once(package).chain(inside.as_deref());
+        task::check_starter(&self.starter, secrets)
     }
 
     /// Sets where the submissions to a problem run.
@@ -102,6 +126,7 @@ pub async fn push(
     target: &Target,
 ) -> anyhow::Result<ExitCode> {
     let client = target.client()?;
+    let earlier = Earlier::find(&client, path(name)?, options.replace).await?;
     let mut warnings = Vec::new();
     let statement = match &options.statement {
         Some(path) => Some(task::read_statement(path)?),
@@ -115,16 +140,15 @@ pub async fn push(
             starter.push(job::file(&name, &[], Some(&text)));
         }
     }
-    if package.files.layout == Layout::Polygon
-        && package.settings.validator_scores
-        && options.full_points.is_none()
-    {
-        warnings.push(
-            "the points of quitp are read as a share of the case, from 0 to 1; see --full-points"
-                .to_owned(),
-        );
-    }
-    if statement.is_none() && !options.share.is_empty() {
+    let gives_points = package.files.layout == Layout::Polygon && package.settings.validator_scores;
+    ensure!(
+        !gives_points || options.full_points.is_some(),
+        usage(&anyhow!(
+            "the checker gives points with quitp; name those of a fully correct case with --full-points, \
+             which is 1 if it gives shares"
+        ))
+    );
+    if statement.is_none() && earlier.kept()["statement"].is_null() && !options.share.is_empty() {
         warnings.push("the package has no statement as text; name one with --statement".to_owned());
     }
     let pictures = statement
@@ -162,27 +186,40 @@ pub async fn push(
         .time_limit
         .or(package.settings.timing.limit_s);
     let limit = limit.map(milliseconds).transpose()?;
+    let kept_limit = earlier.kept()["limits"]["cpu_ms"].as_u64();
     let mut contents = Contents::new(package);
-    let mut problem = request(package, &mut contents).map_err(|error| usage(&error))?;
-    if let Some(points) = options.full_points {
+    let visible = options.visible.unwrap_or(Visible::Samples);
+    let mut problem = request(package, &mut contents, visible).map_err(|error| usage(&error))?;
+    earlier.keep_hidden(&mut problem, options.visible);
+    if let Some(points) = options
+        .full_points
+        .filter(|points| !gives_points || points.to_bits() != 1_f64.to_bits())
+    {
         validators::scale(package, points, &mut problem, &mut contents)
             .map_err(|error| usage(&error))?;
     }
     ensure!(
-        limit.is_some() || timing::fast(package).next().is_some(),
+        limit.or(kept_limit).is_some() || timing::fast(package).next().is_some(),
         "the package has neither a time limit nor a solution that shows one; set it with --time-limit"
     );
-    options.limits.apply(package, &mut problem)?;
-    problem["time_factors"] = json!(time_factors(&options.time_factor)?);
+    options
+        .limits
+        .apply(package, &mut problem, earlier.kept())?;
+    if !options.time_factor.is_empty() {
+        problem["time_factors"] = json!(time_factors(&options.time_factor)?);
+    }
     options.set_placement(&mut problem);
     upload(&client, package, &contents.stored).await?;
-    let store = async |name: &str, problem: &mut Value| {
-        let path = path(name)?;
-        let put =
-            async |problem: &Value| client.ask::<Value>(Method::PUT, &path, Some(problem)).await;
-        within_maxima(problem, |field| options.limits.is_fixed(field), put).await
+    let store = async |destination: &Destination<'_>, problem: &mut Value| {
+        let send = async |problem: &Value| destination.send(&client, problem).await;
+        let stored = within_maxima(
+            problem,
+            |field| options.limits.is_fixed(package, field),
+            send,
+        );
+        stored.await.map_err(explain_maximum)
     };
-    let cpu_ms = if let Some(cpu_ms) = limit {
+    let cpu_ms = if let Some(cpu_ms) = limit.or(kept_limit) {
         cpu_ms
     } else {
         // The validator may need the other half.
@@ -192,7 +229,17 @@ pub async fn push(
             TIMING_MS.min(ALL_RUNS_MS / 2 / runs(package)),
         );
         let name = temporary_name();
-        store(&name, &mut problem).await?;
+        let mut trial = problem.clone();
+        for field in [
+            "limits",
+            "environment",
+            "requires",
+            "compile_args",
+            "time_factors",
+        ] {
+            inherit(&mut trial, earlier.kept(), field);
+        }
+        store(&Destination::whole(&path(&name)?), &mut trial).await?;
         let slowest = timing::slowest(&Judge::new(&client, package), &name).await;
         delete(&client, &name, None).await?;
         let slowest = slowest?;
@@ -201,12 +248,17 @@ pub async fn push(
         milliseconds(seconds)?
     };
     set_time(package, &mut problem, cpu_ms);
+    if limit.is_none()
+        && kept_limit.is_some()
+        && let Some(limits) = problem["limits"].as_object_mut()
+    {
+        limits.remove("cpu_ms");
+    }
     if let Some(parallel) = options.parallel {
         // The solutions above ran one case after the other, for exact times.
         problem["parallel"] = parallel.into();
     }
-    let replaced = find(&client, &path(name)?).await?;
-    options.set_audience(&mut problem, replaced.as_ref());
+    options.set_audience(&mut problem, earlier.problem.as_ref());
     let mut whole = problem;
     if let Some((path, text)) = &statement {
         task::add_statement(
@@ -222,8 +274,29 @@ pub async fn push(
     if !starter.is_empty() {
         whole["starter"] = starter.into();
     }
-    let stored = store(name, &mut whole).await?;
+    let extent = match package.files.layout {
+        Layout::Plain => Extent::Tests,
+        _ => Extent::Package,
+    };
+    earlier.remove_stale(&mut whole, extent);
+
+    let stored = store(&earlier.destination(), &mut whole).await?;
+    earlier.report_dropped(&whole);
+    earlier.report_kept(&whole);
     print_stored(name, &whole, &stored, target)
+}
+
+/// Gives a request a field of the stored problem, or those of its members that it lacks.
+fn inherit(request: &mut Value, stored: &Value, field: &str) {
+    match (request.get_mut(field), &stored[field]) {
+        (Some(new), Value::Object(members)) => {
+            for member in members.keys() {
+                inherit(new, &stored[field], member);
+            }
+        }
+        (Some(_), _) | (None, Value::Null) => {}
+        (None, old) => request[field] = old.clone(),
+    }
 }
 
 /// Prints the response to the request that has stored a problem.
@@ -233,7 +306,7 @@ pub fn print_stored(
     stored: &Value,
     target: &Target,
 ) -> anyhow::Result<ExitCode> {
-    super::visibility::report(request);
+    report_visible(request);
     if target.json {
         println!("{stored:#}");
         return Ok(ExitCode::SUCCESS);

@@ -1,26 +1,25 @@
-//! `quorun problem put`: creates a problem, or replaces it whole.
+//! `quorun problem put`: creates a problem, or gives it new tests.
 
 use std::process::ExitCode;
 
 use quorun_client::target::Target;
-use serde_json::Value;
 
+use super::earlier::Earlier;
 use super::fields::FieldArgs;
 use super::labels::LabelArgs;
-use crate::run::trial::Destination;
+use super::stale::Extent;
 
 /// A problem that consists of tests.
 #[derive(Debug, clap::Args)]
-#[command(
-    mut_arg("fill_expected", |option| option.requires("solution")),
-    mut_arg("compile_arg", |option| option.requires("lang"))
-)]
 pub struct PutArgs {
     /// Name of the problem
     #[arg(requires = "test_files")]
     name: String,
     #[command(flatten)]
     fields: FieldArgs,
+    /// Keep nothing of a problem with this name but its labels. Hidden tests stay hidden
+    #[arg(long)]
+    replace: bool,
     #[command(flatten)]
     labels: LabelArgs,
     #[command(flatten)]
@@ -28,11 +27,16 @@ pub struct PutArgs {
 }
 
 pub async fn put(args: &PutArgs) -> anyhow::Result<ExitCode> {
-    let mut problem = args.fields.read(&Value::Null)?;
     let path = super::path(&args.name)?;
-    let replaced = super::find(&args.target.client()?, &path).await?;
-    args.labels.apply(&mut problem, replaced.as_ref());
+    let earlier = Earlier::find(&args.target.client()?, path, args.replace).await?;
+    let mut request = args.fields.read(&earlier, Extent::Tests)?;
+    args.labels.apply(&mut request, earlier.problem.as_ref());
 
-    let destination = Destination::Put(&path);
-    args.fields.store(destination, &problem, &args.target).await
+    let destination = earlier.destination();
+    args.fields
+        .store(&destination, &request, &args.target)
+        .await?;
+    earlier.report_dropped(&request);
+    earlier.report_kept(&request);
+    Ok(ExitCode::SUCCESS)
 }

@@ -42,7 +42,7 @@ pub async fn delete_all(args: &DeleteArgs) -> anyhow::Result<ExitCode> {
         let submissions = match count_submissions(&client, name, author).await {
             Ok(1) => "1 submission".to_owned(),
             Ok(count) => format!("{count} submissions"),
-            // Older nodes have no such list.
+            // The token may lack the scope for that list.
             Err(error) => format!("its submissions, which cannot be counted ({error})"),
         };
         if asks && !confirm(&format!("Remove {name} with {submissions}?"))? {

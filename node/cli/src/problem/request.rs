@@ -2,16 +2,21 @@
 
 use anyhow::ensure;
 use quorun_api::submission::MAX_TESTS;
-use quorun_problems::{Aggregation, FUNCTION_FILE, Group, Package, Test};
+use quorun_problems::{Aggregation, FUNCTION_FILE, Group, Layout, Package, Test};
 use serde_json::{Map, Value, json};
 
 use super::contents::Contents;
 use super::validators;
 use crate::run::function_tests;
+use crate::run::visibility::Visible;
 
 /// Returns the problem that a package describes, without limits. Large contents are put aside in
 /// `contents`.
-pub fn request(package: &Package, contents: &mut Contents<'_>) -> anyhow::Result<Value> {
+pub fn request(
+    package: &Package,
+    contents: &mut Contents<'_>,
+    visible: Visible,
+) -> anyhow::Result<Value> {
     let own = &package.settings;
     let has_groups = own.scoring || package.plan.is_some();
     let count = package.tests().count();
@@ -22,11 +27,18 @@ pub fn request(package: &Package, contents: &mut Contents<'_>) -> anyhow::Result
     let groups = flatten(&package.groups);
 
     let function = function_tests::of_package(package)?;
-    let (role, judge) = if function.is_some() && package.validators.is_empty() {
+    let is_plain = package.files.layout == Layout::Plain;
+    let has_arguments = package.tests().any(|test| !test.validator_args.is_empty());
+    let (role, judge) = if !package.validators.is_empty() {
+        validators::judge(package, contents)?
+    } else if function.is_some() {
         ensure!(
-            package.tests().all(|test| test.validator_args.is_empty()),
+            !has_arguments,
             "the default validator's arguments do not apply to function tests; set tolerance in {FUNCTION_FILE}"
         );
+        ("checker", Value::Null)
+    } else if is_plain && !has_arguments {
+        // Only the format of a package can ask for another comparison than the cluster's default.
         ("checker", Value::Null)
     } else {
         validators::judge(package, contents)?
@@ -37,6 +49,9 @@ pub fn request(package: &Package, contents: &mut Contents<'_>) -> anyhow::Result
         .flat_map(|group| group.tests.iter().map(move |test| (group, test)));
     let cases = tests.map(|(group, test)| {
         let mut case = case(test, contents)?;
+        if visible.hides(test.is_public, package.files.is_secret(&test.name)) {
+            case.insert("hidden".to_owned(), true.into());
+        }
         if own.submit_answer {
             // Tells which of the answers is for this case.
             let name = test.name.rsplit('/').next();
@@ -62,12 +77,16 @@ pub fn request(package: &Package, contents: &mut Contents<'_>) -> anyhow::Result
         Ok(Value::Object(case))
     });
     let cases: Vec<Value> = cases.collect::<anyhow::Result<_>>()?;
-    let mut request = json!({
-        "title": own.title,
-        "stop_on_failure": !has_groups,
-        "tests": cases,
-    });
-    request[role] = judge;
+    let mut request = json!({ "tests": cases });
+    if let Some(title) = &own.title {
+        request["title"] = json!(title);
+    }
+    if !is_plain {
+        request["stop_on_failure"] = json!(!has_groups);
+    }
+    if !judge.is_null() {
+        request[role] = judge;
+    }
     for (name, value) in function.into_iter().flatten() {
         request[name] = value;
     }
@@ -125,9 +144,6 @@ fn group(group: &Group) -> Value {
 fn case(test: &Test, contents: &mut Contents<'_>) -> anyhow::Result<Map<String, Value>> {
     let mut case = input(test, contents)?;
     contents.add(&mut case, "expected", "expected_sha256", &test.answer)?;
-    if !test.is_public {
-        case.insert("hidden".to_owned(), true.into());
-    }
     if !test.args.is_empty() {
         case.insert("args".to_owned(), json!(test.args));
     }

@@ -98,6 +98,31 @@ pub fn read_statement(path: &Path) -> anyhow::Result<(String, String)> {
     Ok((path.to_string_lossy().into_owned(), text))
 }
 
+/// Rejects a starter directory that has one of the `secrets` in it, such as the hidden tests.
+pub fn check_starter<'a>(
+    starter: &[PathBuf],
+    secrets: impl Iterator<Item = &'a Path>,
+) -> anyhow::Result<()> {
+    for secret in secrets {
+        let Ok(whole) = secret.canonicalize() else {
+            continue;
+        };
+        // A refactoring can begin with its solution, of which the trial warns.
+        let has_it = |path: &&PathBuf| {
+            path.canonicalize()
+                .is_ok_and(|own| own != whole && whole.starts_with(own))
+        };
+        if let Some(path) = starter.iter().find(has_it) {
+            return Err(usage(&anyhow!(
+                "--starter {} would show {} to everybody; name the starter files, or move them into their own directory",
+                path.display(),
+                secret.display()
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// Returns the starter files at these paths.
 pub fn read_starter(paths: &[PathBuf]) -> anyhow::Result<Vec<Value>> {
     let files = job::beside(paths)?;

@@ -28,10 +28,13 @@ pub fn first_failed_call(job: &Job) -> Option<String> {
     (test.revealed || is_call(test) || test.expected.is_some()).then(|| describe(number, test))
 }
 
-/// Describes the calls that expect no value, and are there to show their result.
-pub fn unchecked_calls(job: &Job) -> String {
+/// Describes the cases that are there to show their result: those with these indices, and the calls
+/// that expect no value.
+pub fn unchecked(job: &Job, indices: &[usize]) -> String {
+    let is_named = |number: u64| indices.iter().any(|index| *index as u64 + 1 == number);
     visible(job)
-        .filter(|(_, test)| is_call(test) && !failed(test) && expected(test).is_none())
+        .filter(|(_, test)| !failed(test))
+        .filter(|(number, test)| is_named(*number) || is_call(test) && expected(test).is_none())
         .map(|(number, test)| describe(number, test))
         .collect()
 }

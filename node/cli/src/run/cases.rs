@@ -18,6 +18,8 @@ const MAX_CASES: u32 = 5;
 const MAX_LINES: usize = 10;
 /// Number of characters shown of each line.
 const MAX_CHARACTERS: usize = 200;
+/// Word in the place of `accepted` for a case that accepts any output.
+const UNCHECKED: &str = "unchecked";
 
 /// Returns whether a case was run and not accepted. Cases that were skipped, after a compile error
 /// or the failure that ended the job, have no verdict.
@@ -205,9 +207,13 @@ fn names_error(line: &str) -> bool {
         .any(|word| line.contains(word))
 }
 
-/// Formats the verdicts, the number of accepted cases and the score as text.
-pub fn report(job: &Job) -> String {
-    let tests = (1_u64..).zip(job.tests.iter().flatten());
+/// Formats the verdicts, the number of accepted cases and the score as text. The cases with the
+/// indices `unchecked` accept any output, so they are no passes and leave no score.
+pub fn report(job: &Job, unchecked: &[usize]) -> String {
+    let is_unchecked = |number: usize, test: &TestResult| {
+        test.verdict == Some(Verdict::Accepted) && unchecked.contains(&(number - 1))
+    };
+    let tests = (1_usize..).zip(job.tests.iter().flatten());
     let run: Vec<_> = tests.filter(|(_, test)| test.verdict.is_some()).collect();
     let named = run.iter().any(|(_, test)| test.name.is_some());
     let mut head = vec![
@@ -238,6 +244,10 @@ pub fn report(job: &Job) -> String {
                     .map(|text| in_one_line(text)),
             ),
         ];
+        if is_unchecked(*number, test) {
+            row[1] = UNCHECKED.to_owned();
+            row[2] = score(None);
+        }
         if named {
             row.insert(1, cell(test.name.as_ref()));
         }
@@ -247,19 +257,31 @@ pub fn report(job: &Job) -> String {
     if !run.is_empty() {
         out.push_str(&table(&rows));
     }
-    out.push_str(&cell(job.verdict));
+    let not_checked = run
+        .iter()
+        .filter(|(number, test)| is_unchecked(*number, test));
+    let not_checked = not_checked.count();
+    if not_checked > 0 && job.verdict == Some(Verdict::Accepted) {
+        out.push_str(UNCHECKED);
+    } else {
+        out.push_str(&cell(job.verdict));
+    }
     if let Some(message) = &job.message {
         out.push_str(": ");
         out.push_str(&printable::line(message));
     }
     out.push('\n');
     if let (Some(total), Some(passed)) = (job.tests_total, job.tests_passed) {
+        let passed = (passed as usize).saturating_sub(not_checked);
         out += &format!("{passed} of {total} accepted");
+        if not_checked > 0 {
+            out += &format!(", {not_checked} without an expected value");
+        }
         let skipped = (total as usize).saturating_sub(run.len());
         if skipped > 0 {
             out += &format!(", {skipped} not run");
         }
-        out += &match outcome::score(job) {
+        out += &match outcome::score(job).filter(|_| not_checked == 0) {
             None => "; no score\n".to_owned(),
             earned => format!("; score {}\n", score(earned)),
         };
@@ -296,7 +318,7 @@ mod tests {
             verdict: Some(Verdict::WrongAnswer),
             ..Job::default()
         };
-        let text = report(&job);
+        let text = report(&job, &[]);
         assert_eq!(text.lines().count(), 5, "{text}");
         assert!(!text.contains("name"), "{text}");
         assert!(
@@ -304,7 +326,7 @@ mod tests {
             "{text}"
         );
         job.tests.as_mut().unwrap()[1].name = Some("large\u{1b}".to_owned());
-        let text = report(&job);
+        let text = report(&job, &[]);
         assert!(text.contains("large\u{fffd}  wrong_answer"), "{text}");
         let event = json!({
             "attempt": 1, "cpu_ms": 1, "hidden": false, "index": 1, "memory_kb": 1, "message": "too long",

@@ -20,9 +20,8 @@ use super::super::table::{cell, score, table};
 use super::super::{NOT_RUN, out, printable};
 use super::grader::{Grader, earns_nothing};
 use super::layout::Project;
-use super::totals::{self, Correction, Listing};
 use super::unfinished_jobs::UnfinishedJobs;
-use super::{RunArgs, RunExit, cases, job, shared_failure, trial};
+use super::{RunArgs, RunExit, cases, job, shared_failure, totals, trial, unchecked};
 use crate::retry::{ask, finished};
 use crate::system::Signals;
 
@@ -47,6 +46,9 @@ pub const EXPORTS: [(&str, Export); 5] = [
 /// file and all files before it are judged, and their scores are certain.
 pub async fn judge(client: &Client, args: &RunArgs) -> anyhow::Result<RunExit> {
     let judging = &args.judging()?;
+    if !args.tests.accept_any_output {
+        unchecked::refuse(judging)?;
+    }
     let batch = Batch {
         args,
         judging,
@@ -101,8 +103,6 @@ struct JudgedFile {
     json: Value,
     /// Notes on files that were left out, replaced or converted.
     notes: Vec<String>,
-    /// Words of its files that the tests lack, if the totals of the class are compared.
-    own_words: BTreeSet<String>,
 }
 
 impl JudgedFile {
@@ -112,17 +112,6 @@ impl JudgedFile {
 
     fn score(&self) -> Option<f64> {
         outcome::score(self.result.as_ref().ok()?)
-    }
-
-    /// Replaces its score with that by the tests of the class.
-    fn correct(&mut self, Correction { members, note }: Correction) -> anyhow::Result<()> {
-        for (name, value) in members.as_object().into_iter().flatten() {
-            self.json[name] = value.clone();
-        }
-        self.result = Ok(parse(&self.json)?);
-        self.notes.push(note);
-        self.json["notes"] = json!(self.notes);
-        Ok(())
     }
 
     /// Removes a score for which there is no evidence.
@@ -210,6 +199,34 @@ impl Batch<'_> {
             && jobs.all(|job| outcome::score(job).is_none() || earns_nothing(job, empty))
     }
 
+    /// Returns whether a later run can show that the scores so far rest on too few tests.
+    fn may_lack_total(&self, done: &[JudgedFile]) -> bool {
+        let mut jobs = done.iter().flat_map(|file| &file.result);
+        self.grader.lacks_total() || self.args.problem.is_some() && jobs.any(totals::is_unverified)
+    }
+
+    /// Rejects scores that rest on different unit tests.
+    fn compare_totals(&self, done: &[JudgedFile]) -> anyhow::Result<()> {
+        let class = done
+            .iter()
+            .filter_map(|file| Some((file.name.as_str(), file.result.as_ref().ok()?)));
+        let has_command = !self.judging["unit_tests"]["command"].is_null();
+        let remedy = if self.args.problem.is_some() {
+            "store the problem with --solution, --expected-test or --total-points"
+        } else {
+            "list the tests with --solution, --expected-test or --total-points"
+        };
+
+        if let Some(difference) = totals::difference(&Vec::from_iter(class), has_command) {
+            let difference = printable::line(&difference);
+            return Err(errors::usage(&anyhow!(
+                "nobody gets a score, because {difference}; {remedy}"
+            )));
+        }
+        eprintln!("quorun: only the runs show which tests there are; to be certain, {remedy}");
+        Ok(())
+    }
+
     /// Prints the table or the sheet, and the notes.
     fn print(&self, done: &[JudgedFile]) -> anyhow::Result<()> {
         let format = if self.args.csv { sheet } else { report };
@@ -277,7 +294,7 @@ impl Batch<'_> {
                 eprint!("{CLEAR}");
             }
             done.push(file?);
-            if json && !self.grader.lacks_total() && !self.lacks_evidence(&done, empty) {
+            if json && !self.may_lack_total(&done) && !self.lacks_evidence(&done, empty) {
                 print_json(&done[printed..])?;
                 printed = done.len();
             }
@@ -286,11 +303,8 @@ impl Batch<'_> {
             }
         }
 
-        if self.grader.lacks_total() {
-            compare_totals(&mut done)?;
-        }
-        if self.args.is_library {
-            warn_of_different_counts(&done);
+        if self.may_lack_total(&done) {
+            self.compare_totals(&done)?;
         }
         let class_fails = self.report_shared_failure(&mut done, empty)?;
         if json {
@@ -321,10 +335,6 @@ impl Batch<'_> {
             project,
             mut notes,
         } = student;
-        let own_words = match &project {
-            Ok(project) if self.grader.lacks_total() => self.grader.own_words(project),
-            _ => BTreeSet::new(),
-        };
         let graded = match project {
             Ok(project) => self.grader.judge(&project, empty, &self.unfinished).await,
             Err(error) => Err(error),
@@ -334,7 +344,7 @@ impl Batch<'_> {
                 notes.extend(graded.notes);
                 for notice in &graded.job.notices {
                     // The comparison of the totals speaks for the whole class.
-                    if notice.kind != NoticeKind::TotalUnverified || !self.grader.lacks_total() {
+                    if notice.kind != NoticeKind::TotalUnverified {
                         notes.push(notice.text.clone());
                     }
                 }
@@ -365,48 +375,7 @@ impl Batch<'_> {
             result,
             json,
             notes,
-            own_words,
         })
-    }
-}
-
-/// Measures all hand-ins by the same unit tests, and says how sure these are.
-fn compare_totals(done: &mut [JudgedFile]) -> anyhow::Result<()> {
-    let listed = done.iter().enumerate().filter_map(|(index, file)| {
-        Some((
-            index,
-            Listing::new(file.result.as_ref().ok()?, &file.own_words)?,
-        ))
-    });
-    let (indices, class): (Vec<_>, Vec<_>) = listed.unzip();
-
-    let mut finding = "the totals are unverified".to_owned();
-    if let Some((source, reference)) = totals::reference(&class) {
-        let name = printable::line(&done[indices[source]].name);
-        let corrections = Vec::from_iter(class.iter().map(|listing| listing.measure(&reference)));
-        if corrections.iter().any(Option::is_some) {
-            finding =
-                format!("the runs have different tests, so all are measured by those of {name}");
-        }
-        for (index, correction) in indices.into_iter().zip(corrections) {
-            if let Some(correction) = correction {
-                done[index].correct(correction)?;
-            }
-        }
-    }
-    eprintln!("quorun: {finding}; --solution or --total-points makes them certain");
-    Ok(())
-}
-
-/// Says so if scores rest on different numbers of tests. That remains possible with a stored problem
-/// that has no yardstick, and with older nodes.
-fn warn_of_different_counts(done: &[JudgedFile]) {
-    let scored = done.iter().filter(|file| file.score() > Some(0.0));
-    let counts = BTreeSet::from_iter(scored.filter_map(|file| file.json["tests_total"].as_u64()));
-    if let (Some(least), Some(most)) = (counts.first(), counts.last())
-        && least < most
-    {
-        eprintln!("quorun: the runs have from {least} to {most} tests; check the rows that differ");
     }
 }
 
@@ -532,7 +501,6 @@ mod tests {
             result,
             json: Value::Null,
             notes: Vec::new(),
-            own_words: BTreeSet::new(),
         };
         let job = |name: &str, verdict, passed, tests: &[TestResult]| {
             let job = Job {

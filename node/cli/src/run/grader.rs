@@ -1,6 +1,5 @@
 //! The way from a hand-in to its result, which students and the model solution take alike.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -19,7 +18,7 @@ use serde_json::{Value, json};
 use super::handin_language::Task;
 use super::job::{LANGUAGES, Languages, ProgramFiles};
 use super::layout::{self, Project, path_of_argument};
-use super::{RunArgs, UnfinishedJobs, cases, handin, job, submit_and_wait, totals};
+use super::{RunArgs, UnfinishedJobs, cases, handin, job, submit_and_wait};
 use crate::outcome;
 use crate::retry::ask;
 use crate::uploads::Uploads;
@@ -135,23 +134,6 @@ impl<'a> Grader<'a> {
         }
     }
 
-    /// Returns the words in the names and texts of a project's files that the tests lack.
-    pub fn own_words(&self, project: &Project) -> BTreeSet<String> {
-        let mut words = BTreeSet::new();
-        for (path, content) in &project.files {
-            let text = std::str::from_utf8(content).unwrap_or_default();
-            words.extend(
-                totals::words(text).chain(totals::words(path.to_str().unwrap_or_default())),
-            );
-        }
-        for (name, text) in self.test_files() {
-            for word in totals::words(name).chain(totals::words(text.unwrap_or_default())) {
-                words.remove(word);
-            }
-        }
-        words.into_iter().map(str::to_owned).collect()
-    }
-
     /// Reads files, folders and archives of the command line as one hand-in.
     pub fn read(&self, paths: &[PathBuf]) -> Tree {
         let mut files = Tree::new();
@@ -221,19 +203,7 @@ impl<'a> Grader<'a> {
         if let Some(yardstick) = self.yardstick.get() {
             request["unit_tests"]["yardstick"] = json!(yardstick);
         } else if self.args.each && !request["unit_tests"].is_null() {
-            let mut listing = request.clone();
-            listing["unit_tests"]["list_tests"] = true.into();
-            match submit_and_wait(self.client, &listing, unfinished).await {
-                Err(error) if is_too_new(&error, "unit_tests.list_tests") => {}
-                ended => {
-                    return ended.map(|(json, job)| Graded {
-                        job,
-                        json,
-                        notes,
-                        paths,
-                    });
-                }
-            }
+            request["unit_tests"]["list_tests"] = true.into();
         }
         let (json, job) = submit_and_wait(self.client, &request, unfinished).await?;
         Ok(Graded {
@@ -391,13 +361,6 @@ impl<'a> Grader<'a> {
         // A language from the command line applies to all hand-ins.
         is_of_files || field == "language" && self.args.lang.is_none()
     }
-}
-
-/// Returns whether the cluster has refused this field, as it does while it has older nodes.
-pub fn is_too_new(error: &anyhow::Error, field: &str) -> bool {
-    let refused = error.downcast_ref().and_then(ErrorResponse::field);
-    refused.is_some_and(|name| name.starts_with(field))
-        || errors::to_json(error)["type"] == "urn:quorun:error:older-nodes"
 }
 
 /// Returns whether a job has failed with no higher score than an empty submission.

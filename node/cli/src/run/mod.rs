@@ -21,8 +21,10 @@ mod shared_failure;
 pub mod test_files;
 mod totals;
 pub(crate) mod trial;
+mod unchecked;
 mod unfinished_jobs;
 mod unit_files;
+pub(crate) mod visibility;
 
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
@@ -54,7 +56,7 @@ use file_watcher::FileWatcher;
 use grader::Grader;
 use input::{Input, StdinReader};
 use job::Languages;
-use test_files::TestArgs;
+use test_files::{Purpose, TestArgs};
 
 pub use each::{submit_and_wait, until_interrupted};
 pub use unfinished_jobs::UnfinishedJobs;
@@ -235,7 +237,8 @@ impl RunArgs {
             }
             Some(name) if self.samples => Ok(json!({ "problem": name, "samples_only": true })),
             Some(name) => Ok(json!({ "problem": name })),
-            None => self.tests.read(),
+            None if self.each => self.tests.read(Purpose::Class, &Value::Null),
+            None => self.tests.read(Purpose::OwnProgram, &Value::Null),
         }
     }
 }
@@ -445,7 +448,7 @@ fn finish(args: &RunArgs, request: &Value, judging: &Value, job: &Job) -> anyhow
         eprint!("{}", outcome::notices_beside_message(job));
         // `judging` is the job with the inputs and expected outputs of its cases.
         let details = case_details::all(&client::parse(judging)?);
-        return out::write((details + &cases::report(job)).as_bytes());
+        return out::write((details + &cases::report(job, &[])).as_bytes());
     }
 
     if let ([judged, _, ..], true) = (&args.files[..], request["tests"].is_array()) {
@@ -454,7 +457,11 @@ fn finish(args: &RunArgs, request: &Value, judging: &Value, job: &Job) -> anyhow
             "quorun: {judged} was judged, with the other files beside it; --each judges every file"
         );
     }
-    show_end(job, judging)?;
+    if args.problem.is_some() || args.tests.accept_any_output {
+        show_end(job, judging)?;
+    } else {
+        show_verdicts(job, judging, &unchecked::indices(judging))?;
+    }
     let source = request["source"]
         .as_str()
         .or(request["files"][0]["content"].as_str());
@@ -614,6 +621,11 @@ async fn cancel(
 /// Prints how a job ended: the table of its test cases if it has some, and what its own output does
 /// not show. `judging` holds the test cases and the checker, as far as they are known.
 pub fn show_end(job: &Job, judging: &Value) -> anyhow::Result<()> {
+    show_verdicts(job, judging, &[])
+}
+
+/// Like [`show_end`]. The cases with the indices `unchecked` show their output, and are no passes.
+fn show_verdicts(job: &Job, judging: &Value, unchecked: &[usize]) -> anyhow::Result<()> {
     if !outcome::is_judged(job) {
         eprint!("{}", outcome::words(job));
         return Ok(());
@@ -632,7 +644,9 @@ pub fn show_end(job: &Job, judging: &Value) -> anyhow::Result<()> {
         );
     }
     eprint!("{}", outcome::notices_beside_message(job));
-    out::write((case_details::unchecked_calls(job) + &cases::report(job)).as_bytes())
+    out::write(
+        (case_details::unchecked(job, unchecked) + &cases::report(job, unchecked)).as_bytes(),
+    )
 }
 
 /// Prints an event other than the last one.

@@ -3,16 +3,16 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow, bail, ensure};
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use clap::builder::NonEmptyStringValueParser;
 use quorun_client::error::usage;
-use quorun_problems::naming::{is_sample, is_secret};
-use quorun_problems::{Package, ReadOptions, yaml_as_json, yaml_as_json_text};
+use quorun_problems::naming::is_secret;
+use quorun_problems::{yaml_as_json, yaml_as_json_text};
 use quorun_text::{decode, document, sheet};
 use serde_json::{Map, Value, json};
 
+use super::visibility::{self, Visible};
 use super::{function_tests, job, unit_files};
+use crate::problem::read_cases;
 
 /// Members of a submission that a file of test cases can have, besides those of function tests.
 const JUDGING: [&str; 8] = [
@@ -41,6 +41,32 @@ const TEXTS: [&str; 12] = [
     "command",
 ];
 
+/// Columns that would change scores or visibility, if they were read.
+const UNREAD_COLUMNS: [&str; 11] = [
+    "args",
+    "arguments",
+    "marks",
+    "points",
+    "private",
+    "public",
+    "sample",
+    "score",
+    "secret",
+    "visible",
+    "weights",
+];
+
+/// What tests are read for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// Their owner tries a program.
+    OwnProgram,
+    /// They grade a class, which may get the results.
+    Class,
+    /// They become a problem, which others may read.
+    Problem,
+}
+
 /// Tests by which programs are judged.
 #[derive(clap::Args, Clone, Debug, Default)]
 #[group(id = "test_files", multiple = true)]
@@ -53,7 +79,18 @@ pub struct TestArgs {
     /// or regex [default: lines]
     #[arg(long, value_name = "NAME", requires = "tests")]
     checker: Option<String>,
-    /// File or directory of unit tests; repeatable
+    /// Read the directory of --tests as inputs and answers, whatever its format
+    #[arg(long, requires = "tests")]
+    plain: bool,
+    /// Tests that submitters can read, also if the stored problem hides them. The field `hidden` of
+    /// a case goes first [default: samples; for `run`, unmarked]
+    #[arg(long, value_name = "WHICH")]
+    pub visible: Option<Visible>,
+    /// Let cases without an expected value pass with any output
+    #[arg(long)]
+    pub accept_any_output: bool,
+    /// File or directory of unit tests; repeatable. Files with the word hidden, secret or private in
+    /// their path are hidden in a problem and with --each
     #[arg(long, value_name = "PATH")]
     unit_tests: Vec<PathBuf>,
     /// Like --unit-tests, for tests whose names and messages are hidden
@@ -127,43 +164,101 @@ impl TestArgs {
         self.command.is_some()
     }
 
-    /// Returns the members of a submission or a problem, or null without tests.
-    pub fn read(&self) -> anyhow::Result<Value> {
-        self.read_for(&Value::Null)
+    /// Returns whether `--hidden-tests` is given.
+    pub const fn names_hidden_tests(&self) -> bool {
+        !self.hidden_tests.is_empty()
     }
 
-    /// Like [`read`](Self::read), for an edit of the problem with this content.
-    pub fn read_for(&self, stored: &Value) -> anyhow::Result<Value> {
-        self.members(stored).map_err(|error| usage(&error))
+    /// Returns the members of a submission or a problem, or null without tests. `stored` is the
+    /// content of the problem that they edit, or null.
+    pub fn read(&self, purpose: Purpose, stored: &Value) -> anyhow::Result<Value> {
+        self.members(purpose, stored).map_err(|error| usage(&error))
     }
 
-    fn members(&self, stored: &Value) -> anyhow::Result<Value> {
+    fn cases(&self, path: &Path, purpose: Purpose, stored: &Value) -> anyhow::Result<Value> {
+        let visible = self.visible.unwrap_or(match purpose {
+            Purpose::OwnProgram | Purpose::Class => Visible::Unmarked,
+            Purpose::Problem => Visible::Samples,
+        });
+        if path.is_dir() || document::is(path, "zip") {
+            return read_cases(path, self.plain, visible, purpose)
+                .with_context(|| path.display().to_string());
+        }
+
+        let mut members = read(path, stored)?;
+        if let Some(Value::Array(cases)) = members.get_mut("tests") {
+            visibility::hide_cases(cases, visible);
+        }
+        Ok(members)
+    }
+
+    /// Returns the files of unit tests at a path.
+    fn files_at(&self, path: &PathBuf) -> anyhow::Result<Vec<Value>> {
+        let mut files = Vec::new();
+        for (name, content) in
+            unit_files::read(std::slice::from_ref(path), self.command.as_deref())?
+        {
+            let mut text = decode(&content, None).ok();
+            if self.run_skipped {
+                text = text.map(|text| unit_files::without_skips(&name, &text).into());
+            }
+            files.push(job::file(&name, &content, text.as_deref()));
+        }
+        Ok(files)
+    }
+
+    /// Adds the visible and the hidden files of unit tests.
+    fn add_files(&self, members: &mut Value, purpose: Purpose) -> anyhow::Result<()> {
+        let hides = match self.visible {
+            Some(visible) => visible != Visible::All,
+            None => purpose != Purpose::OwnProgram,
+        };
+        let mut visible = visibility::list(&members["unit_tests"]["files"]).to_vec();
+        let mut hidden = visibility::list(&members["unit_tests"]["hidden_files"]).to_vec();
+        for path in &self.hidden_tests {
+            hidden.extend(self.files_at(path)?);
+        }
+
+        let mut secret = Vec::new();
+        for path in &self.unit_tests {
+            let given = path.file_name().unwrap_or_default().to_string_lossy();
+            for file in self.files_at(path)? {
+                if !hides || !is_secret(&format!("{given}/{}", visibility::name(&file))) {
+                    visible.push(file);
+                } else if !hidden.contains(&file) {
+                    secret.push(file);
+                }
+            }
+        }
+        for name in secret.iter().map(visibility::name) {
+            ensure!(
+                self.expected_test.is_empty(),
+                "--expected-test would show the names of the tests in {name}; give --solution instead"
+            );
+            if !self.has_command() {
+                visibility::check_needs(&visible, name)?;
+            }
+        }
+        hidden.extend(secret);
+
+        if !self.unit_tests.is_empty() {
+            members["unit_tests"]["files"] = visible.into();
+        }
+        if !hidden.is_empty() {
+            members["unit_tests"]["hidden_files"] = hidden.into();
+        }
+        Ok(())
+    }
+
+    fn members(&self, purpose: Purpose, stored: &Value) -> anyhow::Result<Value> {
         let mut members = match &self.tests {
-            Some(path) => read(path, stored)?,
+            Some(path) => self.cases(path, purpose, stored)?,
             None => Value::Null,
         };
         if let Some(checker) = &self.checker {
             members["checker"] = json!(checker);
         }
-        for (member, paths) in [
-            ("files", &self.unit_tests),
-            ("hidden_files", &self.hidden_tests),
-        ] {
-            let mut files = members["unit_tests"][member]
-                .as_array()
-                .cloned()
-                .unwrap_or_default();
-            for (name, content) in unit_files::read(paths, self.command.as_deref())? {
-                let mut text = decode(&content, None).ok();
-                if self.run_skipped {
-                    text = text.map(|text| unit_files::without_skips(&name, &text).into());
-                }
-                files.push(job::file(&name, &content, text.as_deref()));
-            }
-            if !paths.is_empty() {
-                members["unit_tests"][member] = files.into();
-            }
-        }
+        self.add_files(&mut members, purpose)?;
         for (member, value) in [
             ("test_ms", json!(self.test_ms)),
             ("subtests", json!(self.subtests.then_some(true))),
@@ -227,11 +322,6 @@ fn read(path: &Path, stored: &Value) -> anyhow::Result<Value> {
             .any(|extension| document::is(path, extension))
     };
     let label = || path.display().to_string();
-    if path.is_dir() || is(&["zip"]) {
-        let mut members = pairs(path).and_then(members).with_context(label)?;
-        keep_hidden(&mut members, stored);
-        return Ok(members);
-    }
     if is(&["csv", "tsv"]) {
         return table(&text_of(path)?).and_then(members).with_context(label);
     }
@@ -264,76 +354,6 @@ fn read(path: &Path, stored: &Value) -> anyhow::Result<Value> {
     Ok(members)
 }
 
-/// Hides cases as the `stored` problem does, if their folder hides none. A new case is then visible
-/// only if it is a sample.
-fn keep_hidden(members: &mut Value, stored: &Value) {
-    let cases_of = |problem: &Value, is_hidden: bool| {
-        let cases = problem["tests"].as_array().into_iter().flatten();
-        let cases = cases.filter(|case| (case["hidden"] == true) == is_hidden);
-        Vec::from_iter(cases.map(|case| case["name"].as_str().unwrap_or_default().to_owned()))
-    };
-    let hidden = cases_of(stored, true);
-    if hidden.is_empty() || !cases_of(members, true).is_empty() {
-        return;
-    }
-
-    let visible = cases_of(stored, false);
-    for case in members["tests"].as_array_mut().into_iter().flatten() {
-        let name = case["name"].as_str().unwrap_or_default();
-        // A package puts the name of its group first.
-        let is_among =
-            |names: &[String]| names.iter().any(|known| Path::new(known).ends_with(name));
-        let is_visible = !is_among(&hidden) && (is_among(&visible) || is_sample(name));
-        case["hidden"] = json!(!is_visible);
-    }
-}
-
-fn pairs(path: &Path) -> anyhow::Result<Value> {
-    let package = Package::read_with(
-        path,
-        &ReadOptions {
-            plain: true,
-            ..ReadOptions::default()
-        },
-    )?;
-    package
-        .warnings
-        .iter()
-        .for_each(|warning| eprintln!("quorun: {warning}"));
-    package
-        .unused
-        .iter()
-        .for_each(|name| eprintln!("quorun: {name} is not part of a test case"));
-    let cases = package
-        .groups
-        .iter()
-        .flat_map(|group| &group.tests)
-        .map(|test| {
-            let files = &package.files;
-            let is_hidden = is_secret(&format!("{}/{}{}", files.name, files.root, test.name));
-            let mut case = json!({ "name": test.name, "hidden": is_hidden });
-            for (member, file) in [("stdin", &test.input), ("expected", &test.answer)] {
-                let mut bytes = Vec::new();
-                package.files.copy(file, &mut bytes)?;
-                match decode(&bytes, None) {
-                    Ok(text) => case[member] = json!(text),
-                    Err(reason) => {
-                        eprintln!(
-                            "quorun: {} {reason}, unless these bytes are meant",
-                            file.path
-                        );
-                        case[format!("{member}_base64")] = BASE64.encode(&bytes).into();
-                    }
-                }
-            }
-            Ok(case)
-        });
-
-    let mut members = function_tests::of_package(&package)?.unwrap_or_default();
-    members.insert("tests".to_owned(), cases.collect::<anyhow::Result<_>>()?);
-    Ok(members.into())
-}
-
 fn table(text: &str) -> anyhow::Result<Value> {
     let mut rows = sheet::rows(text)?;
     // A table that was typed with a blank after each separator, as its heads show.
@@ -363,6 +383,10 @@ fn table(text: &str) -> anyhow::Result<Value> {
     };
     for (n, name) in head.iter().enumerate().filter(|(_, name)| !name.is_empty()) {
         ensure!(!head[..n].contains(name), "two columns are {name}");
+        ensure!(
+            !UNREAD_COLUMNS.contains(&name.as_str()),
+            "the column {name} cannot be read; remove it, or use the columns weight and hidden"
+        );
         if !is_known(name) {
             eprintln!(
                 "quorun: the column {name:?} is not used; name, input, expected, weight, hidden and group are"
@@ -374,14 +398,11 @@ fn table(text: &str) -> anyhow::Result<Value> {
         eprintln!("quorun: the last row has totals, and is not a test case");
         rows.pop();
     }
-    for (row, number) in rows.iter().zip(2..) {
-        if row
-            .iter()
-            .find(|cell| !cell.trim().is_empty())
-            .is_some_and(|cell| is_label_of_totals(cell))
-        {
-            eprintln!("quorun: row {number} counts as a test case; remove it if it has totals");
-        }
+    if let Some(index) = (0..rows.len()).find(|index| may_have_totals(&head, &rows, *index)) {
+        bail!(
+            "row {} looks like a row of totals; remove it, or give its case another name in the first column",
+            index + 2
+        );
     }
     let cases = rows.into_iter().zip(2..).map(|(mut row, number)| {
         ensure!(
@@ -416,6 +437,32 @@ fn is_label_of_totals(cell: &str) -> bool {
         label.as_str(),
         "total" | "totals" | "grand total" | "subtotal" | "sum" | "summe" | "gesamt"
     )
+}
+
+/// Returns whether a row begins with a label for totals, and lacks a part of a case or adds up a column.
+fn may_have_totals(head: &[String], rows: &[Vec<String>], index: usize) -> bool {
+    let row = &rows[index];
+    let first = row.iter().find(|cell| !cell.trim().is_empty());
+    let number =
+        |row: &Vec<String>, column: usize| typed(row.get(column)?.as_str().into()).as_f64();
+    let is_suspect = |(column, name): (usize, &String)| {
+        let is_blank = row.get(column).is_none_or(|cell| cell.trim().is_empty());
+        // A subtotal adds up only the last few rows.
+        let mut sum = 0.0;
+        let above = rows[..index]
+            .iter()
+            .rev()
+            .map_while(|row| number(row, column));
+        let mut sums = above
+            .map(|part| {
+                sum += part;
+                sum
+            })
+            .skip(1);
+        is_blank && matches!(name.as_str(), "stdin" | "expected")
+            || number(row, column).is_some_and(|own| sums.any(|sum| (own - sum).abs() < 1e-6))
+    };
+    first.is_some_and(|cell| is_label_of_totals(cell)) && head.iter().enumerate().any(is_suspect)
 }
 
 /// Returns whether the last row adds up columns, and has no other text than a label for that.
@@ -668,10 +715,9 @@ mod tests {
             ("Total,3,6,3.5", 2),
             ("Total,3,6,", 2),
             (",3,6,3.5", 3),
-            ("Total,4,8,3.5", 3),
+            ("sum,4,8,1", 3),
             (",Sum:,,3.5", 2),
             (",,,3.5", 2),
-            ("sum,,0,3.5", 3),
             ("c,total,0,3.5", 3),
             ("empty,,,3.5", 3),
         ] {
@@ -682,6 +728,16 @@ mod tests {
                 "{last}"
             );
         }
+    }
+
+    #[test]
+    fn doubtful_rows_and_columns_are_refused() {
+        for rest in ["Total,4,8,3.5", "Subtotal,,,3.5\nc,3,6,1", "Total,,,9"] {
+            let text = format!("name,input,expected,weight\na,1,2,1\nb,2,4,2.5\n{rest}\n");
+            let error = table(&text).unwrap_err().to_string();
+            assert!(error.starts_with("row 4 looks like"), "{rest}: {error}");
+        }
+        assert!(table("input,expected,Points\n1,2,5").is_err());
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
-use http::{Method, header};
+use http::{HeaderName, Method};
 use quorun_api::job::Job;
 use quorun_api::problems::{Problem, Trial};
 use quorun_api::words::Party;
@@ -15,49 +15,62 @@ use quorun_client::{Client, parse, success_body};
 use quorun_languages::frameworks::pairing::varying_names;
 use serde_json::{Value, json};
 
-use super::grader::{Graded, Grader, is_too_new};
+use super::grader::{Graded, Grader};
 use super::layout::Project;
 use super::test_files::TestArgs;
-use super::{RunArgs, UnfinishedJobs, cases, job};
+use super::visibility::list;
+use super::{RunArgs, UnfinishedJobs, cases, job, submit_and_wait};
 use crate::table::{cell, score, table};
 use crate::{outcome, printable};
 
+/// Maximum number of `submitted_files`.
+const MAX_SUBMITTED: usize = 256;
+
 /// The path of a problem in the API, and how a request changes it.
-#[derive(Clone, Copy)]
-pub enum Destination<'a> {
-    Put(&'a str),
-    Patch {
-        path: &'a str,
-        if_match: Option<&'a str>,
-        /// Content of the problem before the change.
-        stored: &'a Value,
-    },
+pub struct Destination<'a> {
+    pub path: &'a str,
+    /// Header that names the version on which the request builds.
+    pub precondition: Option<(HeaderName, &'a str)>,
+    /// Content of the problem before the change, if the request is a patch.
+    pub patched: Option<&'a Value>,
 }
 
-impl Destination<'_> {
-    async fn send(self, client: &Client, body: &Value) -> anyhow::Result<Value> {
-        match self {
-            Self::Put(path) => client.ask(Method::PUT, path, Some(body)).await,
-            Self::Patch { path, if_match, .. } => {
-                let headers = Vec::from_iter(if_match.map(|tag| (header::IF_MATCH, tag)));
-                let sent = client.send_with(Method::PATCH, path, Some(body), &headers);
-                success_body(sent.await?).await
-            }
+impl<'a> Destination<'a> {
+    /// Returns the destination of a request that replaces whatever is there.
+    pub const fn whole(path: &'a str) -> Self {
+        Self {
+            path,
+            precondition: None,
+            patched: None,
         }
+    }
+
+    pub async fn send(&self, client: &Client, body: &Value) -> anyhow::Result<Value> {
+        let method = match self.patched {
+            Some(_) => Method::PATCH,
+            None => Method::PUT,
+        };
+        let headers = self.precondition.as_slice();
+        success_body(
+            client
+                .send_with(method, self.path, Some(body), headers)
+                .await?,
+        )
+        .await
     }
 }
 
 /// Stores a problem, with the model solution in the files `solution`.
 pub async fn store_problem(
     client: &Client,
-    destination: Destination<'_>,
+    destination: &Destination<'_>,
     request: &Value,
     tests: &TestArgs,
     solution: &[PathBuf],
 ) -> anyhow::Result<Value> {
     // These decide how the solution is read, also if an edit does not send them again.
     let mut problem = request.clone();
-    if let Destination::Patch { stored, .. } = destination
+    if let Some(stored) = destination.patched
         && !solution.is_empty()
     {
         for field in ["unit_tests", "languages"] {
@@ -87,7 +100,7 @@ pub async fn store_problem(
         let remedy = if solution.is_empty() {
             "give --solution or --total-points"
         } else {
-            "their number varies, or the cluster has older nodes"
+            "their number varies; give --total-points"
         };
         eprintln!(
             "quorun: the problem has no list of its tests, so totals are unverified: {remedy}"
@@ -99,7 +112,7 @@ pub async fn store_problem(
 /// Stores a problem. Its model solution is read and placed as a hand-in is.
 async fn store(
     grader: &Grader<'_>,
-    destination: Destination<'_>,
+    destination: &Destination<'_>,
     problem: Value,
 ) -> anyhow::Result<Value> {
     let Grader { client, args, .. } = grader;
@@ -185,28 +198,20 @@ pub async fn before_class(
         }
         problem["languages"] = json!([language]);
     }
-    if !(args.env.is_empty() && args.args.is_empty() && args.network.is_empty()) {
+    // Without a solution, the cluster stores no hidden files and no command whose tests it cannot list.
+    let tests = &problem["unit_tests"];
+    let needs_solution = !list(&tests["hidden_files"]).is_empty()
+        || !tests["command"].is_null() && tests["success"].is_null();
+    if !(args.env.is_empty() && args.args.is_empty() && args.network.is_empty())
+        || needs_solution && args.solution.is_empty()
+    {
         return try_with_jobs(grader, class, unfinished).await;
     }
     grader.uploads.replace_large(&mut problem).await?;
 
     let path = format!("/v1/problems/temporary-{}", uuid::Uuid::now_v7());
-    let mut declared = problem.clone();
-    if args.solution.is_empty()
-        && args.is_library
-        && problem["unit_tests"]["submitted_files"].is_null()
-    {
-        declared["unit_tests"]["submitted_files"] = json!(paths_of_class(class));
-    }
-    let mut stored = store(grader, Destination::Put(&path), declared).await;
-    if stored
-        .as_ref()
-        .is_err_and(|error| is_too_new(error, "unit_tests.submitted_files"))
-    {
-        // The nodes are older than this field, or it cannot hold the paths of this class.
-        stored = store(grader, Destination::Put(&path), problem).await;
-    }
-    let stored: Problem = parse(&stored?)?;
+    declare_files(&mut problem, args, class);
+    let stored: Problem = parse(&store(grader, &Destination::whole(&path), problem).await?)?;
 
     let removed = client.send(Method::DELETE, &path, None).await?;
     if !removed.status().is_success() {
@@ -220,7 +225,20 @@ pub async fn before_class(
     show(client, stored.trial).await
 }
 
-/// Tries tests that need variables, arguments or hosts, which a problem cannot have.
+/// Names the files of the class as those that students submit, so that a trial without a solution
+/// can tell them from libraries.
+fn declare_files(request: &mut Value, args: &RunArgs, class: &[&Project]) {
+    let paths = paths_of_class(class);
+    if args.solution.is_empty()
+        && args.is_library
+        && request["unit_tests"]["submitted_files"].is_null()
+        && paths.len() <= MAX_SUBMITTED
+    {
+        request["unit_tests"]["submitted_files"] = json!(paths);
+    }
+}
+
+/// Tries tests that a problem cannot have, such as those that need variables, arguments or hosts.
 async fn try_with_jobs(
     grader: &Grader<'_>,
     class: &[&Project],
@@ -263,7 +281,13 @@ async fn try_with_jobs(
     // No test loads a file with this name.
     let name = PathBuf::from(format!("_empty_{}", language.source));
     let project = Project::new(vec![(name, b";\n".to_vec())], &[], false);
-    let empty = grader.judge(&project, None, unfinished).await?.job;
+    let files = project.files_from(&project.root, &mut Vec::new());
+    let mut request = grader.request(files, &mut Vec::new()).await?;
+    declare_files(&mut request, grader.args, class);
+    if let Some(yardstick) = grader.yardstick.get() {
+        request["unit_tests"]["yardstick"] = json!(yardstick);
+    }
+    let (_, empty) = submit_and_wait(grader.client, &request, unfinished).await?;
     if outcome::score(&empty).is_none() {
         return Err(refusal("the tests cannot judge a submission", &empty));
     }

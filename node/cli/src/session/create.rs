@@ -86,7 +86,7 @@ pub async fn create(args: &CreateArgs) -> anyhow::Result<ExitCode> {
         "files": stored(&client, &args.files).await?, "end_user": args.end_user,
     });
     if let Some(fields) = request.as_object_mut() {
-        // An older node rejects a field that it does not know, even if it is null.
+        // Not every field of the request can be null.
         fields.retain(|_, value| !value.is_null());
     }
     created(&client, SESSIONS, &request, &args.target).await
