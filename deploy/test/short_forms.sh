@@ -5,7 +5,7 @@ declare -grA LEFT_TO_LONG=(
   most rounds of chaos, overload, damage and random input;
   bodies of the worst shapes; the return of further resources; a year of submissions'
     [sandbox]='repetitions with zygotes, without containers, in further languages and frameworks, and of the attacks in native
-  sandboxes; a dead engine; grades in a backup; contests and forks without namespaces; all poor toolchains but one;
+  sandboxes; a dead engine; grades in a backup; unit tests that hang for minutes; contests and forks without namespaces; all poor toolchains but one;
   slow comparisons with other tools; three benchmarks; the extra images; cgroup v2'
     [clients]='the adapters for agent benchmarks; slow comparisons with other systems; the generated TypeScript client; one revision of MCP;
   the guides of the last release; generated requests; most guides on native nodes'

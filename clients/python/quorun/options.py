@@ -130,6 +130,7 @@ class _Judging(TypedDict, total=False):
     plain_assertions: bool
     unit_tests: Mapping[str, Any]
     stop_on_failure: bool
+    accept_any_output: bool
     checker: Literal["lines", "exact", "tokens", "floats", "contains", "substring", "regex"] | Mapping[str, Any]
     interactor: Mapping[str, Any]
     groups: Sequence[Mapping[str, Any]]
@@ -185,7 +186,7 @@ class ProblemOptions(_Judging, total=False):
     keep_solution: bool
     keep_programs: bool
     fill_expected: bool
-    accept_any_output: bool
+    starter_may_pass: bool
     source_kb: int
     languages: Sequence[str]
     included: Mapping[str, Any]

@@ -116,6 +116,8 @@ interface Judging extends StarterOptions {
   plain_assertions?: boolean;
   unit_tests?: Record<string, unknown>;
   stop_on_failure?: boolean;
+  /** Permits hidden or stored cases without an expected value, which pass with any output. */
+  accept_any_output?: boolean;
   checker?:
     | "lines"
     | "exact"
@@ -179,8 +181,8 @@ export interface ProblemOptions extends Judging {
   /** With `false`, the records of submissions hold no program. */
   keep_programs?: boolean;
   fill_expected?: boolean;
-  /** Lets cases without an expected value pass. They are refused otherwise. */
-  accept_any_output?: boolean;
+  /** Permits a `starter` that passes all tests unchanged, as for a refactoring. */
+  starter_may_pass?: boolean;
   source_kb?: number;
   languages?: string[];
   included?: Record<string, unknown>;

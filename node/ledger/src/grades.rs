@@ -77,6 +77,13 @@ impl Grade {
         format!("{}/{}", self.author, self.problem)
     }
 
+    /// Returns whether another owner or an end user has submitted, and so may not see hidden tests.
+    #[must_use]
+    pub fn has_outside_submitter(&self) -> bool {
+        let is_shared = self.author != self.owner && !self.author.is_empty();
+        is_shared || !self.end_user.is_empty()
+    }
+
     /// Returns the owners in whose lists the grade appears.
     pub(crate) fn viewers(&self) -> Vec<&str> {
         let mut viewers = vec![self.owner.as_str(), self.author.as_str()];

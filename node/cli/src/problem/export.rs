@@ -298,7 +298,7 @@ fn read_request(args: &PackageArgs, options: &PushOptions) -> anyhow::Result<(St
         *plain || links_within.is_some() || scoring.is_some() || !language.is_empty();
     ensure!(
         !reads_package && !options.converts_package(),
-        "an export takes only --name, --label, --no-labels, --share, --replace, --environment and --require; \
+        "an export takes only --name, --label, --no-labels, --share, --replace, --starter-may-pass, --environment and --require; \
          change other settings in {label}"
     );
 
@@ -313,6 +313,7 @@ fn read_request(args: &PackageArgs, options: &PushOptions) -> anyhow::Result<(St
         );
     }
     options.set_placement(&mut request);
+    options.permit_starter(&mut request);
 
     if let Some(name) = name {
         return Ok((name.clone(), request));

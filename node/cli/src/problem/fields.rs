@@ -53,6 +53,9 @@ pub struct FieldArgs {
     /// File or directory with starter code; repeatable
     #[arg(long, value_name = "PATH")]
     starter: Vec<PathBuf>,
+    /// Store the problem although its starter passes the tests unchanged, as in a refactoring
+    #[arg(long)]
+    starter_may_pass: bool,
     /// Language allowed for submissions; repeatable
     #[arg(long, value_name = "NAME")]
     lang: Vec<String>,
@@ -148,6 +151,9 @@ impl FieldArgs {
         }
         if self.fill_expected {
             problem["fill_expected"] = true.into();
+        }
+        if self.starter_may_pass {
+            problem["starter_may_pass"] = true.into();
         }
         earlier.remove_stale(&mut problem, extent);
         Ok(problem)

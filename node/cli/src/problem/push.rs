@@ -42,6 +42,9 @@ pub struct PushOptions {
     /// File or directory with starter code; repeatable [default: templates in attachments]
     #[arg(long, value_name = "PATH")]
     starter: Vec<PathBuf>,
+    /// Store the problem although its starter passes the tests unchanged, as in a refactoring
+    #[arg(long)]
+    starter_may_pass: bool,
     /// Points that a Polygon checker awards with quitp for a fully correct test case
     #[arg(long, value_name = "POINTS")]
     full_points: Option<f64>,
@@ -76,7 +79,7 @@ impl PushOptions {
         #[rustfmt::skip] // list of fields
         let Self {
             limits, statement, starter, full_points, time_factor, parallel, visible,
-            require: _, environment: _, share: _, replace: _, labels: _,
+            require: _, environment: _, share: _, replace: _, labels: _, starter_may_pass: _,
         } = self;
         *limits != LimitOptions::default()
             || statement.is_some()
@@ -106,6 +109,13 @@ impl PushOptions {
         }
         if !self.require.is_empty() {
             problem["requires"] = json!(self.require);
+        }
+    }
+
+    /// Permits a starter that passes, if the option asks for that.
+    pub(super) fn permit_starter(&self, problem: &mut Value) {
+        if self.starter_may_pass {
+            problem["starter_may_pass"] = true.into();
         }
     }
 
@@ -259,6 +269,7 @@ pub async fn push(
         problem["parallel"] = parallel.into();
     }
     options.set_audience(&mut problem, earlier.problem.as_ref());
+    options.permit_starter(&mut problem);
     let mut whole = problem;
     if let Some((path, text)) = &statement {
         task::add_statement(

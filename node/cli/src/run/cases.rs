@@ -115,7 +115,7 @@ fn difference(
     // These checkers look anywhere, so there is no first difference.
     if [checker, &checker["type"]]
         .iter()
-        .any(|name| *name == "contains" || *name == "regex")
+        .any(|name| matches!(name.as_str(), Some("contains" | "substring" | "regex")))
     {
         return None;
     }

@@ -76,7 +76,7 @@ pub struct TestArgs {
     #[arg(long, value_name = "FILE")]
     tests: Option<PathBuf>,
     /// How to compare the output with the expected output: lines, exact, tokens, floats, contains
-    /// or regex [default: lines]
+    /// (whole words), substring or regex [default: lines]
     #[arg(long, value_name = "NAME", requires = "tests")]
     checker: Option<String>,
     /// Read the directory of --tests as inputs and answers, whatever its format
@@ -257,6 +257,9 @@ impl TestArgs {
         };
         if let Some(checker) = &self.checker {
             members["checker"] = json!(checker);
+        }
+        if self.accept_any_output && (purpose == Purpose::Problem || self.tests.is_some()) {
+            members["accept_any_output"] = true.into();
         }
         self.add_files(&mut members, purpose)?;
         for (member, value) in [

@@ -53,7 +53,7 @@ pub(super) fn check_measured(tests: &UnitTests, has_solution: bool) -> Result<()
         "give a solution (--solution), or"
     };
     let detail = format!(
-        "unit_tests has no yardstick, so a submission {danger}; {remedy} list the tests in unit_tests.yardstick (--expected-test)"
+        "unit_tests has no yardstick, so a submission {danger}; {remedy} list the tests in unit_tests.yardstick"
     );
     Err(Invalid::new("unit_tests.yardstick", detail))
 }

@@ -460,7 +460,7 @@ error_types! {
         means "The owner of the token has not stored a problem with this name."
         remedy "Store it with `quorun problem push` or `PUT /v1/problems/{name}`, or check its name with `GET /v1/problems`."
         member "problem" "the name"
-        member "field" "`problem` or `test_set` of the submission that names it"
+        member "field" "`problem` of the submission that names it"
         example r#"{"detail": "there is no problem summ", "field": "problem", "problem": "summ"}"#
 
     NotTried "not-tried" SERVICE_UNAVAILABLE "The problem could not be validated"

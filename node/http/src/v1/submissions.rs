@@ -6,6 +6,7 @@ use axum::extract::{Path, State};
 use http::StatusCode;
 use quorun_api::job::Job;
 use quorun_api::record::{SubmissionList, SubmissionQuota, SubmissionRecord};
+use quorun_api::words;
 use quorun_api::words::{self, ProgramState};
 use quorun_engine::caller::Principal;
 use quorun_engine::cluster::settings::ClusterSettings;
@@ -116,12 +117,13 @@ pub async fn get(
 ) -> Result<Json<SubmissionRecord>, ApiError> {
     let caller = caller.principal();
     let whole = grades::get(&jobs, &caller, submission_id(&path(id)?)?).await?;
+    let has_outside_submitter = whole.grade.has_outside_submitter();
     let mut record = summary(&caller, whole.grade, whole.is_outdated);
     if let Some(program) = whole.program {
         add_program(&mut record, program, &languages);
     }
     if let Some(report) = whole.report {
-        add_report(&mut record, report);
+        add_report(&mut record, report, has_outside_submitter);
     }
     Ok(Json(record))
 }
@@ -171,6 +173,10 @@ fn submission_id(text: &str) -> Result<JobId, ApiError> {
 fn summary(caller: &Principal, grade: Grade, outdated: bool) -> SubmissionRecord {
     let named = |name: String| Some(name).filter(|name| !name.is_empty());
     let result = judgement(grade.job, grade.result.as_ref());
+    // The sum would give away the times of hidden cases.
+    let shows_runtime =
+        result.verdict == Some(words::Verdict::Accepted) || caller.sees_hidden(&grade.author);
+    let runtime_us = grade.assessment.runtime_us.filter(|_| shows_runtime);
     SubmissionRecord {
         problem: grade.problem_for(caller.owner_name()),
         cpu_ms: grade.assessment.cpu_us.map(us_to_ms),
@@ -189,7 +195,7 @@ fn summary(caller: &Principal, grade: Grade, outdated: bool) -> SubmissionRecord
             Keeping::NotKept => ProgramState::NotKept,
             Keeping::OverQuota => ProgramState::OverQuota,
         },
-        runtime_ms: grade.assessment.runtime_us.map(us_to_ms),
+        runtime_ms: runtime_us.map(us_to_ms),
         score: result.score,
         submitted_at: time(grade.submitted_ms),
         tests_passed: result.tests_passed,
@@ -214,8 +220,11 @@ fn add_program(record: &mut SubmissionRecord, program: JobSpec, languages: &Lang
     record.source_files = job.source_files;
 }
 
-fn add_report(record: &mut SubmissionRecord, report: Report) {
-    let options = ViewOptions::default();
+fn add_report(record: &mut SubmissionRecord, report: Report, has_outside_submitter: bool) {
+    let options = ViewOptions {
+        has_outside_submitter,
+        ..ViewOptions::default()
+    };
     record.cause = cause(&report.outcome);
     record.message = report.outcome.public_message().map(str::to_owned);
     record.notices = report.outcome.notices().iter().map(notice).collect();
