@@ -303,6 +303,11 @@ impl Batch<'_> {
             }
         }
 
+        if let Some(key) = self.unused_weight(&done) {
+            return Err(errors::usage(&anyhow!(
+                "the weight of {key} names no test, so nobody gets a score; correct or remove it"
+            )));
+        }
         if self.may_lack_total(&done) {
             self.compare_totals(&done)?;
         }
@@ -313,11 +318,6 @@ impl Batch<'_> {
             self.print(&done)?;
         }
 
-        if let Some(key) = self.unused_weight(&done) {
-            return Err(errors::usage(&anyhow!(
-                "the weight of {key} names no test, so these scores lack it"
-            )));
-        }
         let not_judged = done.iter().filter(|job| job.code() == NOT_RUN).count();
         if not_judged > 0 && !json {
             eprintln!("{not_judged} not judged");
