@@ -198,7 +198,7 @@ pub fn is_set(field: &str, value: &Value) -> bool {
         (_, Value::Null | Value::Bool(false)) => false,
         (_, Value::String(text)) => !text.is_empty(),
         (_, Value::Array(items)) => !items.is_empty(),
-        (_, Value::Object(members)) => !members.is_empty(),
+        (_, Value::Object(members)) => !members.values().all(Value::is_null),
         _ => true,
     }
 }
