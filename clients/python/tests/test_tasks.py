@@ -78,9 +78,12 @@ def test_lost_process_is_a_loss() -> None:
     asyncio.run(run())
 
 
-def test_plain_sleeper_among_the_start_commands_is_no_loss() -> None:
+def test_sleeping_entrypoint_is_no_loss(image: str) -> None:
     async def run() -> None:
-        async with await AsyncClient(timeout_s=120).session(start=["exec 'sleep' 'infinity'"]) as session:
+        client = AsyncClient(timeout_s=120)
+        await client.build_environment("sleeper", dockerfile=f'FROM {image}\nCMD ["sleep", "infinity"]')
+        task = await TaskSession.create(client, {"environment": "sleeper"})
+        async with task.session as session:
             while [process.command for process in await session.processes()] != ["sleep infinity"]:
                 await asyncio.sleep(0.05)
             await session.command(":")
