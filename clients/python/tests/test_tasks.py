@@ -84,9 +84,7 @@ def test_sleeping_entrypoint_is_no_loss(image: str) -> None:
         await client.build_environment("sleeper", dockerfile=f'FROM {image}\nCMD ["sleep", "infinity"]')
         task = await TaskSession.create(client, {"environment": "sleeper"})
         async with task.session as session:
-            while [process.command for process in await session.processes()] != ["sleep infinity"]:
-                await asyncio.sleep(0.05)
-            await session.command(":")
+            await session.command("until grep -qsx sleep /proc/*/comm; do sleep 0.05; done")
             async with await session.fork() as copy:
                 await TaskSession(copy).check()
 
