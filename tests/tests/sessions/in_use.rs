@@ -46,7 +46,7 @@ async fn reads_postpone_the_expiry_and_wake_nothing() {
     let paths = [
         "SESSION",
         "SESSION/files",
-        "SESSION/files/f",
+        "SESSION/archive",
         "SESSION/processes",
         "SESSION/runs/1",
         "/v1/jobs/JOB",

@@ -6,6 +6,7 @@ use crate::job::{Job, JobId, JobState};
 use crate::keys;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
+use crate::versions::RULES_SAFE_DEFAULTS;
 use crate::view::decode;
 
 use super::{cancel, expire, files, grades, runs};
@@ -23,7 +24,10 @@ pub(super) fn purge<S: Store>(tx: &mut Transaction<S>, id: JobId) -> Result<Repl
     let Some(job) = view.job(id)? else {
         if view.stored_grade(id)?.is_some() {
             remove_submission(tx, id)?;
-            mark(tx, id)?;
+            // The removal of its end user leaves a protected grade beside the marker of its job.
+            if tx.counters.rules < RULES_SAFE_DEFAULTS || !tx.view().was_purged(id)? {
+                mark(tx, id)?;
+            }
             return Ok(Reply::Purged);
         }
         // The command may have been proposed twice.

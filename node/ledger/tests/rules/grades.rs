@@ -298,10 +298,10 @@ fn purge_and_erasure_leave_no_copy_of_the_program() {
             settle(&mut ledger, true);
             assert!(!has_program(&ledger));
             assert_eq!(numbers(&ledger), left);
-            // No index has the end user, and the problem's owner still has the score.
+            // No index has the end user, and the rejudging that had finished counts.
             if let Some(kept) = ledger.view().grade(id(1)).unwrap() {
                 assert_eq!((&*kept.owner, &*kept.end_user), ("other", ""));
-                assert_eq!(kept.result.unwrap().verdict, Verdict::Accepted);
+                assert_eq!(kept.result.unwrap().verdict, Verdict::WrongAnswer);
                 let mut keys = ledger.store.iter().filter(|(key, _)| key[0] == b'@');
                 assert!(!keys.any(|(key, _)| String::from_utf8_lossy(key).contains("other\0ada")));
             }
