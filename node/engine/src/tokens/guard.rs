@@ -6,19 +6,21 @@
 //! - A node that runs already serves its clients until the cluster [has owners](View::has_owners). So
 //!   tokens can be introduced node by node.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use quorun_consensus::{Handle, ProposeError};
 use quorun_ledger::{Command, RULES_SAFE_DEFAULTS, View};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tracing::error;
 
 use crate::ledger::{self, ReadFailed};
 
 /// Pause before the cluster is asked again.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
+/// Time for which [`OpeningGuard::had_no_tokens_lately`] relies on a read of the ledger.
+const LATELY: Duration = Duration::from_millis(250);
 
 /// Guard of a node that has neither `--tokens` nor `--open`. Cheap to clone.
 #[derive(Clone)]
@@ -33,6 +35,8 @@ struct State {
     may_start: AtomicBool,
     /// Set for good once the node refuses its clients.
     is_closed: AtomicBool,
+    /// Start of the last read that has shown that no node has tokens.
+    without_tokens: Mutex<Option<Instant>>,
 }
 
 impl OpeningGuard {
@@ -65,19 +69,35 @@ impl OpeningGuard {
 
         // Every request asks. Under these rules, one record tells whether any node has tokens.
         let are_files_noted = self.consensus.rules() >= RULES_SAFE_DEFAULTS;
+        let began = Instant::now();
         let has_owners = ledger::read_few(&self.consensus, move |view| {
             if are_files_noted && view.token_totals()?.changes == 0 {
-                return Ok(false);
+                return Ok(None);
             }
-            view.has_owners()
+            view.has_owners().map(Some)
         });
         let has_owners = has_owners.await?;
+        *self.without_tokens() = has_owners.is_none().then_some(began);
+        let has_owners = has_owners.unwrap_or(false);
         if has_owners && !self.state.is_closed.swap(true, Ordering::Relaxed) {
             error!(
                 "the cluster now has owners, so this node refuses its clients; restart it with --tokens FILE"
             );
         }
         Ok(has_owners)
+    }
+
+    /// Returns whether no node had tokens a moment ago. It reads nothing.
+    #[must_use]
+    pub fn had_no_tokens_lately(&self) -> bool {
+        let is_recent = |began: Instant| began.elapsed() < LATELY;
+        !self.state.is_closed.load(Ordering::Relaxed)
+            && self.without_tokens().is_some_and(is_recent)
+    }
+
+    fn without_tokens(&self) -> MutexGuard<'_, Option<Instant>> {
+        let began = self.state.without_tokens.lock();
+        began.unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns if the node must not start. Otherwise it never returns.

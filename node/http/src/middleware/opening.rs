@@ -18,6 +18,13 @@ pub(super) async fn serve(guard: &OpeningGuard, request: Request, next: Next) ->
     if is_status && request.method() == Method::GET {
         return next.run(request).await;
     }
+    // Submissions are most of all requests, and read the ledger as little as they can.
+    let path = request.uri().path();
+    let submits =
+        request.method() == Method::POST && (path == "/v1/jobs" || path.starts_with("/lang/"));
+    if submits && guard.had_no_tokens_lately() {
+        return next.run(request).await;
+    }
     if let Err(error) = check(guard).await {
         let (parts, body) = request.into_parts();
         let rejected = crate::request::body::reject(error, &parts.headers, body);
