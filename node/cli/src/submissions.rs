@@ -164,8 +164,13 @@ async fn show(args: &SubmissionArgs) -> anyhow::Result<()> {
     }
 
     print!("{}", summaries(std::slice::from_ref(&record)));
+    let notices = record.notices.into_iter().map(|notice| notice.text);
     let mut parts = vec![
         ("message".to_owned(), record.message),
+        (
+            "notices".to_owned(),
+            notices.reduce(|all, text| format!("{all}\n{text}")),
+        ),
         (
             "compiler".to_owned(),
             record.compile.and_then(|step| step.stderr),

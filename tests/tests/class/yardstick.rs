@@ -185,11 +185,20 @@ async fn yardstick_lasts_while_the_tests_are_unchanged() {
         "wrong_answer 0.5 tests_missing"
     );
 
-    content["unit_tests"]["files"] = files(&[("t", "echo 1..1; bash own.sh")]);
+    // Other tests need a measure of their own, in an edit and in a replacement.
+    let changed = files(&[("t", "echo 1..1; bash own.sh")]);
+    let edit = client.request(Method::PATCH, "/v1/problems/measured");
+    let edit = edit.json(&json!({ "unit_tests": { "files": changed } }));
+    assert_eq!(client.send(edit).await.expect(422)["field"], "solution");
+    content["unit_tests"]["files"] = changed;
+    let refused = put(client, &content, 422).await;
+    assert_eq!(refused["field"], "unit_tests.yardstick");
+
+    content["unit_tests"]["total_points"] = json!(1);
     put(client, &content, 200).await;
     assert_eq!(
         summary(&submit(client, "echo ok", false).await),
-        "accepted 1.0 total_unverified"
+        "accepted 1.0"
     );
 }
 

@@ -15,7 +15,7 @@ use crate::run::visibility::{self, Visible, list, name};
 /// Fields whose members are kept and dropped one by one.
 const NESTED: [&str; 2] = ["limits", "unit_tests"];
 /// Fields that go without saying beside another one.
-const IMPLIED: [&str; 2] = ["keep_solution", "statement_format"];
+const IMPLIED: [&str; 3] = ["accept_any_output", "keep_solution", "statement_format"];
 
 /// What a command finds under the name of its problem.
 pub struct Earlier {

@@ -332,12 +332,6 @@ fn show(run: &SessionRun) {
     for note in run.restored.iter().flat_map(Restored::notes) {
         eprintln!("quorun: {}", crate::printable::line(&note));
     }
-    // Nodes of version 0.3 send only this field.
-    if let Some(notice) = &run.notice
-        && run.job.notices.is_empty()
-    {
-        eprintln!("quorun: {}", crate::printable::line(notice));
-    }
     if let Some(why) = &run.not_saved {
         eprintln!("quorun: files and variables may not be saved: {why}");
     }

@@ -1,5 +1,6 @@
 //! Refusals of tests whose verdicts would prove nothing, or whose results would give them away.
 
+use quorun_ledger::job::Yardstick;
 use quorun_ledger::{Checker, TestCase, UnitTests};
 
 use super::error::Invalid;
@@ -56,4 +57,20 @@ pub(super) fn check_measured(tests: &UnitTests, has_solution: bool) -> Result<()
         "unit_tests has no yardstick, so a submission {danger}; {remedy} list the tests in unit_tests.yardstick"
     );
     Err(Invalid::new("unit_tests.yardstick", detail))
+}
+
+/// Rejects an edit without a solution that would lose the yardstick from the trial of the problem.
+pub(super) fn check_keeps_yardstick(stored: &Checker, edited: &Checker) -> Result<(), Invalid> {
+    let measured = stored
+        .unit_tests()
+        .and_then(|tests| tests.yardstick.as_ref());
+    if measured.is_some_and(Yardstick::is_proven)
+        && let Some(tests) = edited.unit_tests()
+        && tests.yardstick.is_none()
+        && tests.total_points.is_none()
+    {
+        let detail = "this change would drop the yardstick, by which all submissions are measured; give the solution (--solution) to measure it again, or replace the problem (PUT, --replace)";
+        return Err(Invalid::new("solution", detail));
+    }
+    Ok(())
 }

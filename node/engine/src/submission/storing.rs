@@ -8,7 +8,7 @@ use quorun_ledger::{Manifest, Problem, ProblemContent, RULES_ATTEMPTS, RULES_EDI
 
 use super::draft::ProblemDraft;
 use super::error::{Error, Invalid};
-use super::evidence::check_measured;
+use super::evidence::{check_keeps_yardstick, check_measured};
 use super::job::check_labels;
 use super::service::Submissions;
 use super::starter_trial::Starter;
@@ -116,6 +116,9 @@ impl Submissions {
 
             if solution.is_none() {
                 self.keep_yardstick(caller, name, &mut manifest).await?;
+                if let Change::Settings(stored) = &change {
+                    check_keeps_yardstick(&stored.judging.checker, &manifest.judging.checker)?;
+                }
             }
 
             if let Change::Texts(stored) = &change {

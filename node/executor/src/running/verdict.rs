@@ -389,7 +389,7 @@ pub(crate) mod tests {
     use crate::sandboxes::failure::sandbox_failed;
 
     /// Asserts that a failure has a cause, and that this fits its verdict.
-    pub(crate) fn assert_recoverable(outcome: &Outcome) {
+    pub(crate) fn assert_cause_fits(outcome: &Outcome) {
         let cause = outcome.recorded_cause;
         let has_failed = !matches!(outcome.verdict, Verdict::Accepted | Verdict::Cancelled);
         assert_eq!(cause.is_some(), has_failed, "{outcome:?}");
@@ -554,7 +554,7 @@ pub(crate) mod tests {
         for (report, verdict, words) in table {
             let outcome = of_run(report.clone());
             assert_eq!(outcome.verdict, verdict, "{report:?}");
-            assert_recoverable(&outcome);
+            assert_cause_fits(&outcome);
             assert_eq!(outcome.exit_code, report.exit_code);
             assert_eq!(outcome.signal, report.signal);
             if let Some(words) = words {
@@ -584,7 +584,7 @@ pub(crate) mod tests {
                 (Party::Compiler, of_compile(report).outcome),
             ] {
                 assert_eq!(outcome.recorded_cause, Some(party.failed(reason)));
-                assert_recoverable(&outcome);
+                assert_cause_fits(&outcome);
             }
         }
     }
@@ -650,7 +650,7 @@ pub(crate) mod tests {
         for (report, verdict, words) in table {
             let result = of_compile(report);
             assert_eq!(result.outcome.verdict, verdict);
-            assert_recoverable(&result.outcome);
+            assert_cause_fits(&result.outcome);
             // The program never ran.
             assert_eq!(
                 (result.outcome.exit_code, result.outcome.signal),
@@ -735,6 +735,6 @@ pub(crate) mod tests {
             Bytes::new(),
         );
         assert_eq!(result.outcome.verdict, Verdict::RuntimeError);
-        assert_recoverable(&result.outcome);
+        assert_cause_fits(&result.outcome);
     }
 }

@@ -6,7 +6,6 @@ use axum::extract::{Path, State};
 use http::StatusCode;
 use quorun_api::job::Job;
 use quorun_api::record::{SubmissionList, SubmissionQuota, SubmissionRecord};
-use quorun_api::words;
 use quorun_api::words::{self, ProgramState};
 use quorun_engine::caller::Principal;
 use quorun_engine::cluster::settings::ClusterSettings;

@@ -252,9 +252,9 @@ mod tests {
     use super::*;
 
     impl CheckResult {
-        /// Like [`assert_recoverable`](crate::running::verdict::tests::assert_recoverable) for an outcome.
-        pub(crate) fn assert_recoverable(&self) {
-            crate::running::verdict::tests::assert_recoverable(&Outcome {
+        /// Like [`assert_cause_fits`](crate::running::verdict::tests::assert_cause_fits) for an outcome.
+        pub(crate) fn assert_cause_fits(&self) {
+            crate::running::verdict::tests::assert_cause_fits(&Outcome {
                 recorded_cause: self.cause,
                 message: self.message.clone(),
                 ..Outcome::without_run(self.verdict, "")
@@ -280,7 +280,7 @@ mod tests {
     fn of(code: i32, stdout: &str, stderr: &str) -> CheckResult {
         let (stdout, stderr) = (stdout.as_bytes(), stderr.as_bytes());
         let checked = interpret("a", &ended(Some(code)), None, stdout, stderr);
-        checked.assert_recoverable();
+        checked.assert_cause_fits();
         checked
     }
 
@@ -358,7 +358,7 @@ mod tests {
         ] {
             let checked = interpret("a", &Outcome::failed(own, message), None, b"", b"");
             assert_eq!(checked.cause, Some(cause));
-            checked.assert_recoverable();
+            checked.assert_cause_fits();
         }
     }
 

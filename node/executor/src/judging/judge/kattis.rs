@@ -174,7 +174,7 @@ mod tests {
             },
         };
         let checked = interpret(Party::Checker, result, feedback);
-        checked.assert_recoverable();
+        checked.assert_cause_fits();
         checked
     }
 
