@@ -23,7 +23,7 @@ check_guards() {
         done
         expect_status 200 "$address" /v1/cluster "Origin: http://$address"
         expect_status 200 "$address" /v1/cluster "Host: localhost:${address##*:}"
-        expect_status 200 "$address" /v1/cluster 'Host: quorun.example.org' 'Sec-Quorun-Proxy: 1'
+        expect_status 403 "$address" /v1/cluster 'Host: quorun.example.org' 'Sec-Quorun-Proxy: 1'
         compose exec -T node1 quorun cluster status --url "http://$node:8080" < /dev/null > /dev/null \
             || die "a container cannot call $node by its name"
     done

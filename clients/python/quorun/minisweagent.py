@@ -114,7 +114,7 @@ class QuorunEnvironment:
         return {"info": {"config": {"environment": self.config.model_dump(), "environment_type": name}, "quorun_session": self.session.id}}
 
     def cleanup(self) -> None:
-        """Deletes the session. Without this call, it expires `ttl_s` after its last command."""
+        """Deletes the session. Without this call, it expires `ttl_s` after its last use."""
         self._cleanup.close()
 
 

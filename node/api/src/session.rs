@@ -69,10 +69,10 @@ pub struct SessionRequest {
     /// Environment variables of each run.
     #[schema(schema_with = env)]
     pub env: BoundedMap<String, MAX_ENV>,
-    /// Time to keep the session after its last run, in seconds. Values below 30 are raised to 30.
+    /// Time to keep the session after its last use, in seconds. Values below 30 are raised to 30.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_s: Option<u64>,
-    /// Idle timeout in seconds: a session without runs or processes is parked after this time. The
+    /// Idle timeout in seconds: a session without use or processes is parked after this time. The
     /// default is 600, and the maximum 3600.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(maximum = 3600)]
@@ -208,7 +208,7 @@ pub struct ChangeRequest {
     /// 30 are raised to 30.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_s: Option<u64>,
-    /// Idle timeout in seconds: a session without runs or processes is parked after this time.
+    /// Idle timeout in seconds: a session without use or processes is parked after this time.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(maximum = 3600)]
     pub idle_s: Option<u32>,
@@ -257,7 +257,7 @@ pub struct Session {
     #[schema(required = true)]
     pub expires_at: Option<String>,
     pub id: Uuid,
-    /// Idle timeout in seconds: a session without runs or processes is parked after this time.
+    /// Idle timeout in seconds: a session without use or processes is parked after this time.
     #[serde(default)]
     #[schema(required = true)]
     pub idle_s: u32,
@@ -308,7 +308,7 @@ pub struct Session {
     #[serde(default)]
     #[schema(required = true)]
     pub sudo: bool,
-    /// Time to keep the session after its last run, in seconds.
+    /// Time to keep the session after its last use, in seconds.
     #[serde(default)]
     #[schema(required = true)]
     pub ttl_s: u64,

@@ -254,6 +254,23 @@ pub async fn all(client: &Client) -> anyhow::Result<Vec<Token>> {
     .await
 }
 
+/// Returns the owners that have used a cluster, also those whose tokens are gone.
+///
+/// # Errors
+/// Returns an error if a request fails.
+pub async fn users(client: &Client) -> anyhow::Result<Vec<String>> {
+    let rows = all_pages(
+        client,
+        "/v1/usage?group_by=owner",
+        |page: quorun_api::usage::UsageList| (page.usage, page.next_cursor),
+    );
+    Ok(rows
+        .await?
+        .into_iter()
+        .filter_map(|row| row.owner)
+        .collect())
+}
+
 /// Creates a token in a cluster.
 ///
 /// # Errors

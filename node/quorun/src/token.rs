@@ -327,7 +327,17 @@ async fn import_to_cluster(args: &ImportArgs) -> anyhow::Result<()> {
             can_be_imported: token.role == TokenRole::Submit,
             is_expired: token.expired,
         });
-    let handout = read_list(args, &Vec::from_iter(existing)).map_err(|error| usage(&error))?;
+    let mut existing = Vec::from_iter(existing);
+    // A new student with the name of a revoked token would get its programs and scores.
+    let mut former = remote::users(&client).await?;
+    former.retain(|owner| existing.iter().all(|token| token.owner != *owner));
+    existing.extend(former.into_iter().map(|owner| Existing {
+        owner,
+        mark: None,
+        can_be_imported: true,
+        is_expired: true,
+    }));
+    let handout = read_list(args, &existing).map_err(|error| usage(&error))?;
 
     let mut tokens = BTreeMap::new();
     for (owner, mark) in &handout.new {

@@ -30,21 +30,23 @@ pub fn contains_words(printed: &[u8], expected: &[u8]) -> bool {
     with_marked_words(&trimmed(printed)).contains(&with_marked_words(&trimmed(expected)))
 }
 
-/// Returns a text with a mark before and behind each word. A number includes its minus sign and its
-/// decimal point.
+/// Returns a text with a mark before and behind each word. A number includes its minus sign, its
+/// separators and its exponent, and a fraction is one word.
 fn with_marked_words(text: &str) -> String {
     const BEGIN: char = '\u{2}';
     const END: char = '\u{3}';
 
     let mut marked = String::with_capacity(text.len());
     let mut is_in_word = false;
+    let mut is_in_exponent = false;
     let mut previous = ' ';
     let mut characters = text.chars().peekable();
     while let Some(character) = characters.next() {
         let precedes_digit = characters.peek().is_some_and(char::is_ascii_digit);
         let belongs = match character {
-            '-' => precedes_digit && !is_in_word,
-            '.' => precedes_digit && previous.is_ascii_digit(),
+            '-' => precedes_digit && (!is_in_word || is_in_exponent),
+            '.' => precedes_digit && !previous.is_alphabetic() && previous != '.',
+            ',' | '/' => precedes_digit && previous.is_ascii_digit(),
             other => is_word_character(other),
         };
         if belongs != is_in_word {
@@ -52,6 +54,7 @@ fn with_marked_words(text: &str) -> String {
         }
         marked.push(character);
         is_in_word = belongs;
+        is_in_exponent = previous.is_ascii_digit() && matches!(character, 'e' | 'E');
         previous = character;
     }
     if is_in_word {
@@ -76,6 +79,13 @@ fn is_word_character(character: char) -> bool {
 /// Returns the reason if the expression is invalid or too large.
 pub fn matches(printed: &[u8], expression: &[u8]) -> Result<bool, String> {
     Ok(compile(expression)?.is_match(&trimmed(printed)))
+}
+
+/// Returns whether a regular expression matches every output, as `.*` and `a||b` do.
+#[must_use]
+pub fn matches_anything(expression: &[u8]) -> bool {
+    // One that asks for an empty output or an empty line fails the second text.
+    compile(expression).is_ok_and(|regex| regex.is_match("") && regex.is_match("\u{1}"))
 }
 
 /// Compiles an expression that stands in the source.
@@ -117,6 +127,10 @@ mod tests {
             ("-8", "8", false),
             ("8.5", "8", false),
             ("0.8", "8", false),
+            (".8", "8", false),
+            ("8,000", "8", false),
+            ("1e-8", "8", false),
+            ("1/8", "8", false),
             ("3.14159", "3.14", false),
             ("invalid", "valid", false),
             ("größer", "grö", false),

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{PATH, one_node, patch, put};
+use super::{PATH, content, one_node, patch, put};
 
 #[test]
 async fn cases_that_check_nothing_are_refused() {
@@ -13,7 +13,7 @@ async fn cases_that_check_nothing_are_refused() {
         ("lines", json!({ "stdin": "5", "hidden": true })),
         ("tokens", json!({ "stdin": "5" })),
         ("contains", json!({ "expected": "\n", "hidden": true })),
-        ("regex", json!({ "expected": "", "hidden": true })),
+        ("regex", json!({ "expected": "a || b", "hidden": true })),
     ] {
         let mut request = json!({ "checker": checker, "tests": [open, second] });
         let refused = put(client, &request).await.expect(422);
@@ -112,6 +112,34 @@ async fn own_starter_passes_only_with_permission() {
         assert_eq!(answer["field"].as_str(), refused, "{answer}");
         assert_eq!(answer["version"].is_u64(), refused.is_none(), "{answer}");
     }
+}
+
+#[test]
+async fn copy_of_the_solution_in_the_starter_is_refused() {
+    let cluster = one_node().await;
+    let starter = json!([{ "name": "main.sh", "content": "true" }, { "name": "model.sh", "content": "echo 2" }]);
+    let problem = json!({
+        "tests": [{ "expected": "2" }], "solution": { "language": "bash", "source": "echo 2" }, "starter": starter,
+    });
+    let refused = put(cluster.any(), &problem).await.expect(422);
+    assert_eq!(refused["value"], "model.sh", "{refused}");
+}
+
+#[test]
+async fn edit_unhides_a_case_only_by_name() {
+    let cluster = one_node().await;
+    let client = cluster.any();
+    let case = |n: u8| json!({ "stdin": n.to_string(), "expected": "0" });
+    let marked =
+        |n: u8, hidden: bool| json!({ "stdin": n.to_string(), "expected": "0", "hidden": hidden });
+    let problem = json!({ "tests": [case(1), marked(2, true), marked(3, true)] });
+    put(client, &problem).await.expect(201);
+
+    let edit = json!({ "tests": [case(2), case(1), marked(3, false), case(4)] });
+    patch(client, &edit).await.expect(200);
+    let stored = content(client).await;
+    let hidden = [0, 1, 2, 3].map(|n| stored["tests"][n]["hidden"] == true);
+    assert_eq!(hidden, [true, false, false, false]);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! `quorun problem put`, `push`, `edit` and `delete`.
 
-use quorun_tests::{Client, program};
+use quorun_tests::{Client, Cluster, Tokens, program};
 use serde_json::{Value, json};
 
 use super::{PATH, content, one_node};
@@ -80,6 +80,8 @@ async fn all_commands_read_a_folder_alike() {
     run(client, package).await;
     assert_eq!(content(client).await["checker"]["case_sensitive"], false);
     run(client, "problem push cases --name sum").await;
+    assert_eq!(content(client).await["checker"]["case_sensitive"], false);
+    run(client, "problem edit sum --checker lines").await;
     assert_eq!(content(client).await["checker"], stored[0]["checker"]);
 }
 
@@ -192,6 +194,37 @@ async fn roster_can_be_imported_again() {
     ] {
         assert!(printed.contains(expected), "{expected}: {printed}");
     }
+}
+
+#[test]
+async fn new_student_does_not_get_the_name_of_a_revoked_one() {
+    let tokens = Tokens::new();
+    let admin = tokens.draw("admin", "admin", &[]);
+    let cluster = Cluster::start(tokens.plan().nodes(1).bearing(&admin)).await;
+    let script = format!(
+        r#"export QUORUN_TOKEN={admin}; echo al@a.example > old; echo al@b.example > new
+        QUORUN_TOKEN=$("$0" token import old | grep -o 'quorun_[^,[:space:]]*') "$0" run model.sh <<< 1
+        "$0" token revoke al; "$0" token import new || "$0" token import new --namesakes different"#
+    );
+    let printed = run(cluster.any(), &script).await;
+    for expected in ["the owner al exists", "al@b.example,al-2,quorun_"] {
+        assert!(printed.contains(expected), "{expected}: {printed}");
+    }
+}
+
+#[test]
+async fn hidden_test_file_alone_leaves_the_visible_ones() {
+    let cluster = one_node().await;
+    let script = r#"mkdir unit; echo 'def twice(n): return 2 * n' > calc.py
+        for name in open hidden; do
+            printf 'import unittest, calc\nclass T(unittest.TestCase):\n  def test_%s(self): assert calc.twice(1) == 2' $name > unit/test_$name.py
+        done
+        problem put sum --unit-tests unit --solution calc.py
+        echo >> unit/test_hidden.py; problem edit sum --unit-tests unit/test_hidden.py --solution calc.py"#;
+    run(cluster.any(), script).await;
+    let tests = content(cluster.any()).await["unit_tests"].take();
+    assert_eq!(tests["files"][0]["name"], "test_open.py", "{tests}");
+    assert_eq!(tests["hidden_files"][0]["name"], "test_hidden.py");
 }
 
 #[test]

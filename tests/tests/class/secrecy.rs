@@ -89,6 +89,39 @@ async fn hidden_case_shows_only_its_verdict() {
     assert!(accepted["memory_kb"].as_u64() > Some(0), "{accepted:#}");
 }
 
+#[test]
+async fn measurements_of_hidden_cases_need_the_full_score() {
+    let (_cluster, [teacher, student, _]) = class().await;
+    for (grade, source, are_shown) in [
+        (r#"{"points": 1, "max_points": 2}"#, "echo 1", false),
+        (
+            r#"{"points": 2, "max_points": 2, "accepted": false}"#,
+            "echo 1",
+            false,
+        ),
+        (
+            r#"{"points": 2, "max_points": 2, "accepted": true}"#,
+            "echo 2",
+            true,
+        ),
+    ] {
+        let grader = json!({ "language": "bash", "source": format!("echo '{grade}'") });
+        let tests = json!([{ "expected": "1", "hidden": true }]);
+        put(
+            &teacher,
+            "p",
+            &json!({ "shared_with": ["*"], "tests": tests, "grader": grader }),
+        )
+        .await;
+
+        let job = student.run(&submission("p", source)).await;
+        for view in views(&student, &job, "").await.0 {
+            assert_eq!(view["memory_kb"] != 0, are_shown, "{grade}: {view:#}");
+            assert_eq!(view["runtime_ms"].is_u64(), are_shown, "{grade}: {view:#}");
+        }
+    }
+}
+
 /// Returns tests that print the report of the submission, which can read the hidden number.
 fn reporting_tests() -> Value {
     json!({

@@ -61,6 +61,8 @@ async fn students_never_see_the_grader() {
         }
         request["problem"] = "p".into();
         assert!(teacher.run(&request).await.to_string().contains("SECRET"));
+        request["end_user"] = "ada".into();
+        assert!(!teacher.run(&request).await.to_string().contains("SECRET"));
     }
 }
 

@@ -123,7 +123,9 @@ async fn tests_that_cannot_compile_are_refused_without_a_solution() {
         let put = async |source: &str| {
             let unity = json!({ "name": "unity.h", "content": "#define RUN_TEST(call) call" });
             let files = json!([{ "name": name, "content": source }, unity]);
-            let problem = json!({ "unit_tests": { list: files } });
+            let yardstick =
+                (list == "hidden_files").then(|| json!({ "tests": [{ "name": "TestA" }] }));
+            let problem = json!({ "unit_tests": { list: files, "yardstick": yardstick } });
             client
                 .send(client.request(Method::PUT, &path).json(&problem))
                 .await

@@ -373,6 +373,7 @@ async fn a_job_says_what_failed_first() {
     let says = "test 2 of 2: exit code 1: ZeroDivisionError: division by zero";
     assert_eq!(done["message"], says);
     judged["tests"][1]["hidden"] = true.into();
+    judged["accept_any_output"] = true.into();
     let done = client.run(&judged).await;
     assert_eq!(
         done["message"],
@@ -380,7 +381,7 @@ async fn a_job_says_what_failed_first() {
     );
     // If nothing could be run, each test case reports it.
     let mut broken = job("c", "no");
-    broken["tests"] = json!([{ "name": "first" }, { "hidden": true }]);
+    broken["tests"] = json!([{ "name": "first" }, { "expected": "", "hidden": true }]);
     let done = client.run(&broken).await;
     assert_eq!(done["verdict"], "compile_error", "{done}");
     assert_eq!(done["tests_total"], 2);

@@ -249,7 +249,7 @@ fn programs(callback: &str) -> Vec<Value> {
         json!({ "language": "bash", "source": "echo 1,2 > a.csv; printf '\\0\\377' > b.bin",
             "outputs": ["a.csv", "b.bin", "none"] }),
         json!({ "language": "bash", "source": "read a; echo $a", "checker": "tokens", "tests": [
-            { "stdin": "1", "expected": "1" }, { "name": "n", "stdin_base64": "/w==", "hidden": true, "weight": 2,
+            { "stdin": "1", "expected": "1" }, { "name": "n", "stdin_base64": "/w==", "expected": "", "hidden": true, "weight": 2,
                 "limits": { "cpu_ms": 500 } },
         ] }),
         json!({ "language": "bash", "source": "cat", "groups": [{ "name": "a", "points": 9 }], "passes": 1,

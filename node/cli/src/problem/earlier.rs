@@ -80,6 +80,11 @@ impl Earlier {
         if visible.is_none() {
             let names = visibility::keep_hidden(request, &self.content);
             say("hidden as before, unless you give --visible", &names);
+        } else if let Some(Value::Array(cases)) = request.get_mut("tests") {
+            // The cluster keeps a case hidden that lacks this field.
+            for case in cases.iter_mut().filter(|case| case["hidden"].is_null()) {
+                case["hidden"] = false.into();
+            }
         }
     }
 
@@ -115,13 +120,13 @@ impl Earlier {
         }
 
         let tests = &request["unit_tests"];
-        if tests["hidden_files"].is_array() {
-            let files = [list(&tests["hidden_files"]), list(&tests["files"])].concat();
-            let old = list(&self.content["unit_tests"]["hidden_files"])
-                .iter()
-                .map(name);
-            let lost = old.filter(|old| files.iter().all(|file| name(file) != *old));
-            dropped.extend(lost.map(|name| format!("the hidden file {name}")));
+        let files = [list(&tests["hidden_files"]), list(&tests["files"])].concat();
+        for (member, kind) in [("files", "test"), ("hidden_files", "hidden")] {
+            if tests[member].is_array() {
+                let old = list(&self.content["unit_tests"][member]).iter().map(name);
+                let lost = old.filter(|old| files.iter().all(|file| name(file) != *old));
+                dropped.extend(lost.map(|name| format!("the {kind} file {name}")));
+            }
         }
         say("dropped from the earlier version", &dropped);
     }

@@ -26,7 +26,7 @@ use crate::files::download;
 use crate::pages::{all_pages, escaped, problem_path};
 use crate::partial_file::{PartialFile, free};
 use crate::run::trial::Destination;
-use crate::run::visibility::list;
+use crate::run::visibility::{Visible, hide_cases, list};
 use crate::uploads::{self, Uploads};
 
 /// File with the body of `PUT /v1/problems/{name}`.
@@ -227,6 +227,10 @@ pub async fn import(
     let earlier = Earlier::find(&client, path, options.replace).await?;
     let replaced = earlier.problem.as_ref();
     let unit_tests = request["unit_tests"].clone();
+    // Cases that were added by hand can lack the field `hidden`.
+    if let Some(Value::Array(cases)) = request.get_mut("tests") {
+        hide_cases(cases, Visible::Samples);
+    }
     earlier.keep_hidden(&mut request, None);
     // Its yardstick would not fit files that become hidden.
     ensure!(

@@ -202,7 +202,7 @@ impl FieldArgs {
 fn keep_hidden_files(patch: &mut Value, stored: &Value) {
     let old = list(&stored["unit_tests"]["hidden_files"]);
     let tests = &patch["unit_tests"];
-    if old.is_empty() || tests["files"].is_null() {
+    if old.is_empty() || tests["files"].is_null() && tests["hidden_files"].is_null() {
         return;
     }
 

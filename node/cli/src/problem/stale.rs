@@ -91,7 +91,8 @@ fn beside_cases(patch: &Value, stored: &Value, extent: Extent) -> Vec<&'static s
     if extent == Extent::Package || changes_kind(patch, stored, extent) {
         fields.extend(OF_CASES.iter().chain(&function_tests::MEMBERS));
     }
-    if function_tests::are_in(patch) {
+    let is_other = |field: &&str| !patch[field].is_null() && patch[field] != stored[field];
+    if ["function", "signature"].iter().any(is_other) {
         fields.extend(function_tests::MEMBERS);
     }
     if !patch["checker"].is_null() || !patch["interactor"].is_null() {
@@ -110,12 +111,6 @@ fn beside_cases(patch: &Value, stored: &Value, extent: Extent) -> Vec<&'static s
     }
     if !any_has("group") {
         fields.push("groups");
-    }
-    // That is the comparison of a package's format, which these cases do not have.
-    let checker = &stored["checker"];
-    if extent == Extent::Tests && checker["type"] == "tokens" && checker["case_sensitive"] == false
-    {
-        fields.push("checker");
     }
     fields
 }
@@ -250,6 +245,10 @@ mod tests {
             (json!({ "tests": [{ "stdin": "[1]" }] }), ""),
             (
                 json!({ "tests": [{ "stdin": "[1]" }], "function": "f" }),
+                "",
+            ),
+            (
+                json!({ "tests": [{ "stdin": "[1]" }], "function": "g" }),
                 "any_order",
             ),
             (json!({ "tests": [{ "stdin": "1" }] }), "any_order function"),

@@ -107,7 +107,7 @@ pub fn check_starter<'a>(
         let Ok(whole) = secret.canonicalize() else {
             continue;
         };
-        // A refactoring can begin with its solution, of which the trial warns.
+        // A refactoring can begin with its solution, which the trial refuses unless that is permitted.
         let has_it = |path: &&PathBuf| {
             path.canonicalize()
                 .is_ok_and(|own| own != whole && whole.starts_with(own))

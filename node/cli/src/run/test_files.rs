@@ -77,7 +77,7 @@ pub struct TestArgs {
     tests: Option<PathBuf>,
     /// How to compare the output with the expected output: lines, exact, tokens, floats, contains
     /// (whole words), substring or regex [default: lines]
-    #[arg(long, value_name = "NAME", requires = "tests")]
+    #[arg(long, value_name = "NAME")]
     checker: Option<String>,
     /// Read the directory of --tests as inputs and answers, whatever its format
     #[arg(long, requires = "tests")]
@@ -241,7 +241,8 @@ impl TestArgs {
         }
         hidden.extend(secret);
 
-        if !self.unit_tests.is_empty() {
+        // Hidden files alone must not take the place of a problem's visible ones.
+        if !self.unit_tests.is_empty() && (!visible.is_empty() || hidden.is_empty()) {
             members["unit_tests"]["files"] = visible.into();
         }
         if !hidden.is_empty() {
@@ -407,30 +408,42 @@ fn table(text: &str) -> anyhow::Result<Value> {
             index + 2
         );
     }
-    let cases = rows.into_iter().zip(2..).map(|(mut row, number)| {
-        ensure!(
-            row.iter().skip(head.len()).all(String::is_empty),
-            "row {number} has more cells than the first one"
-        );
-        row.resize(head.len(), String::new());
-        let cells = head
-            .iter()
-            .cloned()
-            .zip(row)
-            .filter(|(name, cell)| is_known(name) && (name == "expected" || !cell.is_empty()));
-        // A cell has no line end, which many programs need.
-        Ok(typed(
-            cells
-                .map(|(name, cell)| {
-                    if name == "stdin" && !cell.ends_with('\n') {
-                        (name, cell + "\n")
-                    } else {
-                        (name, cell)
-                    }
-                })
-                .collect(),
-        ))
-    });
+    // A column of check boxes or weights is often longer than the table.
+    let has_case = |(row, _): &(Vec<String>, usize)| {
+        let mut cells = head.iter().zip(row);
+        row.len() > head.len()
+            || cells.any(|(name, cell)| {
+                !matches!(name.as_str(), "group" | "hidden" | "weight") && !cell.is_empty()
+            })
+    };
+    let cases = rows
+        .into_iter()
+        .zip(2..)
+        .filter(has_case)
+        .map(|(mut row, number)| {
+            ensure!(
+                row.iter().skip(head.len()).all(String::is_empty),
+                "row {number} has more cells than the first one"
+            );
+            row.resize(head.len(), String::new());
+            let cells = head
+                .iter()
+                .cloned()
+                .zip(row)
+                .filter(|(name, cell)| is_known(name) && !cell.is_empty());
+            // A cell has no line end, which many programs need.
+            Ok(typed(
+                cells
+                    .map(|(name, cell)| {
+                        if name == "stdin" && !cell.ends_with('\n') {
+                            (name, cell + "\n")
+                        } else {
+                            (name, cell)
+                        }
+                    })
+                    .collect(),
+            ))
+        });
     cases.collect()
 }
 
@@ -741,6 +754,14 @@ mod tests {
             assert!(error.starts_with("row 4 looks like"), "{rest}: {error}");
         }
         assert!(table("input,expected,Points\n1,2,5").is_err());
+    }
+
+    #[test]
+    fn empty_cells_are_no_case_and_no_answer() {
+        let cases = table("input,expected,hidden\n4,,FALSE\n5, ,\n,,FALSE").unwrap();
+        let expected =
+            json!([{ "stdin": "4\n", "hidden": false }, { "stdin": "5\n", "expected": " " }]);
+        assert_eq!(cases, expected);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use anyhow::{anyhow, ensure};
 use quorun_client::error::usage;
+use quorun_text::pattern::matches_anything;
 use serde_json::Value;
 
 use super::visibility::list;
@@ -15,8 +16,9 @@ pub fn indices(judging: &Value) -> Vec<usize> {
 
     // Any output contains an empty text.
     let kind = checker.as_str().or(checker["type"].as_str());
-    let searches = matches!(kind, Some("contains" | "substring" | "regex"));
+    let searches = matches!(kind, Some("contains" | "substring"));
     let is_checked = |case: &Value| match case["expected"].as_str() {
+        Some(text) if kind == Some("regex") => !matches_anything(text.as_bytes()),
         Some(text) => !searches || !text.trim().is_empty(),
         None => {
             let others = ["expected_base64", "expected_sha256", "assertion"];

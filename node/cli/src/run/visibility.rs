@@ -36,7 +36,7 @@ impl Visible {
     }
 }
 
-/// Hides the cases of a file by their names, unless they have the field `hidden`.
+/// Hides the cases of a file by their names and groups, unless they have the field `hidden`.
 pub fn hide_cases(cases: &mut [Value], mut visible: Visible) {
     // An author who marks only the hidden cases means the others to be visible.
     let has = |mark: bool| cases.iter().any(|case| case["hidden"] == mark);
@@ -45,8 +45,12 @@ pub fn hide_cases(cases: &mut [Value], mut visible: Visible) {
     }
 
     for case in cases.iter_mut().filter(|case| case["hidden"].is_null()) {
-        let name = name(case);
-        if visible.hides(is_sample(name), is_secret(name)) {
+        let path = format!(
+            "{}/{}",
+            case["group"].as_str().unwrap_or_default(),
+            name(case)
+        );
+        if visible.hides(is_sample(&path), is_secret(&path)) {
             case["hidden"] = true.into();
         }
     }
@@ -109,8 +113,12 @@ pub fn keep_hidden(request: &mut Value, stored: &Value) -> Vec<String> {
     if !moved.is_empty() {
         names.extend(moved.iter().map(|file| name(file).to_owned()));
         hidden.extend(moved);
-        request["unit_tests"]["files"] = visible.into();
         request["unit_tests"]["hidden_files"] = hidden.into();
+        if !visible.is_empty() {
+            request["unit_tests"]["files"] = visible.into();
+        } else if let Some(members) = request["unit_tests"].as_object_mut() {
+            members.remove("files");
+        }
     }
     names
 }
@@ -231,6 +239,13 @@ mod tests {
             hide_cases(cases.as_array_mut().unwrap(), visible);
             assert_eq!(hidden(&cases), expected, "{last} {visible:?}");
         }
+    }
+
+    #[test]
+    fn group_counts_like_a_directory() {
+        let mut cases = json!([{ "group": "secret" }, { "group": "sample" }, { "hidden": true }]);
+        hide_cases(cases.as_array_mut().unwrap(), Visible::Samples);
+        assert_eq!(hidden(&cases), [true, false, true]);
     }
 
     #[test]

@@ -60,7 +60,7 @@ pub struct CreateArgs {
     /// Resource limit, such as wall_ms=10000 for each run, cpus=2 or disk_mb=2048; repeatable
     #[arg(long, value_name = "NAME=NUMBER")]
     limit: Vec<String>,
-    /// Time to keep the session after its last run, in seconds
+    /// Time to keep the session after its last use, in seconds
     #[arg(long, value_name = "SECONDS")]
     ttl_s: Option<u64>,
     /// Idle timeout, in seconds. The session is then parked: its container stops until the next run

@@ -365,4 +365,15 @@ pub struct ProblemDraft {
     pub fill_expected: bool,
     /// Permit a starter that passes unchanged.
     pub starter_may_pass: bool,
+    /// Set if an edit replaces the test cases.
+    pub edited_cases: Option<EditedCases>,
+}
+
+/// What decides whether the cases of an edit stay hidden.
+#[derive(Clone, Debug)]
+pub struct EditedCases {
+    /// The problem before the edit.
+    pub stored: std::sync::Arc<quorun_ledger::Manifest>,
+    /// Indices of the new cases that lack the field `hidden`.
+    pub unmarked: Vec<usize>,
 }

@@ -1,7 +1,8 @@
 //! Refusals of tests whose verdicts would prove nothing, or whose results would give them away.
 
 use quorun_ledger::job::Yardstick;
-use quorun_ledger::{Checker, TestCase, UnitTests};
+use quorun_ledger::{Checker, Manifest, SourceFile, TestCase, UnitTests};
+use quorun_text::pattern::matches_anything;
 
 use super::error::Invalid;
 
@@ -13,7 +14,13 @@ pub(super) fn check_judged(
     counts: impl Fn(&TestCase) -> bool,
     other_remedy: &str,
 ) -> Result<(), Invalid> {
-    let is_unchecked = |case: &TestCase| counts(case) && checker.accepts_anything(case);
+    let has_idle_pattern = |case: &TestCase| {
+        let expected = case.expected.as_ref().and_then(|text| text.inline());
+        *checker == Checker::Regex && expected.is_some_and(matches_anything)
+    };
+    let is_unchecked = |case: &TestCase| {
+        counts(case) && (checker.accepts_anything(case) || has_idle_pattern(case))
+    };
     let Some(n) = tests.iter().position(is_unchecked) else {
         return Ok(());
     };
@@ -22,12 +29,14 @@ pub(super) fn check_judged(
         None => ("expected", "output"),
     };
     let field = format!("tests[{n}].{name}");
-    let state = match tests[n].expected {
-        Some(_) => "empty",
-        None => "missing",
+    let fault = match tests[n].expected {
+        Some(_) => format!("is found in any {answer}; correct it"),
+        None => format!(
+            "is missing, so any {answer} would pass; add it or a checker program, {other_remedy}"
+        ),
     };
     let detail = format!(
-        "{field} is {state}, so any {answer} would pass; add it or a checker program, {other_remedy}, or set accept_any_output (--accept-any-output) if it is enough that the program does not fail"
+        "{field} {fault}, or set accept_any_output (--accept-any-output) if it is enough that the program does not fail"
     );
     Err(Invalid::new(&field, detail))
 }
@@ -73,4 +82,64 @@ pub(super) fn check_keeps_yardstick(stored: &Checker, edited: &Checker) -> Resul
         return Err(Invalid::new("solution", detail));
     }
     Ok(())
+}
+
+/// Rejects a copy of a solution's source among the files that submitters can read. A file with the
+/// same name is one that they share, such as a helper.
+pub(super) fn check_solution_is_secret(
+    solution: &[SourceFile],
+    manifest: &Manifest,
+    starter_may_pass: bool,
+) -> Result<(), Invalid> {
+    let tests = manifest.judging.checker.unit_tests();
+    let visible = tests.map_or(&[][..], |tests| tests.by_visibility().0);
+    let starter = if starter_may_pass {
+        &[][..]
+    } else {
+        &manifest.starter
+    };
+
+    for (field, files) in [("unit_tests", visible), ("starter", starter)] {
+        for file in files {
+            let is_blank = file
+                .content
+                .inline()
+                .is_some_and(|text| text.trim_ascii().is_empty());
+            let copies = Vec::from_iter(solution.iter().filter(|own| own.content == file.content));
+            let is_shared = copies.iter().any(|own| file_name(own) == file_name(file));
+            if !is_blank && !is_shared && !copies.is_empty() {
+                let name = &file.name;
+                let detail = format!(
+                    "{field} has {name}, which is a copy of the solution, and which submitters could read; remove it there"
+                );
+                return Err(Invalid::new(field, detail).with_value(name.as_str()));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn file_name(file: &SourceFile) -> Option<&str> {
+    file.name.rsplit('/').next()
+}
+
+/// Hides the cases of an edit that the stored problem hides and shows nowhere, unless they have the
+/// field `hidden`. `unmarked` has the indices of those without it.
+pub(super) fn keep_hidden(cases: &mut [TestCase], stored: &[TestCase], unmarked: &[usize]) {
+    let is_same = |one: &TestCase, other: &TestCase| {
+        let has_input = one.stdin.size() > 0 || !one.args.is_empty();
+        one.name.is_some() && one.name == other.name
+            || one.stdin == other.stdin
+                && one.args == other.args
+                && (has_input || one.expected == other.expected)
+    };
+    for (_, case) in cases
+        .iter_mut()
+        .enumerate()
+        .filter(|(n, _)| unmarked.contains(n))
+    {
+        let mut earlier = stored.iter().filter(|own| is_same(own, case)).peekable();
+        let is_secret = earlier.peek().is_some() && earlier.all(|own| own.hidden);
+        case.hidden = is_secret;
+    }
 }

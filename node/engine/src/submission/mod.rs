@@ -101,7 +101,7 @@ mod yardstick;
 pub use containers::ContainerNeed;
 pub use draft::{
     Data, Draft, DraftCalls, DraftChecker, DraftFile, DraftJudge, DraftJudging, DraftTest,
-    DraftUnitTests, ProblemDraft,
+    DraftUnitTests, EditedCases, ProblemDraft,
 };
 pub use end_user::{MAX_END_USER, check_end_user, end_user_of};
 pub use error::{Error, Invalid, InvalidKind};

@@ -4,11 +4,13 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use quorun_ledger::job::Yardstick;
-use quorun_ledger::{Manifest, Problem, ProblemContent, RULES_ATTEMPTS, RULES_EDITS};
+use quorun_ledger::{KNOWN_TO_ALL, Manifest, Problem, ProblemContent};
 
-use super::draft::ProblemDraft;
+use super::draft::{EditedCases, ProblemDraft};
 use super::error::{Error, Invalid};
-use super::evidence::{check_keeps_yardstick, check_measured};
+use super::evidence::{
+    check_keeps_yardstick, check_measured, check_solution_is_secret, keep_hidden,
+};
 use super::job::check_labels;
 use super::service::Submissions;
 use super::starter_trial::Starter;
@@ -93,21 +95,28 @@ impl Submissions {
             let title = draft.title.clone();
             let solution = draft.solution.clone();
             let fills = draft.fill_expected;
+            let edited = draft.edited_cases.take();
             let starter_may_pass = draft.starter_may_pass;
             self.store_large_cases(caller, &mut draft.judging).await?;
             // Its checker also runs in the jobs of others.
             draft.requires.extend_from_slice(caller.requires());
             let warnings = self.rules().warn_of_languages(&draft);
             let mut manifest = self.rules().problem(draft)?;
-            // An older node could not read the manifest, or would ignore a part of it. The
-            // record needs rules too, and the trial must not run in vain.
-            let rules = manifest.needed_rules().max(match base {
-                Base::Any => RULES_ATTEMPTS,
-                Base::Stamp(_) => RULES_EDITS,
-            });
-            wait_for_rules(&self.inner.consensus, rules).await?;
+            // An older node could not read the manifest, or would ignore a part of it.
+            wait_for_rules(
+                &self.inner.consensus,
+                manifest.needed_rules().max(KNOWN_TO_ALL),
+            )
+            .await?;
             self.find_files(caller, manifest.stored_files_mut()).await?;
             self.check_stored_cases(&manifest.judging).await?;
+            if let Some(EditedCases { stored, unmarked }) = edited {
+                keep_hidden(
+                    &mut manifest.judging.tests,
+                    &stored.judging.tests,
+                    &unmarked,
+                );
+            }
             self.pin_environment(caller, &mut manifest.judging).await?;
             if let Some(environment) = &mut manifest.judging.environment {
                 // Each submission gets the build that is current then.
@@ -151,6 +160,9 @@ impl Submissions {
                 trial = self
                     .trial_jobs(caller, &content, Arc::clone(&manifest), solution)
                     .await?;
+            }
+            if let Some(solution) = trial.specs.get(1) {
+                check_solution_is_secret(&solution.files, &manifest, starter_may_pass)?;
             }
             if starter_may_pass {
                 trial.starters.retain(|(origin, _)| *origin != Starter::Own);

@@ -86,12 +86,7 @@ pub(crate) fn apply_grade(task: &Task, run: &JobResult, result: &mut JobResult) 
 
     let mut message = "the grader has failed".to_owned();
     // An error can quote the source, which only the owner of the problem may see.
-    if task
-        .spec
-        .problem
-        .as_ref()
-        .is_none_or(|problem| problem.sharer().is_none())
-    {
+    if !task.spec.has_outside_submitter() {
         message += ": ";
         message.extend(why.chars().take(MAX_QUOTE));
     }

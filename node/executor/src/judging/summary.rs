@@ -27,11 +27,9 @@ pub(super) fn summarize_cases(cases: &Cases<'_>, compile: Option<&Compile>) -> J
     };
 
     let spec = &cases.task().spec;
-    let is_concealed =
-        |test: &TestResult| first.is_some() && test.is_secret() && spec.has_outside_submitter();
-    let shown = || tests.iter().filter(|test| !is_concealed(test));
-    let most = |of: fn(&Outcome) -> u64| shown().map(|t| of(&t.outcome)).max().unwrap_or(0);
-    let (deciding, reasons) = if is_concealed(case) {
+    let most = |of: fn(&Outcome) -> u64| tests.iter().map(|t| of(&t.outcome)).max().unwrap_or(0);
+    let (deciding, reasons) = if first.is_some() && case.is_secret() && spec.has_outside_submitter()
+    {
         let outcome = concealed(&case.outcome);
         let reasons = [outcome.message.clone(), None];
         (outcome, reasons)

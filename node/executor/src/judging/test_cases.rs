@@ -10,6 +10,7 @@ use super::case_runner::{CaseRunner, Role};
 use super::cases::{Cases, is_unjudged};
 use super::grader;
 use super::judge::{Judge, checker_task};
+use super::secrecy::conceal_measurements;
 use super::solution::{self, SolutionAnswers};
 use super::spare::SpareRunners;
 use super::summary::{summarize_cases, with_score};
@@ -58,6 +59,7 @@ pub(crate) async fn judge_test_cases(
         let run = Box::pin(runner.run_unwatched(&grader, &io.cancel)).await?;
         grader::apply_grade(&task, &run, &mut result);
     }
+    conceal_measurements(&task.spec, &mut result);
     Ok(result)
 }
 

@@ -148,7 +148,7 @@ pub fn details_as(details: &Details, mut options: ViewOptions) -> Job {
     results::add_program(&mut rendered, options);
 
     // These sums would give away the times of the hidden cases.
-    if rendered.verdict != Some(words::Verdict::Accepted)
+    if !job.outcome.as_ref().is_some_and(ledger::Outcome::is_solved)
         && output.tests.iter().any(|test| options.conceals(test))
     {
         rendered.runtime_ms = None;

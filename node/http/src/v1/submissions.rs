@@ -173,8 +173,8 @@ fn summary(caller: &Principal, grade: Grade, outdated: bool) -> SubmissionRecord
     let named = |name: String| Some(name).filter(|name| !name.is_empty());
     let result = judgement(grade.job, grade.result.as_ref());
     // The sum would give away the times of hidden cases.
-    let shows_runtime =
-        result.verdict == Some(words::Verdict::Accepted) || caller.sees_hidden(&grade.author);
+    let is_solved = result.verdict == Some(words::Verdict::Accepted) && result.score >= Some(1.0);
+    let shows_runtime = is_solved || caller.sees_hidden(&grade.author);
     let runtime_us = grade.assessment.runtime_us.filter(|_| shows_runtime);
     SubmissionRecord {
         problem: grade.problem_for(caller.owner_name()),

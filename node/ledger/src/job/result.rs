@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::cause::{Cause, Party, Reason};
 use super::groups::GroupResult;
-use super::judging::{Judged, OutputFile, TestResult};
+use super::judging::{Judged, OutputFile, Score, TestResult};
 use super::network::Connections;
 use super::notice::Notice;
 use super::yardstick::Yardstick;
@@ -149,6 +149,13 @@ impl Outcome {
             recorded_cause: Some(cause),
             ..Self::without_run(Verdict::of(cause), message)
         }
+    }
+
+    /// Returns whether the job is accepted with the full score.
+    #[must_use]
+    pub fn is_solved(&self) -> bool {
+        let is_full = self.judged.is_none_or(|judged| judged.score == Score::FULL);
+        self.verdict == Verdict::Accepted && is_full
     }
 
     /// Turns the outcome into a failure with this cause. The measurements stay.

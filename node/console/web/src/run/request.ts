@@ -70,6 +70,7 @@ function furtherFields(source: Program): JsonObject {
 const problemFields: Record<keyof ProblemContent & keyof Submission, boolean> = {
   tests: true,
   stop_on_failure: true,
+  accept_any_output: true,
   checker: true,
   interactor: true,
   groups: true,

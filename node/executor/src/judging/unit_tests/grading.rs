@@ -640,7 +640,7 @@ impl<'a> Grading<'a> {
         {
             outcome.fail(cause, reason);
         }
-        if self.conceals && outcome.verdict != Verdict::Accepted {
+        if self.conceals && (outcome.verdict != Verdict::Accepted || judged.score < Score::FULL) {
             *outcome = with_measurements(outcome, &self.visible_outcome);
         }
         let message = outcome.message.take().into_iter().chain(notes);

@@ -182,6 +182,7 @@ pub fn problem(request: ProblemRequest) -> Result<ProblemDraft, Invalid> {
         discards_programs: request.keep_programs == Some(false),
         fill_expected: request.fill_expected,
         starter_may_pass: request.starter_may_pass,
+        edited_cases: None,
     })
 }
 

@@ -4,6 +4,7 @@
 //! and the ledger then checks that the problem is still that one.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use axum::Extension;
 use axum::body::Body;
@@ -17,7 +18,9 @@ use quorun_engine::caller::Principal;
 use quorun_engine::files::Error;
 use quorun_engine::jobs::SubmissionPermit;
 use quorun_engine::problems::{Base, Problems};
-use quorun_engine::submission::{self, Change, CheckedProblem, StoredProblem, Submissions};
+use quorun_engine::submission::{
+    self, Change, CheckedProblem, EditedCases, StoredProblem, Submissions,
+};
 use quorun_ledger::Problem;
 
 use super::merge_patch::Patch;
@@ -143,7 +146,11 @@ pub async fn patch(
         };
         let _memory = requester.acquire(Resource::BodyBytes, content.manifest.size)?;
         let manifest = problems.manifest(content.manifest).await?;
-        let draft = draft::problem(patch.apply(parts::request(&content, &manifest))?)?;
+        let mut draft = draft::problem(patch.apply(parts::request(&content, &manifest))?)?;
+        draft.edited_cases = patch.unmarked_cases().map(|unmarked| EditedCases {
+            stored: Arc::clone(&manifest),
+            unmarked,
+        });
         let mut old_parts = parts::names(&content, &manifest);
         old_parts.retain(|part| part == parts::YARDSTICK);
 

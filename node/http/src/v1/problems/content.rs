@@ -190,7 +190,7 @@ mod tests {
             ],
             "checker": { "type": "floats", "absolute": 0.5 },
             "groups": [{ "name": "s/1", "points": 30, "aggregation": "min" }],
-            "stop_on_failure": true,
+            "stop_on_failure": true, "accept_any_output": true,
             "limits": { "cpu_ms": 700, "memory_kb": 65536 },
             "time_factors": { "python": 2.5 },
             "source_kb": 9, "keep_programs": false,

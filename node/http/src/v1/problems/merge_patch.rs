@@ -57,6 +57,18 @@ impl Patch {
         self.0.get("solution").is_some_and(|own| !is_null(own))
     }
 
+    /// Returns the indices of its test cases that lack the field `hidden`, if it has test cases.
+    pub fn unmarked_cases(&self) -> Option<Vec<usize>> {
+        #[derive(Deserialize)]
+        struct Case {
+            hidden: Option<bool>,
+        }
+
+        let cases: Vec<Case> = serde_json::from_str(self.0.get("tests")?.get()).ok()?;
+        let indices = 0..cases.len();
+        Some(indices.filter(|n| cases[*n].hidden.is_none()).collect())
+    }
+
     /// Returns the request that results from this patch.
     pub fn apply(&self, mut stored: ProblemRequest) -> Result<ProblemRequest, ApiError> {
         if self.0.get("solution").is_some_and(|own| is_null(own)) {
