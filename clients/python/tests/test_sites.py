@@ -92,7 +92,7 @@ def test_submissions_are_listed_read_and_deleted(client: Client) -> None:
 def test_problems_are_selected_by_labels(admin: Client) -> None:
     site = Client(token=admin.create_token(name="catalogue", role="submit").token)
     for name, labels in {"both": ["a, b", "published"], "draft": ["a, b"], "plain": ["published"]}.items():
-        assert site.put_problem(name, labels=labels, tests=[{}]).labels == labels
+        assert site.put_problem(name, labels=labels, tests=[{"expected": "1"}]).labels == labels
     assert [problem.name for problem in site.problems(label=["a, b", "published"])] == ["both"]
     browser = Client(token=site.create_temporary_token(end_user="ada", problem_labels=["published"]).token)
     assert [problem.name for problem in browser.problems(search="A")] == ["plain"]
