@@ -115,7 +115,8 @@ async fn near_miss_runs_again_and_shows_its_time() {
     let cluster = Cluster::start(super::with_containers().await.nodes(1)).await;
     let client = cluster.any();
     let tests = json!([{ "stdin": "0" }, { "stdin": "1.2" }, { "stdin": "99" }]);
-    let problem = json!({ "tests": tests, "stop_on_failure": false, "limits": { "cpu_ms": 1000, "wall_ms": 60_000 } });
+    let problem = json!({ "tests": tests, "accept_any_output": true, "stop_on_failure": false,
+        "limits": { "cpu_ms": 1000, "wall_ms": 60_000 } });
     let request = client.request(reqwest::Method::PUT, "/v1/problems/near-miss");
     client.send(request.json(&problem)).await.expect(201);
     let source = "import time\nend = float(input())\nwhile time.process_time() < end: pass";

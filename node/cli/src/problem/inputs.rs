@@ -8,11 +8,11 @@ use quorun_problems::{Layout, PackageProgram};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::contents::Contents;
 use super::judge::{Judge, failure, refusal, summary};
 use super::limits::{LimitOptions, within_maxima};
 use super::upload::upload;
-use super::{request, validators};
+use crate::run::package::contents::Contents;
+use crate::run::package::{request, validators};
 
 /// Number of inputs in a job. Each can then have the cluster's longest wall-clock time.
 const PER_JOB: usize = 60;

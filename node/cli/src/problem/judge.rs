@@ -10,8 +10,8 @@ use quorun_client::error::{ErrorResponse, problem as describe, to_json};
 use quorun_problems::{Outcome, Package, PackageProgram, Rule, Solution, TestOutcome};
 use serde_json::{Value, json};
 
-use super::contents::Contents;
 use super::upload::upload;
+use crate::run::package::contents::Contents;
 use crate::run::{UnfinishedJobs, submit_and_wait};
 
 /// Number of solutions that are judged at the same time.

@@ -1,8 +1,5 @@
 //! The `quorun problem` commands.
 
-mod cases;
-mod contents;
-mod default_validator;
 mod earlier;
 mod edit;
 mod export;
@@ -14,13 +11,11 @@ mod limits;
 mod push;
 mod put;
 mod removal;
-mod request;
 mod results;
 mod stale;
 mod task;
 mod timing;
 mod upload;
-mod validators;
 mod verify;
 
 use std::path::PathBuf;
@@ -38,7 +33,6 @@ use quorun_client::target::Target;
 use quorun_problems::{Layout, Package, ReadOptions, Scoring};
 use serde_json::{Value, json};
 
-pub(crate) use self::cases::read_cases;
 use self::push::PushOptions;
 use self::removal::delete;
 use self::verify::VerifyOptions;

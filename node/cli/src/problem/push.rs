@@ -13,18 +13,19 @@ use quorun_problems::{Layout, Package};
 use quorun_text::statement::{format_of, pictures};
 use serde_json::{Value, json};
 
-use super::contents::Contents;
 use super::earlier::{Earlier, report_visible};
 use super::judge::Judge;
 use super::labels::LabelArgs;
 use super::limits::{
     ALL_RUNS_MS, LimitOptions, explain_maximum, milliseconds, runs, set_time, within_maxima,
 };
-use super::request::request;
 use super::stale::Extent;
 use super::upload::upload;
-use super::{delete, path, task, temporary_name, timing, validators};
+use super::{delete, path, task, temporary_name, timing};
 use crate::run::job;
+use crate::run::package::contents::Contents;
+use crate::run::package::request::request;
+use crate::run::package::validators;
 use crate::run::trial::Destination;
 use crate::run::visibility::Visible;
 

@@ -17,6 +17,7 @@ pub(crate) mod job;
 mod layout;
 mod litter;
 pub(crate) mod outputs;
+pub(crate) mod package;
 mod shared_failure;
 pub mod test_files;
 mod totals;

@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 
 use super::visibility::{self, Visible};
 use super::{function_tests, job, unit_files};
-use crate::problem::read_cases;
+use crate::run::package::read_cases;
 
 /// Members of a submission that a file of test cases can have, besides those of function tests.
 const JUDGING: [&str; 8] = [

@@ -1,4 +1,9 @@
-//! The cases of a directory or a ZIP archive for `--tests`, which are those that `push` finds.
+//! The cases of a directory or a ZIP archive as a request has them, for `--tests` and `problem push`.
+
+pub mod contents;
+mod default_validator;
+pub mod request;
+pub mod validators;
 
 use std::path::Path;
 
@@ -6,8 +11,8 @@ use anyhow::ensure;
 use quorun_problems::{Layout, Package, ReadOptions};
 use serde_json::Value;
 
-use super::contents::Contents;
-use super::request::request;
+use self::contents::Contents;
+use self::request::request;
 use crate::printable;
 use crate::run::test_files::Purpose;
 use crate::run::visibility::Visible;
