@@ -31,7 +31,7 @@ impl Class {
             ),
             (
                 "/v1/problems/p",
-                json!({ "shared_with": ["*"], "tests": [{}], "accept_any_output": true }),
+                json!({ "shared_with": ["*"], "tests": [{ "expected": "" }] }),
             ),
         ] {
             let answer = teacher
@@ -106,7 +106,8 @@ async fn rolling_upgrade_keeps_the_grades() {
 
     // Both versions agree on what judges a problem.
     let teacher = &class.teacher;
-    let problem = json!({ "shared_with": ["*"], "tests": [{}], "accept_any_output": true, "statement": "new" });
+    let problem =
+        json!({ "shared_with": ["*"], "tests": [{ "expected": "" }], "statement": "new" });
     let put = teacher.request(Method::PUT, "/v1/problems/p");
     teacher.send(put.json(&problem)).await.expect(200);
     let record = teacher
