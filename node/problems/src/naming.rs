@@ -1,4 +1,4 @@
-//! What the path of a test says about who may see it.
+//! The words in the path of a test that mark it as a sample or a secret.
 
 /// Words that mark a sample.
 const SAMPLES: [&str; 4] = ["example", "examples", "sample", "samples"];

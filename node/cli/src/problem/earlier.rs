@@ -17,7 +17,7 @@ const NESTED: [&str; 2] = ["limits", "unit_tests"];
 /// Fields that go without saying beside another one.
 const IMPLIED: [&str; 3] = ["accept_any_output", "keep_solution", "statement_format"];
 
-/// What a command finds under the name of its problem.
+/// The stored problem on which a command builds, if there is one.
 pub struct Earlier {
     path: String,
     /// The problem without its content, if there is one that can be read.

@@ -56,7 +56,7 @@ const UNREAD_COLUMNS: [&str; 11] = [
     "weights",
 ];
 
-/// What tests are read for.
+/// The purpose for which tests are read.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
     /// Their owner tries a program.

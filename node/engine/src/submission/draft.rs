@@ -369,7 +369,7 @@ pub struct ProblemDraft {
     pub edited_cases: Option<EditedCases>,
 }
 
-/// What decides whether the cases of an edit stay hidden.
+/// The facts that decide whether the cases of an edit stay hidden.
 #[derive(Clone, Debug)]
 pub struct EditedCases {
     /// The problem before the edit.

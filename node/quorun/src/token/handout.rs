@@ -14,7 +14,7 @@ use crate::roster::{Person, Roster};
 /// Beginning of a mark.
 pub const MARK: &str = "roster:";
 
-/// Who the existing owners are of whom the marks leave that open.
+/// The identity of existing owners with the same names, where their marks leave it open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Namesakes {
     /// The people of the list, who keep their tokens

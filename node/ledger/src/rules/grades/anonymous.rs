@@ -12,7 +12,7 @@ pub(in crate::rules) fn is_protected<S>(tx: &Transaction<S>, grade: &Grade) -> b
     tx.counters.rules >= RULES_SAFE_DEFAULTS && grade.author != grade.owner
 }
 
-/// What stays of a protected grade without its end user: the submitting owner, the time and the result.
+/// A protected grade without its end user. It keeps the submitting owner, the time and the result.
 pub(in crate::rules) struct Anonymous {
     grade: Grade,
     /// Lost scores of the owner, whose totals end with its last grade.
