@@ -7,9 +7,8 @@ use std::time::Duration;
 
 use quorun_consensus::Handle;
 use quorun_engine::ledger::DEADLINE;
-use quorun_ledger::{
-    Command, IdempotencyKey, JobId, JobSpec, JobState, NodeId, Owner, Rejection, Reply, SourceFile,
-};
+use quorun_ledger::{Command, Rejection, Reply};
+use quorun_model::{IdempotencyKey, JobId, JobSpec, JobState, NodeId, Owner, SourceFile};
 use rand::RngExt as _;
 use rand::rngs::SmallRng;
 use tokio::sync::{mpsc, oneshot};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use quorun_consensus::{Member, simulation};
-use quorun_ledger::{JobId, JobState, NodeId, RULES};
+use quorun_model::{JobId, JobState, NodeId, RULES};
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 use turmoil::Sim;

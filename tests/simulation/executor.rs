@@ -10,7 +10,7 @@ use quorun_engine::job_executor::ExecutorWithFiles;
 use quorun_engine::worker::{JobExecutor, NotRun};
 use quorun_executor::simulation::Script;
 use quorun_executor::{JobStreams, Task};
-use quorun_ledger::{JobId, JobResult, JobSpec, Verdict};
+use quorun_model::{JobId, JobResult, JobSpec, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use super::client::LONG_WALL_MS;

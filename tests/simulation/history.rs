@@ -27,8 +27,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorun_consensus::Handle;
-use quorun_ledger::checkpoint::Saved;
-use quorun_ledger::{Job, JobId, JobState, NodeId, StateHash, StoreError, Verdict};
+use quorun_ledger::{StateHash, StoreError};
+use quorun_model::checkpoint::Saved;
+use quorun_model::{Job, JobId, JobState, NodeId, Verdict};
 
 /// A process of a node: its id and its incarnation.
 pub(super) type Process = (NodeId, u64);

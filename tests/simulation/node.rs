@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use quorun_consensus::Handle;
 use quorun_executor::simulation::SimulatedEngine;
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 

@@ -3,7 +3,7 @@
 //! Two bugs are out of its reach, and left to the chaos test. `SkipWatermark` needs a disk that loses
 //! synced data, and `UnreadChannel` an interactor.
 
-use quorun_ledger::bugs::Bug;
+use quorun_model::bugs::Bug;
 
 use super::{Scenario, alone, run_all};
 

@@ -32,7 +32,8 @@ use quorun_engine::streams::output_log::OutputLogs;
 use quorun_engine::worker::{self, Worker};
 use quorun_executor::{Executor, Kind, Labels, Options};
 use quorun_files::FileStore;
-use quorun_ledger::{Event, Language, Limits, NodeId};
+use quorun_ledger::Event;
+use quorun_model::{Language, Limits, NodeId};
 use quorun_sessions::{Host, HostParts};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -205,7 +206,7 @@ fn start_services(
             advertise_peer: String::new(),
             advertise_http: String::new(),
             slots: node.size.slots,
-            labels: quorun_ledger::Labels::new(),
+            labels: quorun_model::Labels::new(),
             node_timeout: NODE_TIMEOUT,
             data: node.data_dir.clone(),
             files: Some((store, files.store_url().to_owned())),

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use quorun_consensus::Handle;
 use quorun_engine::limits::MIN_RETENTION;
-use quorun_ledger::{JobId, StoreError};
+use quorun_ledger::StoreError;
+use quorun_model::JobId;
 
 use super::client::Load;
 use super::cluster::Cluster;

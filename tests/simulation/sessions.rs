@@ -10,10 +10,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorun_executor::simulation::Script;
-use quorun_ledger::action::{self, Action, RunSpec};
-use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::{InMachine, InSession, Recorded, RunId, SessionSettings};
-use quorun_ledger::{Command, JobId, JobSpec, Submission};
+use quorun_ledger::{Command, Submission};
+use quorun_model::action::{Action, RunSpec};
+use quorun_model::checkpoint::Checkpoint;
+use quorun_model::{JobId, JobSpec, action};
 use rand::RngExt as _;
 use uuid::Uuid;
 

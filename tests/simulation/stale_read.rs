@@ -14,16 +14,16 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use quorun_consensus::simulation;
-use quorun_ledger::{Command, JobId};
+use quorun_ledger::Command;
+use quorun_model::JobId;
 use tokio::sync::oneshot;
 use turmoil::Sim;
 use uuid::Uuid;
 
-use super::alone;
 use super::client::{self, Load, Request};
-use super::cluster;
 use super::history::Seen;
 use super::node::{Node, PORT, Size};
+use super::{alone, cluster};
 
 /// Latency of messages between the first leader and the others. It is long enough to intercept
 /// acknowledgements on their way.

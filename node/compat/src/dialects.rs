@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use quorun_engine::languages;
 use quorun_engine::limits::HIGHEST;
-use quorun_ledger::{Commands, Language};
+use quorun_model::{Commands, Language};
 
 /// A system whose compilers have fixed flags.
 #[derive(Clone, Copy, Debug)]

@@ -2,7 +2,7 @@
 //! program was judged or not.
 
 use quorun_engine::jobs::Details;
-use quorun_ledger::{Cause, Compile, Outcome, Output, Party, Reason, Verdict};
+use quorun_model::{Cause, Compile, Outcome, Output, Party, Reason, Verdict};
 
 /// A program that has ended.
 #[derive(Clone, Copy, Debug)]

@@ -16,13 +16,6 @@ use quorun_engine::languages::Catalogue;
 use quorun_engine::languages::registry::RegisteredLanguage;
 use quorun_engine::limits::LEAST;
 use quorun_engine::submission::{Data, Draft, DraftFile, Submissions};
-use quorun_ledger::{Commands, Language, Limits, Verdict};
-use serde_json::{Map, Value, json};
-
-use crate::base64_text;
-use crate::ended::Ended;
-use crate::languages::{LANGUAGES, or_blank, version};
-use crate::{Answer, Api, Refusal};
 use quorun_http::access::Caller;
 use quorun_http::app::App;
 use quorun_http::error::Explanation;
@@ -30,6 +23,12 @@ use quorun_http::render::json::Json;
 use quorun_http::render::language::render;
 use quorun_http::request::Requester;
 use quorun_http::v1::jobs::Waiter;
+use quorun_model::{Commands, Language, Limits, Verdict};
+use serde_json::{Map, Value, json};
+
+use crate::ended::Ended;
+use crate::languages::{LANGUAGES, or_blank, version};
+use crate::{Answer, Api, Refusal, base64_text};
 
 /// Maximum time to wait for a program.
 const TIMEOUT: Duration = Duration::from_secs(600);
@@ -499,8 +498,9 @@ fn output_text(bytes: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use quorun_engine::submission::sample;
+
+    use super::*;
 
     fn read(spec: &Value) -> Result<Draft, Value> {
         let rules = sample::rules();

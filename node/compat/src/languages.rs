@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use quorun_engine::languages::registry::{RegisteredLanguage, Snapshot};
-use quorun_ledger::{Commands, Language};
+use quorun_model::{Commands, Language};
 use serde::Deserialize;
 
 use crate::dialects::{self, System};

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use quorun_ledger::bugs::Bug;
+use quorun_model::bugs::Bug;
 
 /// Maximum delay between a slow leader's decision and its write to the log, in milliseconds.
 const SLOWEST_MS: u32 = 1500;

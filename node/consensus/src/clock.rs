@@ -1,7 +1,7 @@
 //! Timestamps for the leader's batches.
 //!
 //! A batch has a date and the reading of a stopwatch, from which the ledger derives its
-//! [two times](quorun_ledger::time). The stopwatch is the leader's monotonic clock.
+//! [two times](quorun_model::time). The stopwatch is the leader's monotonic clock.
 //!
 //! No single node may set the date. Every Raft reply carries the clock of its sender. Vote replies
 //! do so too, so a new leader knows the clocks of most voters from the start. It uses their median.
@@ -20,8 +20,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
-use quorun_ledger::time::Stopwatch;
-use quorun_ledger::{Counters, NodeId};
+use quorun_ledger::Counters;
+use quorun_model::NodeId;
+use quorun_model::time::Stopwatch;
 use tokio::time::Instant;
 
 /// Age after which the clock reading of a peer is ignored.

@@ -18,7 +18,7 @@ use futures::stream::FuturesUnordered;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::{LinearizerOption, ReadPolicy};
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use quorun_proto::v1::ConfirmTermRequest;
 use quorun_storage::LogStore;
 use tokio::time::timeout;

@@ -15,7 +15,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use tokio::time::Instant;
 use tracing::warn;
 

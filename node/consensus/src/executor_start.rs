@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorun_ledger::NodeId;
 use quorun_metrics::Histogram;
+use quorun_model::NodeId;
 use quorun_opaque::OpaqueArc;
 use quorun_storage::Member;
 use tokio::sync::{mpsc, watch};

@@ -15,9 +15,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use quorun_ledger::codec::Record as _;
-use quorun_ledger::{Event, JobId, NodeId, Store as _, StoreError};
-use quorun_proto::v1::{self, read_records_request::Wanted};
+use quorun_ledger::{Event, Record as _, Store as _, StoreError};
+use quorun_model::{JobId, NodeId};
+use quorun_proto::v1::read_records_request::Wanted;
+use quorun_proto::v1::{self};
 use quorun_storage::{LedgerStore, Member, blocking, next_index};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{MissedTickBehavior, timeout};

@@ -8,7 +8,8 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{InitializeError, RaftError};
-use quorun_ledger::{Command, NodeId, Reply, StateHash, View};
+use quorun_ledger::{Command, Reply, StateHash, View};
+use quorun_model::NodeId;
 use quorun_opaque::OpaqueArc;
 use quorun_storage::{Backup, ClusterId, LedgerStore, Member, Origin, blocking, failure};
 use tokio::sync::watch;
@@ -349,7 +350,7 @@ impl Handle {
         shared.metrics.clocks.now_ms(&shared.status.borrow().voters)
     }
 
-    /// Returns the [steady time](quorun_ledger::time), for ages and deadlines, in milliseconds.
+    /// Returns the [steady time](quorun_model::time), for ages and deadlines, in milliseconds.
     #[must_use]
     pub fn steady_ms(&self) -> u64 {
         let steady_ms = self.shared.metrics.clocks.steady_ms();

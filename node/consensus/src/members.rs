@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Instant as _};
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use quorun_storage::Member;
 use tokio::time::timeout;
 

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use futures::Stream;
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use quorun_opaque::OpaqueArc;
 use quorun_proto::v1::consensus_server::ConsensusServer;
 use quorun_storage::{LedgerStore, LogStore, failure, is_damage};
@@ -450,7 +450,7 @@ fn startup_check(
     let incarnation = options.incarnation;
     // The bug that skips the check against the log's watermark skips the startup loss check too.
     #[cfg(feature = "bugs")]
-    let incarnation = incarnation.filter(|_| !quorun_ledger::bugs::Bug::SkipWatermark.is_on());
+    let incarnation = incarnation.filter(|_| !quorun_model::bugs::Bug::SkipWatermark.is_on());
     incarnation.map(|incarnation| {
         let mut members = options.members.clone();
         members.extend(guard.ledger.members());

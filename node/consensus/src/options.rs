@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorun_ledger::{NodeId, QueueBound};
+use quorun_ledger::QueueBound;
+use quorun_model::NodeId;
 use quorun_storage::{ClusterId, Member};
 
 use crate::error::Error;

@@ -8,7 +8,7 @@
 
 use std::fmt;
 
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use quorun_storage::ClusterId;
 use tonic::Status;
 

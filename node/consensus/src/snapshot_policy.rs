@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use quorun_storage::{LedgerStore, LogStore};
 use tokio::sync::{Notify, watch};
 

@@ -8,8 +8,9 @@ use std::time::Instant;
 use futures::{FutureExt, Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, RaftSnapshotBuilder};
-use quorun_ledger::{Event, JobId};
+use quorun_ledger::Event;
 use quorun_metrics::Histogram;
+use quorun_model::JobId;
 use quorun_storage::{
     Group, LedgerSnapshot, LedgerStore, LogStore, READ_LIMIT, blocking, ends_group, failure,
     is_damage,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{Instant as _, RaftMetrics, ServerState};
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use quorun_proto::v1;
 use quorun_storage::{Member, failure};
 use tokio::sync::watch;

@@ -5,8 +5,9 @@ use std::fmt;
 
 use bytes::Bytes;
 #[cfg(test)]
-use quorun_ledger::codec::Record as _;
-use quorun_ledger::{Batch, NodeId, QueueBound, Reply};
+use quorun_ledger::Record as _;
+use quorun_ledger::{Batch, QueueBound, Reply};
+use quorun_model::NodeId;
 use quorun_storage::{LedgerSnapshot, Member};
 
 #[cfg(feature = "simulation")]
@@ -50,7 +51,7 @@ impl EncodedBatch {
     /// Builds a batch from commands that are already encoded.
     pub(crate) fn of(
         time_ms: u64,
-        stopwatch: quorun_ledger::time::Stopwatch,
+        stopwatch: quorun_model::time::Stopwatch,
         eligible: BTreeSet<NodeId>,
         queue: Option<QueueBound>,
         commands: &[Bytes],

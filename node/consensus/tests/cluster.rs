@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorun_consensus::{Error, LedgerChange, ProposeError, ReadError, Secrets, Status};
-use quorun_ledger::{Command, Event, JobState, KNOWN_TO_ALL, RULES, Reply};
+use quorun_ledger::{Command, Event, KNOWN_TO_ALL, Reply};
+use quorun_model::{JobState, RULES};
 use quorun_proto::v1;
 use quorun_storage::{Error as StorageError, snapshot_folder};
 use tokio::time::{Instant, timeout};

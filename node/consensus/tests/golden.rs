@@ -21,7 +21,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorun_consensus::{Handle, Member, Options};
-use quorun_ledger::{Command, JobId, JobState, NodeId, Owner, RULES_FAIR_QUEUE};
+use quorun_ledger::Command;
+use quorun_model::{JobId, JobState, NodeId, Owner, RULES_FAIR_QUEUE};
 use tokio::sync::watch;
 use tonic::service::Routes;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorun_api::submission::LimitsRequest;
 use quorun_ledger::grades::Grade;
-use quorun_ledger::{Job, Owner, Priority};
+use quorun_model::{Job, Owner, Priority};
 use serde::{Deserialize, Serialize};
 
 /// The caller of a request, without the details of its token.

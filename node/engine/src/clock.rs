@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use quorun_consensus::Handle;
-use quorun_ledger::JobId;
+use quorun_model::JobId;
 use uuid::{ContextV7, NoContext, Timestamp, Uuid};
 
 /// Difference between two times above which one of them is wrong, in milliseconds.

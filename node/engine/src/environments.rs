@@ -6,11 +6,11 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::environment::{Environment, split_tag};
-use quorun_ledger::job::{JobEnvironment, PinnedBuild};
 use quorun_ledger::session::SessionSettings;
-use quorun_ledger::{Content, FileHash, StoredContent, codec};
+use quorun_model::checkpoint::Checkpoint;
+use quorun_model::job::{JobEnvironment, PinnedBuild};
+use quorun_model::{Content, FileHash, StoredContent, codec};
 use serde::Deserialize;
 
 use crate::caller::Principal;

@@ -11,7 +11,7 @@ use quorun_executor::machines::JobLayer;
 use quorun_executor::{
     Executor, JobFiles, JobStreams, OutputStore, StoredFile, StoredFiles, Task, Work,
 };
-use quorun_ledger::{FileHash, JobResult, JobSpec, Notice, Outcome, Output, Verdict};
+use quorun_model::{FileHash, JobResult, JobSpec, Notice, Outcome, Output, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use crate::files::{Content, Error, Files, StorageWatch};

@@ -16,16 +16,20 @@ pub mod watchers;
 use std::sync::Arc;
 use std::time::Instant;
 
+pub use bulk::{WaitUntil, key_of_end_user, key_of_item, wait_estimate};
+use details::failed_to_compile;
+pub use details::{Details, QueueWait, Submitted, stream_of};
+pub use error::{Error, OwnerBusy};
+use follow::{FollowUntil, StreamEvent};
 use futures::Stream;
 use futures::future::BoxFuture;
 use quorun_consensus::{Handle, ReadError};
-use quorun_ledger::job::MACHINE;
-use quorun_ledger::language::needed;
-use quorun_ledger::{
-    Command, Job, JobFilter, JobId, JobPage, JobSpec, JobState, NodeId, Output, QueueBound,
-    Rejection, Reply, Resource,
-};
+use quorun_ledger::{Command, JobFilter, JobPage, QueueBound, Rejection, Reply};
+use quorun_model::job::MACHINE;
+use quorun_model::language::needed;
+use quorun_model::{Job, JobId, JobSpec, JobState, NodeId, Output, Resource};
 use quorun_opaque::OpaqueArc;
+pub use submit::{Accepted, NewSession, SubmissionPermit};
 
 use crate::admission::disk_space::DiskSpace;
 use crate::admission::retry_after::RetryEstimator;
@@ -34,23 +38,13 @@ use crate::jobs::throughput::Throughput;
 use crate::jobs::watchers::{Watch, Watchers};
 use crate::languages::registry::LanguageRegistry;
 use crate::ledger;
+pub use crate::ledger::DEADLINE;
 use crate::limits::MIN_RETENTION;
 use crate::metrics::Metrics;
 use crate::streams::cursor::StreamCursor;
 use crate::streams::input_channel::InputChannels;
 use crate::streams::input_connection::{ConnectionLost, InputConnection};
 use crate::streams::output_log::OutputLogs;
-
-use details::failed_to_compile;
-use follow::{FollowUntil, StreamEvent};
-
-pub use bulk::{WaitUntil, key_of_end_user, key_of_item, wait_estimate};
-pub use details::{Details, QueueWait, Submitted, stream_of};
-pub use error::{Error, OwnerBusy};
-pub use submit::NewSession;
-pub use submit::{Accepted, SubmissionPermit};
-
-pub use crate::ledger::DEADLINE;
 
 const _: () = assert!(MIN_RETENTION.as_secs() >= 3 * DEADLINE.as_secs());
 

@@ -4,7 +4,8 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use quorun_ledger::{Limits, QueueBound};
+use quorun_ledger::QueueBound;
+use quorun_model::Limits;
 
 /// Longest duration that a setting accepts, in seconds: ten years.
 pub const LONGEST_S: u64 = 10 * 365 * 24 * 60 * 60;

@@ -7,14 +7,14 @@ use std::time::Duration;
 use futures::{Stream, StreamExt as _};
 use quorun_consensus::{Error as ConsensusError, Handle};
 use quorun_executor::{LogChunk, Stream as Std};
-use quorun_ledger::codec;
-use quorun_ledger::{JobId, JobState};
+use quorun_model::{JobId, JobState, codec};
 use quorun_proto::FROM_KEY;
 use quorun_proto::v1::peer_server::{Peer, PeerServer};
+use quorun_proto::v1::watch_reply::Event;
 use quorun_proto::v1::{
     AttachReply, AttachRequest, Blank, HeartbeatReply, HeartbeatRequest, HelloReply, HelloRequest,
     LanguagesReply, MachineBytes, MoveLeaderReply, MoveLeaderRequest, OutputChunk,
-    Stream as WireStream, TestEnded, WatchReply, WatchRequest, attach_request, watch_reply::Event,
+    Stream as WireStream, TestEnded, WatchReply, WatchRequest, attach_request,
 };
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};

@@ -17,7 +17,7 @@ use std::process::Command;
 
 use bytes::Bytes;
 use quorun_executor::{Executor, Kind, Task};
-use quorun_ledger::job::{SourceFile, Verdict};
+use quorun_model::job::{SourceFile, Verdict};
 use tempfile::TempDir;
 
 use crate::common;

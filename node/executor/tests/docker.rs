@@ -23,7 +23,7 @@ mod contest {
 }
 files!(with);
 mod network {
-    use quorun_ledger::job::Verdict;
+    use quorun_model::job::Verdict;
 
     use super::common;
 
@@ -141,7 +141,7 @@ fn terminal_is_isolated_and_removed() {
             sizes: common::no_size(),
         };
         let mut task = common::task(common::python(), source);
-        task.spec.terminal = Some(quorun_ledger::job::Terminal {
+        task.spec.terminal = Some(quorun_model::job::Terminal {
             rows: 24,
             columns: 80,
         });

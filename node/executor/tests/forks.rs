@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 use quorun_executor::native::Isolation;
 use quorun_executor::{Executor, Labels, Task, Trial};
 use quorun_harness::by_profile;
-use quorun_ledger::job::{JobResult, SourceFile};
-use quorun_ledger::language::Language;
+use quorun_model::job::{JobResult, SourceFile};
+use quorun_model::language::Language;
 
 use crate::common::docker::{containers, with_labels, with_options, with_two};
 use crate::common::{self, seen};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorun_executor::{Executor, JobStreams, Kind, LogChunk, Options, Task};
-use quorun_ledger::job::{
+use quorun_model::job::{
     Checker, CheckerProgram, JobResult, Protocol, SourceFile, TestCase, TestGroup, TestResult,
     Verdict,
 };

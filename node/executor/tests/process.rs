@@ -2,9 +2,9 @@
 
 use quorun_executor::machines::{MachineSpec, Work};
 use quorun_executor::{Executor, Kind, OutputLog};
-use quorun_ledger::action::{Action, Command, RunSpec};
-use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::SessionSettings;
+use quorun_model::action::{Action, Command, RunSpec};
+use quorun_model::checkpoint::Checkpoint;
 use tokio_util::sync::CancellationToken;
 
 use crate::common;
@@ -32,7 +32,7 @@ mod suite {
     }
     files!(with);
     mod network {
-        use quorun_ledger::job::Verdict;
+        use quorun_model::job::Verdict;
 
         use super::common;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorun_executor::{Health, Kind};
-use quorun_ledger::job::Verdict;
+use quorun_model::job::Verdict;
 
 use crate::common;
 use crate::common::docker::{containers, docker, require_docker, with_labels, with_options};

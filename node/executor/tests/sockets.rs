@@ -7,7 +7,7 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::Command;
 
-use quorun_ledger::job::Verdict;
+use quorun_model::job::Verdict;
 
 use crate::common;
 use crate::common::docker::{containers, docker, rerun, with_labels, with_options};

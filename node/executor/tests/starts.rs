@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use quorun_executor::{Executor, Task};
-use quorun_ledger::job::{JobResult, SourceFile, Verdict};
+use quorun_model::job::{JobResult, SourceFile, Verdict};
 
 use crate::common;
 use crate::common::docker::with_options;

@@ -6,8 +6,8 @@
 //! and compare the results.
 
 use quorun_executor::{Executor, Task};
-use quorun_ledger::job::{JobResult, SourceFile, Verdict};
-use quorun_ledger::language::Language;
+use quorun_model::job::{JobResult, SourceFile, Verdict};
+use quorun_model::language::Language;
 
 use crate::common::docker::{with_options, with_two};
 use crate::common::{self, assert_same, seen};
@@ -65,7 +65,7 @@ struct Program {
     source: &'static [u8],
     stdin: &'static [u8],
     files: &'static [(&'static str, &'static str)],
-    limit: fn(&mut quorun_ledger::Limits),
+    limit: fn(&mut quorun_model::Limits),
 }
 
 const fn program(name: &'static str, source: &'static str) -> Program {

@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use quick_cache::Weighter;
 use quick_cache::unsync::Cache;
-use quorun_ledger::FileHash;
+use quorun_model::FileHash;
 
 /// Maximum size of a file that is kept in memory, in bytes.
 pub const LARGEST_IN_MEMORY: u64 = 8 << 20;

@@ -8,7 +8,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use quorun_ledger::FileHash;
+use quorun_model::FileHash;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::reader::Reader;

@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use quorun_ledger::{FileHash, FileTotals};
 use quorun_metrics::Pace;
+use quorun_model::{FileHash, FileTotals};
 use tokio::sync::watch;
 use tracing::warn;
 

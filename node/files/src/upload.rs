@@ -7,7 +7,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use quorun_ledger::FileHash;
+use quorun_model::FileHash;
 use rustix::fs::{MemfdFlags, memfd_create};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::OwnedSemaphorePermit;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorun_files::{FileStore, Reader, UploadError};
-use quorun_ledger::FileHash;
+use quorun_model::FileHash;
 use sha2::{Digest as _, Sha256};
 
 fn content(seed: u64, length: usize) -> Bytes {

@@ -7,14 +7,13 @@ use http::{HeaderMap, HeaderValue, Uri};
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use quorun_engine::submission::Rules;
-use quorun_ledger::JobSpec;
+pub use quorun_engine::submission::sample::{CEILINGS, rules};
+use quorun_model::JobSpec;
 use serde_json::{Map, Value, json};
 
 use crate::error::ApiError;
 use crate::error::types::{self, ErrorType};
 use crate::request::{body, draft};
-
-pub use quorun_engine::submission::sample::{CEILINGS, rules};
 
 /// Size that no error response to an invalid request may reach, in bytes.
 const LARGE: usize = 8192;

@@ -3,8 +3,8 @@
 //! The compiler's message cannot decide it, because a program that was cut off or lacks a function
 //! causes errors in the tests. So the tests are parsed, and then compiled, without the program.
 
-use quorun_ledger::job::{JobResult, JobSpec, Outcome, Party, Reason};
-use quorun_ledger::{Language, SourceFile};
+use quorun_model::job::{JobResult, JobSpec, Outcome, Party, Reason};
+use quorun_model::{Language, SourceFile};
 
 use crate::joined::TypeCheck;
 use crate::plan::{Plan, file, words};

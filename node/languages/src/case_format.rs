@@ -1,7 +1,7 @@
 //! Arguments and values of function tests, with or without a signature.
 
 use bytes::Bytes;
-use quorun_ledger::Calls;
+use quorun_model::Calls;
 use quorun_text::values::Value;
 
 use crate::interface::Interface;

@@ -1,6 +1,6 @@
 //! The families of languages, and the module of each.
 
-use quorun_ledger::Language;
+use quorun_model::Language;
 
 use crate::families;
 use crate::support::Support;

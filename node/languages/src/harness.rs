@@ -1,6 +1,6 @@
 //! The files of `sandbox/harness`, which are built into the program.
 
-use quorun_ledger::{JobSpec, SourceFile};
+use quorun_model::{JobSpec, SourceFile};
 
 use crate::plan::{Plan, file, program_word};
 

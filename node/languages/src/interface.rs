@@ -1,6 +1,6 @@
 //! The two meanings of the field `signature`, behind one type for the engine and the executor.
 
-use quorun_ledger::Language;
+use quorun_model::Language;
 
 use crate::family::Family;
 use crate::plan::Plan;

@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
-use quorun_ledger::language::{SOURCE_PLACEHOLDER, STEM_PLACEHOLDER};
-use quorun_ledger::{Content, JobSpec, Language, SourceFile};
+use quorun_model::language::{SOURCE_PLACEHOLDER, STEM_PLACEHOLDER};
+use quorun_model::{Content, JobSpec, Language, SourceFile};
 
 /// The files and commands of a run.
 #[derive(Clone, Debug)]
@@ -94,7 +94,7 @@ impl Plan {
 
         let mut fields = serde_json::json!({
             "aliases": [], "image": "image", "env": {}, "zygote": {}, "extensions": [],
-            "limits": quorun_ledger::Limits::default(),
+            "limits": quorun_model::Limits::default(),
             "compile_limits": standard["compile_limits"],
         });
         for (name, value) in definition.as_table().unwrap() {

@@ -1,7 +1,7 @@
 //! Turns a job as submitted into the plan that the executor runs.
 
-use quorun_ledger::Language;
-use quorun_ledger::job::Calls;
+use quorun_model::Language;
+use quorun_model::job::Calls;
 
 use crate::case_format::CaseFormat;
 use crate::family::Family;

@@ -1,6 +1,6 @@
 //! The error of a job that this crate cannot turn into a plan.
 
-use quorun_ledger::job::{Cause, Party, Reason};
+use quorun_model::job::{Cause, Party, Reason};
 
 use crate::plan::TooLarge;
 use crate::signature::Mismatch;

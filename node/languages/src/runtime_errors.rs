@@ -8,8 +8,8 @@
 use std::borrow::Cow;
 use std::path::Path;
 
-use quorun_ledger::job::{JobSpec, Outcome};
-use quorun_ledger::language::{Language, SOURCE_PLACEHOLDER};
+use quorun_model::job::{JobSpec, Outcome};
+use quorun_model::language::{Language, SOURCE_PLACEHOLDER};
 use quorun_text::pattern::fixed;
 
 pub use crate::families::csharp::stack_overflow;
@@ -130,7 +130,7 @@ fn place_of_error(message: &str, file: &str) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
-    use quorun_ledger::job::Verdict;
+    use quorun_model::job::Verdict;
 
     use super::*;
     use crate::Plan;
@@ -257,9 +257,9 @@ mod tests {
         assert_eq!(command.last(), Some(&plan.spec.entrypoint));
         plan.spec.entrypoint = "main.py".into();
         plan.spec.files = ["main.py", "other.py", "data"]
-            .map(|name| quorun_ledger::job::SourceFile {
+            .map(|name| quorun_model::job::SourceFile {
                 name: name.into(),
-                content: quorun_ledger::Content::default(),
+                content: quorun_model::Content::default(),
                 executable: false,
             })
             .to_vec();

@@ -1,6 +1,6 @@
 //! The trait that each family of languages implements.
 
-use quorun_ledger::Language;
+use quorun_model::Language;
 
 use crate::functions::Functions;
 use crate::joined::Joined;

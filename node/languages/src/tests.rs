@@ -2,9 +2,9 @@
 //! with a cluster, in `tests/tests/calls`.
 
 use proptest::prelude::*;
-use quorun_ledger::file::FileHash;
-use quorun_ledger::job::{Calls, Checker, TestCase, Tolerance};
-use quorun_ledger::{Content, StoredContent};
+use quorun_model::file::FileHash;
+use quorun_model::job::{Calls, Checker, TestCase, Tolerance};
+use quorun_model::{Content, StoredContent};
 
 use crate::joined::Evidence;
 use crate::prepare::joined;

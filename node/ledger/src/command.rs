@@ -6,28 +6,26 @@ mod reply;
 
 use std::collections::BTreeSet;
 
+use quorun_model::NodeId;
+use quorun_model::callback::DeliveryAttempt;
+use quorun_model::checkpoint::Saved;
+use quorun_model::file::FileHash;
+use quorun_model::job::{IdempotencyKey, JobId, JobResult, JobSpec, Resource};
+use quorun_model::language::Language;
+use quorun_model::requirement::Labels;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
-
-use crate::callback::DeliveryAttempt;
-use crate::checkpoint::Saved;
-use crate::environment::Environment;
-use crate::file::FileHash;
-use crate::grades::Quota;
-pub use crate::job::IdempotencyKey;
-use crate::job::{JobId, JobResult, JobSpec, Resource};
-use crate::language::Language;
-use crate::node::NodeId;
-use crate::problem::ProblemContent;
-use crate::rejudging::{NewJob, RejudgingId, Selection};
-use crate::requirement::Labels;
-use crate::session::SessionSettings;
-use crate::settings::Settings;
-use crate::token::{Rotation, StoredToken, TokenHash, TokenKey};
 
 pub use self::batch::Batch;
 pub use self::queue_bound::QueueBound;
 pub use self::reply::{Completion, Rejection, Reply, SubmissionResult};
+use crate::environment::Environment;
+use crate::grades::Quota;
+use crate::problem::ProblemContent;
+use crate::rejudging::{NewJob, RejudgingId, Selection};
+use crate::session::SessionSettings;
+use crate::settings::Settings;
+use crate::token::{Rotation, StoredToken, TokenHash, TokenKey};
 
 /// A change to the ledger. Commands are the only way to change it.
 #[expect(
@@ -104,7 +102,7 @@ pub enum Command {
         reason: String,
     },
     /// Gives an attempt back that has not begun. It does not count, and another node gets the next
-    /// one. Needs the rules [`RULES_HEALTH`](crate::RULES_HEALTH).
+    /// one. Needs the rules [`RULES_HEALTH`](quorun_model::RULES_HEALTH).
     Decline {
         /// The job.
         job: JobId,
@@ -117,7 +115,7 @@ pub enum Command {
     },
     /// Gives an attempt back before it has run, because the file storage fails. The attempt does not
     /// count, and the job is not assigned again until it is resumed. This command and the next two
-    /// need the rules [`RULES_KEEPING`](crate::RULES_KEEPING).
+    /// need the rules [`RULES_KEEPING`](quorun_model::RULES_KEEPING).
     Defer {
         /// The job.
         job: JobId,
@@ -164,11 +162,11 @@ pub enum Command {
         http: String,
         /// Number of jobs that it runs at the same time.
         slots: u32,
-        /// Languages that it can run, in the form returned by [`needed`](crate::language::needed).
+        /// Languages that it can run, in the form returned by [`needed`](quorun_model::language::needed).
         languages: BTreeSet<String>,
         /// Version of the Quorun program that it runs.
         version: String,
-        /// Labels that jobs can require. A node has none before [`RULES_FILES`](crate::RULES_FILES)
+        /// Labels that jobs can require. A node has none before [`RULES_FILES`](quorun_model::RULES_FILES)
         /// begin, because older versions would not keep them.
         #[serde(default, skip_serializing_if = "Labels::is_empty")]
         labels: Labels,
@@ -181,7 +179,7 @@ pub enum Command {
         incarnation: u64,
     },
     /// Declares a node lost, but [holds](crate::node::Hosting::held) its sessions in case it was only
-    /// paused. Needs the rules [`RULES_HEALTH`](crate::RULES_HEALTH).
+    /// paused. Needs the rules [`RULES_HEALTH`](quorun_model::RULES_HEALTH).
     NodeSilent {
         /// The node.
         node: NodeId,
@@ -205,8 +203,8 @@ pub enum Command {
         /// The highest ID among the Raft members. The ledger may not know all of them.
         floor: NodeId,
         /// See [`Admission::executor`](crate::Admission::executor). It needs the rules
-        /// [`RULES_FILES`](crate::RULES_FILES).
-        #[serde(default, skip_serializing_if = "crate::codec::is_false")]
+        /// [`RULES_FILES`](quorun_model::RULES_FILES).
+        #[serde(default, skip_serializing_if = "quorun_model::codec::is_false")]
         executor: bool,
     },
     /// Removes a node permanently. Its jobs return to the queue, and its ID is never reused.
@@ -307,7 +305,7 @@ pub enum Command {
         job: JobId,
     },
     /// Removes jobs in any state, sessions and grades of an end user. This command and the next need
-    /// the rules [`RULES_HEALTH`](crate::RULES_HEALTH).
+    /// the rules [`RULES_HEALTH`](quorun_model::RULES_HEALTH).
     RemoveEndUser {
         /// Name of the owner; empty for jobs without one.
         owner: String,
@@ -368,7 +366,7 @@ pub enum Command {
         /// Name of the end user.
         end_user: String,
         /// Hash and size of the content.
-        content: crate::content::StoredContent,
+        content: quorun_model::content::StoredContent,
         /// Same as in `StoreFile`.
         retention_ms: u64,
         /// Same as in `StoreFile`.
@@ -412,7 +410,7 @@ pub enum Command {
         name: String,
     },
     /// Stores or removes a problem, unless it has changed since its author has read it. Needs the
-    /// rules [`RULES_EDITS`](crate::RULES_EDITS).
+    /// rules [`RULES_EDITS`](quorun_model::RULES_EDITS).
     ChangeProblem {
         /// Same as in `StoreProblem`.
         owner: String,
@@ -424,7 +422,7 @@ pub enum Command {
         content: Option<Box<ProblemContent>>,
     },
     /// Does the next batch of the pending work on [grades](crate::grades). Needs the rules
-    /// [`RULES_ATTEMPTS`](crate::RULES_ATTEMPTS).
+    /// [`RULES_ATTEMPTS`](quorun_model::RULES_ATTEMPTS).
     TidyGrades {
         /// Maximum number of grades. A large one counts as several.
         limit: u32,
@@ -469,7 +467,7 @@ pub enum Command {
         limit: u32,
     },
     /// Gives the cluster its identity, unless it has one. It needs the rules
-    /// [`RULES_KEEPING`](crate::RULES_KEEPING).
+    /// [`RULES_KEEPING`](quorun_model::RULES_KEEPING).
     Identify {
         /// Random number, drawn by the proposing node.
         identity: Uuid,
@@ -484,7 +482,7 @@ pub enum Command {
         until_ms: u64,
     },
     /// Creates a session together with its first run, or joins the one that has the run's idempotency
-    /// key. This command and all further ones need the rules [`RULES_KEEPING`](crate::RULES_KEEPING).
+    /// key. This command and all further ones need the rules [`RULES_KEEPING`](quorun_model::RULES_KEEPING).
     CreateSession {
         /// Run 0. It names the session and the owner.
         first: Box<Submission>,
@@ -548,7 +546,7 @@ pub enum Command {
         /// Its memory for them, in MiB.
         memory_mb: u64,
         /// Its processors, in thousandths.
-        #[serde(default, skip_serializing_if = "crate::codec::is_default")]
+        #[serde(default, skip_serializing_if = "quorun_model::codec::is_default")]
         millicpus: u64,
         /// Keys of its images and environments.
         cached: BTreeSet<u32>,

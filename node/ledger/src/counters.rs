@@ -2,21 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use quorun_model::codec::DecodeError;
+use quorun_model::job::{Job, JobId};
+use quorun_model::priority::{Level, LevelScheduler, Priority, QueueSize};
+use quorun_model::time::Timeline;
+use quorun_model::{NodeId, RULES_ATTEMPTS, RULES_FAIR_QUEUE, codec};
 use serde::{Deserialize, Serialize};
 
-use crate::codec::{self, DecodeError};
 use crate::fair_queue::FairQueue;
 use crate::hash::StateHash;
-use crate::job::{Job, JobId};
 use crate::keys;
-use crate::node::NodeId;
-use crate::priority::{Level, LevelScheduler, Priority, QueueSize};
-use crate::time::Timeline;
-pub use crate::versions::{
-    RULES, RULES_AGE_INDEX, RULES_ATTEMPTS, RULES_EDITS, RULES_FAIR_QUEUE, RULES_FILES,
-    RULES_HEALTH, RULES_KEEPING, RULES_RECORDS, RULES_SAFE_DEFAULTS, RULES_STORED_SIZE,
-    RULES_TEMPLATES,
-};
 
 /// Counters and scheduling state of the ledger, kept in one record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,13 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorun_model::NodeId;
+use quorun_model::content::StoredContent;
+use quorun_model::file::FileHash;
+use quorun_model::job::JobId;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
-
-use crate::content::StoredContent;
-use crate::file::FileHash;
-use crate::job::JobId;
-use crate::node::NodeId;
 
 /// Tag of a name that has none.
 pub const DEFAULT_TAG: &str = "default";
@@ -82,7 +81,7 @@ pub struct Build {
     pub state: BuildState,
     /// Time of its last change, in Unix milliseconds.
     pub changed_ms: u64,
-    /// [Steady time](crate::time) of that change, unless that equals the date.
+    /// [Steady time](quorun_model::time) of that change, unless that equals the date.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steady_ms: Option<u64>,
     /// Tags that it gets when it is ready.

@@ -1,10 +1,9 @@
 //! Events that every member observes as it applies the log, in addition to the replies.
 
+use quorun_model::NodeId;
+use quorun_model::file::FileHash;
+use quorun_model::job::JobId;
 use serde::{Deserialize, Serialize};
-
-use crate::file::FileHash;
-use crate::job::JobId;
-use crate::node::NodeId;
 
 /// A change in the ledger. Events are emitted in the order in which the changes happened.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,7 +4,7 @@
 //! does not know, and its ledger then differs. So neither may take effect before its rules have begun:
 //!
 //! - A node proposes a command only if the ledger has its [`Command::needed_rules`].
-//! - A result cannot wait, so worker and ledger [drop](JobResult::restrict_to) what is too new.
+//! - A result cannot wait, so worker and ledger [drop](restrict_result) what is too new.
 //!
 //! Every pattern here is exhaustive and has no `..`. A new command, field or variant therefore does
 //! not compile until it is named here: with `_` if all released versions know it, otherwise with its
@@ -13,32 +13,31 @@
 mod runs;
 mod tokens;
 
-use crate::callback::{Callback, CallbackFormat, DeliveryAttempt};
-use crate::checkpoint::Saved;
-use crate::command::{Command, Submission};
-use crate::content::Content;
-use crate::environment::{Build, BuildState, Environment};
-use crate::grades::Quota;
-use crate::job::network::{ConnectionOutcome, Connections};
-use crate::job::{
+use quorun_model::callback::{Callback, CallbackFormat, DeliveryAttempt};
+use quorun_model::checkpoint::Saved;
+use quorun_model::content::Content;
+use quorun_model::job::network::{ConnectionOutcome, Connections};
+use quorun_model::job::{
     Aggregation, Calls, Cause, Checker, CheckerProgram, Compile, ExpectedTest, GroupResult,
     JobEnvironment, JobId, JobProblem, JobResult, JobSpec, Judged, Notice, Outcome, Output,
     OutputFile, Party, PinnedBuild, Protocol, Reason, Resource, Terminal, TestCase, TestGroup,
     TestResult, TestRun, UnitTests, Verdict, Words, Yardstick,
 };
-use crate::language::{Language, Pinned};
-use crate::node_id::NodeId;
-use crate::owner::Owner;
-use crate::priority::Priority;
+use quorun_model::language::{Language, Pinned};
+use quorun_model::priority::Priority;
+use quorun_model::program::{Commands, Limits, SourceFile, StepLimits};
+use quorun_model::{
+    NodeId, Owner, RULES_ATTEMPTS, RULES_EDITS, RULES_FAIR_QUEUE, RULES_FILES, RULES_HEALTH,
+    RULES_KEEPING, RULES_RECORDS, RULES_SAFE_DEFAULTS, RULES_TEMPLATES,
+};
+
+use crate::command::{Command, Submission};
+use crate::environment::{Build, BuildState, Environment};
+use crate::grades::Quota;
 use crate::problem::{Manifest, ProblemContent};
-use crate::program::{Commands, Limits, SourceFile, StepLimits};
 use crate::rejudging::{NewJob, Selection};
 use crate::session::{InSession, Recorded, SessionLimits, SessionSettings};
 use crate::settings::Settings;
-use crate::versions::{
-    RULES_ATTEMPTS, RULES_EDITS, RULES_FAIR_QUEUE, RULES_FILES, RULES_HEALTH, RULES_KEEPING,
-    RULES_RECORDS, RULES_SAFE_DEFAULTS, RULES_TEMPLATES,
-};
 
 /// The rules of what every released version knows.
 const ALWAYS: u32 = 0;
@@ -166,7 +165,7 @@ impl Gated for Saved {
     fn rules(&self) -> u32 {
         let Self { checkpoint, failure: _, parks: _, follows: _, partly, dropped_checkpoints } = self;
         if_used(*partly, RULES_RECORDS)
-            .max(if_used(*dropped_checkpoints > 0, crate::versions::RULES_HEALTH))
+            .max(if_used(*dropped_checkpoints > 0, quorun_model::RULES_HEALTH))
             .max(checkpoint.rules())
     }
 }
@@ -213,7 +212,7 @@ impl Command {
             | Self::Remove { node: _ }
             | Self::RemoveLanguage { name: _, expected: _ } => ALWAYS,
 
-            Self::Submit { id: _, spec, key: _ } => spec.needed_rules(),
+            Self::Submit { id: _, spec, key: _ } => spec.rules(),
             Self::SubmitAll { jobs } | Self::SubmitCompiled { jobs } => jobs.rules(),
             Self::CallbackTried { job: _, attempt: _, outcome, retry_ms: _ } => outcome.rules(),
             Self::Configure { settings } => settings.rules(),
@@ -262,7 +261,7 @@ impl Command {
             => RULES_ATTEMPTS,
             Self::RevokeTokens { tokens: _ } => RULES_HEALTH,
             Self::RegisterTokenKey { key } => key.rules(),
-            Self::NoteTokenFile => crate::versions::RULES_SAFE_DEFAULTS,
+            Self::NoteTokenFile => quorun_model::RULES_SAFE_DEFAULTS,
             Self::SaveSession { id: _, epoch: _, saved, new: _, max_bytes: _ } => saved.rules(),
             Self::AdoptSession { id: _, owner: _, settings, max_bytes: _, limit: _ }
             | Self::ChangeSession { id: _, expected: _, settings, max_bytes: _ } => settings.rules(),
@@ -280,14 +279,18 @@ impl Gated for Submission {
             spec,
             key: _,
         } = self;
-        spec.needed_rules()
+        spec.rules()
     }
 }
 
-impl JobSpec {
-    /// Returns the rules that must have begun before the job is submitted.
-    #[must_use]
-    pub fn needed_rules(&self) -> u32 {
+/// Returns the rules that must have begun before a job is submitted.
+#[must_use]
+pub fn needed_rules_of_job(spec: &JobSpec) -> u32 {
+    spec.rules()
+}
+
+impl Gated for JobSpec {
+    fn rules(&self) -> u32 {
         let Self {
             language: _,
             definition,
@@ -376,7 +379,7 @@ impl JobSpec {
             if_used(*reveals_failure, RULES_ATTEMPTS),
             solution
                 .as_ref()
-                .map_or(ALWAYS, |spec| spec.needed_rules().max(RULES_HEALTH)),
+                .map_or(ALWAYS, |spec| spec.rules().max(RULES_HEALTH)),
         ])
     }
 }
@@ -414,7 +417,7 @@ impl Manifest {
             .values()
             .chain([&self.starter, &self.pictures]);
         newest(files.map(Gated::rules))
-            .max(self.judging.needed_rules())
+            .max(self.judging.rules())
             .max(if_used(self.discards_programs, RULES_ATTEMPTS))
             .max(if_used(!self.compile_args.is_empty(), RULES_ATTEMPTS))
     }
@@ -720,7 +723,7 @@ impl Gated for Environment {
     fn rules(&self) -> u32 {
         let Self { owner: _, name: _, revision: _, tags: _, builds } = self;
         if builds.values().any(|build| build.steady_ms.is_some()) {
-            return crate::versions::RULES_HEALTH;
+            return quorun_model::RULES_HEALTH;
         }
         for Build { state, changed_ms: _, steady_ms: _, tags: _, taken_of: _, log: _, files: _ } in builds.values() {
             if matches!(state, BuildState::Waiting { memory_kb: _, millicpus: Some(_) }) {
@@ -776,69 +779,67 @@ impl Gated for Language {
     }
 }
 
-impl JobResult {
-    /// Drops what a node with these rules would drop, so that all nodes store the same bytes. Fields
-    /// that only answer a field of the submission need no rules of their own.
-    #[rustfmt::skip] // lists of fields
-    pub fn restrict_to(&mut self, rules: u32) {
-        let Self { outcome, output } = self;
-        let Output {
-            stdout: _, stderr: _, stdout_truncated: _, stderr_truncated: _, compile, tests,
-            groups, files, attempt_us: _, order: _, network, saved: _, framework, total_cpu_us,
-            yardstick,
-        } = output;
-        if let Some(yardstick) = yardstick && rules < RULES_SAFE_DEFAULTS {
-            yardstick.private_files.clear();
-            for test in &mut yardstick.tests {
-                test.is_shared = false;
-            }
+/// Drops what a node with these rules would drop, so that all nodes store the same bytes. Fields
+/// that only answer a field of the submission need no rules of their own.
+#[rustfmt::skip] // lists of fields
+pub fn restrict_result(result: &mut JobResult, rules: u32) {
+    let JobResult { outcome, output } = result;
+    let Output {
+        stdout: _, stderr: _, stdout_truncated: _, stderr_truncated: _, compile, tests,
+        groups, files, attempt_us: _, order: _, network, saved: _, framework, total_cpu_us,
+        yardstick,
+    } = output;
+    if let Some(yardstick) = yardstick && rules < RULES_SAFE_DEFAULTS {
+        yardstick.private_files.clear();
+        for test in &mut yardstick.tests {
+            test.is_shared = false;
+        }
+    }
+    if rules < RULES_HEALTH {
+        *total_cpu_us = None;
+        *framework = None;
+    }
+    restrict(outcome, rules);
+    if let Some(compile) = compile {
+        let Compile {
+            exit_code: _, signal: _, stdout: _, stderr: _, truncated: _, cpu_us: _, wall_us: _,
+            memory_kb: _, cached: _,
+        } = compile;
+    }
+    for test in tests {
+        let TestResult {
+            outcome, stdout: _, stderr: _, stdout_truncated: _, stderr_truncated: _, name: _,
+            hidden: _, score: _, checker: _, group: _, team_message: _, points: _, skipped: _,
+            returned: _, arguments, expected, exception, revealed: _, stdin: _, own_us,
+            isolated,
+        } = test;
+        if rules < RULES_SAFE_DEFAULTS {
+            *isolated = None;
+        }
+        if rules < RULES_EDITS {
+            *own_us = None;
+        }
+        if rules < RULES_ATTEMPTS {
+            *exception = None;
         }
         if rules < RULES_HEALTH {
-            *total_cpu_us = None;
-            *framework = None;
+            arguments.clear();
+            *expected = None;
         }
         restrict(outcome, rules);
-        if let Some(compile) = compile {
-            let Compile {
-                exit_code: _, signal: _, stdout: _, stderr: _, truncated: _, cpu_us: _, wall_us: _,
-                memory_kb: _, cached: _,
-            } = compile;
-        }
-        for test in tests {
-            let TestResult {
-                outcome, stdout: _, stderr: _, stdout_truncated: _, stderr_truncated: _, name: _,
-                hidden: _, score: _, checker: _, group: _, team_message: _, points: _, skipped: _,
-                returned: _, arguments, expected, exception, revealed: _, stdin: _, own_us,
-                isolated,
-            } = test;
-            if rules < RULES_SAFE_DEFAULTS {
-                *isolated = None;
-            }
-            if rules < RULES_EDITS {
-                *own_us = None;
-            }
-            if rules < RULES_ATTEMPTS {
-                *exception = None;
-            }
-            if rules < RULES_HEALTH {
-                arguments.clear();
-                *expected = None;
-            }
-            restrict(outcome, rules);
-        }
-        for group in groups {
-            let GroupResult { name: _, verdict, earned: _ } = group;
-            debug_assert!(verdict.rules() <= rules);
-        }
-        for Connections { host: _, port: _, outcome, count: _, sent: _, received: _ } in network {
-            let (ConnectionOutcome::Connected | ConnectionOutcome::Refused
-                | ConnectionOutcome::Failed | ConnectionOutcome::OverLimit) = outcome;
-        }
-        for file in files {
-            let OutputFile {
-                name: _, size: _, content: _, truncated: _, missing: _, stored: _, not_stored: _,
-            } = file;
-        }
+    }
+    for group in groups {
+        let GroupResult { name: _, verdict, earned: _ } = group;
+        debug_assert!(verdict.rules() <= rules);
+    }
+    for Connections { host: _, port: _, outcome, count: _, sent: _, received: _ } in network {
+        let (ConnectionOutcome::Connected | ConnectionOutcome::Refused
+            | ConnectionOutcome::Failed | ConnectionOutcome::OverLimit) = outcome;
+    }
+    for file in files {
+        let OutputFile {
+            name: _, size: _, content: _, truncated: _, missing: _, stored: _, not_stored: _,
+        } = file;
     }
 }
 

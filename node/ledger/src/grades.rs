@@ -14,14 +14,14 @@
 pub mod released;
 
 use bytes::Bytes;
+use quorun_model::codec::is_default;
+use quorun_model::file::FileHash;
+use quorun_model::job::{
+    Compile, GroupResult, JobId, JobSpec, Judgement, Outcome, Output, Score, TestResult, Verdict,
+};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::codec::is_default;
-use crate::file::FileHash;
-use crate::job::{
-    Compile, GroupResult, JobId, JobSpec, Judgement, Outcome, Output, Score, TestResult, Verdict,
-};
 use crate::problem::ProblemContent;
 
 /// Size up to which a report has each output of the compiler and of the failed case, in bytes.
@@ -296,7 +296,7 @@ impl GradeTotals {
 }
 
 /// Progress of giving grades to the submissions from before the rules
-/// [`RULES_ATTEMPTS`](crate::RULES_ATTEMPTS). Until the last step, the [`released`] grades stay
+/// [`RULES_ATTEMPTS`](quorun_model::RULES_ATTEMPTS). Until the last step, the [`released`] grades stay
 /// current too, so results can be read throughout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

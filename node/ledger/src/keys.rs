@@ -75,7 +75,7 @@
 //! | `T` | session | [`Session`] |
 //! | `U` | owner, 0, session | empty; sessions by owner |
 //! | `V` | session, number | job ID; runs of a session |
-//! | `W` | session | current [`Checkpoint`](crate::checkpoint::Checkpoint) of the session |
+//! | `W` | session | current [`Checkpoint`](quorun_model::checkpoint::Checkpoint) of the session |
 //! | `X` | owner, 0, name | [`Environment`](crate::environment::Environment) |
 //! | `Y` | owner | number of the owner's environments |
 //! | `Z` | session | the session's ID; removed sessions that still have runs |
@@ -93,35 +93,35 @@
 //! [`Admission`]: crate::node::Admission
 //! [`AgeIndex`]: crate::counters::AgeIndex
 //! [`Counters`]: crate::counters::Counters
-//! [`Delivery`]: crate::callback::Delivery
-//! [`LanguageEntry`]: crate::language::LanguageEntry
+//! [`Delivery`]: quorun_model::callback::Delivery
+//! [`LanguageEntry`]: quorun_model::language::LanguageEntry
 //! [`FairQueue`]: crate::fair_queue::FairQueue
-//! [`FileTotals`]: crate::file::FileTotals
-//! [`Job`]: crate::job::Job
-//! [`Job::needs`]: crate::job::Job::needs
-//! [`JobSpec`]: crate::job::JobSpec
+//! [`FileTotals`]: quorun_model::file::FileTotals
+//! [`Job`]: quorun_model::job::Job
+//! [`Job::needs`]: quorun_model::job::Job::needs
+//! [`JobSpec`]: quorun_model::job::JobSpec
 //! [`KeyRecord`]: crate::view::KeyRecord
 //! [`Node`]: crate::node::Node
-//! [`Output`]: crate::job::Output
+//! [`Output`]: quorun_model::job::Output
 //! [`OwnerLoad`]: crate::owner::OwnerLoad
 //! [`Problem`]: crate::problem::Problem
 //! [`RejudgedJob`]: crate::rejudging::RejudgedJob
 //! [`Rejudging`]: crate::rejudging::Rejudging
 //! [`Session`]: crate::session::Session
 //! [`Settings`]: crate::settings::Settings
-//! [`StoredFile`]: crate::file::StoredFile
+//! [`StoredFile`]: quorun_model::file::StoredFile
 
 pub mod end_users;
 pub(crate) mod grades;
 pub mod shares;
 pub mod usage;
 
+use quorun_model::NodeId;
+use quorun_model::file::FileHash;
+use quorun_model::job::JobId;
+use quorun_model::priority::Priority;
 use uuid::Uuid;
 
-use crate::file::FileHash;
-use crate::job::JobId;
-use crate::node::NodeId;
-use crate::priority::Priority;
 use crate::rejudging::RejudgingId;
 use crate::session::RunId;
 use crate::token::TokenHash;

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use quorun_model::NodeId;
+use quorun_model::job::JobId;
+use quorun_model::requirement::{Labels, Requirement, parts_of_needs};
 use serde::{Deserialize, Serialize};
-
-use crate::job::JobId;
-pub use crate::node_id::NodeId;
-use crate::requirement::{Labels, Requirement, parts_of_needs};
 
 /// A node that was admitted to a running cluster, as opposed to one of its initial nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,7 +15,7 @@ pub struct Admission {
     /// HTTP address, `host:port`. Empty if unknown.
     pub http: String,
     /// True if it only executes jobs, and never becomes a member of the Raft group.
-    #[serde(default, skip_serializing_if = "crate::codec::is_false")]
+    #[serde(default, skip_serializing_if = "quorun_model::codec::is_false")]
     pub executor: bool,
 }
 
@@ -33,7 +32,7 @@ pub struct Node {
     pub slots: u32,
     /// Number of slots in use. A cancelled attempt keeps its slot until the worker reports its end.
     pub busy: u32,
-    /// Languages that it can run, in the form returned by [`needed`](crate::language::needed).
+    /// Languages that it can run, in the form returned by [`needed`](quorun_model::language::needed).
     pub languages: BTreeSet<String>,
     /// Version of the Quorun program that it runs.
     pub version: String,
@@ -51,7 +50,7 @@ pub struct Node {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub storing: BTreeSet<JobId>,
     /// Its sessions.
-    #[serde(default, skip_serializing_if = "crate::codec::is_default")]
+    #[serde(default, skip_serializing_if = "quorun_model::codec::is_default")]
     pub hosting: Hosting,
 }
 
@@ -64,10 +63,10 @@ pub struct Hosting {
     /// Sum of the memory limits of its live sessions, in MiB. Most use far less, so it can be higher.
     pub reserved_mb: u64,
     /// Processors that it offers, in thousandths.
-    #[serde(skip_serializing_if = "crate::codec::is_default")]
+    #[serde(skip_serializing_if = "quorun_model::codec::is_default")]
     pub millicpus: u64,
     /// Sum of the processors that its live sessions have asked for, in thousandths.
-    #[serde(skip_serializing_if = "crate::codec::is_default")]
+    #[serde(skip_serializing_if = "quorun_model::codec::is_default")]
     pub reserved_millicpus: u64,
     /// Number of times that it has lost all its sessions.
     pub generation: u64,
@@ -77,7 +76,7 @@ pub struct Hosting {
     pub runs: BTreeSet<JobId>,
     /// True if the node is lost, but gets its sessions back if the same process returns. Meanwhile
     /// they count as parked, so a run moves its session to another node.
-    #[serde(skip_serializing_if = "crate::codec::is_false")]
+    #[serde(skip_serializing_if = "quorun_model::codec::is_false")]
     pub held: bool,
 }
 
@@ -107,7 +106,7 @@ impl Node {
         !self.lost && !self.draining && self.busy == self.slots && self.can_run(needs)
     }
 
-    /// Returns whether the node meets the needs of a job, see [`Job::needs`](crate::Job::needs).
+    /// Returns whether the node meets the needs of a job, see [`Job::needs`](quorun_model::Job::needs).
     #[must_use]
     pub fn can_run(&self, needs: &str) -> bool {
         let (language, mut requires) = parts_of_needs(needs);

@@ -1,28 +1,13 @@
-//! Owners of jobs and their limits.
+//! What the ledger counts for the [owners](quorun_model::Owner) of jobs.
 //!
 //! The node that accepts a submission determines the owner from the request's token. It writes the
-//! owner's name and limits into the [`JobSpec`](crate::job::JobSpec). The ledger counts the jobs of
+//! owner's name and limits into the [`JobSpec`](quorun_model::job::JobSpec). The ledger counts the jobs of
 //! each owner, so that the limits apply to the whole cluster, regardless of how many nodes accept
 //! jobs at the same time.
 
 use serde::{Deserialize, Serialize};
 
 use crate::fair_queue::OwnerQueue;
-
-/// Owner of a job, with the limits that apply to it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Owner {
-    /// Name of the owner. It is not empty and does not contain the byte 0, which terminates it in
-    /// keys.
-    pub name: String,
-    /// Maximum number of unfinished jobs. `None` means no limit.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub max_jobs: Option<u64>,
-    /// Share of the queue that the owner's jobs can occupy, in percent of the queue's limits.
-    /// `None` means the whole queue.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub queue_percent: Option<u8>,
-}
 
 /// Unfinished jobs of an owner. Owners without unfinished jobs have no record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,7 +29,7 @@ pub struct EndUserLoad {
     /// Number of queued and running jobs.
     pub unfinished: u64,
     /// Stored size of these jobs, in bytes.
-    #[serde(default, skip_serializing_if = "crate::codec::is_default")]
+    #[serde(default, skip_serializing_if = "quorun_model::codec::is_default")]
     pub bytes: u64,
     /// Its state in the rounds between its owner's end users, in the order of the levels.
     #[serde(default, skip_serializing_if = "OwnerQueue::are_unused")]

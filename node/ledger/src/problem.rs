@@ -5,14 +5,13 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use quorun_model::codec;
+use quorun_model::codec::is_false;
+use quorun_model::content::StoredContent;
+use quorun_model::file::FileHash;
+use quorun_model::job::{Checker, GroupTree, JobEnvironment, JobSpec, TestCase, Yardstick};
+use quorun_model::program::SourceFile;
 use serde::{Deserialize, Serialize};
-
-use crate::codec::{self, is_false};
-use crate::content::StoredContent;
-use crate::file::FileHash;
-pub use crate::job::JobProblem;
-use crate::job::{Checker, GroupTree, JobEnvironment, JobSpec, TestCase, Yardstick};
-use crate::program::SourceFile;
 
 /// Stands for all owners in [`ProblemContent::shared_with`].
 pub const EVERYBODY: &str = "*";

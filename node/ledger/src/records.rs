@@ -1,20 +1,20 @@
 //! List of the types whose encoding is compiled in this crate. See [`Record`].
 
 use bytes::Bytes;
+use quorun_model::callback::Delivery;
+use quorun_model::checkpoint::Checkpoint;
+use quorun_model::codec::{DecodeError, decode, encode};
+use quorun_model::file::{FileHash, FileTotals, StoredFile};
+use quorun_model::job::{Job, JobId, JobSpec, Output};
+use quorun_model::language::LanguageEntry;
 use uuid::Uuid;
 
-use crate::callback::Delivery;
-use crate::checkpoint::Checkpoint;
-use crate::codec::{DecodeError, Record, decode, encode};
 use crate::command::{Batch, Command, Reply};
 use crate::environment::Environment;
 use crate::event::Event;
 use crate::fair_queue::FairQueue;
-use crate::file::{FileHash, FileTotals, StoredFile};
 use crate::grades::released::ReleasedGrades;
 use crate::grades::{Grade, GradeTotals, Migration, Report};
-use crate::job::{Job, JobId, JobSpec, Output};
-use crate::language::LanguageEntry;
 use crate::node::{Admission, Node};
 use crate::owner::{EndUserLoad, FileCharge, OwnerLoad};
 use crate::problem::{Manifest, Problem};
@@ -24,6 +24,20 @@ use crate::settings::Settings;
 use crate::token::{StoredToken, TokenKey, TokenTotals};
 use crate::usage::{Meter, OwnerUsage, Usage};
 use crate::view::KeyRecord;
+
+/// A type whose encoding is compiled once, in this crate. The generic functions of the codec are compiled
+/// again in every crate that calls them.
+pub trait Record: Sized {
+    /// Encodes the value, as [`encode`] does.
+    #[must_use]
+    fn to_record(&self) -> Vec<u8>;
+
+    /// Decodes a value, as [`decode`] does.
+    ///
+    /// # Errors
+    /// Returns an error if the bytes are not a value of this type in a known version.
+    fn from_record(bytes: &[u8]) -> Result<Self, DecodeError>;
+}
 
 macro_rules! records {
     ($($type:ty),+ $(,)?) => {$(

@@ -7,13 +7,13 @@
 
 use std::collections::BTreeSet;
 
+use quorun_model::content::StoredContent;
+use quorun_model::job::{Job, JobId, Verdict};
+pub use quorun_model::job::{Judgement, Rejudge, RejudgingId, Replacement};
+use quorun_model::program::Limits;
 use serde::{Deserialize, Serialize};
 
-use crate::content::StoredContent;
 use crate::grades::{Assessment, Grade};
-use crate::job::{Job, JobId, Verdict};
-pub use crate::job::{Judgement, Rejudge, RejudgingId, Replacement};
-use crate::program::Limits;
 
 /// Jobs to judge again: those in the list, or otherwise those that match the filter.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -103,7 +103,7 @@ pub struct Rejudging {
     pub selection: Selection,
     /// Time of its creation, in Unix milliseconds.
     pub created_ms: u64,
-    /// [Steady time](crate::time) of its creation, unless that equals the date.
+    /// [Steady time](quorun_model::time) of its creation, unless that equals the date.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steady_ms: Option<u64>,
     /// Progress.
@@ -192,5 +192,5 @@ pub struct NewJob {
     pub requires: Vec<String>,
     /// Environment of the new job, in place of that of the old one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub environment: Option<Box<crate::job::JobEnvironment>>,
+    pub environment: Option<Box<quorun_model::job::JobEnvironment>>,
 }

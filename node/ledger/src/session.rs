@@ -3,22 +3,23 @@
 //! A session has a record, and each of its runs is a job. The result of a run is also its checkpoint,
 //! so one entry of the log commits both.
 //!
-//! Under rules before [`RULES_KEEPING`](crate::RULES_KEEPING) a session has no record. It is a chain
+//! Under rules before [`RULES_KEEPING`](quorun_model::RULES_KEEPING) a session has no record. It is a chain
 //! of jobs whose idempotency keys number them. [`Command::AdoptSession`](crate::Command::AdoptSession)
 //! gives such a chain its record.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use quorun_model::NodeId;
+use quorun_model::codec::{is_default, is_false};
+use quorun_model::job::JobId;
+pub use quorun_model::job::run::{
+    InMachine, InSession, Interpreter, MachineRun, RUNS_PER_SLOT, Recorded, Run, RunId,
+};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::codec::{is_default, is_false};
-use crate::job::JobId;
-pub use crate::job::run::{
-    InMachine, InSession, Interpreter, MachineRun, RUNS_PER_SLOT, Recorded, Run, RunId,
-};
-use crate::node::{Node, NodeId};
+use crate::node::Node;
 
 /// Maximum number of runs of a session that are under way at once.
 pub const MAX_ACTIVE: usize = 128;
@@ -68,7 +69,7 @@ pub struct Session {
     /// Nodes on which attempts have failed since its last checkpoint.
     #[serde(default, skip_serializing_if = "is_default")]
     pub failed_on: BTreeSet<NodeId>,
-    /// Time of its last run or change, in [steady time](crate::time). Other uses cause a change.
+    /// Time of its last run or change, in [steady time](quorun_model::time). Other uses cause a change.
     #[serde(default, skip_serializing_if = "is_default")]
     pub used_ms: u64,
     /// Number of [dropped checkpoints](Run::checkpoint_dropped) that its next run reports.
@@ -200,7 +201,7 @@ pub struct SessionSettings {
     /// True if its runs are the steps of an environment's build.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_build: bool,
-    /// Time at which it is parked, whatever runs in it, in [steady time](crate::time).
+    /// Time at which it is parked, whatever runs in it, in [steady time](quorun_model::time).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_ms: Option<u64>,
     /// Limits of each run.
@@ -239,7 +240,7 @@ impl SessionSettings {
 
     /// Returns whether its processes get the variables of their provider's language.
     #[must_use]
-    pub const fn has_variables_of(&self, provider: &crate::action::Provider) -> bool {
+    pub const fn has_variables_of(&self, provider: &quorun_model::action::Provider) -> bool {
         !self.image_permissions && (self.image.is_none() || provider.is_named)
     }
 
@@ -251,7 +252,7 @@ impl SessionSettings {
 }
 
 /// Limits that a session asks for. The others are those of the language at the time of each run. See
-/// [`Limits`](crate::Limits) for their meaning.
+/// [`Limits`](quorun_model::Limits) for their meaning.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[expect(missing_docs, reason = "the fields are those of `Limits`")]

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::Bytes;
-
-use crate::codec::DecodeError;
+use quorun_model::codec::DecodeError;
 
 /// Failure to read a record. Always fatal for the node: if it continued, its ledger could diverge
 /// from those of the other nodes.

@@ -7,9 +7,10 @@
 //! size therefore changes only when data is added to the job: its submission, its result, or an
 //! attempt to deliver its callback.
 
-use crate::callback::{Callback, DeliveryAttempt};
-use crate::codec::encoded_len;
-use crate::job::{JobSpec, Outcome, Output};
+use quorun_model::callback::{Callback, DeliveryAttempt};
+use quorun_model::codec::encoded_len;
+use quorun_model::job::{JobSpec, Outcome, Output};
+
 use crate::session::SessionSettings;
 
 /// Overhead of a record besides its key and value, in bytes: lengths, a checksum, its share of an

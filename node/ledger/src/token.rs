@@ -4,15 +4,14 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use quorun_model::priority::Priority;
 use serde::{Deserialize, Serialize};
-
-use crate::priority::Priority;
 
 /// Maximum number of tokens, and also of [keys](TokenKey). Each node has all of them in memory.
 pub const MAX_TOKENS: u64 = 10_000;
 
 /// SHA-256 of a token's secret.
-pub type TokenHash = crate::file::FileHash;
+pub type TokenHash = quorun_model::file::FileHash;
 
 /// Returns the beginning of a token's hash, by which lists and the audit log name it.
 #[must_use]

@@ -6,13 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use bytes::Bytes;
+use quorun_model::NodeId;
 
-use crate::codec::Record;
 use crate::command::Reply;
 use crate::counters::Counters;
 use crate::event::Event;
 use crate::keys;
-use crate::node::{Node, NodeId};
+use crate::node::Node;
+use crate::records::Record;
 use crate::store::{Pair, Store, StoreError, Writes};
 use crate::tombstone_cache::TombstoneCache;
 use crate::view::View;

@@ -3,9 +3,8 @@
 //! The sums change in the same transaction as the job or the session that they count. So the fencing
 //! that gives a job one result also counts it once, whichever nodes fail.
 
+use quorun_model::codec::is_default;
 use serde::{Deserialize, Serialize};
-
-use crate::codec::is_default;
 
 /// Number of days since 1970-01-01, in UTC.
 pub type Day = u64;
@@ -53,7 +52,7 @@ pub struct OwnerUsage {
     /// Usage without an end user, and that of end users beyond [`MAX_END_USERS`].
     #[serde(skip_serializing_if = "is_default")]
     pub rest: Usage,
-    /// End of its retention, in [steady time](crate::time), so that a wrong date removes nothing.
+    /// End of its retention, in [steady time](quorun_model::time), so that a wrong date removes nothing.
     pub expires_ms: u64,
 }
 
@@ -64,6 +63,6 @@ pub struct Meter {
     pub owner: String,
     /// Its end user.
     pub end_user: Option<String>,
-    /// [Steady time](crate::time) up to which it is counted.
+    /// [Steady time](quorun_model::time) up to which it is counted.
     pub counted_ms: u64,
 }

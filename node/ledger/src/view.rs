@@ -19,6 +19,11 @@ mod sessions;
 mod tokens;
 mod usage;
 
+use quorun_model::NodeId;
+use quorun_model::callback::Delivery;
+use quorun_model::codec::DecodeError;
+use quorun_model::job::{Job, JobId, JobSpec, Output};
+use quorun_model::language::LanguageEntry;
 use serde::{Deserialize, Serialize};
 
 pub use self::expired::Expired;
@@ -31,14 +36,11 @@ pub use self::queue::QueuePosition;
 pub use self::rejudgings::RejudgedPage;
 pub use self::results::{Best, ResultPage, Submitter};
 pub use self::usage::{UsageFilter, UsageGroup};
-use crate::callback::Delivery;
-use crate::codec::{DecodeError, Record};
 use crate::counters::Counters;
-use crate::job::{Job, JobId, JobSpec, Output};
 use crate::keys;
-use crate::language::LanguageEntry;
-use crate::node::{Admission, Node, NodeId};
+use crate::node::{Admission, Node};
 use crate::owner::OwnerLoad;
+use crate::records::Record;
 use crate::settings::Settings;
 use crate::store::{Store, StoreError};
 
@@ -54,7 +56,7 @@ pub struct KeyRecord {
 /// A pending callback.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Due {
-    /// Time at which it is to be sent, in [steady time](crate::time).
+    /// Time at which it is to be sent, in [steady time](quorun_model::time).
     pub at_ms: u64,
     /// The job that the callback reports.
     pub job: JobId,

@@ -21,9 +21,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 
 use quorun_ledger::{
-    Applied, Batch, Command, Completion, Event, IdempotencyKey, JobFilter, JobId, JobState,
-    MemoryStore, NodeId, Reply, Transaction, Verdict, View, first_commands,
+    Applied, Batch, Command, Completion, Event, JobFilter, MemoryStore, Reply, Transaction, View,
+    first_commands,
 };
+use quorun_model::{IdempotencyKey, JobId, JobState, NodeId, Verdict};
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
 use crate::common::{complete, id, node_up, spec};
@@ -138,7 +139,7 @@ impl State {
         View::new(&self.records.0)
     }
 
-    fn jobs(&self) -> Vec<quorun_ledger::Job> {
+    fn jobs(&self) -> Vec<quorun_model::Job> {
         let all = JobFilter::default();
         self.view().jobs(&all, None, 99, 99).unwrap().jobs
     }

@@ -50,12 +50,14 @@ use std::str::FromStr;
 
 use goldenscript::{ArgumentConsumer, Context};
 use quorun_ledger::grades::Quota;
-use quorun_ledger::requirement::{format_label, parse_label};
 use quorun_ledger::{
-    AgeIndex, Applied, Callback, Command, Content, Definition, DeliveryAttempt, FileFilter,
-    FileTotals, IdempotencyKey, JobFilter, JobId, JobProblem, NodeId, OutputFile, Owner, Pinned,
-    Priority, ProblemContent, QueueBound, RULES_FAIR_QUEUE, Settings, SizeMethod, StoredContent,
-    Verdict, keys,
+    AgeIndex, Applied, Command, FileFilter, JobFilter, ProblemContent, QueueBound, Settings,
+    SizeMethod, keys,
+};
+use quorun_model::requirement::{format_label, parse_label};
+use quorun_model::{
+    Callback, Content, Definition, DeliveryAttempt, FileTotals, IdempotencyKey, JobId, JobProblem,
+    NodeId, OutputFile, Owner, Pinned, Priority, RULES_FAIR_QUEUE, StoredContent, Verdict,
 };
 
 use crate::common::invariants::{InvariantChecker, submitted};

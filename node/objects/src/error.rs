@@ -4,7 +4,7 @@ use std::error::Error as StdError;
 use std::io;
 
 use quorun_files::UploadError;
-use quorun_ledger::FileHash;
+use quorun_model::FileHash;
 use tokio::time::error::Elapsed;
 
 /// Reasons why a request to the object storage fails.

@@ -21,7 +21,7 @@ use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{GetResult, ObjectMeta, ObjectStore, ObjectStoreExt as _, WriteMultipart};
 use quorun_files::{Reader, Upload, UploadError};
-use quorun_ledger::FileHash;
+use quorun_model::FileHash;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use uuid::Uuid;

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use quorun_files::{FileStore, Reader};
-use quorun_ledger::FileHash;
+use quorun_model::FileHash;
 use quorun_objects::{Error, ObjectStorage};
 use tempfile::TempDir;
 

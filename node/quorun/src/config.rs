@@ -26,7 +26,7 @@ use quorun_engine::traces::Collector;
 use quorun_executor::Options;
 use quorun_http::access::config::Access;
 use quorun_http::federation::Federation;
-use quorun_ledger::{Labels, Language, NodeId};
+use quorun_model::{Labels, Language, NodeId};
 use rustls::RootCertStore;
 
 use self::labels::labels;

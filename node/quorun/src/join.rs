@@ -16,7 +16,7 @@ use quorun_client::error::{NoAnswer, problem};
 use quorun_client::{Client, target};
 use quorun_consensus::{ClusterId, Member};
 use quorun_engine::cluster::liveness::Liveness;
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;

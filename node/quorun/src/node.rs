@@ -177,7 +177,7 @@ fn switch_bug_on() -> anyhow::Result<()> {
     let Ok(name) = std::env::var("QUORUN_BUG") else {
         return Ok(());
     };
-    let bug = quorun_ledger::bugs::Bug::named(&name)
+    let bug = quorun_model::bugs::Bug::named(&name)
         .with_context(|| format!("QUORUN_BUG: there is no bug named {name}"))?;
     bug.switch_on();
     tracing::error!(bug = name, "this node has a bug");

@@ -14,8 +14,8 @@ use humantime::Rfc3339Timestamp;
 use quorun_cli::{eprintln, println};
 use quorun_client::error::usage;
 use quorun_engine::limits::LONGEST_S;
-use quorun_ledger::NodeId;
 use quorun_ledger::view::Expired;
+use quorun_model::NodeId;
 use quorun_storage::{RestoreTarget, Restored, Source};
 
 use self::files::FileSource;

@@ -14,7 +14,7 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, ValueEnum,
 use quorun_cli::local::ExecutorKind;
 use quorun_engine::limits::{HIGHEST, KEPT_MB, LEAST, LONGEST_S};
 use quorun_executor::Options;
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use quorun_text::document::text_of;
 
 use crate::usage::of_clap;

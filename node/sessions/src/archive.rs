@@ -14,8 +14,8 @@ use quorun_executor::machines::checkpoint::{
     FIFO, FOLDER, Inode, LINK, MAX_PATHS, REGULAR, Record, State, TYPE,
 };
 use quorun_executor::machines::protocol::HOME;
-use quorun_ledger::checkpoint::Segment;
-use quorun_ledger::{Content, FileHash};
+use quorun_model::checkpoint::Segment;
+use quorun_model::{Content, FileHash};
 use tokio::sync::{Mutex, Semaphore};
 
 use crate::error::Error;

@@ -4,7 +4,7 @@ use quorun_engine::admission::LimitExceeded;
 use quorun_engine::ledger::ReadFailed;
 use quorun_engine::submission::{self, Invalid};
 use quorun_engine::{files, jobs};
-use quorun_ledger::JobId;
+use quorun_model::JobId;
 
 /// Reasons why a request about a session fails.
 #[derive(Debug, thiserror::Error)]

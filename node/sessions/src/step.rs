@@ -2,10 +2,10 @@
 
 use quorun_api::submission::LimitsRequest;
 use quorun_engine::submission::Invalid;
-use quorun_ledger::IdempotencyKey;
-use quorun_ledger::action::{Action, FileCall, RunSpec};
-use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::SessionLimits;
+use quorun_model::IdempotencyKey;
+use quorun_model::action::{Action, FileCall, RunSpec};
+use quorun_model::checkpoint::Checkpoint;
 
 /// Languages of sessions. The first one is the default.
 pub const LANGUAGES: [&str; 4] = ["python", "javascript", "bash", "typescript"];

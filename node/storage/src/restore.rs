@@ -20,7 +20,7 @@ use std::time::{Duration, SystemTime};
 
 use futures::future::BoxFuture;
 use quorun_ledger::view::Expired;
-use quorun_ledger::{FileHash, NodeId};
+use quorun_model::{FileHash, NodeId};
 use quorun_proto::v1;
 
 use crate::blocking::blocking;

@@ -3,7 +3,7 @@
 //! Whatever a source includes, the compiler's messages contain no more than the job could have read
 //! and printed itself.
 
-use quorun_ledger::job::{JobResult, Verdict};
+use quorun_model::job::{JobResult, Verdict};
 
 use super::fixture::{
     After, Job, assert_message, assert_verdict, compiler_text, large, show, small, text,

@@ -1,6 +1,6 @@
 //! Programs that do not end, or that try to outlive their job.
 
-use quorun_ledger::job::Verdict;
+use quorun_model::job::Verdict;
 
 use super::fixture::{After, Job, assert_message, assert_verdict, small, text};
 

@@ -1,6 +1,6 @@
 //! Every way in which a program can end, and its output before that, are reported correctly.
 
-use quorun_ledger::job::Verdict;
+use quorun_model::job::Verdict;
 
 use super::fixture::{After, Job, assert_verdict, show, small, text};
 

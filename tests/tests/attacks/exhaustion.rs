@@ -1,6 +1,6 @@
 //! Exhaustion of shared resources: processes, memory, disk, and the node's capacity for output.
 
-use quorun_ledger::job::{JobResult, Verdict};
+use quorun_model::job::{JobResult, Verdict};
 
 use super::fixture::{
     After, Job, OUTPUT_KB, PROCESSES, assert_message, assert_verdict, show, small, text,

@@ -1,6 +1,6 @@
 //! Attacks through paths: file names in a submission, links, and permissions.
 
-use quorun_ledger::job::Verdict;
+use quorun_model::job::Verdict;
 
 use super::fixture::{After, Job, Sandbox, assert_verdict, show, small, text};
 

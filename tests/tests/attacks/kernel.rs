@@ -4,7 +4,7 @@
 //! that only probes for a feature must continue, so no call kills the process. The arguments are
 //! valid: the calls would succeed if they were allowed.
 
-use quorun_ledger::job::Verdict;
+use quorun_model::job::Verdict;
 
 use super::fixture::{After, Job, assert_verdict, small, text};
 

@@ -3,7 +3,7 @@
 //! The ordinary job after each attack covers most cases. The second programs here search for one
 //! thing more closely.
 
-use quorun_ledger::job::Verdict;
+use quorun_model::job::Verdict;
 
 use super::fixture::{After, Job, Sandbox, assert_verdict, show, small, text};
 

@@ -1,6 +1,6 @@
 //! Output files: attempts to have something else read in their place.
 
-use quorun_ledger::job::{OutputFile, Verdict};
+use quorun_model::job::{OutputFile, Verdict};
 
 use super::fixture::{Job, Sandbox, assert_verdict, show, small};
 

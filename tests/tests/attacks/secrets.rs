@@ -1,6 +1,6 @@
 //! Attempts to read the previous job's source, input, environment or output.
 
-use quorun_ledger::job::Verdict;
+use quorun_model::job::Verdict;
 
 use super::fixture::{After, Job, assert_verdict, show, small, text};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorun_ledger::job::Verdict;
+use quorun_model::job::Verdict;
 
 use super::fixture::{After, Job, Sandbox, assert_verdict, show, small, text};
 use super::spoil::{SPOIL, STATE};

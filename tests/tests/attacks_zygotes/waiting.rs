@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use quorun_ledger::job::Verdict;
+use quorun_model::job::Verdict;
 use quorun_tests::LONG;
 
 use super::fixture::{After, Job, PROCESSES, Sandbox, assert_verdict, show, small, text};

@@ -3,8 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use quorun_ledger::Command;
-use quorun_ledger::codec::Record as _;
+use quorun_ledger::{Command, Record as _};
 use quorun_proto::v1::ProposeRequest;
 use quorun_proto::v1::consensus_client::ConsensusClient;
 use quorun_tests::{Client, Cluster, Executor, Plan, eventually};

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorun_consensus::{ClusterId, Handle, LedgerChange, Member, Options, ProposeError};
 use quorun_ledger as ledger;
-use quorun_ledger::{JobId, JobSpec, Limits, SourceFile};
+use quorun_model::{JobId, JobSpec, Limits, SourceFile};
 use quorun_tests::{LONG, Shim};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};

@@ -13,9 +13,13 @@ use quorun_engine::jobs::Details;
 use quorun_engine::languages::registry::LanguageRegistry;
 use quorun_engine::submission::LONGEST_RUN_MS;
 use quorun_executor::Stream as Std;
-use quorun_ledger::Verdict;
-use quorun_ledger::action::{self, Action, Code, RunSpec};
+use quorun_http::error::quoted;
+use quorun_http::render::json::Json;
+use quorun_http::render::values;
+use quorun_http::v1::sessions::SessionClient;
 use quorun_ledger::session::SessionSettings;
+use quorun_model::action::{Action, Code, RunSpec};
+use quorun_model::{Verdict, action};
 use quorun_sessions::{LANGUAGES, Sessions, Step};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -27,10 +31,6 @@ use super::state::{Context, Sandbox};
 use super::{Account, Answer, Failure, entry, inside};
 use crate::home::{HOME, absolute};
 use crate::losses;
-use quorun_http::error::quoted;
-use quorun_http::render::json::Json;
-use quorun_http::render::values;
-use quorun_http::v1::sessions::SessionClient;
 
 /// Time for which output waits for the end of its line. Clients expect one message for one `print`.
 const LINE_TIMEOUT: Duration = Duration::from_millis(100);

@@ -8,8 +8,8 @@ use std::path::Path;
 
 use http::StatusCode;
 use quorun_http::v1::sessions::SessionClient;
-use quorun_ledger::action::{Action, Command, FileAction, FileCall};
 use quorun_ledger::session::Session;
+use quorun_model::action::{Action, Command, FileAction, FileCall};
 use quorun_sessions::{Error, FileInfo, FileStream, Place, Step, USER};
 
 use super::Failure;

@@ -9,7 +9,7 @@ use quorun_http::app::Shutdown;
 use quorun_http::error::quoted;
 use quorun_http::render::json::Json;
 use quorun_http::v1::sessions::SessionClient;
-use quorun_ledger::action::{FileAction, FileCall};
+use quorun_model::action::{FileAction, FileCall};
 use serde::Deserialize;
 use serde_json::json;
 

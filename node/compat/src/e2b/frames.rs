@@ -11,7 +11,7 @@ use futures::{StreamExt as _, stream};
 use http::StatusCode;
 use quorun_engine::jobs::Details;
 use quorun_executor::Stream as Std;
-use quorun_ledger::Verdict;
+use quorun_model::Verdict;
 use quorun_sessions::Sessions;
 use serde_json::{Value, json};
 

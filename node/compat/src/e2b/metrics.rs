@@ -7,7 +7,7 @@ use axum::response::IntoResponse;
 use quorun_http::render::json::Json;
 use quorun_http::render::values;
 use quorun_http::v1::sessions::SessionClient;
-use quorun_ledger::action::Action;
+use quorun_model::action::Action;
 use quorun_sessions::{Error, Status};
 use serde::Deserialize;
 use serde_json::json;

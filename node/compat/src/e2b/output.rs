@@ -12,13 +12,13 @@ use quorun_engine::jobs::follow::{FollowUntil, JobEvent, StreamEvent};
 use quorun_engine::jobs::{Details, Error, Jobs};
 use quorun_engine::streams::cursor::StreamCursor;
 use quorun_executor::Stream as Std;
-use quorun_ledger::{JobState, Verdict};
+use quorun_http::app::{App, Shutdown};
+use quorun_http::v1::sessions::SessionClient;
+use quorun_model::{JobState, Verdict};
 use quorun_sessions::{Run, Sessions};
 
 use super::state;
 use crate::losses;
-use quorun_http::app::{App, Shutdown};
-use quorun_http::v1::sessions::SessionClient;
 
 /// Meaning of [`Event::Gone`], in the words that clients know.
 pub const GONE: &str = "the sandbox was killed or reached its end of life, or it was paused";

@@ -14,9 +14,12 @@ use http::{HeaderMap, StatusCode};
 use quorun_api::submission::LimitsRequest;
 use quorun_engine::limits::LEAST;
 use quorun_engine::streams::input_channel::InputEvent;
-use quorun_ledger::Terminal;
-use quorun_ledger::action::{self, Action, Command, Mode, Program, RunSpec};
+use quorun_http::error::{ApiError, quoted};
+use quorun_http::render::json::Json;
+use quorun_http::v1::sessions::SessionClient;
 use quorun_ledger::session::Session;
+use quorun_model::action::{Action, Command, Mode, Program, RunSpec};
+use quorun_model::{Terminal, action};
 use quorun_sessions::{Place, RunningCommand, Sessions, Source, Step};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -27,9 +30,6 @@ use super::output::{Followed, Kind, QUIET, Runs};
 use super::state::Found;
 use super::{Answer, Failure, connect, inside};
 use crate::home::absolute;
-use quorun_http::error::{ApiError, quoted};
-use quorun_http::render::json::Json;
-use quorun_http::v1::sessions::SessionClient;
 
 const SIGTERM: i32 = 15;
 /// Number of a session's last runs among which a process that has ended is found.

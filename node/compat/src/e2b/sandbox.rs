@@ -8,8 +8,13 @@ use axum::extract::Path;
 use axum::response::IntoResponse;
 use futures::{StreamExt as _, stream};
 use http::{HeaderMap, StatusCode};
-use quorun_ledger::IdempotencyKey;
+use quorun_http::error::ApiError;
+use quorun_http::render::json::Json;
+use quorun_http::request::body;
+use quorun_http::request::idempotency::idempotency;
+use quorun_http::v1::sessions::SessionClient;
 use quorun_ledger::session::{Session, SessionLimits, SessionSettings};
+use quorun_model::IdempotencyKey;
 use quorun_sessions::Step;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -21,11 +26,6 @@ use super::state::{Found, MEMORY_KB, Sandbox, keep, known, unknown};
 use super::templates::TEMPLATES;
 use super::{Answer, Failure, LIFETIME_S, code};
 use crate::Api;
-use quorun_http::error::ApiError;
-use quorun_http::render::json::Json;
-use quorun_http::request::body;
-use quorun_http::request::idempotency::idempotency;
-use quorun_http::v1::sessions::SessionClient;
 
 /// Maximum number of copies in a request.
 const MAX_COPIES: usize = 100;

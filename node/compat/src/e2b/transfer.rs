@@ -17,8 +17,8 @@ use quorun_http::render::json::Json;
 use quorun_http::request::body;
 use quorun_http::v1::files::{Uploads, receive};
 use quorun_http::v1::sessions::SessionClient;
-use quorun_ledger::action::{FileAction, FileCall};
-use quorun_ledger::{Content, StoredContent};
+use quorun_model::action::{FileAction, FileCall};
+use quorun_model::{Content, StoredContent};
 use serde::Deserialize;
 use sha2::{Digest as _, Sha256};
 

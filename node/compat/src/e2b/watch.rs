@@ -11,8 +11,11 @@ use axum::body::Body;
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use http::StatusCode;
-use quorun_ledger::checkpoint::Checkpoint;
+use quorun_http::app::Shutdown;
+use quorun_http::error::quoted;
+use quorun_http::v1::sessions::SessionClient;
 use quorun_ledger::session::SessionSettings;
+use quorun_model::checkpoint::Checkpoint;
 use quorun_sessions::{Change, Difference, FileInfo};
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -21,9 +24,6 @@ use super::output::QUIET;
 use super::state::{Found, Sandbox, Watcher};
 use super::{Answer, Failure, connect, entry};
 use crate::home::{HOME, absolute};
-use quorun_http::app::Shutdown;
-use quorun_http::error::quoted;
-use quorun_http::v1::sessions::SessionClient;
 
 /// Maximum number of watchers of a sandbox.
 const MAX_WATCHERS: usize = 100;

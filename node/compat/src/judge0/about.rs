@@ -10,7 +10,12 @@ use axum::{Extension, Router};
 use quorun_engine::clock::now_ms;
 use quorun_engine::jobs::Jobs;
 use quorun_engine::languages::registry::LanguageRegistry;
-use quorun_ledger::Job;
+use quorun_http::access::Caller;
+use quorun_http::app::{App, Options};
+use quorun_http::error::{ApiError, ErrorType};
+use quorun_http::render::json::Json;
+use quorun_http::render::values::time;
+use quorun_model::Job;
 use serde_json::{Map, Value, json};
 
 use super::all;
@@ -19,11 +24,6 @@ use super::statuses::STATUSES;
 use super::submission::{self, LANGUAGE_ID, kept};
 use crate::Answer;
 use crate::languages::LANGUAGES;
-use quorun_http::access::Caller;
-use quorun_http::app::{App, Options};
-use quorun_http::error::{ApiError, ErrorType};
-use quorun_http::render::json::Json;
-use quorun_http::render::values::time;
 
 /// Version whose API this is. The official client looks up its language ids by it.
 const VERSION: &str = "1.13.1";

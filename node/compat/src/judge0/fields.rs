@@ -7,7 +7,10 @@ use http::StatusCode;
 use quorun_engine::files::Files;
 use quorun_engine::jobs::{Details, Jobs};
 use quorun_engine::languages::registry::LanguageRegistry;
-use quorun_ledger::{Content, JobSpec, Outcome, Verdict};
+use quorun_http::app::App;
+use quorun_http::error::ApiError;
+use quorun_http::render::values::time;
+use quorun_model::{Content, JobSpec, Outcome, Verdict};
 use serde_json::{Map, Value, json};
 
 use super::limits::SETTINGS;
@@ -15,9 +18,6 @@ use super::statuses::{End, STATUSES, status};
 use super::submission::{LANGUAGE_ID, SWITCHES, kept, language, zip};
 use crate::Refusal;
 use crate::ended::Ended;
-use quorun_http::app::App;
-use quorun_http::error::ApiError;
-use quorun_http::render::values::time;
 
 /// Fields of an answer if the request names none.
 pub const DEFAULT: [&str; 8] = [

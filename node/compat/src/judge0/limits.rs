@@ -2,7 +2,7 @@
 
 use quorun_api::submission::LimitsRequest;
 use quorun_engine::limits::LEAST;
-use quorun_ledger::Limits;
+use quorun_model::Limits;
 use serde_json::{Number, Value};
 
 use super::parameters::Parameters;

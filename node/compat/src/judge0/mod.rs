@@ -15,15 +15,11 @@ use axum::extract::{Path, RawQuery, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Router};
+use fields::{NotText, Renderer};
 use http::{HeaderMap, StatusCode};
+use parameters::Parameters;
 use quorun_engine::jobs::{Accepted, Details, Jobs};
 use quorun_engine::submission::{Draft, Submissions};
-use quorun_ledger::{Job, JobFilter, JobId, JobState};
-use serde_json::{Value, json};
-
-use crate::{Answer, Api, Refusal};
-use fields::{NotText, Renderer};
-use parameters::Parameters;
 use quorun_http::access::Caller;
 use quorun_http::access::tokens::Role;
 use quorun_http::app::{App, Options};
@@ -32,7 +28,12 @@ use quorun_http::render::json::{Json, text};
 use quorun_http::request::Requester;
 use quorun_http::request::idempotency::idempotency;
 use quorun_http::v1::jobs::Waiter;
+use quorun_ledger::JobFilter;
+use quorun_model::{Job, JobId, JobState};
+use serde_json::{Value, json};
 use submission::LANGUAGE_ID;
+
+use crate::{Answer, Api, Refusal};
 
 /// Maximum time to wait for the end of a submission. The client can ask for it later.
 const TIMEOUT: Duration = Duration::from_secs(600);

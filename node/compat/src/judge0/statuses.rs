@@ -1,6 +1,6 @@
 //! Statuses of Judge0, and which one a job has.
 
-use quorun_ledger::{Job, JobState, Output, Verdict};
+use quorun_model::{Job, JobState, Output, Verdict};
 
 use crate::ended::Ended;
 

@@ -5,7 +5,7 @@ use std::io::{Cursor, Read as _};
 use quorun_api::submission::MAX_FILES;
 use quorun_engine::languages::registry::{RegisteredLanguage, Snapshot};
 use quorun_engine::submission::{Data, Draft, DraftFile, DraftJudging, DraftTest};
-use quorun_ledger::{Callback, CallbackFormat, Commands, Limits};
+use quorun_model::{Callback, CallbackFormat, Commands, Limits};
 use serde_json::{Map, Value};
 use zip::ZipArchive;
 
@@ -342,10 +342,10 @@ pub fn zip(files: &[(String, bytes::Bytes)]) -> zip::result::ZipResult<Vec<u8>> 
 
 #[cfg(test)]
 mod tests {
+    use quorun_engine::submission::sample;
     use serde_json::json;
 
     use super::*;
-    use quorun_engine::submission::sample;
 
     fn submit(body: &Value) -> Result<Draft, Errors> {
         let parameters = Parameters::of(body);

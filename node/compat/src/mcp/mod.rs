@@ -23,16 +23,15 @@ use http::{HeaderMap, StatusCode, header};
 use quorun_api::mcp::{MAX_BATCH, MODERN, is_notification};
 use quorun_engine::admission::Permit;
 use quorun_engine::jobs::Error as JobError;
-use quorun_ledger::{IdempotencyKey, JobId, JobState};
-use serde_json::{Map, Value, json};
-
 use quorun_http::access::Caller;
 use quorun_http::error::ApiError;
 use quorun_http::render::json::Json;
 use quorun_http::render::values;
 use quorun_http::request::idempotency;
 use quorun_http::v1::sessions::SessionClient;
+use quorun_model::{IdempotencyKey, JobId, JobState};
 use request::{Fault, LEGACY, Request, TASKS};
+use serde_json::{Map, Value, json};
 use tools::{Call, Services, Tool};
 
 /// Time for which clients may keep lists, in milliseconds.
@@ -238,7 +237,7 @@ fn task_fault(error: JobError) -> Fault {
 }
 
 /// Returns a job as a task.
-fn task(details: &quorun_engine::jobs::Details, maxima: &quorun_ledger::Limits) -> Value {
+fn task(details: &quorun_engine::jobs::Details, maxima: &quorun_model::Limits) -> Value {
     let job = &details.job;
     let mut task = json!({
         "taskId": job.id.to_string(),
@@ -253,7 +252,7 @@ fn task(details: &quorun_engine::jobs::Details, maxima: &quorun_ledger::Limits) 
     }
     if job.state == JobState::Finished {
         let cancelled = job.outcome.as_ref().map(|outcome| outcome.verdict)
-            == Some(quorun_ledger::Verdict::Cancelled);
+            == Some(quorun_model::Verdict::Cancelled);
         task["status"] = if cancelled { "cancelled" } else { "completed" }.into();
         if !cancelled {
             let note = timeouts::note_of_job(details, None, maxima);

@@ -4,7 +4,7 @@
 //! so each says everything.
 
 use quorun_engine::jobs::Details;
-use quorun_ledger::Verdict;
+use quorun_model::Verdict;
 use quorun_sessions::RunReport;
 use serde::Serialize;
 use serde_json::{Value, json};

@@ -4,7 +4,7 @@ use quorun_api::submission::LimitsRequest;
 use quorun_engine::jobs::Details;
 use quorun_engine::submission::LONGEST_RUN_MS;
 use quorun_ledger::session::SessionLimits;
-use quorun_ledger::{Limits, Verdict};
+use quorun_model::{Limits, Verdict};
 use serde_json::{Value, json};
 
 /// Time limit of a job without the argument, in milliseconds.

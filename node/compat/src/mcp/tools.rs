@@ -12,9 +12,12 @@ use quorun_engine::languages::Catalogue;
 use quorun_engine::languages::executors::Ability;
 use quorun_engine::languages::registry::LanguageRegistry;
 use quorun_engine::submission::{Data, Draft, DraftFile, Submissions};
-use quorun_ledger::action::{Action, Code, Command, Context, Mode, RunSpec};
+use quorun_http::app::{App, Shutdown};
+use quorun_http::error::ApiError;
+use quorun_http::v1::sessions::SessionClient;
 use quorun_ledger::session::SessionSettings;
-use quorun_ledger::{IdempotencyKey, JobId, Limits};
+use quorun_model::action::{Action, Code, Command, Context, Mode, RunSpec};
+use quorun_model::{IdempotencyKey, JobId, Limits};
 use quorun_sessions::{LANGUAGES, Sessions, Step};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -24,9 +27,6 @@ use super::processes::Processes;
 use super::results::{of_job, of_run, shortened, text};
 use super::{files, timeouts};
 use crate::home;
-use quorun_http::app::{App, Shutdown};
-use quorun_http::error::ApiError;
-use quorun_http::v1::sessions::SessionClient;
 
 /// Maximum time for a tool.
 const TIMEOUT: Duration = Duration::from_secs(300);

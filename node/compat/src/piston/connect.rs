@@ -18,7 +18,11 @@ use quorun_engine::streams::cursor::StreamCursor;
 use quorun_engine::streams::input_channel::InputEvent;
 use quorun_engine::submission::{Draft, Submissions};
 use quorun_executor::Stream as Std;
-use quorun_ledger::{Commands, JobId, JobState, NodeId, Verdict};
+use quorun_http::error::ApiError;
+use quorun_http::request::Requester;
+use quorun_http::request::admission::Admission;
+use quorun_http::v1::jobs::attach;
+use quorun_model::{Commands, JobId, JobState, NodeId, Verdict};
 use serde_json::{Map, Value, json};
 use tokio::sync::{mpsc, watch};
 use tokio_tungstenite::tungstenite::Message;
@@ -29,10 +33,6 @@ use super::socket::{self, Socket};
 use super::{Runtime, TIMEOUT, runtimes};
 use crate::Refusal;
 use crate::ended::{Ended, signal_name, signal_number};
-use quorun_http::error::ApiError;
-use quorun_http::request::Requester;
-use quorun_http::request::admission::Admission;
-use quorun_http::v1::jobs::attach;
 
 /// Time for the first message to arrive.
 const INIT: Duration = Duration::from_secs(1);

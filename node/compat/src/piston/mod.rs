@@ -12,11 +12,19 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
+use contest::Contest;
 use http::{HeaderMap, StatusCode};
 use quorun_engine::jobs::Details;
 use quorun_engine::languages::Catalogue;
 use quorun_engine::submission::Submissions;
-use quorun_ledger::{Commands, Outcome, StepLimits, Verdict};
+use quorun_http::app::App;
+use quorun_http::error::Explanation;
+use quorun_http::render::json::Json;
+use quorun_http::render::language::render;
+use quorun_http::request::Requester;
+use quorun_http::v1::jobs::Waiter;
+use quorun_model::{Commands, Outcome, StepLimits, Verdict};
+use request::{Request, accepts};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -24,14 +32,6 @@ use crate::dialects::{self, System};
 use crate::ended::{Ended, signal_name};
 use crate::languages::{LANGUAGES, of_piston, version, with_remedy};
 use crate::{Answer, Refusal};
-use contest::Contest;
-use quorun_http::app::App;
-use quorun_http::error::Explanation;
-use quorun_http::render::json::Json;
-use quorun_http::render::language::render;
-use quorun_http::request::Requester;
-use quorun_http::v1::jobs::Waiter;
-use request::{Request, accepts};
 
 /// Maximum time to wait for a program.
 const TIMEOUT: Duration = Duration::from_secs(600);
@@ -394,7 +394,7 @@ mod tests {
                 json!(["XX", null, null, "why"]),
             ),
         ] {
-            let answer = stage(&Ended::new(&outcome, &quorun_ledger::Output::default()));
+            let answer = stage(&Ended::new(&outcome, &quorun_model::Output::default()));
             let fields = ["status", "code", "signal", "message"].map(|name| answer[name].clone());
             assert_eq!(json!(fields), expected);
         }

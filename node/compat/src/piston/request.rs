@@ -5,13 +5,12 @@ use quorun_api::submission::LimitsRequest;
 use quorun_engine::languages::registry::Snapshot;
 use quorun_engine::limits::LEAST;
 use quorun_engine::submission::{Data, Draft, DraftFile};
-use quorun_ledger::Limits;
+use quorun_model::Limits;
 use serde_json::{Map, Value, json};
 
 use super::{Runtime, refuse};
-use crate::base64_text;
 use crate::languages::{of_piston, or_blank, with_remedy};
-use crate::{Api, Refusal};
+use crate::{Api, Refusal, base64_text};
 
 /// Time limits of a run that names none, in milliseconds.
 const RUN_MS: u64 = 3_000;
@@ -259,7 +258,7 @@ pub fn accepts(runtime: &Runtime, range: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use quorun_ledger::StepLimits;
+    use quorun_model::StepLimits;
 
     use super::*;
 

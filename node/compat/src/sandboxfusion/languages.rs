@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use quorun_engine::languages::registry::{RegisteredLanguage, Snapshot};
-use quorun_ledger::{Commands, Language};
+use quorun_model::{Commands, Language};
 use serde::Deserialize;
 
 use crate::dialects::{self, System};
@@ -80,8 +80,9 @@ pub static RUNNERS: LazyLock<BTreeMap<String, Runner>> = LazyLock::new(|| {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use quorun_engine::submission::sample;
+
+    use super::*;
 
     #[test]
     fn commands_contain_arguments_of_language() {

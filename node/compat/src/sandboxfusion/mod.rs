@@ -18,7 +18,9 @@ use axum::routing::{get, post};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
+use fields::Fields;
 use http::{HeaderMap, StatusCode};
+use languages::{RUNNERS, Runner};
 use quorun_api::submission::LimitsRequest;
 use quorun_engine::admission::{AdmissionControl, Permit, Resource};
 use quorun_engine::files::Files;
@@ -27,19 +29,17 @@ use quorun_engine::languages::registry::Snapshot;
 use quorun_engine::limits::LEAST;
 use quorun_engine::submission::{Data, Draft, DraftFile, Submissions};
 use quorun_executor::kernel::{self, REQUEST, RESULT};
-use quorun_ledger::{Content, IdempotencyKey, Limits, StoredContent, Verdict};
-use serde_json::{Value, json};
-
-use crate::ended::Ended;
-use crate::{Answer, Api, Refusal};
-use fields::Fields;
-use languages::{RUNNERS, Runner};
 use quorun_http::app::App;
 use quorun_http::error::{ApiError, ErrorType};
 use quorun_http::render::json::Json;
 use quorun_http::request::admission::Admission;
 use quorun_http::request::{Requester, values};
 use quorun_http::v1::jobs::Waiter;
+use quorun_model::{Content, IdempotencyKey, Limits, StoredContent, Verdict};
+use serde_json::{Value, json};
+
+use crate::ended::Ended;
+use crate::{Answer, Api, Refusal};
 
 /// Maximum size of the files in an answer, in bytes.
 const MAX_FETCHED: u64 = 64 << 20;
@@ -291,7 +291,7 @@ async fn run(
 async fn submit(
     submissions: &Submissions,
     requester: &Requester,
-    spec: quorun_ledger::JobSpec,
+    spec: quorun_model::JobSpec,
     key: IdempotencyKey,
 ) -> Result<(quorun_engine::jobs::Accepted, Option<Permit>), ApiError> {
     let Admission { place, waits } = requester.admit_without_body(true).await?;

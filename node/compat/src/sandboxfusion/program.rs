@@ -1,7 +1,7 @@
 //! Files of a program, named and completed as SandboxFusion does it.
 
 use quorun_engine::submission::{Draft, DraftFile};
-use quorun_ledger::Language;
+use quorun_model::Language;
 
 use super::languages::Runner;
 use crate::dialects::words;

@@ -19,9 +19,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use quorun_ledger::codec::Record as _;
-use quorun_ledger::{Counters, Event, JobId, NodeId, StateHash, keys};
-use quorun_proto::v1::{self, read_records_request::Wanted};
+use quorun_ledger::{Counters, Event, Record as _, StateHash, keys};
+use quorun_model::{JobId, NodeId};
+use quorun_proto::v1::read_records_request::Wanted;
+use quorun_proto::v1::{self};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_stream::wrappers::UnboundedReceiverStream;
@@ -265,7 +266,7 @@ impl Follower {
         request
     }
 
-    fn take(&self, news: v1::FollowReply) -> Result<(), quorun_ledger::codec::DecodeError> {
+    fn take(&self, news: v1::FollowReply) -> Result<(), quorun_model::codec::DecodeError> {
         self.upstream.advance(news.next_index);
         let applied = news.next_index.saturating_sub(1);
         self.parts.status.send_if_modified(|status| {

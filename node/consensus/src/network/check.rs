@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use quorun_proto::{CLUSTER_KEY, FROM_KEY, PROOF_KEY, TARGET_KEY};
 use quorun_storage::ClusterId;
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};

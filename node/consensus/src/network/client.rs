@@ -18,7 +18,7 @@ use openraft::raft::{
     SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use parking_lot::Mutex;
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use quorun_proto::v1;
 use quorun_storage::{ClusterId, History, LedgerSnapshot, Member, SnapshotReader};
 use tokio::sync::mpsc;

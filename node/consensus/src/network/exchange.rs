@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 
 use futures::FutureExt as _;
 use parking_lot::Mutex;
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Response, Status, Streaming};

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use quorun_proto::FROM_KEY;
 use tonic::{Request, Status};
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use openraft::errors::ClientWriteError;
 use openraft::impls::ProgressResponder;
-use quorun_ledger::codec::Record as _;
-use quorun_ledger::{NodeId, Reply};
+use quorun_ledger::{Record as _, Reply};
+use quorun_model::NodeId;
 use quorun_proto::v1;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
@@ -102,7 +102,7 @@ pub(super) async fn write_batch(
     let started = Instant::now();
     let handed_over = raft.write(encoded);
     #[cfg(feature = "bugs")]
-    let fenced = !quorun_ledger::bugs::Bug::AssignWithoutFence.is_on();
+    let fenced = !quorun_model::bugs::Bug::AssignWithoutFence.is_on();
     #[cfg(not(feature = "bugs"))]
     let fenced = true;
     let handed_over = if fenced {

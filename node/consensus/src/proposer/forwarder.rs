@@ -1,7 +1,7 @@
 //! Transport of forwarded commands to the leader.
 
 use bytes::Bytes;
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use quorun_proto::v1;
 
 use super::IN_FLIGHT;

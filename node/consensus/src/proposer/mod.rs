@@ -27,8 +27,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorun_ledger::codec::Record as _;
-use quorun_ledger::{Command, NodeId, QueueBound, Reply, first_commands};
+use quorun_ledger::{Command, QueueBound, Record as _, Reply, first_commands};
+use quorun_model::NodeId;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};

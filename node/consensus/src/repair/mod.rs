@@ -25,7 +25,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use quorun_proto::v1;
 use quorun_storage::{
     LedgerMeta, LedgerSnapshot, LedgerStore, Member, Received, SnapshotReader, blocking, failure,

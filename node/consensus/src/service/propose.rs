@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
-use quorun_ledger::Batch;
-use quorun_ledger::codec::Record as _;
+use quorun_ledger::{Batch, Record as _};
 use quorun_proto::v1;
 use quorun_proto::v1::propose_reply::Result as Outcome;
 use tokio::time::Instant;

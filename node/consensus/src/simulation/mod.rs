@@ -29,8 +29,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use quorun_ledger::codec::Record as _;
-use quorun_ledger::{Batch, NodeId};
+use quorun_ledger::{Batch, Record as _};
+use quorun_model::NodeId;
 pub(crate) use quorun_storage::simulation::active;
 use quorun_storage::simulation::{self as disks, random};
 pub use quorun_storage::simulation::{DiskFault, crash, disk_fault, slow_disks, sync_times};

@@ -13,9 +13,9 @@ use bytes::Bytes;
 use quorun_consensus::{
     ClusterId, Error, Handle, LedgerChange, Member, Options, PeerAccess, Status,
 };
-use quorun_ledger::{
-    Command, Completion, JobId, JobResult, JobSpec, Limits, NodeId, Outcome, Output, Reply,
-    SourceFile, StateHash, Verdict,
+use quorun_ledger::{Command, Completion, Reply, StateHash};
+use quorun_model::{
+    JobId, JobResult, JobSpec, Limits, NodeId, Outcome, Output, SourceFile, Verdict,
 };
 use quorun_proto::v1;
 use quorun_proto::v1::peer_server::{Peer, PeerServer};

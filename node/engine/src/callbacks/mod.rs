@@ -19,12 +19,17 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use queue::{DeliveryQueue, Owner, QueuedDelivery};
 use quorun_consensus::Handle;
-use quorun_ledger::callback::MAX_ATTEMPTS;
-use quorun_ledger::{
-    Callback, Command, Completion, Delivery, DeliveryAttempt, DeliveryState, Due, Job, JobId,
-    JobSpec, JobState, Reply,
+use quorun_ledger::{Command, Completion, Due, Reply};
+use quorun_model::callback::MAX_ATTEMPTS;
+use quorun_model::{
+    Callback, Delivery, DeliveryAttempt, DeliveryState, Job, JobId, JobSpec, JobState,
 };
+use sender::Receiver;
+pub use sender::Sender;
+pub(crate) use target::inner_v4;
+pub use target::{is_local_name, is_public};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -35,12 +40,6 @@ use crate::jobs::{Details, Submitted};
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::ledger::{self, ReadFailed};
 use crate::metrics::{AttemptResult, CallbackMetrics};
-use queue::{DeliveryQueue, Owner, QueuedDelivery};
-use sender::Receiver;
-
-pub use sender::Sender;
-pub(crate) use target::inner_v4;
-pub use target::{is_local_name, is_public};
 
 /// Maximum total size of the jobs whose deliveries are in progress, for all owners and for one
 /// owner, in KiB. These jobs are in memory.
@@ -357,7 +356,7 @@ fn number(delivery: &Delivery) -> u32 {
 }
 
 /// Combines a finished job with its delivery.
-fn details(job: Job, output: quorun_ledger::Output, delivery: Delivery, spec: JobSpec) -> Details {
+fn details(job: Job, output: quorun_model::Output, delivery: Delivery, spec: JobSpec) -> Details {
     Details {
         submitted: Submitted::of(spec, &job, &output),
         job,

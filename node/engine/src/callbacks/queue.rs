@@ -10,7 +10,7 @@
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
-use quorun_ledger::JobId;
+use quorun_model::JobId;
 
 /// Maximum number of concurrent deliveries.
 pub const MAX_SENDING: usize = 256;

@@ -17,7 +17,7 @@ use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::dns::Name;
 use hyper_util::rt::TokioExecutor;
-use quorun_ledger::{Callback, CallbackFormat, JobId};
+use quorun_model::{Callback, CallbackFormat, JobId};
 use rustls::{ClientConfig, RootCertStore};
 use tower_service::Service;
 use url::{Host, Url};

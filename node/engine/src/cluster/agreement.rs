@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use quorun_consensus::Handle;
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use quorun_proto::v1::{NodeReport, PeerReport, StateAt};
 use tokio::sync::watch;
 use tracing::{error, info};

@@ -3,7 +3,8 @@
 use std::ops::RangeInclusive;
 
 use quorun_consensus::{ProposeError, Status};
-use quorun_ledger::{NodeId, Reply};
+use quorun_ledger::Reply;
+use quorun_model::NodeId;
 
 use crate::jobs;
 use crate::ledger::{ReadFailed, Unavailable};

@@ -182,10 +182,8 @@ fn old_enough(finished_ms: &[u64], now: u64) -> u32 {
 mod tests {
     use std::collections::BTreeSet;
 
-    use quorun_ledger::{
-        Batch, Callback, JobId, JobSpec, KNOWN_TO_ALL, MemoryStore, RULES_ATTEMPTS, RULES_HEALTH,
-        Transaction, first_commands,
-    };
+    use quorun_ledger::{Batch, KNOWN_TO_ALL, MemoryStore, Transaction, first_commands};
+    use quorun_model::{Callback, JobId, JobSpec, RULES_ATTEMPTS, RULES_HEALTH};
 
     use super::*;
 

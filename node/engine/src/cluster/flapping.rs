@@ -7,7 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorun_ledger::{Node, NodeId};
+use quorun_ledger::Node;
+use quorun_model::NodeId;
 use tokio::time::Instant;
 use tracing::info;
 

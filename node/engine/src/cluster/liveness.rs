@@ -12,7 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use quorun_ledger::{Node, NodeId};
+use quorun_ledger::Node;
+use quorun_model::NodeId;
 use quorun_proto::v1::{NodeReport, PeerReport};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -419,7 +420,7 @@ impl Liveness {
 
 #[cfg(test)]
 mod tests {
-    use quorun_ledger::Labels;
+    use quorun_model::Labels;
 
     use super::*;
     use crate::cluster::health::Ailment;

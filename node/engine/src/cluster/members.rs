@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use quorun_consensus::Status;
-use quorun_ledger::{Command, NodeId, Rejection, Reply};
+use quorun_ledger::{Command, Rejection, Reply};
+use quorun_model::NodeId;
 use quorun_proto::v1::MoveLeaderRequest;
 use tonic::Code;
 use tracing::info;

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::BoxFuture;
 use quorun_consensus::Status;
-use quorun_ledger::{Counters, FileTotals, Node, NodeId, StateHash};
+use quorun_ledger::{Counters, Node, StateHash};
+use quorun_model::{FileTotals, NodeId};
 use quorun_proto::v1::PeerReport;
 use uuid::Uuid;
 

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use quorun_consensus::{Handle, Member, Status};
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use tracing::{debug, info, warn};
 
 use crate::cluster::health::Cause;

@@ -10,8 +10,9 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use quorun_consensus::{EXECUTOR_FINDS_LEADER, Handle};
-use quorun_ledger::job::MACHINE;
-use quorun_ledger::{Command, Node, NodeId, Reply, next_rules};
+use quorun_ledger::{Command, Node, Reply, next_rules};
+use quorun_model::NodeId;
+use quorun_model::job::MACHINE;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};

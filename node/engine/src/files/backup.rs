@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use futures::future::BoxFuture;
 use quorun_consensus::{Backup, ClusterId};
 use quorun_files::Kept;
-use quorun_ledger::{FileHash, StoreError};
+use quorun_ledger::StoreError;
+use quorun_model::FileHash;
 
 use super::{Error, Files};
 use crate::ledger::{self, ReadFailed};

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorun_ledger::FileHash;
+use quorun_model::FileHash;
 use tokio::time::timeout;
 use tracing::{debug, warn};
 

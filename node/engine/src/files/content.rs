@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorun_files::{LARGEST_IN_MEMORY, Reader};
-use quorun_ledger::{FileHash, NodeId};
+use quorun_model::{FileHash, NodeId};
 use quorun_objects::RemoteReader;
 use quorun_proto::v1::ReadPieceRequest;
 use tokio::time::timeout;
@@ -53,12 +53,12 @@ impl Files {
     /// Returns an error if the bytes of a stored file cannot be found.
     pub fn read<'a>(
         &'a self,
-        content: &'a quorun_ledger::Content,
+        content: &'a quorun_model::Content,
     ) -> BoxFuture<'a, Result<Bytes, Error>> {
         Box::pin(async move {
             let stored = match content {
-                quorun_ledger::Content::Inline(bytes) => return Ok(bytes.clone()),
-                quorun_ledger::Content::Stored(stored) => stored,
+                quorun_model::Content::Inline(bytes) => return Ok(bytes.clone()),
+                quorun_model::Content::Stored(stored) => stored,
             };
             self.open(stored.hash).await?.read_all(stored.size).await
         })

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use quorun_files::UploadError;
-use quorun_ledger::{FileHash, NodeId};
+use quorun_model::{FileHash, NodeId};
 use quorun_proto::v1::{CopyFileRequest, ReadFileRequest};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -36,7 +36,7 @@ pub(super) const AT_ONCE: usize = 4;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FileFigures {
     /// Undamaged files on this node's disk.
-    pub here: quorun_ledger::FileTotals,
+    pub here: quorun_model::FileTotals,
     /// True if they are only those that the node has used.
     pub is_cache: bool,
     /// Number of files copied from other nodes since the start.

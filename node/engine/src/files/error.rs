@@ -3,8 +3,8 @@
 use std::io;
 
 use quorun_files::UploadError;
-use quorun_ledger::FileHash;
 use quorun_ledger::view::FileUsers;
+use quorun_model::FileHash;
 
 use crate::jobs;
 use crate::ledger::ReadFailed;

@@ -3,7 +3,7 @@
 //! the first job that needs an inherited file gives the owner a copy.
 
 use futures::future::BoxFuture;
-use quorun_ledger::FileHash;
+use quorun_model::FileHash;
 
 use super::{Error, Files, OwnedFile};
 use crate::caller::Principal;

@@ -56,13 +56,21 @@ use std::sync::Mutex;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+pub use backup::BackedUp;
+pub use content::Content;
+pub use copies::FileFigures;
+pub use error::Error;
 use futures::future::BoxFuture;
+pub use objects::Objects;
+pub use outage::StorageWatch;
+pub use outputs::Outputs;
 use quorun_consensus::{Handle, ProposeError, ReadError};
 use quorun_files::{FileStore, Reader, Upload};
-use quorun_ledger::{
-    Command, FileFilter, FileHash, FilePage, NodeId, Rejection, Reply, StoredContent, StoredFile,
-};
+use quorun_ledger::{Command, FileFilter, FilePage, Rejection, Reply};
+use quorun_model::{FileHash, NodeId, StoredContent, StoredFile};
 use quorun_opaque::OpaqueArc;
+pub use segments::Segments;
+pub use service::FilesService;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tracing::{debug, info};
@@ -72,16 +80,6 @@ use crate::caller::Principal;
 use crate::jobs::{self, DEADLINE};
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::ledger;
-
-pub use backup::BackedUp;
-pub use content::Content;
-pub use copies::FileFigures;
-pub use error::Error;
-pub use objects::Objects;
-pub use outage::StorageWatch;
-pub use outputs::Outputs;
-pub use segments::Segments;
-pub use service::FilesService;
 
 /// Bounds on the files of clients.
 #[derive(Clone, Copy, Debug)]

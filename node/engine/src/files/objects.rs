@@ -9,7 +9,7 @@ use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use quorun_ledger::FileHash;
+use quorun_model::FileHash;
 use quorun_objects::{Error as StorageError, ObjectStorage};
 use quorun_proto::v1::{PeerReport, StoredFiles};
 use tracing::{info, warn};

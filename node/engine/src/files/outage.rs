@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use quorun_executor::deadline::Step;
-use quorun_ledger::{Command, FileHash, View};
+use quorun_ledger::{Command, View};
+use quorun_model::FileHash;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};

@@ -12,7 +12,7 @@ use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use quorun_executor::{NewFile, OutputStore};
 use quorun_files::Upload;
-use quorun_ledger::{FileHash, JobResult, OutputFile};
+use quorun_model::{FileHash, JobResult, OutputFile};
 use tokio::time::Instant;
 use tracing::warn;
 

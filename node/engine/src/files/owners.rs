@@ -2,7 +2,7 @@
 
 use futures::future::BoxFuture;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use quorun_ledger::FileHash;
+use quorun_model::FileHash;
 
 use super::{Error, Files};
 

@@ -2,7 +2,8 @@
 
 use futures::future::BoxFuture;
 use quorun_ledger::view::{FileUsers, Selecting};
-use quorun_ledger::{Command, FileHash, Rejection, Reply};
+use quorun_ledger::{Command, Rejection, Reply};
+use quorun_model::FileHash;
 
 use super::{Error, Files};
 use crate::ledger;

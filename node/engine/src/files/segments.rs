@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorun_executor::{NewFile, OutputStore};
 use quorun_files::Upload;
-use quorun_ledger::FileHash;
+use quorun_model::FileHash;
 
 use super::{Error, Files};
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use futures::Stream;
 use quorun_files::Reader;
-use quorun_ledger::{FileHash, NodeId};
+use quorun_model::{FileHash, NodeId};
 use quorun_proto::FROM_KEY;
 use quorun_proto::v1::files_server::{Files as Service, FilesServer};
 use quorun_proto::v1::{

@@ -9,7 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
-use quorun_ledger::{Command, FileHash};
+use quorun_ledger::Command;
+use quorun_model::FileHash;
 use tokio::time::timeout;
 use tracing::{debug, info, warn};
 use uuid::Uuid;

@@ -10,7 +10,7 @@ use std::sync::{MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use futures::{StreamExt as _, TryStreamExt as _};
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use quorun_proto::v1::CopyAllRequest;
 use tracing::debug;
 

@@ -3,14 +3,11 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-use futures::future::BoxFuture;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use quorun_ledger::{
-    Command, Counters, IdempotencyKey, Job, JobFilter, JobId, JobSpec, JobState, Rejection, Reply,
-    Submission,
-};
+use quorun_ledger::{Command, Counters, JobFilter, Rejection, Reply, Submission};
+use quorun_model::{IdempotencyKey, Job, JobId, JobSpec, JobState};
 use tracing::info;
 
 use super::{Accepted, Error, Jobs, SubmissionPermit};

@@ -1,7 +1,8 @@
 //! Errors of requests about jobs.
 
 use quorun_consensus::ProposeError;
-use quorun_ledger::{JobId, Owner, Rejection};
+use quorun_ledger::Rejection;
+use quorun_model::{JobId, Owner};
 
 use super::DEADLINE;
 use crate::admission::disk_space::Low;

@@ -15,16 +15,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
 use quorun_executor::{CaseEnded, Chunk, LogChunk, Stream as Std};
-use quorun_ledger::{JobId, JobState, NodeId, Resource, TestResult, codec};
-use quorun_proto::v1::{Stream as WireStream, WatchRequest, watch_reply::Event};
+use quorun_model::{JobId, JobState, NodeId, Resource, TestResult, codec};
+use quorun_proto::v1::watch_reply::Event;
+use quorun_proto::v1::{Stream as WireStream, WatchRequest};
 use tokio::time::Instant;
 use tracing::debug;
 
+use super::{Details, Error, Jobs, stream_of};
 use crate::jobs::session_use::OpenUse;
 use crate::jobs::watchers::Watch;
 use crate::streams::cursor::{self, Position, Replaced, StreamCursor};
-
-use super::{Details, Error, Jobs, stream_of};
 
 /// Time limit for the first answer of the node that runs the attempt.
 const LOG_DEADLINE: Duration = Duration::from_secs(12);

@@ -1,7 +1,8 @@
 //! Removal of a finished job before its retention period is over.
 
 use futures::future::BoxFuture;
-use quorun_ledger::{Command, JobId, Rejection, Reply};
+use quorun_ledger::{Command, Rejection, Reply};
+use quorun_model::JobId;
 
 use super::{Error, Jobs};
 use crate::ledger;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorun_consensus::Handle;
-use quorun_ledger::Job;
+use quorun_model::Job;
 use tokio::sync::Notify;
 use uuid::Uuid;
 

@@ -6,10 +6,8 @@ use std::time::Instant;
 
 use futures::future::BoxFuture;
 use quorun_ledger::session::SessionSettings;
-use quorun_ledger::{
-    Command, IdempotencyKey, JobId, JobSpec, Owner, Priority, Rejection, Reply, Submission,
-    requirement,
-};
+use quorun_ledger::{Command, Rejection, Reply, Submission};
+use quorun_model::{IdempotencyKey, JobId, JobSpec, Owner, Priority, requirement};
 use tracing::info;
 
 use super::{Error, Inner, Jobs, key_of_end_user, key_of_item};
@@ -265,7 +263,7 @@ impl Inner {
             let name = owner.name.clone();
             let load =
                 ledger::read_few(&self.consensus, move |view| view.owner_load(&name)).await?;
-            rejection = owner.refuses(&load, bytes, Some(self.queue));
+            rejection = load.refuses(owner, bytes, Some(self.queue));
         }
         let Some(rejection) = rejection else {
             return Ok(());

@@ -1,7 +1,8 @@
 //! Explanation why no node takes a queued job.
 
-use quorun_ledger::requirement::parts_of_needs;
-use quorun_ledger::{Node, NodeId, Requirement};
+use quorun_ledger::Node;
+use quorun_model::requirement::parts_of_needs;
+use quorun_model::{NodeId, Requirement};
 
 /// Maximum number of nodes that a sentence names.
 const MAX_NAMED: usize = 4;
@@ -9,7 +10,7 @@ const MAX_NAMED: usize = 4;
 /// Returns what a queued job with these needs waits for, and why no node provides it. Returns
 /// `None` if the job has no requirements and only waits for its turn.
 pub(super) fn waiting_for(needs: &str, nodes: &[Node]) -> Option<String> {
-    if needs == quorun_ledger::job::MACHINE {
+    if needs == quorun_model::job::MACHINE {
         return Some(
             "a node that takes jobs and has the language of the session's image".to_owned(),
         );
@@ -124,7 +125,7 @@ fn list(items: &[impl ToString]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use quorun_ledger::requirement::parse_label;
+    use quorun_model::requirement::parse_label;
 
     use super::*;
 

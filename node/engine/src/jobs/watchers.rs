@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 
 use quorun_consensus::{Handle, Subscriptions};
-use quorun_ledger::JobId;
+use quorun_model::JobId;
 use tokio::sync::watch;
 
 /// A job with at least one [`Watch`].

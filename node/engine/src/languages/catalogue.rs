@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use futures::future::{BoxFuture, join_all};
 use quorun_consensus::Handle;
 use quorun_executor::Executor;
-use quorun_ledger::{Limits, NodeId};
+use quorun_model::{Limits, NodeId};
 use quorun_opaque::OpaqueArc;
 use quorun_proto::v1::{Blank, LanguageReport};
 use tokio_util::sync::CancellationToken;

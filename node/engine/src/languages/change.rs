@@ -4,7 +4,8 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use quorun_executor::Presence;
-use quorun_ledger::{Command, Language, Limits, Rejection, Reply};
+use quorun_ledger::{Command, Rejection, Reply};
+use quorun_model::{Language, Limits};
 use tracing::info;
 
 use super::catalogue::{Age, Catalogue, LanguageStatus, find, named};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quorun_ledger::language::COMPILE_ARGS_PLACEHOLDER;
-use quorun_ledger::{Language, Limits, Requirement, StepLimits};
+use quorun_model::language::COMPILE_ARGS_PLACEHOLDER;
+use quorun_model::{Language, Limits, Requirement, StepLimits};
 use serde::Deserialize;
 
 use super::DefinitionError;
@@ -26,7 +26,7 @@ const MAX_EXAMPLE: usize = 16 << 10;
 /// Definition of a language, as written in a language file or sent by an admin.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[allow(missing_docs)] // the fields of `quorun_ledger::Language`
+#[allow(missing_docs)] // the fields of `quorun_model::Language`
 pub struct Definition {
     pub name: String,
     #[serde(default)]
@@ -262,7 +262,7 @@ fn check_preload(
             .all(|part| !part.is_empty() && part.chars().all(|c| c.is_alphanumeric() || c == '_'))
     };
     let is_entry = |entry: &str| {
-        let (module, words) = quorun_ledger::language::preloaded(entry);
+        let (module, words) = quorun_model::language::preloaded(entry);
         let mut words = words.into_iter().flat_map(|words| words.split(' '));
         entry.len() <= MAX_SOURCE && is_module(module) && words.all(is_module)
     };

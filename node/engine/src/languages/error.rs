@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorun_consensus::ProposeError;
-use quorun_ledger::{NodeId, Rejection, Reply};
+use quorun_ledger::{Rejection, Reply};
+use quorun_model::NodeId;
 use serde_json::Value;
 
 use crate::languages::registry::Snapshot;

@@ -4,7 +4,8 @@ use quorun_api::cluster::{DOCKER_LABEL, NATIVE_LABEL};
 pub use quorun_executor::Ability;
 use quorun_executor::Kind;
 use quorun_executor::native::Isolation;
-use quorun_ledger::{Node, Requirement};
+use quorun_ledger::Node;
+use quorun_model::Requirement;
 
 /// Mark of a native node among the languages in its record. Its label is not enough: a new cluster
 /// records labels only after it has raised its rules, and its first session must already be native.

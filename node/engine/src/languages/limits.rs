@@ -1,6 +1,6 @@
 //! Limits in language definitions.
 
-use quorun_ledger::{Language, Limits, StepLimits};
+use quorun_model::{Language, Limits, StepLimits};
 use serde::Deserialize;
 
 use super::DefinitionError;

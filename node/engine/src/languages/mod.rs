@@ -19,17 +19,15 @@ use std::path::Path;
 use std::sync::LazyLock;
 
 use anyhow::{Context, ensure};
-use quorun_ledger::{Language, Limits};
-use quorun_text::document::text_of;
-use serde::Deserialize;
-
-use limits::lower;
-
 pub use catalogue::{Catalogue, LanguageStatus, Listing, NoReport, Parts};
 pub use change::{Changed, NewLanguage, Precondition, check};
 pub use definition::{Definition, define};
 pub use error::{DefinitionError, Error};
+use limits::lower;
 pub use limits::{PartialLimits, PartialStepLimits, check_maximum};
+use quorun_model::{Language, Limits};
+use quorun_text::document::text_of;
+use serde::Deserialize;
 
 /// Language file of the standard image.
 const BUILT_IN: &str = include_str!("../../../../sandbox/image/languages.toml");

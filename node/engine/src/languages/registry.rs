@@ -3,7 +3,7 @@
 //! Entries of the ledger take precedence over the file. A language that the ledger defines is the
 //! same on all nodes. The ledger can also disable a language of the file, which is enabled again
 //! when the entry is removed. A job in a language of the ledger carries its definition (see
-//! [`quorun_ledger::Pinned`]), and waits for a node that can run this definition.
+//! [`quorun_model::Pinned`]), and waits for a node that can run this definition.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,8 +13,9 @@ use quorun_api::cluster::DOCKER_LABEL;
 use quorun_consensus::Handle;
 use quorun_executor::{Ability, Kind, own_images};
 use quorun_languages::features::Feature;
-use quorun_ledger::language::{Definition, LanguageEntry, needed};
-use quorun_ledger::{JobSpec, Language, Node, NodeId, Pinned, Resource};
+use quorun_ledger::Node;
+use quorun_model::language::{Definition, LanguageEntry, needed};
+use quorun_model::{JobSpec, Language, NodeId, Pinned, Resource};
 use tokio::sync::watch;
 
 use crate::languages::executors::{Executors, has_label, without_versions};
@@ -452,7 +453,7 @@ impl LanguageRegistry {
 
 #[cfg(test)]
 mod tests {
-    use quorun_ledger::{Commands, Labels};
+    use quorun_model::{Commands, Labels};
 
     use super::*;
 

@@ -8,16 +8,16 @@
 
 mod callbacks;
 
+pub use callbacks::{AttemptResult, CallbackMetrics, LookupResult};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
-use quorun_ledger::{Completion, Verdict};
+use quorun_ledger::Completion;
 use quorun_metrics::Histogram;
+use quorun_model::Verdict;
 use quorun_opaque::OpaqueArc;
 
 use crate::admission::{LimitExceeded, Resource, Scope};
-
-pub use callbacks::{AttemptResult, CallbackMetrics, LookupResult};
 
 /// Counters that differ in the value of one label.
 #[derive(Clone, Debug)]

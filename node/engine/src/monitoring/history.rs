@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use quorun_consensus::Handle;
-use quorun_ledger::{JobId, NodeId};
+use quorun_model::{JobId, NodeId};
 use tokio::sync::mpsc;
 use tracing::debug;
 

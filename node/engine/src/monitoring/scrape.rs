@@ -11,7 +11,8 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use quorun_consensus::{Handle, Status};
 use quorun_executor::Executor;
-use quorun_ledger::{FileTotals, Node, NodeId};
+use quorun_ledger::Node;
+use quorun_model::{FileTotals, NodeId};
 
 use crate::admission::{AdmissionControl, Resource};
 use crate::cluster::health::{Cause, Health};
@@ -372,7 +373,7 @@ impl Scrape {
         page.gauge(
             "quorun_known_rules",
             "Number of the newest rules that this node's program knows",
-            u64::from(quorun_ledger::RULES),
+            u64::from(quorun_model::RULES),
         )?;
         page.gauge(
             "quorun_ledger_applied_index",

@@ -24,8 +24,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorun_executor::Network;
-use quorun_ledger::JobSpec;
-use quorun_ledger::job::network::{ConnectionOutcome, Connections};
+use quorun_model::JobSpec;
+use quorun_model::job::network::{ConnectionOutcome, Connections};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 

@@ -21,7 +21,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use quorun_executor::DIRECT_HEADER;
 use quorun_executor::relay::{Endpoint, Socket, Waiting, relay};
-use quorun_ledger::job::network::ConnectionOutcome;
+use quorun_model::job::network::ConnectionOutcome;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::task::JoinSet;
 

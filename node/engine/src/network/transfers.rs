@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 
 use quorun_executor::relay::{Endpoint, Socket, Waiting};
-use quorun_ledger::job::network::{ConnectionOutcome, Connections, MAX_CONNECTIONS, OTHER_HOSTS};
+use quorun_model::job::network::{ConnectionOutcome, Connections, MAX_CONNECTIONS, OTHER_HOSTS};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 

@@ -1,8 +1,9 @@
 //! The lasting records of submissions. All reads are linearizable.
 
+use quorun_ledger::JobFilter;
 use quorun_ledger::grades::{Grade, GradeTotals, Report};
 use quorun_ledger::view::CurrentProblems;
-use quorun_ledger::{JobFilter, JobId, JobSpec, RULES_ATTEMPTS};
+use quorun_model::{JobId, JobSpec, RULES_ATTEMPTS};
 
 use crate::caller::Principal;
 use crate::jobs::rules::wait_for_rules;

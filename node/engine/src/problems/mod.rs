@@ -12,11 +12,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::BytesMut;
 use futures::future::BoxFuture;
-use quorun_ledger::codec::Record as _;
-use quorun_ledger::{
-    Command, FileHash, JobProblem, JobSpec, Manifest, Problem, ProblemContent, Rejection, Reply,
-    StoredContent,
-};
+use quorun_ledger::{Command, Manifest, Problem, ProblemContent, Record as _, Rejection, Reply};
+use quorun_model::{FileHash, JobProblem, JobSpec, StoredContent};
 
 pub use self::list::ProblemFilter;
 use crate::files::{Error, Files};

@@ -1,7 +1,8 @@
 //! Problems that their owners share. Others name such a problem `OWNER/NAME`.
 
 use futures::future::BoxFuture;
-use quorun_ledger::{Calls, Checker, Content, JobSpec, Manifest, Problem, TestCase};
+use quorun_ledger::{Manifest, Problem};
+use quorun_model::{Calls, Checker, Content, JobSpec, TestCase};
 use quorun_text::statement::without_comments;
 
 use super::Problems;

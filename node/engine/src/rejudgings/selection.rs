@@ -13,9 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorun_consensus::Records;
 use quorun_ledger::grades::Grade;
 use quorun_ledger::rejudging::{Phase, Rejudging};
-use quorun_ledger::{
-    Job, JobFilter, JobId, JobSpec, JobState, Problem, QueueBound, StoreError, View, stored_size,
-};
+use quorun_ledger::{JobFilter, Problem, QueueBound, StoreError, View, stored_size};
+use quorun_model::{Job, JobId, JobSpec, JobState};
 
 use super::SCANNED;
 
@@ -119,7 +118,7 @@ pub(super) fn select(
                 };
                 let held = open.at_most(&owner.name).min(load.unfinished);
                 fits &= owner.max_jobs.is_none_or(|most| held < half(most))
-                    && owner.refuses(load, size, Some(queue)).is_none();
+                    && load.refuses(owner, size, Some(queue)).is_none();
                 load.unfinished += 1;
                 load.queued += 1;
                 load.queued_bytes += size;

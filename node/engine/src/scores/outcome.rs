@@ -1,7 +1,7 @@
 //! Results of answers, and the reasons why an answer can lack one.
 
 use quorun_api::words::{RowFault, ScoreReason};
-use quorun_ledger::JobId;
+use quorun_model::JobId;
 
 use super::problem::Problem;
 use crate::admission::LimitExceeded;

@@ -9,7 +9,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use quorun_languages::answers::{Syntax, family};
-use quorun_ledger::{Content, FileHash, StoredContent};
+use quorun_model::{Content, FileHash, StoredContent};
 use quorun_text::python_json;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use quorun_api::words::ScoreReason;
-use quorun_ledger::{IdempotencyKey, JobId, JobSpec, Outcome, Output, Party, Score, Verdict};
+use quorun_model::{IdempotencyKey, JobId, JobSpec, Outcome, Output, Party, Score, Verdict};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::Notify;
 

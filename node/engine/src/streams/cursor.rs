@@ -11,7 +11,7 @@ use std::str::FromStr;
 
 use bytes::Bytes;
 use quorun_executor::Stream as Std;
-use quorun_ledger::JobState;
+use quorun_model::JobState;
 
 /// Upper bound of the length of a position, in bytes.
 const MAX_TEXT: usize = 80;

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorun_executor::{Interaction, deadline};
-use quorun_ledger::Terminal;
+use quorun_model::Terminal;
 use tokio::sync::{mpsc, watch};
 
 use crate::streams::output_log::Attempt;
@@ -218,9 +218,10 @@ impl Drop for ClientEnd {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use futures::FutureExt;
-    use quorun_ledger::JobId;
+    use quorun_model::JobId;
+
+    use super::*;
 
     fn attempt() -> Attempt {
         (JobId::new(uuid::Uuid::now_v7()), 1)

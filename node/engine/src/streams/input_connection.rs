@@ -4,7 +4,7 @@
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use quorun_consensus::Handle;
-use quorun_ledger::{JobId, NodeId, Terminal};
+use quorun_model::{JobId, NodeId, Terminal};
 use quorun_proto::v1::{AttachRequest, AttachTo, Blank, TerminalSize, attach_request};
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use quorun_executor::{OutputLog, OutputReader};
-use quorun_ledger::JobId;
+use quorun_model::JobId;
 
 use crate::streams::cursor::Position;
 

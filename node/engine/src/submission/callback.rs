@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use http::{HeaderName, HeaderValue, Uri};
-use quorun_ledger::{Callback, Secret};
+use quorun_model::{Callback, Secret};
 use url::{Host, Url};
 
 use super::error::Invalid;

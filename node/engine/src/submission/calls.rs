@@ -3,7 +3,7 @@
 
 use quorun_api::problems::DEFAULT_TOLERANCE;
 use quorun_languages::CaseFormat;
-use quorun_ledger::{Calls, Checker};
+use quorun_model::{Calls, Checker};
 
 use super::checker::{Runs, tolerance};
 use super::draft::{Data, DraftCalls, DraftChecker, DraftTest};

@@ -1,14 +1,14 @@
 //! Checker or interactor of a submission.
 
-use crate::limits::LEAST;
 use quorun_api::problems::DEFAULT_TOLERANCE;
 use quorun_executor::checker_files;
-use quorun_ledger::{Checker, CheckerProgram, Protocol, Tolerance, Words};
+use quorun_model::{Checker, CheckerProgram, Protocol, Tolerance, Words};
 
 use super::draft::{DraftChecker, DraftJudge};
 use super::error::Invalid;
 use super::rules::{Rules, words};
 use super::source_files::is_below;
+use crate::limits::LEAST;
 use crate::wording::quoted;
 
 /// The runs that a checker or an interactor judges.

@@ -5,8 +5,8 @@
 //! them may happen to be right, so a single rejection suffices.
 
 use quorun_languages::file;
-use quorun_ledger::job::GroupTree;
-use quorun_ledger::{Checker, JobSpec, TestCase, TestResult, Verdict};
+use quorun_model::job::GroupTree;
+use quorun_model::{Checker, JobSpec, TestCase, TestResult, Verdict};
 use serde_json::{Value, json};
 
 use super::draft::Draft;

@@ -7,7 +7,7 @@
 use quorun_api::cluster::{DOCKER_LABEL, NATIVE_LABEL};
 use quorun_executor::native::Isolation;
 use quorun_executor::{Ability, own_images};
-use quorun_ledger::{CheckerProgram, JobSpec, requirement};
+use quorun_model::{CheckerProgram, JobSpec, requirement};
 
 use super::error::Invalid;
 use super::rules::Rules;

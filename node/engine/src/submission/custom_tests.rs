@@ -1,7 +1,8 @@
 //! Custom tests: own inputs, with which a job runs in place of its problem's tests.
 
 use quorun_languages::CaseFormat;
-use quorun_ledger::{Checker, JobSpec, Limits, Manifest, TestCase};
+use quorun_ledger::Manifest;
+use quorun_model::{Checker, JobSpec, Limits, TestCase};
 
 use super::calls::take_call;
 use super::draft::DraftTest;

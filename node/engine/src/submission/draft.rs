@@ -10,7 +10,7 @@ use quorun_api::attach::Terminal;
 use quorun_api::judging::GroupRequest;
 use quorun_api::submission::LimitsRequest;
 use quorun_api::yardstick::Yardstick;
-use quorun_ledger::{Callback, Commands, Content, FileHash, StoredContent};
+use quorun_model::{Callback, Commands, Content, FileHash, StoredContent};
 use quorun_text as text;
 
 /// A job as a client has asked for it. It needs a language, and either `source` or `files`.
@@ -200,7 +200,7 @@ pub struct DraftJudging {
     pub unit_tests: Option<Box<DraftUnitTests>>,
 }
 
-/// Unit tests. See [`UnitTests`](quorun_ledger::UnitTests).
+/// Unit tests. See [`UnitTests`](quorun_model::UnitTests).
 #[derive(Clone, Debug, Default)]
 #[expect(missing_docs, reason = "the fields are those of `UnitTests`")]
 pub struct DraftUnitTests {

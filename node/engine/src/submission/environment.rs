@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use quorun_executor::own_images;
-use quorun_ledger::job::JobEnvironment;
-use quorun_ledger::{JobProblem, JobSpec, Manifest};
+use quorun_ledger::Manifest;
+use quorun_model::job::JobEnvironment;
+use quorun_model::{JobProblem, JobSpec};
 
 use super::error::{Error, Invalid, InvalidKind};
 use super::rules::not_printable;

@@ -72,7 +72,7 @@ pub enum InvalidKind {
     /// The owner has no such stored file.
     UnknownFile {
         /// Hash of the file.
-        hash: quorun_ledger::FileHash,
+        hash: quorun_model::FileHash,
     },
 }
 

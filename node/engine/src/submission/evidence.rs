@@ -1,7 +1,8 @@
 //! Refusals of tests whose verdicts would prove nothing, or whose results would give them away.
 
-use quorun_ledger::job::Yardstick;
-use quorun_ledger::{Checker, Manifest, SourceFile, TestCase, UnitTests};
+use quorun_ledger::Manifest;
+use quorun_model::job::Yardstick;
+use quorun_model::{Checker, SourceFile, TestCase, UnitTests};
 use quorun_text::pattern::matches_anything;
 
 use super::error::Invalid;

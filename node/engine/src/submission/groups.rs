@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorun_api::bounded::BoundedVec;
 use quorun_api::judging::{GroupRequest, MAX_GROUPS, MAX_POINTS};
-use quorun_ledger::{Aggregation, Points, TestCase, TestGroup};
+use quorun_model::{Aggregation, Points, TestCase, TestGroup};
 
 use super::error::Invalid;
 use super::rules::{MAX_NAME, not_printable, words};

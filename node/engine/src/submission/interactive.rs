@@ -1,7 +1,7 @@
 //! Interactive part of a submission: the terminal, and conflicts with other fields.
 
 use quorun_api::attach;
-use quorun_ledger::{Terminal, TestCase};
+use quorun_model::{Terminal, TestCase};
 
 use super::error::Invalid;
 

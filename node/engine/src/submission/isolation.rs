@@ -1,7 +1,7 @@
 //! Validation of `isolate_tests`, which says whether tests run apart from the program.
 
 use quorun_languages::Family;
-use quorun_ledger::{Checker, Language, TestCase};
+use quorun_model::{Checker, Language, TestCase};
 
 use super::error::Invalid;
 

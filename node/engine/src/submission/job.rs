@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use quorun_executor::Ability;
 use quorun_languages::features::Feature;
 use quorun_languages::frameworks::{self, replaces};
-use quorun_ledger::{
+use quorun_model::{
     Calls, Commands, Content, JobSpec, Language, Priority, SourceFile, TestCase, UnitTests,
 };
 

@@ -1,8 +1,7 @@
 //! Validation of the judging part of a submission: test cases, checker and requested output files.
 
-use crate::limits::LEAST;
 use quorun_api::judging::{MAX_PARALLEL, MAX_PASSES};
-use quorun_ledger::{Checker, CheckerProgram, Limits, Protocol, TestCase, TestGroup};
+use quorun_model::{Checker, CheckerProgram, Limits, Protocol, TestCase, TestGroup};
 
 use super::checker::Runs;
 use super::draft::{Data, DraftJudging, DraftTest};
@@ -11,6 +10,7 @@ use super::limits::limit;
 use super::rules::{MAX_NAME, Rules, not_printable, words};
 use super::source_files::{data_files, file_name};
 use super::{groups, isolation};
+use crate::limits::LEAST;
 use crate::wording::quoted;
 
 /// Maximum weight of a test case.

@@ -1,11 +1,11 @@
 //! Validation of the limits that a submission requests.
 
-use crate::limits::LEAST;
 use quorun_api::submission::LimitsRequest;
-use quorun_ledger::Limits;
+use quorun_model::Limits;
 
 use super::error::Invalid;
 use super::rules::Rules;
+use crate::limits::LEAST;
 
 /// Wall-clock time that all runs of a job may take together, as a multiple of the maximum for one
 /// run.

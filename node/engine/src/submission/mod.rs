@@ -3,7 +3,7 @@
 //! # The way of a job
 //!
 //! A job has three forms before it runs: the client's request, a [`Draft`], and a
-//! [`JobSpec`](quorun_ledger::JobSpec). It only moves forward. The last form is what the Raft log,
+//! [`JobSpec`](quorun_model::JobSpec). It only moves forward. The last form is what the Raft log,
 //! the ledger and the executor hold.
 //!
 //! 1. **Admission** (`quorun_http::request`). Before a handler reads a body, it takes a
@@ -113,10 +113,8 @@ pub use judging::MAX_WEIGHT;
 pub use limits::limit;
 pub use restricted::check_maxima;
 pub use rules::{MAX_NAME, MAX_WORD, NamedProblems, Rules, SOURCE_SETTING};
-pub use run::RunDraft;
-pub use run::{LONGEST_RUN_MS, adding};
+pub use run::{LONGEST_RUN_MS, RunDraft, adding};
 pub use service::{Parts, Submissions};
-pub use source_files::empty_source;
-pub use source_files::file_name;
+pub use source_files::{empty_source, file_name};
 pub use storing::{Change, CheckedProblem, StoredProblem};
 pub use trial::Trial;

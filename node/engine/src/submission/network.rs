@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::hosts::{HostPattern, NotAHost};
-use quorun_ledger::Language;
+use quorun_model::Language;
 
 use super::containers::ContainerNeed;
 use super::error::Invalid;
 use super::rules::Rules;
+use crate::hosts::{HostPattern, NotAHost};
 use crate::wording::quoted;
 
 impl Rules<'_> {

@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use quorun_api::problems::{DEFAULT_INCLUDED, MAX_PICTURES, MAX_STATEMENT};
 use quorun_api::submission::LimitsRequest;
-use quorun_ledger::{
-    Checker, JobProblem, JobSpec, Language, Limits, Manifest, ProblemLimits, SourceFile, TestCase,
-};
+use quorun_ledger::{Manifest, ProblemLimits};
+use quorun_model::{Checker, JobProblem, JobSpec, Language, Limits, SourceFile, TestCase};
 use quorun_text::statement::{FORMATS, PICTURES, is_picture};
 
 use super::draft::{Data, Draft, DraftFile, DraftTest, ProblemDraft};
@@ -635,7 +634,8 @@ fn thousandths(field: &str, factor: f64) -> Result<u32, Invalid> {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use quorun_ledger::{FileHash, Problem, ProblemContent, StoredContent};
+    use quorun_ledger::{Problem, ProblemContent};
+    use quorun_model::{FileHash, StoredContent};
 
     use super::*;
     use crate::languages::registry::LanguageRegistry;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorun_ledger::{CheckerProgram, Language, Requirement};
+use quorun_model::{CheckerProgram, Language, Requirement};
 
 use super::error::Invalid;
 use super::rules::Rules;

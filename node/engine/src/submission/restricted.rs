@@ -5,7 +5,7 @@
 //! all rules for the submitters to a shared problem apply to it.
 
 use quorun_api::submission::LimitsRequest;
-use quorun_ledger::{JobSpec, Limits};
+use quorun_model::{JobSpec, Limits};
 
 use super::draft::{Draft, DraftJudging, DraftTest};
 use super::error::Invalid;

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorun_ledger::{Content, Language, Manifest};
+use quorun_ledger::Manifest;
+use quorun_model::{Content, Language};
 
 use super::error::Invalid;
 use crate::languages::registry::{RegisteredLanguage, Snapshot};

@@ -1,9 +1,9 @@
 //! Validation of the runs of sessions.
 
 use quorun_api::submission::LimitsRequest;
-use quorun_ledger::action::{Action, FileAction, FileCall, Input, Mode, Repeat, RunSpec};
 use quorun_ledger::session::SessionSettings;
-use quorun_ledger::{JobSpec, Limits};
+use quorun_model::action::{Action, FileAction, FileCall, Input, Mode, Repeat, RunSpec};
+use quorun_model::{JobSpec, Limits};
 
 use super::draft::DraftFile;
 use super::error::Invalid;

@@ -3,12 +3,13 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use quorun_ledger::QueueBound;
+use quorun_model::Limits;
+
+use super::rules::{NamedProblems, Rules};
 use crate::languages::registry::LanguageRegistry;
 use crate::limits::Ceilings;
 use crate::network;
-use quorun_ledger::{Limits, QueueBound};
-
-use super::rules::{NamedProblems, Rules};
 
 /// Low limits, which generated requests can reach.
 pub const CEILINGS: Ceilings = Ceilings {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorun_consensus::Handle;
-use quorun_ledger::{Content, FileHash, IdempotencyKey, JobSpec, StoredContent};
+use quorun_model::{Content, FileHash, IdempotencyKey, JobSpec, StoredContent};
 use quorun_opaque::OpaqueArc;
 
 use super::draft::{Data, Draft};

@@ -8,8 +8,8 @@ use std::time::Instant;
 
 use quorun_languages::Family;
 use quorun_languages::frameworks::Runner;
-use quorun_ledger::job::Yardstick;
-use quorun_ledger::{Checker, JobSpec, Language, TestResult, Verdict};
+use quorun_model::job::Yardstick;
+use quorun_model::{Checker, JobSpec, Language, TestResult, Verdict};
 
 use super::error::Error;
 use super::service::Submissions;

@@ -3,8 +3,9 @@
 
 use std::time::Instant;
 
-use quorun_ledger::job::Answers;
-use quorun_ledger::{Content, JobSpec, Manifest, Party, StoredContent, Verdict};
+use quorun_ledger::Manifest;
+use quorun_model::job::Answers;
+use quorun_model::{Content, JobSpec, Party, StoredContent, Verdict};
 
 use super::custom_tests::without_plain_answers;
 use super::draft::Draft;

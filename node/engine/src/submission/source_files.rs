@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorun_ledger::{Language, SourceFile};
+use quorun_model::{Language, SourceFile};
 use quorun_text as text;
 
 use super::draft::DraftFile;

@@ -6,7 +6,8 @@
 use std::time::Instant;
 
 use quorun_languages::Interface;
-use quorun_ledger::{JobSpec, Language, Manifest, Verdict};
+use quorun_ledger::Manifest;
+use quorun_model::{JobSpec, Language, Verdict};
 
 use super::draft::{Data, Draft, DraftFile};
 use super::error::{Error, Invalid};

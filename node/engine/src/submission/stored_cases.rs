@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorun_languages::CaseFormat;
-use quorun_ledger::{Content, JobSpec};
+use quorun_model::{Content, JobSpec};
 
 use super::calls::move_call;
 use super::draft::{Data, DraftJudging};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use quorun_ledger::job::Yardstick;
 use quorun_ledger::{KNOWN_TO_ALL, Manifest, Problem, ProblemContent};
+use quorun_model::job::Yardstick;
 
 use super::draft::{EditedCases, ProblemDraft};
 use super::error::{Error, Invalid};

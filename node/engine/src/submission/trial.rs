@@ -11,11 +11,9 @@ use std::time::{Duration, Instant};
 
 use quorun_languages::Family;
 use quorun_languages::frameworks::{Runner, check_language, replaces};
-use quorun_ledger::job::Yardstick;
-use quorun_ledger::{
-    Checker, JobId, JobSpec, Language, Manifest, Outcome, Output, Party, Problem, ProblemContent,
-    UnitTests, Verdict,
-};
+use quorun_ledger::{Manifest, Problem, ProblemContent};
+use quorun_model::job::Yardstick;
+use quorun_model::{Checker, JobId, JobSpec, Language, Outcome, Output, Party, UnitTests, Verdict};
 use quorun_text::report::{is_named, is_test_file};
 
 use super::checker_trial::{Finding, falsified_cases, finding};
@@ -23,9 +21,8 @@ use super::draft::{Data, Draft, DraftFile};
 use super::error::{Error, Invalid};
 use super::rules::Rules;
 use super::service::Submissions;
-use super::shared_trial;
 use super::starter_trial::{self, Starter};
-use super::yardstick;
+use super::{shared_trial, yardstick};
 use crate::caller::Principal;
 use crate::jobs::SubmissionPermit;
 

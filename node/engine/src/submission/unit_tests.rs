@@ -1,7 +1,7 @@
 //! Validation of unit tests.
 
 use quorun_languages::{Family, frameworks};
-use quorun_ledger::{Language, Limits, SourceFile, UnitTests};
+use quorun_model::{Language, Limits, SourceFile, UnitTests};
 
 use super::draft::{Data, DraftFile, DraftUnitTests};
 use super::error::Invalid;

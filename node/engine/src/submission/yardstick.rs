@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use quorun_api::yardstick as api;
 use quorun_languages::frameworks::pairing::varying_names;
 use quorun_languages::frameworks::report::ReportedTest;
-use quorun_ledger::job::{ExpectedTest, TestRun, Yardstick};
-use quorun_ledger::{Checker, JobSpec, Points};
+use quorun_model::job::{ExpectedTest, TestRun, Yardstick};
+use quorun_model::{Checker, JobSpec, Points};
 
 use super::error::Invalid;
 use super::judging::MAX_WEIGHT;

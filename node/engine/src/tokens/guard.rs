@@ -11,7 +11,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use quorun_consensus::{Handle, ProposeError};
-use quorun_ledger::{Command, RULES_SAFE_DEFAULTS, View};
+use quorun_ledger::{Command, View};
+use quorun_model::RULES_SAFE_DEFAULTS;
 use tokio::time::{Instant, sleep};
 use tracing::error;
 

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use quorun_ledger::Requirement;
 use quorun_ledger::token::{EndUserLimits, Grant};
+use quorun_model::Requirement;
 
 use crate::submission::Invalid;
 

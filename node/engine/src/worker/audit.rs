@@ -119,7 +119,7 @@ mod tests {
 
     fn attempts(all: &[(u128, u32)]) -> BTreeSet<Attempt> {
         let attempt = |(job, number): &(u128, u32)| {
-            (quorun_ledger::JobId::new(Uuid::from_u128(*job)), *number)
+            (quorun_model::JobId::new(Uuid::from_u128(*job)), *number)
         };
         all.iter().map(attempt).collect()
     }

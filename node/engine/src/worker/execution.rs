@@ -5,7 +5,8 @@
 
 use quorun_executor::{JobStreams, Work};
 use quorun_languages::features::Feature;
-use quorun_ledger::{JobResult, JobSpec, Node, Outcome, Party, Reason, Verdict};
+use quorun_ledger::Node;
+use quorun_model::{JobResult, JobSpec, Outcome, Party, Reason, Verdict};
 
 use super::image::ImageSearch;
 use super::preparation::{ResolvedJob, language_needs};

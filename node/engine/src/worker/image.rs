@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use quorun_executor::deadline::Step;
 use quorun_executor::{Absence, Location, PULL_TIMEOUT, own_images};
-use quorun_ledger::{Command, JobResult, JobSpec, Language, Notice, Resource};
+use quorun_ledger::Command;
+use quorun_model::{JobResult, JobSpec, Language, Notice, Resource};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 

@@ -38,7 +38,8 @@ use std::time::{Duration, Instant};
 use futures::future::BoxFuture;
 use quorun_consensus::Handle;
 use quorun_executor::{JobStreams, OutputLog, Task, Unavailable};
-use quorun_ledger::{Command, JobId, JobResult, JobSpec, JobState, NodeId};
+use quorun_ledger::Command;
+use quorun_model::{JobId, JobResult, JobSpec, JobState, NodeId};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{Instrument, debug, info, info_span};
@@ -46,14 +47,13 @@ use tracing::{Instrument, debug, info, info_span};
 use self::reporting::record_span;
 use self::storing::WaitingResults;
 use crate::cluster::membership::Membership;
-use crate::files;
 use crate::languages::images::ImageManager;
 use crate::languages::registry::LanguageRegistry;
-use crate::ledger;
 use crate::metrics::Metrics;
 use crate::streams::input_channel::InputChannels;
 use crate::streams::output_log::{Attempt, OutputLogs};
 use crate::traces::{Context, Span};
+use crate::{files, ledger};
 
 /// Time limit of one proposal of a report. After it the report is proposed again.
 const REPORT_DEADLINE: Duration = Duration::from_secs(5);

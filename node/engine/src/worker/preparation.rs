@@ -5,8 +5,8 @@
 
 use quorun_executor::{JobFiles, Task, Work};
 use quorun_languages::features::Feature;
-use quorun_ledger::language::needed;
-use quorun_ledger::{JobSpec, Language};
+use quorun_model::language::needed;
+use quorun_model::{JobSpec, Language};
 use tokio_util::sync::CancellationToken;
 
 use super::image::ImageSearch;

@@ -3,7 +3,8 @@
 use std::time::{Duration, Instant};
 
 use quorun_consensus::ProposeError;
-use quorun_ledger::{Command, Completion, JobId, JobResult, KNOWN_TO_ALL, Reply, Verdict};
+use quorun_ledger::{Command, Completion, KNOWN_TO_ALL, Reply};
+use quorun_model::{JobId, JobResult, Verdict};
 use tracing::{info, warn};
 
 use super::{Assignment, Attempt, Inner, REPORT_DEADLINE, Report};
@@ -99,7 +100,7 @@ impl Inner {
     ) -> Option<Completion> {
         result.outcome.seal_notices();
         // A leader of the previous release refuses a command with a field that it does not know.
-        result.restrict_to(self.consensus.rules().max(KNOWN_TO_ALL));
+        quorun_ledger::restrict_result(&mut result, self.consensus.rules().max(KNOWN_TO_ALL));
 
         let ended_at = Instant::now();
         let verdict = result.outcome.verdict;

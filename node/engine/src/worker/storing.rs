@@ -5,15 +5,15 @@ use std::convert::Infallible;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use quorun_ledger::{Command, Completion, JobResult, JobSpec};
+use quorun_ledger::{Command, Completion};
+use quorun_model::{JobResult, JobSpec};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::{Inner, Report, SHUTTING_DOWN};
-use crate::files;
-use crate::jobs;
 use crate::streams::output_log::Attempt;
+use crate::{files, jobs};
 
 /// Time for which an attempt keeps its slot while its output files are being stored.
 const VACATE_AFTER: Duration = Duration::from_millis(500);

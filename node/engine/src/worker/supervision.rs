@@ -7,7 +7,7 @@ use std::time::Instant;
 use futures::FutureExt;
 use quorun_executor::cpu_meter;
 use quorun_executor::deadline::{self, Aborted};
-use quorun_ledger::{JobResult, JobSpec, Outcome, Output, Verdict};
+use quorun_model::{JobResult, JobSpec, Outcome, Output, Verdict};
 use tracing::warn;
 
 use super::{Assignment, Inner, Report, SHUTTING_DOWN};

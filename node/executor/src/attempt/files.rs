@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
-use quorun_ledger::{Content, FileHash, JobSpec, OutputFile, SourceFile, StoredContent};
+use quorun_model::{Content, FileHash, JobSpec, OutputFile, SourceFile, StoredContent};
 use quorun_warden::protocol::{File, MAX_OUTPUT};
 use tokio::sync::mpsc;
 

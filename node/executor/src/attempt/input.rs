@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::os::fd::OwnedFd;
 
 use bytes::Bytes;
-use quorun_ledger::StoredContent;
-use quorun_ledger::job::Terminal;
+use quorun_model::StoredContent;
+use quorun_model::job::Terminal;
 use quorun_warden::protocol::{MAX_OUTPUT, Request, WindowSize};
 use tokio::sync::{mpsc, watch};
 
@@ -304,7 +304,7 @@ mod tests {
     #[tokio::test]
     async fn another_run_starts_with_its_own_files() {
         let files = JobFiles::default();
-        let hash = quorun_ledger::FileHash::new([1; 32]);
+        let hash = quorun_model::FileHash::new([1; 32]);
         let stored = StoredContent { hash, size: 1 };
         let mut input = Input::none();
         input.announce(&files, vec![stored]);

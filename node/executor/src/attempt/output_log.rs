@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use quorun_ledger::job::TestResult;
+use quorun_model::job::TestResult;
 use quorun_warden::protocol;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -184,7 +184,7 @@ impl OutputLog {
         (stdout.bytes.clone(), stderr.bytes.clone())
     }
 
-    /// Returns the order of the whole output, as the [result](quorun_ledger::Output::order) has it.
+    /// Returns the order of the whole output, as the [result](quorun_model::Output::order) has it.
     pub(crate) fn order(&self) -> Vec<u32> {
         let contents = self.0.borrow();
         let mut printed = [0; 2];
@@ -357,7 +357,7 @@ impl OutputReader {
 #[cfg(test)]
 mod tests {
     use futures::FutureExt;
-    use quorun_ledger::job::{Outcome, TestCase, Verdict};
+    use quorun_model::job::{Outcome, TestCase, Verdict};
 
     use super::*;
 

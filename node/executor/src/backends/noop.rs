@@ -1,6 +1,6 @@
 //! Executor that runs nothing. It serves to measure the performance of the cluster around it.
 
-use quorun_ledger::job::{JobResult, Outcome, Output, Verdict};
+use quorun_model::job::{JobResult, Outcome, Output, Verdict};
 
 /// Message of every job, so that its result is not mistaken for a real one.
 const MESSAGE: &str = "nothing was executed: the node has the no-op executor";
@@ -17,7 +17,7 @@ pub(crate) fn result() -> JobResult {
 
 #[cfg(test)]
 mod tests {
-    use quorun_ledger::job;
+    use quorun_model::job;
     use tokio_util::sync::CancellationToken;
 
     use super::*;

@@ -30,7 +30,7 @@ impl MachineSize {
         }
     }
 
-    pub(crate) const fn of(limits: &quorun_ledger::Limits, millicpus: u32) -> Self {
+    pub(crate) const fn of(limits: &quorun_model::Limits, millicpus: u32) -> Self {
         Self {
             memory_kb: limits.memory_kb,
             processes: limits.processes,

@@ -1,8 +1,8 @@
 //! Keeps the faults of this machine from becoming the verdict of a program.
 
 use quorun_languages::features::Feature;
-use quorun_ledger::Language;
-use quorun_ledger::job::{JobResult, Limits, Outcome, Output, Party, Reason, Verdict};
+use quorun_model::Language;
+use quorun_model::job::{JobResult, Limits, Outcome, Output, Party, Reason, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use super::Executor;

@@ -1,7 +1,7 @@
 //! The way into the executor: each kind of [`Work`] takes its own path from here.
 
 use futures::future::BoxFuture;
-use quorun_ledger::job::{JobResult, Verdict};
+use quorun_model::job::{JobResult, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use super::Executor;

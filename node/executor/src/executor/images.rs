@@ -4,15 +4,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use quorun_ledger::job::{JobId, JobSpec};
-use quorun_ledger::{Content, Language, SourceFile};
+use quorun_model::job::{JobId, JobSpec};
+use quorun_model::{Content, Language, SourceFile};
 use tokio_util::sync::CancellationToken;
 
 use crate::attempt::files::JobFiles;
-use crate::backends::Backend;
-use crate::backends::own_images;
 use crate::backends::toolchains::Toolchains;
 use crate::backends::types::{Image, Location, Presence};
+use crate::backends::{Backend, own_images};
 use crate::executor::{Executor, JobStreams};
 use crate::options::Kind;
 use crate::running::task::Task;
@@ -294,7 +293,7 @@ mod tests {
         assert!(!is_there("/no/such/command"));
         assert!(!is_there("no-such-command-of-quorun"));
         let mut language =
-            crate::running::task::tests::task(quorun_ledger::Limits::default()).language;
+            crate::running::task::tests::task(quorun_model::Limits::default()).language;
         language.compile = Some(vec!["sh".to_owned()]);
         assert_eq!(missing_command(&language), None);
         language.run = vec!["no-such-command-of-quorun".to_owned()];
@@ -307,7 +306,7 @@ mod tests {
     #[test]
     fn version_task_is_limited_and_not_compiled() {
         let mut language =
-            crate::running::task::tests::task(quorun_ledger::Limits::default()).language;
+            crate::running::task::tests::task(quorun_model::Limits::default()).language;
         assert!(version_task(&language).is_none());
         language.version_command = Some(vec!["cc".to_owned(), "--version".to_owned()]);
         let task = version_task(&language).unwrap();

@@ -11,8 +11,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
-use quorun_ledger::Limits;
 use quorun_metrics::Histogram;
+use quorun_model::Limits;
 use tokio::sync::watch;
 
 pub use self::execution::JobStreams;

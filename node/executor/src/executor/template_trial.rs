@@ -2,8 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
-use quorun_ledger::Language;
-use quorun_ledger::job::{JobResult, Verdict};
+use quorun_model::Language;
+use quorun_model::job::{JobResult, Verdict};
 
 use super::Executor;
 use super::images::own_task;

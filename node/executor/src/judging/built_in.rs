@@ -1,7 +1,7 @@
 //! Built-in checkers. [`quorun_text::compare`] implements them.
 
 use bytes::Bytes;
-use quorun_ledger::job::{Checker, Party, Reason, Words};
+use quorun_model::job::{Checker, Party, Reason, Words};
 use quorun_text::compare::{Comparison, Tolerance, WordOptions};
 use quorun_text::pattern::{self, MAX_SEARCHED};
 

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use quorun_ledger::job::{
+use quorun_model::job::{
     Answers, GroupTree, JobResult, Limits, OutputFile, Party, Points, Reason, TestCase, TestResult,
     Verdict,
 };
@@ -510,7 +510,7 @@ pub(crate) fn beginning(output: &Bytes, limit: usize) -> Bytes {
 
 #[cfg(test)]
 mod tests {
-    use quorun_ledger::job::{Limits, Outcome, Output, TestGroup};
+    use quorun_model::job::{Limits, Outcome, Output, TestGroup};
 
     use super::*;
 

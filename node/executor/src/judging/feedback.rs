@@ -1,8 +1,8 @@
 //! Feedback on a test case for the submitter: the case's data, and the program's exception.
 
 use quorun_languages::exceptions::{Exception, crash_name};
-use quorun_ledger::Content;
-use quorun_ledger::job::{Reason, TestCase, TestResult, Verdict};
+use quorun_model::Content;
+use quorun_model::job::{Reason, TestCase, TestResult, Verdict};
 
 use super::calls::{Shown, quote_up_to};
 use crate::running::task::Task;

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use quorun_ledger::job::{
+use quorun_model::job::{
     Cause, Earned, JobResult, Outcome, Party, Points, Reason, Score, TestResult, Verdict,
 };
 use serde::Deserialize;

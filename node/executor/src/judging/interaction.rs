@@ -11,8 +11,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use quorun_ledger::Content;
-use quorun_ledger::job::{Outcome, Party, Reason, Verdict};
+use quorun_model::Content;
+use quorun_model::job::{Outcome, Party, Reason, Verdict};
 use quorun_warden::protocol::End;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -249,7 +249,7 @@ pub(crate) async fn run_dialogue(
         #[cfg(not(feature = "bugs"))]
         input.close_stdin();
         #[cfg(feature = "bugs")]
-        if !quorun_ledger::bugs::Bug::UnreadChannel.is_on() {
+        if !quorun_model::bugs::Bug::UnreadChannel.is_on() {
             input.close_stdin();
         }
         let is_first = *ends.first.get_or_init(|| Party::Program) == Party::Program;

@@ -3,7 +3,7 @@
 //!
 //! # What is judged
 //!
-//! A job's [`JobSpec`](quorun_ledger::JobSpec) has the test cases, their groups and the checker. A
+//! A job's [`JobSpec`](quorun_model::JobSpec) has the test cases, their groups and the checker. A
 //! submission to a problem has only a reference to the problem's manifest, from which the engine's
 //! worker fills them in. All judging happens in one attempt on one node,
 //! and reaches the ledger as one result. If the node is lost, another one starts over.
@@ -34,7 +34,7 @@
 //!    run in another group takes that result.
 //!
 //! The job then takes the outcome of its first failed case, and the highest times and memory of all.
-//! [`Judged::of`](quorun_ledger::Judged::of) adds up scores and points, in integers, so that every
+//! [`Judged::of`](quorun_model::Judged::of) adds up scores and points, in integers, so that every
 //! machine computes the same. A problem's [`grader`] replaces these points.
 //!
 //! Custom tests get their expected values beforehand, from a run of the problem's [`solution`].
@@ -43,8 +43,8 @@
 //!
 //! # Whose fault
 //!
-//! Every failure has a [`Cause`](quorun_ledger::Cause): the party that failed, and the reason. The
-//! verdict [follows from it](quorun_ledger::Verdict::of). Only the program and its compiler can earn a
+//! Every failure has a [`Cause`](quorun_model::Cause): the party that failed, and the reason. The
+//! verdict [follows from it](quorun_model::Verdict::of). Only the program and its compiler can earn a
 //! verdict against the submitter. A checker that crashes, exceeds a limit or breaks its protocol gives
 //! `internal_error`, because a broken checker must not fail a right program. Such a case ends the job
 //! and decides its outcome even after an earlier failure, since the job was not judged completely.

@@ -2,7 +2,7 @@
 //! them. Each has the input that the checker made in the one before.
 
 use bytes::Bytes;
-use quorun_ledger::job::{JobSpec, Outcome, Reason};
+use quorun_model::job::{JobSpec, Outcome, Reason};
 
 use super::judge::{self, CheckResult, CheckedRun};
 

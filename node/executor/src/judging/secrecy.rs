@@ -5,7 +5,7 @@
 //! with the full score keeps all measurements, because a ranking needs them and its submitter has
 //! nothing left to gain.
 
-use quorun_ledger::job::{JobResult, JobSpec, Outcome, Party, Reason, TestResult};
+use quorun_model::job::{JobResult, JobSpec, Outcome, Party, Reason, TestResult};
 
 /// Returns the outcome of a hidden run with only its verdict and its kind of cause. A failure of
 /// anybody but the program keeps its message.

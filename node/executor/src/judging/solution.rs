@@ -5,7 +5,7 @@
 //! raises could quote its source.
 
 use quorun_languages::exceptions::input_rejection;
-use quorun_ledger::job::{Answers, JobResult, Party, Reason, Verdict};
+use quorun_model::job::{Answers, JobResult, Party, Reason, Verdict};
 
 use super::calls::quote_up_to;
 use super::cases::{MAX_CASE_OUTPUT, is_unjudged};

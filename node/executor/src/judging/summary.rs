@@ -1,6 +1,6 @@
 //! The result of a job as it follows from those of its test cases.
 
-use quorun_ledger::job::{Cause, Compile, JobResult, Judged, Outcome, Output, TestResult, Verdict};
+use quorun_model::job::{Cause, Compile, JobResult, Judged, Outcome, Output, TestResult, Verdict};
 
 use super::cases::{Cases, MAX_CASE_OUTPUT, beginning, is_unjudged};
 use super::secrecy::concealed;
@@ -136,7 +136,7 @@ pub(super) fn with_score(task: &Task, mut result: JobResult) -> JobResult {
 
 #[cfg(test)]
 mod tests {
-    use quorun_ledger::job::{Limits, TestCase};
+    use quorun_model::job::{Limits, TestCase};
     use tokio_util::sync::CancellationToken;
 
     use super::*;
@@ -196,7 +196,7 @@ mod tests {
             })
             .to_vec();
         let half = CheckResult {
-            score: Some(quorun_ledger::Score::from_millionths(500_000)),
+            score: Some(quorun_model::Score::from_millionths(500_000)),
             checker_message: Some("half".into()),
             ..CheckResult::judged(false)
         };

@@ -1,7 +1,7 @@
 //! The path of a job with test cases, from its task to its score.
 
 use quorun_languages::{Plan, assertion_trials, joins_assertion, quotations};
-use quorun_ledger::job::{JobResult, Output};
+use quorun_model::job::{JobResult, Output};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 

@@ -4,7 +4,7 @@
 //! within that margin, the case runs a second time, while no other job's program runs on the node.
 //! That run counts.
 
-use quorun_ledger::job::{Limits, Outcome, Party, Reason, Verdict};
+use quorun_model::job::{Limits, Outcome, Party, Reason, Verdict};
 use quorun_warden::protocol::End;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::CancellationToken;

@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use quorun_ledger::job::Limits;
+use quorun_model::job::Limits;
 use quorun_warden::protocol::most_delay_us;
 use tokio::time::Instant;
 

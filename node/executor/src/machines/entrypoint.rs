@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorun_ledger::checkpoint::{Entrypoint, EntrypointStage};
+use quorun_model::checkpoint::{Entrypoint, EntrypointStage};
 use quorun_warden::protocol::machine::{Output, Process as Listed};
 use tokio::sync::watch;
 

@@ -5,7 +5,7 @@
 use quorun_warden::checkpoint::MAX_PATH;
 use serde::{Deserialize, Serialize};
 
-/// Reason in [`Checkpoint::stopped`](quorun_ledger::checkpoint::Checkpoint::stopped) if a machine has
+/// Reason in [`Checkpoint::stopped`](quorun_model::checkpoint::Checkpoint::stopped) if a machine has
 /// ended without a last checkpoint. The ledger stores only this text.
 pub const MACHINE_ENDED: &str = "its machine has ended";
 

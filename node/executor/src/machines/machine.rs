@@ -6,9 +6,9 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::SessionSettings;
-use quorun_ledger::{FileHash, JobId};
+use quorun_model::checkpoint::Checkpoint;
+use quorun_model::{FileHash, JobId};
 use quorun_warden::protocol::channels::{Channel, ChannelStream, Connection};
 use quorun_warden::protocol::machine::{
     Call, Configuration, ImageFolder, Launch, Process, Status, Upcall,

@@ -2,7 +2,7 @@
 //! that was under way. Variables are not part of it: the kernel reports those of each context with
 //! that context's first code.
 
-use quorun_ledger::checkpoint::Checkpoint;
+use quorun_model::checkpoint::Checkpoint;
 
 use super::loss::{Loss, LossKind};
 use super::report::{Completeness, RunReport};

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use quorun_ledger::Output;
+use quorun_model::Output;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::attempt::files::JobFiles;

@@ -6,8 +6,8 @@
 use std::io;
 use std::sync::Arc;
 
-use quorun_ledger::checkpoint::{Checkpoint, Entrypoint, Segment};
-use quorun_ledger::{Content, StoredContent};
+use quorun_model::checkpoint::{Checkpoint, Entrypoint, Segment};
+use quorun_model::{Content, StoredContent};
 use quorun_warden::checkpoint::{INLINE, SegmentInfo};
 use quorun_warden::protocol::machine::{Call, Process, Saving, Setup};
 

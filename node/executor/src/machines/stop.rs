@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use quorun_ledger::checkpoint::Checkpoint;
+use quorun_model::checkpoint::Checkpoint;
 use quorun_warden::protocol::machine::{Call, Process};
 use tokio::time::Instant;
 

@@ -1,6 +1,6 @@
 //! The verdict of a process in a machine, from the facts of its end.
 
-use quorun_ledger::job::{Limits, Outcome, Party, Reason, Verdict};
+use quorun_model::job::{Limits, Outcome, Party, Reason, Verdict};
 use quorun_warden::protocol::machine::{Exit, MachineLimit};
 
 use super::clock::{Overrun, Phase, Times};

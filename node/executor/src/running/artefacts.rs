@@ -17,8 +17,8 @@ use std::time::{Duration, Instant};
 use std::{fmt, io};
 
 use bytes::Bytes;
-use quorun_ledger::job::Compile;
-use quorun_ledger::{Content, codec};
+use quorun_model::job::Compile;
+use quorun_model::{Content, codec};
 use quorun_opaque::OpaqueArc;
 use quorun_warden::protocol::VERSION;
 

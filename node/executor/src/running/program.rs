@@ -7,10 +7,9 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorun_languages::Family;
-use quorun_languages::runtime_errors;
-use quorun_ledger::job::{Compile, JobResult, Limits, Verdict};
-use quorun_ledger::{Content, Language, SourceFile};
+use quorun_languages::{Family, runtime_errors};
+use quorun_model::job::{Compile, JobResult, Limits, Verdict};
+use quorun_model::{Content, Language, SourceFile};
 use quorun_warden::protocol::{Collect, End, Program as BoxContent, Run, largest_stdin_file};
 use tokio_util::sync::CancellationToken;
 
@@ -20,10 +19,9 @@ use crate::attempt::{files, text};
 use crate::backends::folders::box_bytes;
 use crate::backends::warden_client::{Cleanup, Interrupted, Link, SandboxError, Start, Transcript};
 use crate::running::artefacts::{self, Artefact, ArtefactKey};
-use crate::running::request;
 use crate::running::task::Task;
-use crate::running::verdict;
 use crate::running::work::Work;
+use crate::running::{request, verdict};
 use crate::sandboxes::pool::DiscardReason;
 
 /// Time that a sandbox has in addition to the limits of a job's steps before it is considered hung.

@@ -1,13 +1,12 @@
 //! The requests to the warden that follow from a task: commands, limits and warm starts.
 
 use std::collections::BTreeMap;
-
 use std::path::Path;
 
 use quorun_languages::HARNESSES;
-use quorun_ledger::job::{self, JobSpec};
-use quorun_ledger::language::{Allowance, Language, SOURCE_PLACEHOLDER, preloaded};
-use quorun_ledger::{Content, SourceFile, StoredContent};
+use quorun_model::job::JobSpec;
+use quorun_model::language::{Allowance, Language, SOURCE_PLACEHOLDER, preloaded};
+use quorun_model::{Content, SourceFile, StoredContent, job};
 use quorun_warden::protocol::{
     Collect, Limits, Program, Run, Step, TEMPLATE_LEAST_KB, Template, Zygote, largest_stdin_file,
 };

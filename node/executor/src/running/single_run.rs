@@ -1,6 +1,6 @@
 //! The path of a program that runs once: a plain or interactive job, or an auxiliary program.
 
-use quorun_ledger::job::{Cause, JobResult};
+use quorun_model::job::{Cause, JobResult};
 use tokio_util::sync::CancellationToken;
 
 use super::program::RunParams;

@@ -1,8 +1,9 @@
 //! The executor's input: a program with its tests, and all that they need on this node.
 
 use quorun_languages::Plan;
-use quorun_ledger::job::{self, JobId, JobSpec};
-use quorun_ledger::language::Language;
+use quorun_model::job;
+use quorun_model::job::{JobId, JobSpec};
+use quorun_model::language::Language;
 
 use super::work::Work;
 use crate::attempt::files::JobFiles;
@@ -142,7 +143,7 @@ impl Task {
 pub(crate) mod tests {
     use std::collections::BTreeMap;
 
-    use quorun_ledger::job::StepLimits;
+    use quorun_model::job::StepLimits;
 
     use super::*;
 

@@ -1,7 +1,7 @@
 //! Tries: a task whose sandbox breaks starts over once on this node, within the same attempt.
 
 use futures::future::BoxFuture;
-use quorun_ledger::job::{JobResult, Outcome, Output, Verdict};
+use quorun_model::job::{JobResult, Outcome, Output, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use super::runner::ProgramRunner;

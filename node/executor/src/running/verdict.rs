@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use quorun_languages::{Refusal, runtime_errors};
-use quorun_ledger::job::{
+use quorun_model::job::{
     Cause, Compile, JobResult, Limits, Outcome, Output, OutputFile, Party, Reason, Verdict,
 };
 use quorun_warden::protocol::native::most_files;
@@ -382,7 +382,7 @@ fn signal_name(signal: i32) -> &'static str {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use quorun_ledger::job::Limits;
+    use quorun_model::job::Limits;
     use rustix::io::Errno;
 
     use super::*;

@@ -1,6 +1,6 @@
 //! The kinds of work that a job can ask for.
 
-use quorun_ledger::job::{Checker, JobSpec};
+use quorun_model::job::{Checker, JobSpec};
 
 /// The kind of work of a job, which selects its path through the worker and the executor.
 ///

@@ -21,11 +21,11 @@ use quorun_executor::{
     Chunk, Executor, Health, JobFiles, JobStreams, Kind, Labels, LogChunk, Options, OutputReader,
     Task, Work,
 };
-use quorun_ledger::Content;
-use quorun_ledger::job::{
+use quorun_model::Content;
+use quorun_model::job::{
     JobId, JobResult, JobSpec, Limits, SourceFile, StepLimits, TestCase, Verdict,
 };
-use quorun_ledger::language::Language;
+use quorun_model::language::Language;
 use tokio_util::sync::CancellationToken;
 
 /// Image of the Docker tests.
@@ -138,8 +138,8 @@ pub fn c() -> Language {
 }
 
 /// Returns the size of a terminal that never changes.
-pub fn no_size() -> tokio::sync::watch::Receiver<quorun_ledger::job::Terminal> {
-    let size = quorun_ledger::job::Terminal {
+pub fn no_size() -> tokio::sync::watch::Receiver<quorun_model::job::Terminal> {
+    let size = quorun_model::job::Terminal {
         rows: 24,
         columns: 80,
     };

@@ -3,15 +3,20 @@
 
 macro_rules! contest {
     ($with:path) => {
-        use quorun_ledger::job::SourceFile;
+        use quorun_model::job::SourceFile;
 
         use super::common;
         use quorun_executor::Task;
-        use quorun_ledger::job::{
-            Aggregation, Checker, CheckerProgram, JobResult, Points, Protocol, TestCase, TestGroup,
-            Verdict,
-        };
-        use quorun_ledger::language::Language;
+        use quorun_model::job::Aggregation;
+        use quorun_model::job::Checker;
+        use quorun_model::job::CheckerProgram;
+        use quorun_model::job::JobResult;
+        use quorun_model::job::Points;
+        use quorun_model::job::Protocol;
+        use quorun_model::job::TestCase;
+        use quorun_model::job::TestGroup;
+        use quorun_model::job::Verdict;
+        use quorun_model::language::Language;
 
         const ECHO: &str = "cat";
 

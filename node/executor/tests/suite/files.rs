@@ -3,7 +3,9 @@
 macro_rules! files {
     ($with:path) => {
         use quorun_executor::{JobFiles, StoredFile, StoredFiles};
-        use quorun_ledger::{Content, FileHash, StoredContent};
+        use quorun_model::Content;
+        use quorun_model::FileHash;
+        use quorun_model::StoredContent;
 
         /// Stored files. Each consists of one byte many times, of which the hash consists as well.
         struct Files(Vec<Content>);
@@ -110,7 +112,7 @@ macro_rules! files {
                 let (text, other) = (stored(b'a', 3_000_000), stored(b'b', 3_000_000));
                 let mut task = common::task(common::bash(), "cat");
                 task.spec.limits.output_kb = 1000;
-                let case = |stdin: &Content, expected: &Content| quorun_ledger::job::TestCase {
+                let case = |stdin: &Content, expected: &Content| quorun_model::job::TestCase {
                     stdin: stdin.clone(),
                     expected: Some(expected.clone()),
                     ..Default::default()

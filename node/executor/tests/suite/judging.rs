@@ -2,7 +2,10 @@
 
 macro_rules! judging {
     ($with:path) => {
-        use quorun_ledger::job::{Checker, CheckerProgram, JobResult, Protocol};
+        use quorun_model::job::Checker;
+        use quorun_model::job::CheckerProgram;
+        use quorun_model::job::JobResult;
+        use quorun_model::job::Protocol;
 
         /// Returns a task whose cases are judged by a program.
         fn judged(
@@ -240,7 +243,7 @@ macro_rules! judging {
             $with(|executor| async move {
                 let mut task = common::task(common::bash(), "printf '1 \\r\\n%.0s' {1..20000}");
                 task.spec.limits.output_kb = 1;
-                task.spec.checker = quorun_ledger::job::Checker::Lines;
+                task.spec.checker = quorun_model::job::Checker::Lines;
                 task.spec.tests = common::cases(&[("", Some(&"1\n".repeat(20_000)))]);
                 let result = common::run(&executor, task).await;
                 assert_eq!(verdicts(&result), [Verdict::Accepted], "{:?}", result.outcome);

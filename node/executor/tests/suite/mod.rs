@@ -13,8 +13,9 @@ macro_rules! suite {
     ($with:path) => {
         use bytes::Bytes;
         use quorun_executor::{JobStreams, LogChunk, Stream};
-        use quorun_ledger::job::{SourceFile, Verdict};
-        use quorun_ledger::language::Language;
+        use quorun_model::job::SourceFile;
+        use quorun_model::job::Verdict;
+        use quorun_model::language::Language;
         use tokio::sync::mpsc;
         use tokio_util::sync::CancellationToken;
 
@@ -825,7 +826,7 @@ macro_rules! suite {
             $with(|executor| async move {
                 let mut task = common::task(common::python(), "import sys\nprint(1)\nsys.exit(int(input()))");
                 task.spec.tests = ["0", "3", "0"]
-                    .map(|stdin| quorun_ledger::job::TestCase {
+                    .map(|stdin| quorun_model::job::TestCase {
                         stdin: stdin.into(),
                         expected: (stdin == "0").then(|| "nothing".into()),
                         name: Some(format!("exits with {stdin}")),
@@ -852,7 +853,7 @@ macro_rules! suite {
                 }
                 assert_eq!(received, tests);
                 assert_eq!(received[1].outcome.exit_code, Some(3));
-                let verdict = quorun_ledger::job::Verdict::WrongAnswer;
+                let verdict = quorun_model::job::Verdict::WrongAnswer;
                 assert_eq!(received[0].outcome.verdict, verdict);
                 assert_eq!(received.len(), 3);
             });
@@ -868,7 +869,7 @@ macro_rules! suite {
                     try:\n    size = os.get_terminal_size()\n    print(size.lines, size.columns)\n\
                     \x20   open('/dev/tty', 'w').write('named\\n')\n\
                     except OSError:\n    print('none')\n";
-                let size = |rows, columns| quorun_ledger::job::Terminal { rows, columns };
+                let size = |rows, columns| quorun_model::job::Terminal { rows, columns };
                 let (mut streams, mut chunks) = common::followed();
                 let (to_stdin, stdin) = mpsc::channel(4);
                 let (_to_signals, signals) = mpsc::channel(4);

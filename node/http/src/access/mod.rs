@@ -24,8 +24,7 @@ pub mod tokens;
 use std::sync::Arc;
 
 use quorun_engine::caller::{Principal, Reach};
-use quorun_ledger::{Job, Owner, Priority};
-
+use quorun_model::{Job, Owner, Priority};
 use tokens::{Role, Scope, Token};
 
 /// Client that makes a request, as far as access to jobs is concerned.

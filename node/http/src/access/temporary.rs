@@ -12,8 +12,8 @@ use std::collections::BTreeSet;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use quorun_engine::caller::Restrictions;
-use quorun_ledger::Priority;
 use quorun_ledger::token::{EndUserLimits, Grant, Role, Scope, TokenHash, TokenKey};
+use quorun_model::Priority;
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair as _, UnparsedPublicKey};
 use serde::{Deserialize, Serialize};
 

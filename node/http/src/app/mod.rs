@@ -8,6 +8,7 @@ mod state;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use clusters::Federation;
 use quorun_consensus::Handle;
 use quorun_engine::admission::AdmissionControl;
 use quorun_engine::cluster::Cluster;
@@ -25,17 +26,15 @@ use quorun_engine::problems::Problems;
 use quorun_engine::rejudgings::Rejudgings;
 use quorun_engine::submission::Submissions;
 use quorun_engine::tokens::OpeningGuard;
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use quorun_opaque::OpaqueArc;
 use quorun_sessions::Sessions;
+use request_metrics::RequestMetrics;
+pub use shutdown::Shutdown;
 use tokio_util::sync::CancellationToken;
 
 use crate::access::authenticator::Authenticator;
 use crate::access::config::Access;
-use clusters::Federation;
-use request_metrics::RequestMetrics;
-
-pub use shutdown::Shutdown;
 
 /// Shared state of all handlers. Every layer clones it for every request, so cloning is cheap.
 #[derive(Clone)]

@@ -16,13 +16,11 @@ use http::{HeaderName, HeaderValue, StatusCode, Uri, header};
 use quorun_engine::admission::{LimitExceeded, Resource, Scope};
 use quorun_engine::submission::{self, Invalid, InvalidKind};
 use quorun_engine::wording::QUOTED;
+pub use quorun_engine::wording::{cut, quoted};
 use quorun_engine::{files, jobs};
 use serde_json::{Map, Value};
-
-use types::PAGES;
-
-pub use quorun_engine::wording::{cut, quoted};
 pub use types::ErrorType;
+use types::PAGES;
 
 /// Maximum length of a field's name, in characters. The name can contain text from the request.
 const FIELD: usize = 200;
@@ -564,7 +562,7 @@ mod tests {
     fn job_errors_have_error_types() {
         use jobs::Error;
 
-        let job = quorun_ledger::JobId::from_slice(&[1; 16]).unwrap();
+        let job = quorun_model::JobId::from_slice(&[1; 16]).unwrap();
         for (error, kind) in [
             (Error::KeyConflict { job }, ErrorType::IdempotencyConflict),
             (Error::NotFound(job), ErrorType::UnknownJob),

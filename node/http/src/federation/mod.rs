@@ -18,16 +18,15 @@ use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use quorun_client::IDEMPOTENCY_KEY;
 use quorun_engine::admission::Resource;
-use quorun_ledger::JobId;
+use quorun_model::JobId;
 use uuid::Uuid;
 
 use crate::access::secret::Source;
+pub use crate::app::clusters::Federation;
 use crate::app::clusters::{Cluster, PASSED_TO};
 use crate::app::{App, Shutdown};
 use crate::error::{ApiError, ErrorType};
 use crate::request::{Requester, body};
-
-pub use crate::app::clusters::Federation;
 
 /// Middleware that lets the responsible cluster answer.
 pub(crate) async fn route(

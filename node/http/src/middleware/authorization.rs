@@ -23,7 +23,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use quorun_engine::admission::Client;
 use quorun_engine::jobs::{self, Jobs};
 use quorun_engine::problems::grades;
-use quorun_ledger::Job;
+use quorun_model::Job;
 
 use super::scopes::{NeededScopes, admits_temporary};
 use super::siblings::FromSibling;

@@ -1,7 +1,7 @@
 //! Representation of a callback's delivery.
 
 use quorun_api::job;
-use quorun_ledger::Delivery;
+use quorun_model::Delivery;
 
 use super::values::{delivery_state, time};
 

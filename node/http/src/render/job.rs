@@ -5,7 +5,8 @@ use quorun_api::session::{Restored, RestoredState};
 use quorun_api::words;
 use quorun_engine::jobs::Details;
 use quorun_engine::problems::results::has_score;
-use quorun_ledger::{self as ledger, Compile, Output};
+use quorun_ledger as ledger;
+use quorun_model::{Compile, Output};
 use uuid::{Uuid, uuid};
 
 use super::delivery;
@@ -235,7 +236,7 @@ pub fn compile_step(compile: &Compile, encoding: Encoding) -> Compilation {
 
 /// Returns the compared part of a job's result.
 pub fn judgement(
-    job: quorun_ledger::JobId,
+    job: quorun_model::JobId,
     result: Option<&quorun_ledger::rejudging::Judgement>,
 ) -> quorun_api::rejudging::Judgement {
     let judged = result.and_then(|result| result.judged);

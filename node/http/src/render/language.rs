@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use quorun_api::language::{CompileLimits, FeatureState, Language, LanguageLimits, LanguageNode};
 use quorun_api::words::{ImageState, Origin};
 use quorun_engine::languages::{LanguageStatus, NoReport};
-use quorun_ledger::{Limits, NodeId};
+use quorun_model::{Limits, NodeId};
 use quorun_proto::v1::LanguageReport;
 use serde::Deserialize;
 use serde::de::IntoDeserializer;

@@ -3,7 +3,8 @@
 use quorun_api::job::{Notice, Waiting};
 use quorun_api::words::{NoticeKind, WaitingKind};
 use quorun_engine::jobs::Details;
-use quorun_ledger::{self as ledger, Resource};
+use quorun_ledger as ledger;
+use quorun_model::Resource;
 
 /// Returns a notice with its kind, its data and its text.
 pub fn notice(notice: &ledger::Notice) -> Notice {

@@ -7,7 +7,7 @@ use quorun_api::submission::{
     CheckerObject, CheckerRequest, CommandsRequest, CustomTest, FileRequest, FilesRequest,
     JobRequest, LimitsRequest, TestLimitsRequest, TestRequest, UnitTestsRequest,
 };
-use quorun_ledger::{
+use quorun_model::{
     Aggregation, Checker, CheckerProgram, Content, JobSpec, Limits, Points, Protocol, SourceFile,
     TestCase, TestGroup, Tolerance,
 };

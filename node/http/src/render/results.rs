@@ -7,8 +7,9 @@ use quorun_api::job::{
 use quorun_api::judging::GroupResult;
 use quorun_api::words;
 use quorun_engine::problems::results::has_score;
-use quorun_ledger::job::network;
-use quorun_ledger::{self as ledger, Content, Points, Score, SourceFile, TestCase};
+use quorun_ledger as ledger;
+use quorun_model::job::network;
+use quorun_model::{Content, Points, Score, SourceFile, TestCase};
 
 use super::values::{Encoding, cause, file_fields, text_fields, us_to_ms, verdict};
 

@@ -2,8 +2,8 @@
 
 use quorun_api::token::{EndUserLimits, Token};
 use quorun_api::words::{self, Origin, TokenRole};
-use quorun_ledger::Priority;
 use quorun_ledger::token::{Grant, Role, Scope, StoredToken, id_of};
+use quorun_model::Priority;
 
 use super::values::{priority, time};
 

@@ -2,7 +2,7 @@
 
 use quorun_api::bounded::BoundedVec;
 use quorun_api::yardstick::{ExpectedTest, TestRun, Yardstick};
-use quorun_ledger::job as ledger;
+use quorun_model::job as ledger;
 
 /// Returns a yardstick in the form that a request takes.
 pub fn yardstick(yardstick: &ledger::Yardstick) -> Yardstick {

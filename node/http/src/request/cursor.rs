@@ -5,7 +5,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64URL;
-use quorun_ledger::{JobFilter, JobId, codec};
+use quorun_ledger::JobFilter;
+use quorun_model::{JobId, codec};
 use serde::Serialize;
 
 use crate::error::ApiError;

@@ -2,7 +2,7 @@
 
 use http::HeaderMap;
 use quorun_engine::languages::registry::Snapshot;
-use quorun_ledger::IdempotencyKey;
+use quorun_model::IdempotencyKey;
 use serde_json::Value;
 
 use crate::error::ApiError;

@@ -2,7 +2,7 @@
 
 use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
-use quorun_ledger::JobId;
+use quorun_model::JobId;
 
 use crate::error::{ApiError, ErrorType, quoted};
 

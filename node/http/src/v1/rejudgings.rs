@@ -12,7 +12,7 @@ use quorun_api::words;
 use quorun_engine::rejudgings::{Error, Rejudgings};
 use quorun_engine::submission::{Rules, Submissions};
 use quorun_ledger::rejudging::{self as ledger, Phase, RejudgingId, Selection};
-use quorun_ledger::{JobId, Verdict};
+use quorun_model::{JobId, Verdict};
 use tokio::time::Instant;
 
 use super::jobs::{ids, list as lists};

@@ -14,7 +14,7 @@ use quorun_engine::languages::registry::LanguageRegistry;
 use quorun_engine::problems::grades::{self, Error};
 use quorun_engine::submission::Submissions;
 use quorun_ledger::grades::{Grade, Keeping, Report, has_score};
-use quorun_ledger::{JobId, JobSpec};
+use quorun_model::{JobId, JobSpec};
 
 use super::jobs::list::{MAX_PAGE, confine, filter, limit, wants_oldest_first};
 use crate::access::Caller;

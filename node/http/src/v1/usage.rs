@@ -12,9 +12,9 @@ use quorun_engine::caller::Principal;
 use quorun_engine::end_users;
 use quorun_engine::jobs::{self, Jobs};
 use quorun_engine::submission::end_user_of;
-use quorun_ledger::codec;
 use quorun_ledger::usage::{self as record, DAY_MS, Day};
 use quorun_ledger::view::{UsageFilter, UsageGroup};
+use quorun_model::codec;
 use quorun_text::sheet;
 
 use super::end_users::named_owner;

@@ -202,7 +202,7 @@ pub fn prepended(before: &str, code: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use quorun_ledger::Calls;
+    use quorun_model::Calls;
 
     use super::*;
     use crate::{Plan, joins_assertion};

@@ -1,7 +1,7 @@
 //! C#, on .NET and on Mono.
 
 use bytes::Bytes;
-use quorun_ledger::Language;
+use quorun_model::Language;
 
 use super::reflection::{self, Declarations, parameter_list};
 use crate::harness::harness;

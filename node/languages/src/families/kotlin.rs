@@ -1,6 +1,6 @@
 //! Kotlin. Its signatures are called by the harness of Java.
 
-use quorun_ledger::Language;
+use quorun_model::Language;
 
 use super::java::TYPED_HARNESS;
 use super::java::classes::node_file;

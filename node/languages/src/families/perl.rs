@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use quorun_ledger::Language;
+use quorun_model::Language;
 use quorun_text::pattern::fixed;
 
 use crate::harness::harness;

@@ -12,8 +12,8 @@ mod usage;
 
 use std::fmt;
 
-use quorun_ledger::job::{Calls, Checker, JobSpec, TestCase};
-use quorun_ledger::{Language, SourceFile, UnitTests};
+use quorun_model::job::{Calls, Checker, JobSpec, TestCase};
+use quorun_model::{Language, SourceFile, UnitTests};
 
 use self::table::{Row, TABLE, Trial};
 use crate::frameworks::Runner;

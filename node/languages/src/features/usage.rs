@@ -3,8 +3,8 @@
 //! A job that lacks a feature gets no score. So nothing that a program does while it runs may count as
 //! such evidence, and neither may a library that it imports itself.
 
-use quorun_ledger::job::{Calls, Checker};
-use quorun_ledger::{JobSpec, SourceFile};
+use quorun_model::job::{Calls, Checker};
+use quorun_model::{JobSpec, SourceFile};
 use quorun_text::pattern::fixed;
 
 use crate::Family;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use quorun_ledger::language::{COMPILE_ARGS_PLACEHOLDER, SOURCE_PLACEHOLDER};
-use quorun_ledger::{JobSpec, Language, SourceFile};
+use quorun_model::language::{COMPILE_ARGS_PLACEHOLDER, SOURCE_PLACEHOLDER};
+use quorun_model::{JobSpec, Language, SourceFile};
 use quorun_text::pattern::fixed;
 
 use super::control::Control;

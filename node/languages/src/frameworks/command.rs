@@ -1,7 +1,7 @@
 //! The tests' own command, which is judged by its report or by its exit code.
 
-use quorun_ledger::job::JobResult;
-use quorun_ledger::{Language, UnitTests};
+use quorun_model::job::JobResult;
+use quorun_model::{Language, UnitTests};
 use quorun_text::pattern::fixed;
 
 use super::control::Control;

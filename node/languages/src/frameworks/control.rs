@@ -1,8 +1,8 @@
 //! The control run, which has the tests and no submission, and what follows from its result.
 
-use quorun_ledger::SourceFile;
-use quorun_ledger::job::{JobResult, Yardstick};
-use quorun_ledger::language::COMPILE_ARGS_PLACEHOLDER;
+use quorun_model::SourceFile;
+use quorun_model::job::{JobResult, Yardstick};
+use quorun_model::language::COMPILE_ARGS_PLACEHOLDER;
 use quorun_text::pattern::fixed;
 
 use super::report::{End, FileUse, Report, ReportedTest};

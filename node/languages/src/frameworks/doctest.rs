@@ -1,6 +1,6 @@
 //! doctest, for C++.
 
-use quorun_ledger::Language;
+use quorun_model::Language;
 
 use super::control::Control;
 use super::declared::Syntax;

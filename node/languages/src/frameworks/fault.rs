@@ -1,6 +1,6 @@
 //! Reasons to refuse unit tests. Each message has the cause and a remedy.
 
-use quorun_ledger::job::{Cause, Party, Reason};
+use quorun_model::job::{Cause, Party, Reason};
 
 const OWN_COMMAND: &str = "give your own `command` (--command): `quorun-tester FILE` for a tester \
     that fails by its exit code, or any other with its `report` (--report) or with `success` \

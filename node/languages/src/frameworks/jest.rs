@@ -1,6 +1,6 @@
 //! Jest, for JavaScript and TypeScript. It has its own image and language.
 
-use quorun_ledger::Language;
+use quorun_model::Language;
 use quorun_text::pattern::fixed;
 use quorun_text::report::is_named;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorun_ledger::{Language, SourceFile};
+use quorun_model::{Language, SourceFile};
 use quorun_text::pattern::fixed;
 use quorun_text::report::is_test_file;
 

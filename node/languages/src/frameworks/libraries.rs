@@ -8,7 +8,7 @@
 //! - A manifest among the test files names it as a dependency.
 //! - It is the name of a widely used library.
 
-use quorun_ledger::{SourceFile, UnitTests};
+use quorun_model::{SourceFile, UnitTests};
 use quorun_text::pattern::fixed;
 
 use super::control::ABSENT;

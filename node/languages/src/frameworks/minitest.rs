@@ -1,6 +1,6 @@
 //! minitest, for Ruby.
 
-use quorun_ledger::Language;
+use quorun_model::Language;
 
 use super::control::Control;
 use super::declared::Syntax;

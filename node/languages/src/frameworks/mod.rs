@@ -45,7 +45,7 @@ mod tests;
 mod unittest;
 mod unity;
 
-use quorun_ledger::{Language, SourceFile, UnitTests};
+use quorun_model::{Language, SourceFile, UnitTests};
 
 pub use self::cargo::inline_tests;
 pub use self::declared::Declared;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use quorun_ledger::SourceFile;
-use quorun_ledger::language::SOURCES_PLACEHOLDER;
+use quorun_model::SourceFile;
+use quorun_model::language::SOURCES_PLACEHOLDER;
 
 use super::declared::Syntax;
 use super::sources::argument;

@@ -1,6 +1,6 @@
 //! `node:test`, for JavaScript and TypeScript.
 
-use quorun_ledger::Language;
+use quorun_model::Language;
 
 use super::control::Control;
 use super::declared::Syntax;

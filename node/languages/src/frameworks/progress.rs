@@ -9,7 +9,7 @@
 //! and otherwise is the first in the next. Time is plainer. It was that test's, unless an earlier one
 //! has timed out.
 
-use quorun_ledger::job::{Outcome, Reason, Verdict};
+use quorun_model::job::{Outcome, Reason, Verdict};
 
 use super::{Runner, python};
 use crate::Plan;
@@ -167,7 +167,7 @@ impl Runner<'_> {
 
 #[cfg(test)]
 mod tests {
-    use quorun_ledger::job::Party;
+    use quorun_model::job::Party;
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! pytest, for Python. It also runs classes of unittest that stand beside its own tests.
 
-use quorun_ledger::Language;
+use quorun_model::Language;
 use quorun_text::pattern::fixed;
 
 use super::control::Control;

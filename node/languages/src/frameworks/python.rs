@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use quorun_ledger::Language;
-use quorun_ledger::job::TestRun;
-use quorun_ledger::language::SOURCE_PLACEHOLDER;
+use quorun_model::Language;
+use quorun_model::job::TestRun;
+use quorun_model::language::SOURCE_PLACEHOLDER;
 use serde_json::json;
 
 use super::control::Control;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use quorun_ledger::job::Checker;
-use quorun_ledger::{JobSpec, Language, SourceFile, UnitTests};
+use quorun_model::job::Checker;
+use quorun_model::{JobSpec, Language, SourceFile, UnitTests};
 
 use super::command::Command;
 use super::jest::{Jest, has_jest};

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use quorun_ledger::{SourceFile, UnitTests};
+use quorun_model::{SourceFile, UnitTests};
 use quorun_text::report::is_test_file;
 
 use super::{Framework, base_name};

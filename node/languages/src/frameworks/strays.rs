@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use quorun_ledger::SourceFile;
+use quorun_model::SourceFile;
 use quorun_text::report::is_copy_of;
 
 use super::Runner;

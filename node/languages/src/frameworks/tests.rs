@@ -1,5 +1,5 @@
-use quorun_ledger::job::{JobResult, Outcome, Output, Verdict};
-use quorun_ledger::{Content, FileHash, StoredContent};
+use quorun_model::job::{JobResult, Outcome, Output, Verdict};
+use quorun_model::{Content, FileHash, StoredContent};
 
 use super::*;
 use crate::file;

@@ -1,7 +1,7 @@
 //! unittest, of Python's standard library. Its harness gives way to pytest's if the loaded files
 //! have tests that only pytest runs.
 
-use quorun_ledger::Language;
+use quorun_model::Language;
 
 use super::control::Control;
 use super::{Framework, Sources, python};

@@ -1,6 +1,6 @@
 //! Unity, for C. The tests bring its sources.
 
-use quorun_ledger::Language;
+use quorun_model::Language;
 
 use super::control::Control;
 use super::declared::Syntax;

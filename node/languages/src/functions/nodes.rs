@@ -2,7 +2,7 @@
 //!
 //! A compiler needs their declarations. The harnesses convert between them and lists.
 
-use quorun_ledger::SourceFile;
+use quorun_model::SourceFile;
 
 use crate::harness::Harness;
 use crate::plan::{TooLarge, text};

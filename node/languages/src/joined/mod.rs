@@ -17,8 +17,8 @@ pub(crate) mod operators;
 pub(crate) mod outline;
 pub(crate) mod script;
 
-use quorun_ledger::SourceFile;
-use quorun_ledger::job::Verdict;
+use quorun_model::SourceFile;
+use quorun_model::job::Verdict;
 
 use crate::plan::{Plan, TooLarge};
 use crate::tokens::{end_of, tokens};

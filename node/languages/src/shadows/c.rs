@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorun_ledger::SourceFile;
+use quorun_model::SourceFile;
 
 use super::{Names, Program, Tests, is_member, top_level};
 use crate::Family;

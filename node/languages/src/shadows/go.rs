@@ -1,6 +1,6 @@
 //! Shadows in Go, where a declaration of the package hides a predeclared name.
 
-use quorun_ledger::SourceFile;
+use quorun_model::SourceFile;
 
 use super::{Names, Program, Tests, top_level};
 use crate::tokens::{is_listed, is_name, tokens};

@@ -1,6 +1,6 @@
 //! Shadows in Java, where a class of the package hides one of `java.lang` or of an import with `*`.
 
-use quorun_ledger::JobSpec;
+use quorun_model::JobSpec;
 
 use super::{Program, Tests};
 use crate::joined::RENAMED;

@@ -19,7 +19,7 @@ pub(crate) mod rust;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorun_ledger::SourceFile;
+use quorun_model::SourceFile;
 
 use crate::insertions::Insertions;
 use crate::joined::RENAMED;

@@ -1,6 +1,6 @@
 //! Shadows in Rust, where an item or a macro hides one of the prelude.
 
-use quorun_ledger::SourceFile;
+use quorun_model::SourceFile;
 
 use super::{Names, Program, Tests, top_level};
 use crate::tokens::{is_listed, is_name, tokens};

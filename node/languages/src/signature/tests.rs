@@ -1,7 +1,7 @@
 //! Tests of the node's side. The cluster's tests run the harnesses.
 
 use proptest::prelude::*;
-use quorun_ledger::Calls;
+use quorun_model::Calls;
 use serde_json::{Value, json};
 
 use super::{NodeKind, Signature};

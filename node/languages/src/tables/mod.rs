@@ -14,7 +14,7 @@ mod tests;
 
 use std::fmt::Write;
 
-use quorun_ledger::Language;
+use quorun_model::Language;
 use serde_json::json;
 
 use crate::harness::{Harness, harness};

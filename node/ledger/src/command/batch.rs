@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use quorun_model::NodeId;
+use quorun_model::time::Stopwatch;
 use serde::{Deserialize, Serialize};
 
 use super::{Command, QueueBound};
-use crate::codec::Record as _;
-use crate::node::NodeId;
-use crate::time::Stopwatch;
+use crate::records::Record as _;
 
 /// One entry of the Raft log: a sequence of commands that the leader's proposer has packed
 /// together.
@@ -75,8 +75,9 @@ impl Batch {
 
 #[cfg(test)]
 mod tests {
+    use quorun_model::codec;
+
     use super::*;
-    use crate::codec;
 
     #[test]
     fn encode_with_matches_encode() {

@@ -1,9 +1,10 @@
 //! Limits of the queue, and of each owner's share of it.
 
+use quorun_model::Owner;
 use serde::{Deserialize, Serialize};
 
 use super::Rejection;
-use crate::owner::{Owner, OwnerLoad};
+use crate::owner::OwnerLoad;
 
 /// Limits of the queue. They apply only to submissions: an accepted job can always return to the
 /// queue.
@@ -43,57 +44,58 @@ impl QueueBound {
         }
         None
     }
+
+    /// Returns the limits of an owner's share of this queue. The share allows at least one job.
+    pub(crate) fn share_of(self, owner: &Owner) -> Option<Self> {
+        let percent = u128::from(owner.queue_percent?);
+        let part = |whole: u64| u64::try_from(u128::from(whole) * percent / 100).unwrap_or(whole);
+        Some(Self {
+            jobs: part(self.jobs).max(1),
+            bytes: part(self.bytes),
+        })
+    }
 }
 
-impl Owner {
-    /// Returns why the owner cannot submit another job of `size` bytes, or `None` if the owner
-    /// can. `load` is what the owner already has. `queue` holds the limits of the whole queue;
-    /// without them, the owner's share is not limited either.
+impl OwnerLoad {
+    /// Returns why an owner with this load cannot submit another job of `size` bytes, or `None` if
+    /// the owner can. `queue` holds the limits of the whole queue; without them, the owner's share
+    /// is not limited either.
     #[must_use]
     pub fn refuses(
         &self,
-        load: &OwnerLoad,
+        owner: &Owner,
         size: u64,
         queue: Option<QueueBound>,
     ) -> Option<Rejection> {
-        self.refuses_all(load, 1, size, queue)
+        self.refuses_all(owner, 1, size, queue)
     }
 
     /// Like [`refuses`](Self::refuses), for `more` jobs with a total size of `size` bytes.
     #[must_use]
     pub fn refuses_all(
         &self,
-        load: &OwnerLoad,
+        owner: &Owner,
         more: u64,
         size: u64,
         queue: Option<QueueBound>,
     ) -> Option<Rejection> {
-        if let Some(limit) = self.max_jobs
-            && load.unfinished.saturating_add(more) > limit
+        if let Some(limit) = owner.max_jobs
+            && self.unfinished.saturating_add(more) > limit
         {
-            let jobs = load.unfinished;
+            let jobs = self.unfinished;
             return Some(Rejection::OwnerBusy { jobs, limit });
         }
-        let share = self.share_of(queue?)?;
-        match share.refuses_all(load.queued, load.queued_bytes, more, size)? {
+
+        let share = queue?.share_of(owner)?;
+        match share.refuses_all(self.queued, self.queued_bytes, more, size)? {
             Rejection::QueueHeavy { bytes, limit } => {
                 Some(Rejection::OwnerQueueHeavy { bytes, limit })
             }
             _ => Some(Rejection::OwnerQueueFull {
-                jobs: load.queued,
+                jobs: self.queued,
                 limit: share.jobs,
             }),
         }
-    }
-
-    /// Returns the limits of the owner's share of the queue. The share allows at least one job.
-    pub(crate) fn share_of(&self, queue: QueueBound) -> Option<QueueBound> {
-        let percent = u128::from(self.queue_percent?);
-        let part = |whole: u64| u64::try_from(u128::from(whole) * percent / 100).unwrap_or(whole);
-        Some(QueueBound {
-            jobs: part(queue.jobs).max(1),
-            bytes: part(queue.bytes),
-        })
     }
 }
 
@@ -126,30 +128,30 @@ mod tests {
     #[test]
     fn no_limits_reject_nothing() {
         let all = load(u64::MAX, u64::MAX, u64::MAX);
-        assert_eq!(owner(None, None).refuses(&all, 1, Some(QUEUE)), None);
-        assert_eq!(owner(None, Some(1)).refuses(&all, 1, None), None);
+        assert_eq!(all.refuses(&owner(None, None), 1, Some(QUEUE)), None);
+        assert_eq!(all.refuses(&owner(None, Some(1)), 1, None), None);
     }
 
     #[test]
     fn rejection_names_exceeded_limit() {
         let both = owner(Some(20), Some(10));
-        assert_eq!(both.refuses(&load(19, 9, 90), 10, Some(QUEUE)), None);
+        assert_eq!(load(19, 9, 90).refuses(&both, 10, Some(QUEUE)), None);
         assert_eq!(
-            both.refuses(&load(20, 0, 0), 0, Some(QUEUE)),
+            load(20, 0, 0).refuses(&both, 0, Some(QUEUE)),
             Some(Rejection::OwnerBusy {
                 jobs: 20,
                 limit: 20
             })
         );
         assert_eq!(
-            both.refuses(&load(10, 10, 0), 0, Some(QUEUE)),
+            load(10, 10, 0).refuses(&both, 0, Some(QUEUE)),
             Some(Rejection::OwnerQueueFull {
                 jobs: 10,
                 limit: 10
             })
         );
         assert_eq!(
-            both.refuses(&load(9, 9, 91), 10, Some(QUEUE)),
+            load(9, 9, 91).refuses(&both, 10, Some(QUEUE)),
             Some(Rejection::OwnerQueueHeavy {
                 bytes: 91,
                 limit: 100
@@ -160,27 +162,27 @@ mod tests {
     #[test]
     fn owner_limits_apply_to_whole_batch() {
         let both = owner(Some(20), Some(10));
-        assert_eq!(both.refuses_all(&load(18, 8, 80), 2, 20, Some(QUEUE)), None);
+        assert_eq!(load(18, 8, 80).refuses_all(&both, 2, 20, Some(QUEUE)), None);
         assert_eq!(
-            both.refuses_all(&load(18, 0, 0), 3, 0, Some(QUEUE)),
+            load(18, 0, 0).refuses_all(&both, 3, 0, Some(QUEUE)),
             Some(Rejection::OwnerBusy {
                 jobs: 18,
                 limit: 20
             })
         );
         assert_eq!(
-            both.refuses_all(&load(8, 8, 0), 3, 0, Some(QUEUE)),
+            load(8, 8, 0).refuses_all(&both, 3, 0, Some(QUEUE)),
             Some(Rejection::OwnerQueueFull { jobs: 8, limit: 10 })
         );
         assert_eq!(
-            both.refuses_all(&load(8, 8, 80), 2, 21, Some(QUEUE)),
+            load(8, 8, 80).refuses_all(&both, 2, 21, Some(QUEUE)),
             Some(Rejection::OwnerQueueHeavy {
                 bytes: 80,
                 limit: 100
             })
         );
         let all = load(u64::MAX, u64::MAX, u64::MAX);
-        assert!(both.refuses_all(&all, u64::MAX, u64::MAX, None).is_some());
+        assert!(all.refuses_all(&both, u64::MAX, u64::MAX, None).is_some());
     }
 
     #[test]
@@ -190,7 +192,7 @@ mod tests {
             bytes: u64::MAX,
         };
         let one = owner(None, Some(1));
-        assert_eq!(one.refuses(&load(0, 0, 0), 1, Some(tiny)), None);
-        assert!(one.refuses(&load(1, 1, 0), 1, Some(tiny)).is_some());
+        assert_eq!(load(0, 0, 0).refuses(&one, 1, Some(tiny)), None);
+        assert!(load(1, 1, 0).refuses(&one, 1, Some(tiny)).is_some());
     }
 }

@@ -1,10 +1,10 @@
 //! Replies to commands.
 
+use quorun_model::NodeId;
+use quorun_model::file::StoredFile;
+use quorun_model::job::JobId;
 use serde::{Deserialize, Serialize};
 
-use crate::file::StoredFile;
-use crate::job::JobId;
-use crate::node::NodeId;
 use crate::owner::Removed;
 
 /// Result of a command. It is the same on every node.

@@ -1,13 +1,14 @@
 //! The gate for the runs of sessions and their checkpoints.
 
-use super::{Gated, if_used, newest};
-use crate::checkpoint::{Checkpoint, Entrypoint, EntrypointStage, Segment};
-use crate::job::action::{
+use quorun_model::checkpoint::{Checkpoint, Entrypoint, EntrypointStage, Segment};
+use quorun_model::job::action::{
     Action, Code, Command, Context, FileAction, FileCall, Input, Mode, Program, Provider, Repeat,
     RunSpec,
 };
+use quorun_model::{RULES_ATTEMPTS, RULES_HEALTH, RULES_KEEPING, RULES_RECORDS};
+
+use super::{Gated, if_used, newest};
 use crate::session::InMachine;
-use crate::versions::{RULES_ATTEMPTS, RULES_HEALTH, RULES_KEEPING, RULES_RECORDS};
 
 impl Gated for RunSpec {
     #[rustfmt::skip] // lists of fields

@@ -1,10 +1,11 @@
 //! The rules that API tokens need. A node that dropped a field could grant more than was meant.
 
+use quorun_model::{RULES_ATTEMPTS, RULES_HEALTH};
+
 use super::Gated;
 use crate::token::{
     EndUserLimits, Grant, Role, Rotation, Scope, StoredToken, TokenKey, TokenOrigin,
 };
-use crate::versions::{RULES_ATTEMPTS, RULES_HEALTH};
 
 impl Gated for StoredToken {
     #[rustfmt::skip] // lists of fields

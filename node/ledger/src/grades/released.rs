@@ -1,10 +1,9 @@
 //! Grades as version 0.3.0 stores them: the results of expired submissions to shared problems, and
 //! of those of end users. They are written until the [migration](super::Migration) has copied them.
 
+use quorun_model::file::FileHash;
+use quorun_model::job::{JobId, Judgement, Score, Verdict};
 use serde::{Deserialize, Serialize};
-
-use crate::file::FileHash;
-use crate::job::{JobId, Judgement, Score, Verdict};
 
 /// Maximum number of grades of one owner for one problem.
 pub const MAX_GRADES: usize = 100;

@@ -1,8 +1,9 @@
 //! Keys of the records of end users. The owner is empty for jobs without one.
 
+use quorun_model::job::{Job, JobId};
+use quorun_model::priority::Priority;
+
 use super::{Range, below, key};
-use crate::job::{Job, JobId};
-use crate::priority::Priority;
 
 fn of_end_user(table: u8, owner: &str, name: &str) -> Range {
     below(&key(table, &[owner.as_bytes(), &[0], name.as_bytes()]))

@@ -5,7 +5,7 @@
 //! | letter | rest of the key | value |
 //! | --- | --- | --- |
 //! | `g` | submitter, problem, series, ID | [`Grade`] |
-//! | `s` | ID | program, as a [`JobSpec`](crate::JobSpec) |
+//! | `s` | ID | program, as a [`JobSpec`](quorun_model::JobSpec) |
 //! | `s` | ID, job | [`Report`](crate::grades::Report) of that job |
 //! | `n` | problem, its owner | current series of a problem |
 //! | `e` | owner of a problem, problem | hashes of its last replaced manifests, and of what judges in them |
@@ -27,9 +27,10 @@
 //! The grades of a submitter lie together, so a history and a row of the results read few blocks,
 //! however many other grades there are.
 
+use quorun_model::job::{JobId, Verdict};
+
 use super::Range;
 use crate::grades::{Grade, Keeping, Series};
-use crate::job::{JobId, Verdict};
 
 /// First byte of all these keys.
 const TABLE: u8 = b'@';

@@ -1,8 +1,9 @@
 //! Keys of what owners and end users hold. An empty name stands for no owner, or no end user.
 
+use quorun_model::file::FileHash;
+use quorun_model::job::JobId;
+
 use super::{Range, below, key};
-use crate::file::FileHash;
-use crate::job::JobId;
 
 /// Number of the leading bits of a size that decide its rank. With all of them, every job would
 /// move its holders to other keys.

@@ -1,9 +1,9 @@
 //! Keys of usage, and of the meters of sessions.
 
+use quorun_model::NodeId;
 use uuid::Uuid;
 
 use super::{Range, below, key, table};
-use crate::node::NodeId;
 use crate::usage::Day;
 
 /// Range of all usage, sorted by day, owner and end user.

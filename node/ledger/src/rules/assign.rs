@@ -1,12 +1,12 @@
 //! The command that names both a job and its node. [`placement`](super::placement) assigns all other jobs.
 
-use crate::command::{Rejection, Reply};
-use crate::job::{JobId, JobState};
-use crate::node::NodeId;
-use crate::store::{Store, StoreError};
-use crate::transaction::Transaction;
+use quorun_model::NodeId;
+use quorun_model::job::{JobId, JobState};
 
 use super::{jobs, runs};
+use crate::command::{Rejection, Reply};
+use crate::store::{Store, StoreError};
+use crate::transaction::Transaction;
 
 pub(super) fn assign<S: Store>(
     tx: &mut Transaction<S>,

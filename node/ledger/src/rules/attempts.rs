@@ -13,13 +13,13 @@
 //! that node will return. While one is untried, a job therefore gets more attempts on the others,
 //! up to a bound.
 
-use crate::job::{Job, JobResult, JobState};
-use crate::node::{Node, NodeId};
-use crate::store::{Store, StoreError};
-use crate::transaction::Transaction;
-use crate::versions::{RULES_ATTEMPTS, RULES_HEALTH, RULES_RECORDS};
+use quorun_model::job::{Job, JobResult, JobState};
+use quorun_model::{NodeId, RULES_ATTEMPTS, RULES_HEALTH, RULES_RECORDS};
 
 use super::{checkpoints, jobs};
+use crate::node::Node;
+use crate::store::{Store, StoreError};
+use crate::transaction::Transaction;
 
 /// Number of attempts that did not begin after which a job ends, once no node could begin it.
 const MIN_DECLINES: u32 = 3;

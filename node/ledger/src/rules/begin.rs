@@ -6,18 +6,19 @@
 //! From then on, the leader proposes the command that [`next_rules`] returns, as soon as all nodes
 //! know the rules.
 
-use crate::command::{Command, Reply};
-use crate::counters::{
-    AgeIndex, Counters, RULES, RULES_AGE_INDEX, RULES_ATTEMPTS, RULES_EDITS, RULES_FAIR_QUEUE,
-    RULES_FILES, RULES_HEALTH, RULES_KEEPING, RULES_RECORDS, RULES_SAFE_DEFAULTS,
-    RULES_STORED_SIZE, RULES_TEMPLATES, SizeMethod,
+use quorun_model::{
+    RULES, RULES_AGE_INDEX, RULES_ATTEMPTS, RULES_EDITS, RULES_FAIR_QUEUE, RULES_FILES,
+    RULES_HEALTH, RULES_KEEPING, RULES_RECORDS, RULES_SAFE_DEFAULTS, RULES_STORED_SIZE,
+    RULES_TEMPLATES,
 };
+
+use super::{grades, holdings, released};
+use crate::command::{Command, Reply};
+use crate::counters::{AgeIndex, Counters, SizeMethod};
 use crate::event::Event;
 use crate::keys;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
-
-use super::{grades, holdings, released};
 
 /// Maximum number of jobs that one command converts to new rules, so that no batch takes long to
 /// apply.

@@ -1,18 +1,17 @@
 //! Delivery of callbacks: created with the job, due when the job finishes, updated after each
 //! attempt.
 
-use crate::callback::{
+use quorun_model::callback::{
     Callback, Delivery, DeliveryAttempt, DeliveryState, MAX_ATTEMPTS, MAX_ON_DEMAND,
 };
-use crate::command::{Completion, Rejection, Reply};
-use crate::event::Event;
-use crate::job::{Job, JobId};
-use crate::keys;
-use crate::store::{Store, StoreError};
-use crate::stored_size;
-use crate::transaction::Transaction;
+use quorun_model::job::{Job, JobId};
 
 use super::{expire, released};
+use crate::command::{Completion, Rejection, Reply};
+use crate::event::Event;
+use crate::store::{Store, StoreError};
+use crate::transaction::Transaction;
+use crate::{keys, stored_size};
 
 /// Creates the delivery of a newly accepted job.
 pub(super) fn create<S: Store>(

@@ -1,13 +1,13 @@
 //! Cancellation of jobs.
 
-use crate::command::{Rejection, Reply};
-use crate::event::Event;
-use crate::job::released::CANCELLED;
-use crate::job::{JobId, JobResult, JobState, Outcome, Output, Verdict};
-use crate::store::{Store, StoreError};
-use crate::transaction::Transaction;
+use quorun_model::job::released::CANCELLED;
+use quorun_model::job::{JobId, JobResult, JobState, Outcome, Output, Verdict};
 
 use super::jobs;
+use crate::command::{Rejection, Reply};
+use crate::event::Event;
+use crate::store::{Store, StoreError};
+use crate::transaction::Transaction;
 
 /// Ends the job at once. If the job is running, its worker is told to stop it. The attempt keeps
 /// its slot until the worker has done so.

@@ -4,18 +4,17 @@
 //! and the client's own key is a second one. Once the newer rules apply, no chain begins or grows, so
 //! the conversion comes to an end.
 
+use quorun_model::RULES_KEEPING;
+use quorun_model::job::{Job, JobId};
 use uuid::Uuid;
 
+use super::{expire, runs, sessions};
 use crate::command::{Rejection, Reply};
-use crate::job::{Job, JobId};
 use crate::keys;
 use crate::session::{InSession, Recorded, SessionSettings};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
-use crate::versions::RULES_KEEPING;
 use crate::view::KeyRecord;
-
-use super::{expire, runs, sessions};
 
 /// Returns why a new job cannot be added to a chain. After a conflict, a node reads the session again.
 pub(super) fn refuses<S: Store>(

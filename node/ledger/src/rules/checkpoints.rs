@@ -10,19 +10,18 @@
 
 use std::collections::BTreeSet;
 
+use quorun_model::checkpoint::{Checkpoint, Saved};
+use quorun_model::file::FileHash;
+use quorun_model::job::{Job, JobId, JobState, Output};
+use quorun_model::{RULES_ATTEMPTS, RULES_RECORDS};
 use uuid::Uuid;
 
-use crate::checkpoint::{Checkpoint, Saved};
+use super::{file_shares, files, history, identity, usage};
 use crate::command::{Rejection, Reply};
-use crate::file::FileHash;
-use crate::job::{Job, JobId, JobState, Output};
 use crate::keys;
 use crate::session::{InMachine, Session};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
-use crate::versions::{RULES_ATTEMPTS, RULES_RECORDS};
-
-use super::{file_shares, files, history, identity, usage};
 
 /// Retention of a segment that is saved between runs, in milliseconds. It is short, because a
 /// process that keeps writing replaces such segments every few seconds. Those in use stay.
@@ -251,7 +250,7 @@ pub(super) fn would_act_twice<S: Store>(
 
     let repeats = run.machine.is_some_and(|run| run.repeats);
     #[cfg(feature = "bugs")]
-    let repeats = repeats || crate::bugs::Bug::RepeatSavedRun.is_on();
+    let repeats = repeats || quorun_model::bugs::Bug::RepeatSavedRun.is_on();
     Ok(!repeats && session.partly_saved.contains(&job.id))
 }
 

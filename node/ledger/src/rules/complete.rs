@@ -1,13 +1,13 @@
 //! Reports by workers about the end of an attempt.
 
-use crate::command::{Completion, Reply};
-use crate::job::{Job, JobId, JobResult, JobState, Outcome};
-use crate::node::NodeId;
-use crate::store::{Store, StoreError};
-use crate::transaction::Transaction;
+use quorun_model::NodeId;
+use quorun_model::job::{Job, JobId, JobResult, JobState, Outcome};
 
 use super::attempts::{self, Ending};
 use super::{files, identity, jobs, runs, usage};
+use crate::command::{Completion, Reply};
+use crate::store::{Store, StoreError};
+use crate::transaction::Transaction;
 
 /// Accepts a result if it comes from the current attempt. A worker may report the same result again
 /// if it does not know that the first report was committed. It then gets the same reply.
@@ -99,7 +99,7 @@ pub(super) fn take_back<S: Store>(
 /// running an older one, whose result must not count.
 fn is_current(job: &Job, attempt: u32, node: NodeId) -> bool {
     #[cfg(feature = "bugs")]
-    if crate::bugs::Bug::StaleAttempt.is_on() {
+    if quorun_model::bugs::Bug::StaleAttempt.is_on() {
         return job.state == JobState::Running;
     }
     job.state == JobState::Running && job.attempt == attempt && job.node == Some(node)

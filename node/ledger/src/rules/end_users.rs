@@ -3,17 +3,16 @@
 
 use std::collections::BTreeMap;
 
-use crate::command::{QueueBound, Rejection, Reply};
-use crate::job::{Job, JobId, JobSpec};
-use crate::keys;
-use crate::owner::{EndUserLoad, Removed};
-use crate::store::{Store, StoreError};
-use crate::transaction::Transaction;
-use crate::versions::RULES_ATTEMPTS;
-use crate::view;
+use quorun_model::RULES_ATTEMPTS;
+use quorun_model::job::{Job, JobId, JobSpec};
 
 use super::grades::Anonymous;
 use super::{cancel, file_shares, grades, purge};
+use crate::command::{QueueBound, Rejection, Reply};
+use crate::owner::{EndUserLoad, Removed};
+use crate::store::{Store, StoreError};
+use crate::transaction::Transaction;
+use crate::{keys, view};
 
 /// Number of unfinished jobs that are within an end user's share however small the queue is. It is
 /// part of the rules.
@@ -68,7 +67,7 @@ pub(super) fn check_share<S: Store>(
         if let Some(max_jobs) = owner.max_jobs {
             free_jobs = free_jobs.min(max_jobs.saturating_sub(load.unfinished));
         }
-        if let Some(share) = owner.share_of(queue) {
+        if let Some(share) = queue.share_of(owner) {
             free_jobs = free_jobs.min(share.jobs.saturating_sub(load.queued));
             free_bytes = free_bytes.min(share.bytes.saturating_sub(load.queued_bytes));
         }

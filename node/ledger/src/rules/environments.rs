@@ -1,5 +1,6 @@
 //! Records of environments, and the files that they hold.
 
+use quorun_model::RULES_HEALTH;
 use uuid::Uuid;
 
 use crate::command::{Rejection, Reply};
@@ -7,7 +8,6 @@ use crate::environment::Environment;
 use crate::keys;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
-use crate::versions::RULES_HEALTH;
 
 /// Least time for which a released file stays, in milliseconds. A job that needs it may be on its way
 /// to the log.

@@ -1,15 +1,14 @@
 //! Retention of finished jobs, limited by time and by size.
 
-use crate::command::Reply;
-use crate::counters::AgeIndex;
-use crate::job::{Job, JobId};
-use crate::keys;
-use crate::store::{Store, StoreError};
-use crate::transaction::Transaction;
-use crate::view;
+use quorun_model::job::{Job, JobId};
 
 use super::holdings::{self, Holder};
 use super::{callback, end_users, files, grades, owners, purge, released, runs};
+use crate::command::Reply;
+use crate::counters::AgeIndex;
+use crate::store::{Store, StoreError};
+use crate::transaction::Transaction;
+use crate::{keys, view};
 
 /// Number of holders that one command sets aside, so that no batch takes long to apply. Beyond it, the
 /// oldest jobs of all go. It is part of the rules.

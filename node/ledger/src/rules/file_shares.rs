@@ -5,18 +5,18 @@
 //! always room for somebody who holds less. The [history](super::history) of sessions gives way to any
 //! file, so it is charged to nobody and counts as free.
 
-use crate::checkpoint::Checkpoint;
+use quorun_model::RULES_ATTEMPTS;
+use quorun_model::checkpoint::Checkpoint;
+use quorun_model::content::StoredContent;
+use quorun_model::file::{FileHash, FileTotals};
+use quorun_model::job::Job;
+
+use super::files;
 use crate::command::{Rejection, Reply};
-use crate::content::StoredContent;
-use crate::file::{FileHash, FileTotals};
-use crate::job::Job;
 use crate::keys;
 use crate::owner::FileCharge;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
-use crate::versions::RULES_ATTEMPTS;
-
-use super::files;
 
 /// Like [`files::store`], within the share of an end user if there is one. `replaced` bytes of its
 /// files are about to become history.

@@ -2,19 +2,19 @@
 
 use std::collections::BTreeSet;
 
+use quorun_model::RULES_KEEPING;
+use quorun_model::content::StoredContent;
+use quorun_model::file::{FileHash, FileTotals, StoredFile};
+use quorun_model::job::{Job, JobEnvironment, JobSpec, Output};
+
+use super::{file_shares, history};
 use crate::command::{Rejection, Reply};
-use crate::content::StoredContent;
 use crate::event::Event;
-use crate::file::{FileHash, FileTotals, StoredFile};
-use crate::job::{Job, JobEnvironment, JobSpec, Output};
 use crate::keys;
 use crate::problem::ProblemContent;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
-use crate::versions::RULES_KEEPING;
 use crate::view::{self, Selecting};
-
-use super::{file_shares, history};
 
 /// Time by which the expiry of a file is postponed that is still needed, in milliseconds.
 const POSTPONED_MS: u64 = 3_600_000;

@@ -11,17 +11,15 @@
 
 use std::collections::BTreeMap;
 
+use quorun_model::RULES_HEALTH;
+use quorun_model::file::{FileHash, StoredFile};
+use quorun_model::job::{Job, JobId, JobState, Output};
 use uuid::Uuid;
 
-use crate::file::{FileHash, StoredFile};
-use crate::job::{Job, JobId, JobState, Output};
-use crate::keys;
+use super::{file_shares, files};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
-use crate::versions::RULES_HEALTH;
-use crate::view;
-
-use super::{file_shares, files};
+use crate::{keys, view};
 
 /// Number of segments and runs after which a search gives up, so that no batch takes long to apply.
 /// It is part of the rules.

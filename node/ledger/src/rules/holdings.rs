@@ -5,17 +5,16 @@
 //! count as those of one more. Finding the next job to remove therefore reads three keys, however many
 //! holders there are.
 //!
-//! Jobs from before the rules [`RULES_ATTEMPTS`](crate::RULES_ATTEMPTS) are counted in steps, newest
+//! Jobs from before the rules [`RULES_ATTEMPTS`](quorun_model::RULES_ATTEMPTS) are counted in steps, newest
 //! first. Until then, all sums of shares leave them out.
 
-use crate::job::{Job, JobId, JobState};
-use crate::keys;
+use quorun_model::job::{Job, JobId, JobState};
+
+use super::{end_users, expire, file_shares};
 use crate::keys::shares::Rivals;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
-use crate::view;
-
-use super::{end_users, expire, file_shares};
+use crate::{keys, view};
 
 /// Number of older jobs that one command counts. It is part of the rules, as is the next limit.
 const COUNTED_JOBS: u32 = 500;

@@ -1,14 +1,14 @@
 //! What a cluster needs in order to remove only its own objects from an object storage: its identity,
 //! and a marker for each file that it has had.
 
+use quorun_model::RULES_KEEPING;
+use quorun_model::file::FileHash;
 use uuid::Uuid;
 
 use crate::command::Reply;
-use crate::file::FileHash;
 use crate::keys;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
-use crate::versions::RULES_KEEPING;
 
 /// Gives the cluster its identity, unless it has one.
 pub(super) fn identify<S: Store>(

@@ -1,18 +1,17 @@
 //! State changes of jobs that several commands share. Each function keeps the counters and indexes
 //! consistent.
 
-use crate::event::Event;
-use crate::job::{Job, JobResult, JobState, Outcome, Output, Party, Reason};
-use crate::keys;
-use crate::node::NodeId;
-use crate::store::{Store, StoreError};
-use crate::stored_size;
-use crate::transaction::Transaction;
+use quorun_model::NodeId;
+use quorun_model::job::{Job, JobResult, JobState, Outcome, Output, Party, Reason};
 
 use super::{
     callback, checkpoints, end_users, expire, files, grades, owners, rejudge, released, turns,
     usage,
 };
+use crate::event::Event;
+use crate::store::{Store, StoreError};
+use crate::transaction::Transaction;
+use crate::{keys, stored_size};
 
 /// Queues a new job after all other jobs of its owner in its level.
 pub(super) fn enqueue_back<S: Store>(tx: &mut Transaction<S>, job: Job) -> Result<(), StoreError> {
@@ -133,7 +132,7 @@ pub(super) fn start<S: Store>(
 pub(super) fn free_slot<S: Store>(
     tx: &mut Transaction<S>,
     node: NodeId,
-    job: crate::job::JobId,
+    job: quorun_model::job::JobId,
 ) -> Result<(), StoreError> {
     tx.remove(keys::attempt(node, job))?;
     if let Some(record) = tx.node_mut(node)
@@ -149,7 +148,7 @@ pub(super) fn free_slot<S: Store>(
 pub(super) fn revoke_slot<S: Store>(
     tx: &mut Transaction<S>,
     node: NodeId,
-    job: crate::job::JobId,
+    job: quorun_model::job::JobId,
     attempt: u32,
 ) -> Result<(), StoreError> {
     tx.events.push(Event::Revoked { job, attempt, node });
@@ -163,7 +162,7 @@ pub(super) fn finish<S: Store>(
     mut result: JobResult,
 ) -> Result<(), StoreError> {
     usage::count_job(tx, &job, result.used_cpu_us())?;
-    result.restrict_to(tx.counters.rules);
+    crate::gate::restrict_result(&mut result, tx.counters.rules);
     result.output.total_cpu_us = None;
     match job.state {
         JobState::Queued => {

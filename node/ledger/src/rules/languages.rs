@@ -3,10 +3,11 @@
 //! These commands affect neither nodes nor jobs. A job carries the definition of its language, and
 //! nodes announce by name and version which definitions they can run.
 
+use quorun_model::language::{Definition, Language, LanguageEntry};
+
 use crate::command::{Rejection, Reply};
 use crate::event::Event;
 use crate::keys;
-use crate::language::{Definition, Language, LanguageEntry};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 

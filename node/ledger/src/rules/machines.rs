@@ -9,19 +9,19 @@
 
 use std::collections::BTreeSet;
 
+use quorun_model::job::{
+    Job, JobId, JobResult, JobSpec, JobState, MACHINE, Outcome, Output, Verdict,
+};
+use quorun_model::{NodeId, RULES_RECORDS};
 use uuid::Uuid;
 
+use super::{checkpoints, expire, jobs, nodes, usage};
 use crate::command::{Rejection, Reply};
-use crate::job::{Job, JobId, JobResult, JobSpec, JobState, MACHINE, Outcome, Output, Verdict};
-use crate::keys;
-use crate::node::{Hosting, Node, NodeId};
+use crate::node::{Hosting, Node};
 use crate::session::{Live, Session};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
-use crate::versions::RULES_RECORDS;
-use crate::view;
-
-use super::{checkpoints, expire, jobs, nodes, usage};
+use crate::{keys, view};
 
 /// Maximum number of queued runs that one batch looks at.
 const PLACED_AT_ONCE: usize = 2000;

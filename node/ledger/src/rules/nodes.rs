@@ -2,18 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use crate::command::{Rejection, Reply};
-use crate::event::Event;
-use crate::job::{Job, JobId, JobState};
-use crate::keys;
-use crate::node::{Admission, Node, NodeId};
-use crate::requirement::Labels;
-use crate::session::Session;
-use crate::store::{Store, StoreError};
-use crate::transaction::Transaction;
+use quorun_model::NodeId;
+use quorun_model::job::{Job, JobId, JobState};
+use quorun_model::requirement::Labels;
 
 use super::attempts::{self, Ending};
 use super::{checkpoints, jobs, usage};
+use crate::command::{Rejection, Reply};
+use crate::event::Event;
+use crate::keys;
+use crate::node::{Admission, Node};
+use crate::session::Session;
+use crate::store::{Store, StoreError};
+use crate::transaction::Transaction;
 
 const LOST: &str = "its node was lost";
 

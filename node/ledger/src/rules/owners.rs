@@ -1,10 +1,12 @@
 //! Records of owners: an index of their jobs, and the load of their unfinished jobs.
 
+use quorun_model::Owner;
+use quorun_model::job::{Job, JobId};
+
 use crate::command::{QueueBound, Rejection};
 use crate::fair_queue::OwnerQueue;
-use crate::job::{Job, JobId};
 use crate::keys;
-use crate::owner::{Owner, OwnerLoad};
+use crate::owner::OwnerLoad;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 
@@ -18,7 +20,7 @@ pub(super) fn refuses_all<S: Store>(
     queue: Option<QueueBound>,
 ) -> Result<Option<Rejection>, StoreError> {
     let load = tx.view().owner_load(&owner.name)?;
-    Ok(owner.refuses_all(&load, more, size, queue))
+    Ok(load.refuses_all(owner, more, size, queue))
 }
 
 /// Records a newly accepted job, which is not queued yet.

@@ -1,6 +1,6 @@
 //! Placement: assigns queued jobs to free slots at the end of every batch.
 //!
-//! The level scheduler chooses the level of the queue ([`crate::priority`]). Within the level, the
+//! The level scheduler chooses the level of the queue ([`quorun_model::priority`]). Within the level, the
 //! first job that any free node can run is next. If two owners have jobs with the same queue key in
 //! a round, the job with the smaller ID wins. So a job, or a whole level of jobs, that no free node
 //! can run does not delay the others. The job may leave its place to another one of its owner, see
@@ -14,21 +14,21 @@
 //! It waits for that node, and the jobs behind it pass.
 //!
 //! Placement does not read the whole queue, but the first job of each distinct
-//! [`Job::needs`](crate::Job::needs) in each level, and one more for each assignment. The number of
+//! [`Job::needs`](quorun_model::Job::needs) in each level, and one more for each assignment. The number of
 //! distinct needs is limited, see [`requirements`](super::requirements).
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
-use crate::job::{Job, JobId};
-use crate::keys;
-use crate::node::{Node, NodeId};
-use crate::priority::Priority;
-use crate::store::{Store, StoreError};
-use crate::transaction::Transaction;
-use crate::view;
+use quorun_model::NodeId;
+use quorun_model::job::{Job, JobId};
+use quorun_model::priority::Priority;
 
 use super::{jobs, runs, turns};
+use crate::node::Node;
+use crate::store::{Store, StoreError};
+use crate::transaction::Transaction;
+use crate::{keys, view};
 
 /// Maximum number of jobs that one batch passes over because they wait for another node.
 const MAX_PASSED: usize = 256;

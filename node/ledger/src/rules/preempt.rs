@@ -1,12 +1,12 @@
 //! Transfer of a slot from a running job to a queued one. [`View::due_preemption`](crate::View::due_preemption)
 //! chooses the two.
 
-use crate::command::{Rejection, Reply};
-use crate::job::{JobId, JobResult, JobState, Outcome, Output, Verdict};
-use crate::store::{Store, StoreError};
-use crate::transaction::Transaction;
+use quorun_model::job::{JobId, JobResult, JobState, Outcome, Output, Verdict};
 
 use super::jobs;
+use crate::command::{Rejection, Reply};
+use crate::store::{Store, StoreError};
+use crate::transaction::Transaction;
 
 /// Message of a job that cannot run again. It is part of the ledger, so all versions must use the same
 /// text.

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use quorun_model::file::FileHash;
+
+use super::{files, grades};
 use crate::command::{Rejection, Reply};
-use crate::file::FileHash;
 use crate::keys;
 use crate::problem::{Problem, ProblemContent};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
-
-use super::{files, grades};
 
 /// Maximum number of problems of an owner. It is part of the rules, so it must be the same on all
 /// nodes.

@@ -1,15 +1,15 @@
 //! Removal of single finished jobs on request.
 
-use crate::callback::DeliveryState;
+use quorun_model::RULES_SAFE_DEFAULTS;
+use quorun_model::callback::DeliveryState;
+use quorun_model::job::{Job, JobId, JobState};
+
+use super::{cancel, expire, files, grades, runs};
 use crate::command::{Rejection, Reply};
-use crate::job::{Job, JobId, JobState};
 use crate::keys;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
-use crate::versions::RULES_SAFE_DEFAULTS;
 use crate::view::decode;
-
-use super::{cancel, expire, files, grades, runs};
 
 /// Time for which the marker of a purged job is kept, in milliseconds. The job's submission can be
 /// proposed again by a node that does not know that it was accepted. Without the marker, this would

@@ -1,25 +1,22 @@
 //! Rejudgings, in batches that the leader proposes one after the other.
 
-use crate::callback::DeliveryState;
+use quorun_model::callback::DeliveryState;
+use quorun_model::job::{Job, JobId, JobProblem, JobState};
+use quorun_model::language::Pinned;
+use quorun_model::priority::Priority;
+use quorun_model::{Owner, RULES_KEEPING};
+
+use super::{cancel, expire, grades, submit};
 use crate::command::{QueueBound, Rejection, Reply};
 use crate::event::Event;
 use crate::grades::has_score;
-use crate::job::{Job, JobId, JobProblem, JobState};
-use crate::keys;
-use crate::language::Pinned;
-use crate::owner::Owner;
-use crate::priority::Priority;
 use crate::rejudging::{
     Judgement, NewJob, Phase, Rejudge, RejudgedJob, Rejudging, RejudgingId, Replacement, Selection,
     VerdictChange,
 };
 use crate::store::{Store, StoreError};
-use crate::stored_size;
 use crate::transaction::Transaction;
-use crate::versions::RULES_KEEPING;
-use crate::view;
-
-use super::{cancel, expire, grades, submit};
+use crate::{keys, stored_size, view};
 
 /// Maximum number of rejudgings. It is part of the rules, so it must be the same on all nodes.
 pub const MAX_REJUDGINGS: usize = 1_000;
@@ -144,7 +141,7 @@ fn add_job<S: Store>(
     }
     spec.limits = new.limits.unwrap_or(spec.limits);
     spec.environment.clone_from(&new.environment);
-    crate::requirement::add(&mut spec.requires, &new.requires);
+    quorun_model::requirement::add(&mut spec.requires, &new.requires);
     let entry = tx.view().language(&spec.language)?;
     if let Some(definition) = entry.and_then(|entry| entry.definition) {
         spec.definition = Some(Box::new(Pinned::new(&definition)));

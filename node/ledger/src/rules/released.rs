@@ -17,17 +17,15 @@
 //! IDs and in steps, so that no command takes long to apply. New jobs follow the new rule from the
 //! first step on.
 
-use crate::callback::{Delivery, DeliveryAttempt, DeliveryState};
-use crate::counters::{AgeIndex, Counters, SizeMethod};
-use crate::job::{Job, JobId, JobResult, JobSpec, JobState};
-use crate::keys;
-use crate::priority::Priority;
-use crate::store::{Store, StoreError};
-use crate::stored_size;
-use crate::transaction::Transaction;
-use crate::view;
+use quorun_model::callback::{Delivery, DeliveryAttempt, DeliveryState};
+use quorun_model::job::{Job, JobId, JobResult, JobSpec, JobState};
+use quorun_model::priority::Priority;
 
 use super::{expire, owners};
+use crate::counters::{AgeIndex, Counters, SizeMethod};
+use crate::store::{Store, StoreError};
+use crate::transaction::Transaction;
+use crate::{keys, stored_size, view};
 
 /// Size of the converted jobs after which a command stops, in bytes. Each job has to be read
 /// completely.

@@ -1,14 +1,15 @@
 //! Bound on the variety of requirements.
 //!
-//! Placement reads the first job of each distinct [`Job::needs`](crate::Job::needs) in the queue.
+//! Placement reads the first job of each distinct [`Job::needs`](quorun_model::Job::needs) in the queue.
 //! Clients choose the requirements of their jobs, so the number of distinct ones must be limited.
 
 use std::collections::BTreeSet;
 
+use quorun_model::job::JobSpec;
+use quorun_model::requirement::parts_of_needs;
+
 use crate::command::Rejection;
-use crate::job::JobSpec;
 use crate::keys;
-use crate::requirement::parts_of_needs;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 

@@ -2,13 +2,12 @@
 
 use std::cmp::Reverse;
 
-use crate::job::{Job, JobState};
-use crate::keys;
-use crate::store::{Store, StoreError};
-use crate::transaction::Transaction;
-use crate::view;
+use quorun_model::job::{Job, JobState};
 
 use super::{attempts, checkpoints, expire, files, jobs, machines, purge, usage};
+use crate::store::{Store, StoreError};
+use crate::transaction::Transaction;
+use crate::{keys, view};
 
 impl<S: Store> Transaction<S> {
     /// Removes all nodes, including the markers of removed ones, and returns the jobs that they

@@ -4,19 +4,18 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use quorun_model::file::FileHash;
+use quorun_model::job::action::{Repeat, RunSpec};
+use quorun_model::job::{Job, JobId, JobSpec, JobState, Output};
+use quorun_model::{NodeId, RULES_RECORDS};
 
+use super::{chains, checkpoints, expire, files, history, sessions};
 use crate::command::Rejection;
-use crate::file::FileHash;
-use crate::job::action::{Repeat, RunSpec};
-use crate::job::{Job, JobId, JobSpec, JobState, Output};
 use crate::keys;
-use crate::node::{Node, NodeId};
+use crate::node::Node;
 use crate::session::{InSession, MAX_ACTIVE, MachineRun, RUNS_PER_SLOT, Run};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
-use crate::versions::RULES_RECORDS;
-
-use super::{chains, checkpoints, expire, files, history, sessions};
 
 /// Age from which an attempt holds up the runs behind it, in milliseconds.
 const HELD_UP_MS: u64 = 500;

@@ -1,18 +1,15 @@
 //! Records of sessions: creation within the owner's quotas, changes, and removal.
 
+use quorun_model::RULES_HEALTH;
+use quorun_model::job::{Job, JobId};
 use uuid::Uuid;
 
+use super::{cancel, checkpoints, expire, history, purge, submit};
 use crate::command::{QueueBound, Rejection, Reply, Submission};
-use crate::job::{Job, JobId};
-use crate::keys;
 use crate::session::{InMachine, RunId, Session, SessionSettings};
 use crate::store::{Store, StoreError};
-use crate::stored_size;
 use crate::transaction::Transaction;
-use crate::versions::RULES_HEALTH;
-use crate::view;
-
-use super::{cancel, checkpoints, expire, history, purge, submit};
+use crate::{keys, stored_size, view};
 
 /// Creates a session with its first run. A repeated command or request joins that run, as with any
 /// job.

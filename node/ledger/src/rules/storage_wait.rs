@@ -1,20 +1,19 @@
 //! Jobs that wait for the file storage. They hold no slot and use up no attempts.
 //!
 //! - A job whose files cannot be read is *deferred* before it runs. It returns to the queue, with
-//!   the [needs](crate::Job::needs) [`STORAGE`] that no node meets. The leader *resumes* such jobs
+//!   the [needs](quorun_model::Job::needs) [`STORAGE`] that no node meets. The leader *resumes* such jobs
 //!   when the storage answers.
 //! - An attempt whose output files are not stored yet *vacates* its slot. It remains the current
 //!   attempt, because its result exists only on its node. So does one that waits for a [`Resource`].
 
-use crate::command::{Completion, Reply};
-use crate::job::{JobId, JobState, Resource, STORAGE};
-use crate::keys;
-use crate::node::NodeId;
-use crate::store::{Store, StoreError};
-use crate::transaction::Transaction;
-use crate::view;
+use quorun_model::NodeId;
+use quorun_model::job::{JobId, JobState, Resource, STORAGE};
 
 use super::{complete, jobs};
+use crate::command::{Completion, Reply};
+use crate::store::{Store, StoreError};
+use crate::transaction::Transaction;
+use crate::{keys, view};
 
 pub(super) fn defer<S: Store>(
     tx: &mut Transaction<S>,

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::command::{IdempotencyKey, QueueBound, Rejection, Reply, Submission, SubmissionResult};
-use crate::job::{Job, JobId, JobSpec, JobState};
-use crate::keys;
-use crate::store::{Store, StoreError};
-use crate::stored_size;
-use crate::transaction::Transaction;
-use crate::view::KeyRecord;
+use quorun_model::IdempotencyKey;
+use quorun_model::job::{Job, JobId, JobSpec, JobState};
 
 use super::{callback, end_users, files, grades, jobs, owners, released, requirements, runs};
+use crate::command::{QueueBound, Rejection, Reply, Submission, SubmissionResult};
+use crate::store::{Store, StoreError};
+use crate::transaction::Transaction;
+use crate::view::KeyRecord;
+use crate::{keys, stored_size};
 
 /// Accepts a job, unless it was accepted before.
 ///

@@ -1,9 +1,10 @@
-//! The advance of the [date and the steady time](crate::time) with each batch.
+//! The advance of the [date and the steady time](quorun_model::time) with each batch.
+
+use quorun_model::RULES_HEALTH;
+use quorun_model::job::JobId;
+use quorun_model::time::{HOUR_MS, Stopwatch, TOLERANCE_MS, Timeline};
 
 use crate::counters::Counters;
-use crate::job::JobId;
-use crate::time::{HOUR_MS, Stopwatch, TOLERANCE_MS, Timeline};
-use crate::versions::RULES_HEALTH;
 
 impl Counters {
     /// Returns the steady time, in milliseconds.

@@ -11,14 +11,14 @@
 //! with end users, so an owner without end users has none of these records. A job without a turn never
 //! changes its place. Runs of sessions and jobs that return to the queue have no turns.
 
-use crate::fair_queue::{FairQueue, OwnerQueue, round};
-use crate::job::Job;
-use crate::keys;
-use crate::node::NodeId;
-use crate::store::{Store, StoreError};
-use crate::transaction::Transaction;
+use quorun_model::NodeId;
+use quorun_model::job::Job;
 
 use super::{end_users, expire, owners};
+use crate::fair_queue::{FairQueue, OwnerQueue, round};
+use crate::keys;
+use crate::store::{Store, StoreError};
+use crate::transaction::Transaction;
 
 /// Returns the place of a job that can have a turn.
 fn place_of<S>(tx: &Transaction<S>, job: &Job) -> Option<u64> {

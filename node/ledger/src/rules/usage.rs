@@ -2,17 +2,16 @@
 //!
 //! A session has a meter while it has a machine. The meters of a lost node stand still.
 
+use quorun_model::job::Job;
+use quorun_model::{NodeId, RULES_HEALTH};
 use uuid::Uuid;
 
 use crate::command::Reply;
-use crate::job::Job;
 use crate::keys;
-use crate::node::NodeId;
 use crate::session::Session;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::usage::{DAY_MS, Day, KEPT_DAYS, MAX_END_USERS, Meter, OwnerUsage, Usage};
-use crate::versions::RULES_HEALTH;
 
 /// Most time that one reading of a meter adds, in milliseconds. After a longer interval the cluster
 /// was down, and nobody could use the session.

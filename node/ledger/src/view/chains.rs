@@ -1,10 +1,10 @@
 //! Queries on sessions without a record, which are chains of idempotency keys.
 
+use quorun_model::job::JobId;
+use quorun_model::job::run::{CHAIN, RunId};
 use uuid::Uuid;
 
 use super::{KeyRecord, View, decode, malformed};
-use crate::job::JobId;
-use crate::job::run::{CHAIN, RunId};
 use crate::keys;
 use crate::store::{Pair, Store, StoreError};
 

@@ -1,8 +1,9 @@
 //! Queries on the loads and the turns of end users.
 
+use quorun_model::job::{Job, JobId};
+
 use super::{View, decode, malformed};
 use crate::fair_queue::FairQueue;
-use crate::job::{Job, JobId};
 use crate::keys;
 use crate::owner::EndUserLoad;
 use crate::store::{Store, StoreError};

@@ -1,8 +1,9 @@
 //! Queries on what needs a stored file. Such a file does not expire, and cannot be removed.
 
+use quorun_model::file::FileHash;
+use quorun_model::job::{Job, JobId};
+
 use super::{View, malformed};
-use crate::file::FileHash;
-use crate::job::{Job, JobId};
 use crate::keys;
 use crate::rejudging::{Phase, Rejudging, RejudgingId};
 use crate::store::{Store, StoreError};

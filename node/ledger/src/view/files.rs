@@ -1,9 +1,9 @@
 //! Queries on stored files.
 
+use quorun_model::file::{FileHash, FileTotals, StoredFile};
 use serde::{Deserialize, Serialize};
 
 use super::{FileUsers, Selecting, View, decode, malformed};
-use crate::file::{FileHash, FileTotals, StoredFile};
 use crate::keys;
 use crate::store::{Store, StoreError};
 

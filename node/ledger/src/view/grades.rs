@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use bytes::Bytes;
+use quorun_model::RULES_ATTEMPTS;
+use quorun_model::file::FileHash;
+use quorun_model::job::{Job, JobId, JobSpec};
+use quorun_model::time::HOUR_MS;
 
 use super::{JobFilter, View, decode, malformed};
 use crate::environment::split_tag;
-use crate::file::FileHash;
 use crate::grades::{Grade, GradeTotals, Migration, Quota, Report, Series, UsedBuild};
-use crate::job::{Job, JobId, JobSpec};
 use crate::keys::{Range, grades as keys, job_of_owned};
 use crate::store::{Pair, Store, StoreError};
-use crate::time::HOUR_MS;
-use crate::versions::RULES_ATTEMPTS;
 
 /// Page of a list of grades.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

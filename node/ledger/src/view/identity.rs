@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use quorun_model::file::FileHash;
 use uuid::Uuid;
 
 use super::{View, malformed};
-use crate::file::FileHash;
 use crate::keys;
 use crate::store::{Store, StoreError};
 

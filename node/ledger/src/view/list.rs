@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use quorun_model::NodeId;
+use quorun_model::job::{Job, JobId, JobState, Verdict};
+use quorun_model::priority::Priority;
+use quorun_model::time::HOUR_MS;
 use serde::{Deserialize, Serialize};
 
 use super::{View, decode, malformed};
-use crate::job::{Job, JobId, JobState, Verdict};
 use crate::keys;
-use crate::node::NodeId;
-use crate::priority::Priority;
 use crate::rejudging::Selection;
 use crate::store::{Store, StoreError};
-use crate::time::HOUR_MS;
 
 /// Filter for a list of jobs. Fields without a value match all jobs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

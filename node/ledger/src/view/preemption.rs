@@ -9,14 +9,15 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use quorun_model::RULES_ATTEMPTS;
+use quorun_model::job::{Job, JobState};
+use quorun_model::priority::Priority;
+
 use super::{View, decode, malformed};
 use crate::command::Command;
-use crate::job::{Job, JobState};
 use crate::keys;
 use crate::node::Node;
-use crate::priority::Priority;
 use crate::store::{Store, StoreError};
-use crate::versions::RULES_ATTEMPTS;
 
 /// Time for which a job runs before it may lose its slot, and waits before it may take one, in
 /// milliseconds.

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorun_model::job::{Job, JobId};
+use quorun_model::priority::Priority;
+
 use super::{View, decode, malformed};
 use crate::counters::Counters;
 use crate::fair_queue::{OwnerQueue, round};
-use crate::job::{Job, JobId};
 use crate::keys;
-use crate::priority::Priority;
 use crate::store::{Store, StoreError};
 
 /// Maximum number of jobs in a level among which the oldest one is searched.

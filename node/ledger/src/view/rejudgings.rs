@@ -1,7 +1,8 @@
 //! Queries on rejudgings.
 
+use quorun_model::job::JobId;
+
 use super::{View, decode, malformed};
-use crate::job::JobId;
 use crate::keys;
 use crate::rejudging::{RejudgedJob, Rejudging, RejudgingId};
 use crate::store::{Store, StoreError};

@@ -1,9 +1,10 @@
 //! Queries on the grades of version 0.3.0.
 
+use quorun_model::file::FileHash;
+use quorun_model::job::Job;
+
 use super::{View, malformed};
-use crate::file::FileHash;
 use crate::grades::released::ReleasedGrades;
-use crate::job::Job;
 use crate::keys;
 use crate::store::{Store, StoreError};
 

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use quorun_model::job::{JobId, Judgement};
 
 use super::grades::{CurrentProblems, without_owner};
 use super::{JobFilter, View, decode, malformed};
 use crate::grades::{Grade, rank};
-use crate::job::{JobId, Judgement};
 use crate::keys::grades as keys;
 use crate::store::{Store, StoreError};
 

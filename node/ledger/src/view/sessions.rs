@@ -2,13 +2,13 @@
 
 use std::cmp::Reverse;
 
+use quorun_model::NodeId;
+use quorun_model::checkpoint::Checkpoint;
+use quorun_model::job::JobId;
 use uuid::Uuid;
 
 use super::{View, decode, malformed};
-use crate::checkpoint::Checkpoint;
-use crate::job::JobId;
 use crate::keys;
-use crate::node::NodeId;
 use crate::session::{RunId, Session};
 use crate::store::{Store, StoreError};
 

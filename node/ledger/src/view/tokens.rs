@@ -32,7 +32,7 @@ impl<S: Store> View<S> {
     }
 
     /// Returns whether a node of the cluster has ever asked for tokens. Before the rules
-    /// [`RULES_SAFE_DEFAULTS`](crate::RULES_SAFE_DEFAULTS), only what their bearers have left shows that.
+    /// [`RULES_SAFE_DEFAULTS`](quorun_model::RULES_SAFE_DEFAULTS), only what their bearers have left shows that.
     ///
     /// # Errors
     /// Returns an error if the store cannot be read.

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use quorun_model::NodeId;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{View, decode, malformed};
 use crate::keys;
-use crate::node::NodeId;
 use crate::store::{Store, StoreError};
 use crate::usage::{Day, Meter, OwnerUsage, SETTLE_EVERY_MS, Usage};
 

@@ -3,12 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use quorun_ledger::callback::MAX_ATTEMPTS;
 use quorun_ledger::keys::shares::Rivals;
 use quorun_ledger::{
-    AgeIndex, Applied, Command, Counters, DeliveryState, Event, FairQueue, FileTotals, Job, JobId,
-    JobState, MemoryStore, NodeId, Output, OwnerLoad, Priority, QueueSize, RULES_FAIR_QUEUE, Reply,
-    SizeMethod, StateHash, Store, View, codec, keys, stored_size,
+    AgeIndex, Applied, Command, Counters, Event, FairQueue, MemoryStore, OwnerLoad, Reply,
+    SizeMethod, StateHash, Store, View, keys, stored_size,
+};
+use quorun_model::callback::MAX_ATTEMPTS;
+use quorun_model::{
+    DeliveryState, FileTotals, Job, JobId, JobState, NodeId, Output, Priority, QueueSize,
+    RULES_FAIR_QUEUE, codec,
 };
 
 /// Returns for each command the ID of the job that it submits with [`Command::Submit`].
@@ -268,7 +271,7 @@ impl InvariantChecker {
         }
         let deferred = jobs
             .values()
-            .filter(|job| job.needs() == quorun_ledger::job::STORAGE);
+            .filter(|job| job.needs() == quorun_model::job::STORAGE);
         assert_eq!(counters.deferred, deferred.count() as u64);
         let mut levels: BTreeMap<Priority, QueueSize> = BTreeMap::new();
         let mut languages: BTreeMap<String, QueueSize> = BTreeMap::new();
@@ -289,7 +292,7 @@ impl InvariantChecker {
             };
             // Further attempts are only for a job that has not been to enough nodes.
             if job.used_attempts() > job.max_attempts {
-                assert!(view.counters().unwrap().rules >= quorun_ledger::RULES_ATTEMPTS);
+                assert!(view.counters().unwrap().rules >= quorun_model::RULES_ATTEMPTS);
                 assert!(job.failed_on.len() <= job.max_attempts as usize);
                 assert!(job.used_attempts() <= 2 * job.max_attempts);
             }

@@ -7,15 +7,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quorun_ledger::grades::Grade;
-use quorun_ledger::time::Stopwatch;
 use quorun_ledger::usage::Usage;
 use quorun_ledger::view::UsageFilter;
 use quorun_ledger::{
-    Applied, Batch, Command, Content, Event, FileHash, JobFilter, JobId, JobResult, JobSpec,
-    Labels, Language, Limits, MemoryStore, NodeId, Outcome, Output, Owner, Priority, QueueBound,
-    RULES, RULES_ATTEMPTS, RULES_EDITS, RULES_FAIR_QUEUE, RULES_FILES, RULES_HEALTH, RULES_KEEPING,
-    RULES_RECORDS, RULES_SAFE_DEFAULTS, RULES_TEMPLATES, Reply, SourceFile, StepLimits,
-    Transaction, Verdict, View, first_commands,
+    Applied, Batch, Command, Event, JobFilter, MemoryStore, QueueBound, Reply, Transaction, View,
+    first_commands,
+};
+use quorun_model::time::Stopwatch;
+use quorun_model::{
+    Content, FileHash, JobId, JobResult, JobSpec, Labels, Language, Limits, NodeId, Outcome,
+    Output, Owner, Priority, RULES, RULES_ATTEMPTS, RULES_EDITS, RULES_FAIR_QUEUE, RULES_FILES,
+    RULES_HEALTH, RULES_KEEPING, RULES_RECORDS, RULES_SAFE_DEFAULTS, RULES_TEMPLATES, SourceFile,
+    StepLimits, Verdict,
 };
 
 /// Selects all usage, as one sum.

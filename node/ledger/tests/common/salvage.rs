@@ -1,7 +1,8 @@
 //! Salvage of a ledger in memory.
 
 use quorun_ledger::salvage::{Gap, Remains, Salvaged, salvage};
-use quorun_ledger::{Applied, Batch, JobState, MemoryStore, Transaction, View, keys};
+use quorun_ledger::{Applied, Batch, MemoryStore, Transaction, View, keys};
+use quorun_model::JobState;
 
 use super::invariants::InvariantChecker;
 

@@ -1,9 +1,10 @@
 //! Samples of the records of end users and usage, and of the commands and replies about them.
 
-use quorun_ledger::codec::encode;
 use quorun_ledger::owner::{EndUserLoad, FileCharge, Removed};
 use quorun_ledger::usage::{Meter, OwnerUsage, Usage};
-use quorun_ledger::{Command, OwnerQueue, Rejection, Reply, StoredContent};
+use quorun_ledger::{Command, OwnerQueue, Rejection, Reply};
+use quorun_model::StoredContent;
+use quorun_model::codec::encode;
 
 use crate::common::{file, id};
 

@@ -9,6 +9,7 @@
 //! - Make sure that nodes with the old and the new version still compute the same ledger, because a
 //!   cluster contains both during an upgrade.
 
+mod any_input;
 mod end_users;
 mod problems;
 mod rejudgings;
@@ -20,13 +21,11 @@ mod values;
 use std::error::Error;
 use std::fmt::{Debug, Write as _};
 
-use quorun_ledger::codec::{decode, encode};
 use quorun_ledger::rejudging::RejudgingId;
 use quorun_ledger::view::KeyRecord;
-use quorun_ledger::{
-    Admission, Batch, Command, Counters, Delivery, FileTotals, Job, JobSpec, LanguageEntry, Node,
-    Output, OwnerLoad, Reply, Settings, StoredFile, keys,
-};
+use quorun_ledger::{Admission, Batch, Command, Counters, Node, OwnerLoad, Reply, Settings, keys};
+use quorun_model::codec::{decode, encode};
+use quorun_model::{Delivery, FileTotals, Job, JobSpec, LanguageEntry, Output, StoredFile};
 use samples::sample;
 use serde::de::DeserializeOwned;
 

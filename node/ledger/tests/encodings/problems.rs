@@ -1,13 +1,11 @@
 //! Samples of problems, and of the commands and replies about them.
 
-use quorun_ledger::codec::encode;
 use quorun_ledger::grades::released::{ReleasedGrade, ReleasedGrades};
 use quorun_ledger::grades::{Assessment, Grade, Keeping, Quota};
-use quorun_ledger::job::{JobEnvironment, PinnedBuild};
-use quorun_ledger::job::{Judged, Judgement, Verdict};
-use quorun_ledger::{
-    Command, Manifest, Problem, ProblemContent, ProblemLimits, Rejection, Reply, StoredContent,
-};
+use quorun_ledger::{Command, Manifest, Problem, ProblemContent, ProblemLimits, Rejection, Reply};
+use quorun_model::StoredContent;
+use quorun_model::codec::encode;
+use quorun_model::job::{JobEnvironment, Judged, Judgement, PinnedBuild, Verdict};
 
 use super::values::judged_spec;
 use crate::common::{file, id};

@@ -1,10 +1,11 @@
 //! Samples of rejudgings, and of the commands and replies about them.
 
-use quorun_ledger::codec::encode;
 use quorun_ledger::rejudging::{
     Judgement, NewJob, Phase, RejudgedJob, Rejudging, RejudgingId, Selection, VerdictChange,
 };
-use quorun_ledger::{Command, Limits, Rejection, Reply, StoredContent, Verdict};
+use quorun_ledger::{Command, Rejection, Reply};
+use quorun_model::codec::encode;
+use quorun_model::{Limits, StoredContent, Verdict};
 
 use super::values::full_result;
 use crate::common::{file, id};

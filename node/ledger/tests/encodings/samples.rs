@@ -2,12 +2,14 @@
 
 use std::error::Error;
 
-use quorun_ledger::codec::encode;
 use quorun_ledger::{
-    Admission, AgeIndex, Batch, Checker, Command, Completion, Counters, Delivery, DeliveryState,
-    FileTotals, IdempotencyKey, JobSpec, LanguageEntry, OwnerLoad, Pinned, Priority, QueueBound,
-    RULES_FAIR_QUEUE, RULES_STORED_SIZE, Rejection, Reply, Settings, SizeMethod, StoredFile,
-    Submission, SubmissionResult,
+    Admission, AgeIndex, Batch, Command, Completion, Counters, OwnerLoad, QueueBound, Rejection,
+    Reply, Settings, SizeMethod, Submission, SubmissionResult,
+};
+use quorun_model::codec::encode;
+use quorun_model::{
+    Checker, Delivery, DeliveryState, FileTotals, IdempotencyKey, JobSpec, LanguageEntry, Pinned,
+    Priority, RULES_FAIR_QUEUE, RULES_STORED_SIZE, StoredFile,
 };
 
 use super::values::{

@@ -1,18 +1,17 @@
 //! Samples of sessions.
 
-use quorun_ledger::action::{
-    self, Action, Code, Context, FileAction, FileCall, Input, Mode, Provider, Repeat, RunSpec,
-};
-use quorun_ledger::checkpoint::{Checkpoint, Saved, Segment};
-use quorun_ledger::codec::encode;
 use quorun_ledger::node::Hosting;
 use quorun_ledger::session::{
     InMachine, InSession, Interpreter, Live, MachineRun, Recorded, Run, RunId, Session,
     SessionLimits, SessionSettings,
 };
-use quorun_ledger::{
-    Command, Content, IdempotencyKey, JobSpec, Rejection, Reply, StoredContent, Submission,
+use quorun_ledger::{Command, Rejection, Reply, Submission};
+use quorun_model::action::{
+    Action, Code, Context, FileAction, FileCall, Input, Mode, Provider, Repeat, RunSpec,
 };
+use quorun_model::checkpoint::{Checkpoint, Saved, Segment};
+use quorun_model::codec::encode;
+use quorun_model::{Content, IdempotencyKey, JobSpec, StoredContent, action};
 use uuid::Uuid;
 
 use crate::common::{file, id, spec};

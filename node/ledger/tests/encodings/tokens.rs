@@ -1,10 +1,10 @@
 //! Samples of the commands and replies about tokens. The commands contain the records.
 
-use quorun_ledger::codec::encode;
 use quorun_ledger::token::{
     EndUserLimits, Grant, Role, Rotation, Scope, StoredToken, TokenKey, TokenOrigin, TokenTotals,
 };
 use quorun_ledger::{Command, Rejection, Reply};
+use quorun_model::codec::encode;
 
 use crate::common::file;
 

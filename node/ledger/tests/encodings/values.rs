@@ -1,12 +1,13 @@
 //! Values that use most fields of their types.
 
 use bytes::Bytes;
-use quorun_ledger::job::network::{ConnectionOutcome, Connections};
-use quorun_ledger::{
-    Aggregation, Callback, Checker, CheckerProgram, Command, Compile, Definition, DeliveryAttempt,
-    FileHash, IdempotencyKey, JobResult, JobSpec, Judged, Language, Limits, Outcome, Output,
-    OutputFile, Owner, Points, Priority, Protocol, Score, Secret, Settings, SourceFile, StepLimits,
-    Submission, Terminal, TestCase, TestGroup, TestResult, Tolerance, Verdict, Words,
+use quorun_ledger::{Command, Settings, Submission};
+use quorun_model::job::network::{ConnectionOutcome, Connections};
+use quorun_model::{
+    Aggregation, Callback, Checker, CheckerProgram, Compile, Definition, DeliveryAttempt, FileHash,
+    IdempotencyKey, JobResult, JobSpec, Judged, Language, Limits, Outcome, Output, OutputFile,
+    Owner, Points, Priority, Protocol, Score, Secret, SourceFile, StepLimits, Terminal, TestCase,
+    TestGroup, TestResult, Tolerance, Verdict, Words,
 };
 
 use crate::common::{Ledger, file, id, language, node_up, result, spec, submit};
@@ -149,13 +150,13 @@ pub fn judged_spec() -> JobSpec {
 
 /// A submission with the options of calls, and with buffered output.
 pub fn calls_spec() -> JobSpec {
-    let calls = quorun_ledger::Calls {
+    let calls = quorun_model::Calls {
         function: Some("f".to_owned()),
         setup: "s".to_owned(),
         tolerance: Tolerance::new(0.5).expect("a tolerance"),
         any_order: true,
         share_process: true,
-        ..quorun_ledger::Calls::default()
+        ..quorun_model::Calls::default()
     };
     JobSpec {
         checker: Checker::Calls(Box::new(calls)),

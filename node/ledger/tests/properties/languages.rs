@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
-use quorun_ledger::{Command, LanguageEntry};
+use quorun_ledger::Command;
+use quorun_model::LanguageEntry;
 
 use crate::common::{Ledger, language};
 

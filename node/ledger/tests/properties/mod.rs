@@ -6,8 +6,10 @@ mod queue;
 
 use proptest::prelude::*;
 use quorun_ledger::{
-    Batch, Callback, Command, DeliveryAttempt, IdempotencyKey, JobSpec, Labels, MemoryStore,
-    NodeId, Owner, Priority, QueueBound, RULES, Reply, SizeMethod, Submission, Transaction, View,
+    Batch, Command, MemoryStore, QueueBound, Reply, SizeMethod, Submission, Transaction, View,
+};
+use quorun_model::{
+    Callback, DeliveryAttempt, IdempotencyKey, JobSpec, Labels, NodeId, Owner, Priority, RULES,
     codec,
 };
 

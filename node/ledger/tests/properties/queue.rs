@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
-use quorun_ledger::{Command, Event, JobId, Priority};
+use quorun_ledger::{Command, Event};
+use quorun_model::{JobId, Priority};
 
 use super::priority;
 use crate::common::{Ledger, node_up, result, submit_of, submit_with};

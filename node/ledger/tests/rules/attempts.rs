@@ -1,8 +1,11 @@
 //! Attempts: placement on nodes, results, fencing, and the return of jobs to the queue.
 
+use quorun_ledger::{Command, Completion, Event, Rejection, Reply, Transaction};
+use quorun_model::{JobState, Verdict};
+
 use super::state_of;
-use crate::common::{Ledger, complete, id, invariants::check_hash, node_up, spec, submit};
-use quorun_ledger::{Command, Completion, Event, JobState, Rejection, Reply, Transaction, Verdict};
+use crate::common::invariants::check_hash;
+use crate::common::{Ledger, complete, id, node_up, spec, submit};
 
 fn node_of(ledger: &Ledger, n: u8) -> Option<u64> {
     ledger.view().job(id(n)).unwrap().unwrap().node

@@ -1,10 +1,9 @@
 //! Delivery of callbacks.
 
+use quorun_ledger::{Command, Completion, Event, Rejection, Reply, keys};
+use quorun_model::{Callback, DeliveryAttempt, DeliveryState, JobSpec, Secret};
+
 use crate::common::{Ledger, id, spec};
-use quorun_ledger::{
-    Callback, Command, Completion, DeliveryAttempt, DeliveryState, Event, JobSpec, Rejection,
-    Reply, Secret, keys,
-};
 
 #[test]
 fn callback_is_retried_until_limit() {

@@ -1,6 +1,7 @@
 //! Jobs that nodes give back or lose.
 
-use quorun_ledger::{Command, Job, JobState, NodeId};
+use quorun_ledger::Command;
+use quorun_model::{Job, JobState, NodeId};
 
 use crate::common::{Ledger, complete, id, node_up, submit};
 

@@ -2,10 +2,8 @@
 
 use proptest::prelude::*;
 use quorun_ledger::owner::Removed;
-use quorun_ledger::{
-    Callback, Command, Event, Job, JobId, JobProblem, JobSpec, ProblemContent, RULES_HEALTH,
-    Rejection, Reply, StoredContent,
-};
+use quorun_ledger::{Command, Event, ProblemContent, Rejection, Reply};
+use quorun_model::{Callback, Job, JobId, JobProblem, JobSpec, RULES_HEALTH, StoredContent};
 
 use super::{numbered, submission};
 use crate::common::invariants::{InvariantChecker, submitted};

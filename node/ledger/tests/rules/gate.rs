@@ -1,10 +1,11 @@
 //! The gate for new rules: commands that need them, and fields that the ledger drops before they begin.
 
-use quorun_ledger::job::Argument;
-use quorun_ledger::{
-    Calls, Cause, Checker, CheckerProgram, Command, Completion, Content, JobProblem, JobResult,
-    JobSpec, Outcome, Party, RULES_FILES, RULES_HEALTH, RULES_KEEPING, RULES_SAFE_DEFAULTS,
-    RULES_TEMPLATES, Reason, Reply, StoredContent, TestCase, TestResult, Words,
+use quorun_ledger::{Command, Completion, Reply, needed_rules_of_job};
+use quorun_model::job::Argument;
+use quorun_model::{
+    Calls, Cause, Checker, CheckerProgram, Content, JobProblem, JobResult, JobSpec, Outcome, Party,
+    RULES_FILES, RULES_HEALTH, RULES_KEEPING, RULES_SAFE_DEFAULTS, RULES_TEMPLATES, Reason,
+    StoredContent, TestCase, TestResult, Words,
 };
 
 use crate::common::{Ledger, file, id, node_up, result, spec, submit};
@@ -148,16 +149,16 @@ fn new_function_tests_need_their_rules() {
         };
         change(&mut spec, &mut calls);
         spec.checker = Checker::Calls(Box::new(calls));
-        spec.needed_rules()
+        needed_rules_of_job(&spec)
     };
     assert_eq!(needed(|_, calls| calls.any_order = true), RULES_KEEPING);
     assert_eq!(
         needed(|_, calls| calls.reuse_runtime = true),
-        quorun_ledger::RULES_ATTEMPTS
+        quorun_model::RULES_ATTEMPTS
     );
     assert_eq!(
         needed(|_, calls| calls.plain_assertions = true),
-        quorun_ledger::RULES_ATTEMPTS
+        quorun_model::RULES_ATTEMPTS
     );
 
     let changes: [Change; 8] = [
@@ -216,7 +217,8 @@ fn shown_case_changes_no_byte_before_its_rules() {
 
 #[test]
 fn feedback_waits_for_its_rules() {
-    use quorun_ledger::{Manifest, Party, RULES_ATTEMPTS, Reason};
+    use quorun_ledger::Manifest;
+    use quorun_model::{Party, RULES_ATTEMPTS, Reason};
 
     let mut revealing = Manifest::default();
     revealing.judging.reveals_failure = true;
@@ -237,7 +239,7 @@ fn feedback_waits_for_its_rules() {
         (RULES_ATTEMPTS, Reason::InvalidInput),
         (RULES_HEALTH, Reason::InvalidResult),
     ] {
-        result.restrict_to(rules);
+        quorun_ledger::restrict_result(&mut result, rules);
         assert_eq!(
             result.outcome.recorded_cause,
             Some(Party::Checker.failed(reason))
@@ -287,17 +289,17 @@ fn labels_of_problems_wait_for_their_rules() {
         name: "sum".to_owned(),
         content: Box::new(content),
     };
-    assert_eq!(command.needed_rules(), quorun_ledger::RULES_ATTEMPTS);
+    assert_eq!(command.needed_rules(), quorun_model::RULES_ATTEMPTS);
 }
 
 #[test]
 fn executable_files_wait_for_their_rules() {
-    let files = vec![quorun_ledger::SourceFile {
+    let files = vec![quorun_model::SourceFile {
         name: "tool".to_owned(),
         content: Content::default(),
         executable: true,
     }];
-    let tests = quorun_ledger::job::UnitTests {
+    let tests = quorun_model::job::UnitTests {
         files: files.clone(),
         ..Default::default()
     };
@@ -312,6 +314,6 @@ fn executable_files_wait_for_their_rules() {
             ..JobSpec::default()
         },
     ] {
-        assert_eq!(spec.needed_rules(), quorun_ledger::RULES_ATTEMPTS);
+        assert_eq!(needed_rules_of_job(&spec), quorun_model::RULES_ATTEMPTS);
     }
 }

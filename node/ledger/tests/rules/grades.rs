@@ -2,13 +2,11 @@
 
 use quorun_ledger::environment::{Build, BuildState, Environment};
 use quorun_ledger::grades::{Keeping, Quota};
-use quorun_ledger::job::{JobEnvironment, PinnedBuild};
 use quorun_ledger::rejudging::NewJob;
 use quorun_ledger::view::CurrentProblems;
-use quorun_ledger::{
-    Batch, Command, IdempotencyKey, JobFilter, JobProblem, JobSpec, Manifest, ProblemContent,
-    Reply, StoredContent, Verdict,
-};
+use quorun_ledger::{Batch, Command, JobFilter, Manifest, ProblemContent, Reply};
+use quorun_model::job::{JobEnvironment, PinnedBuild};
+use quorun_model::{IdempotencyKey, JobProblem, JobSpec, StoredContent, Verdict};
 use uuid::Uuid;
 
 use crate::common::{Ledger, file, grades, id, node_up, result, salvage, spec, spec_of};

@@ -1,6 +1,7 @@
 //! The cluster's identity, and the markers of files that are gone.
 
-use quorun_ledger::{Command, OutputFile, Transaction};
+use quorun_ledger::{Command, Transaction};
+use quorun_model::OutputFile;
 use uuid::Uuid;
 
 use crate::common::{Ledger, file, id, node_up, result, submit};

@@ -1,8 +1,10 @@
 //! Lists of jobs.
 
+use quorun_ledger::{Command, JobFilter, OwnerLoad};
+use quorun_model::{JobId, JobState, Priority, Verdict};
+
 use super::{owned, submission};
 use crate::common::{Ledger, id, spec, submit};
-use quorun_ledger::{Command, JobFilter, JobId, JobState, OwnerLoad, Priority, Verdict};
 
 #[test]
 fn owner_list_scans_only_own_jobs() {

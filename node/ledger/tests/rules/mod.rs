@@ -29,7 +29,8 @@ mod time;
 mod tokens;
 mod usage;
 
-use quorun_ledger::{Command, IdempotencyKey, JobId, JobSpec, JobState, Owner, Submission};
+use quorun_ledger::{Command, Submission};
+use quorun_model::{IdempotencyKey, JobId, JobSpec, JobState, Owner};
 
 use crate::common::{Ledger, id, spec};
 

@@ -1,12 +1,10 @@
 //! Files that jobs, problems and rejudgings need.
 
-use quorun_ledger::job::{JobEnvironment, PinnedBuild};
 use quorun_ledger::rejudging::{RejudgingId, Selection};
 use quorun_ledger::view::{Expired, FileUser, FileUsers, MAX_FILE_USERS, Selecting};
-use quorun_ledger::{
-    Command, Content, JobProblem, JobSpec, ProblemContent, RULES_FILES, Rejection, Reply,
-    StoredContent, Transaction,
-};
+use quorun_ledger::{Command, ProblemContent, Rejection, Reply, Transaction};
+use quorun_model::job::{JobEnvironment, PinnedBuild};
+use quorun_model::{Content, JobProblem, JobSpec, RULES_FILES, StoredContent};
 
 use crate::common::{Ledger, begin_rules, complete, file, id, node_up, spec};
 

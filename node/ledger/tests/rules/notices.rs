@@ -1,7 +1,8 @@
 //! Notices and awaited resources, with and without nodes that know only their texts.
 
-use quorun_ledger::{
-    Command, Job, JobResult, Notice, Outcome, RULES_ATTEMPTS, RULES_HEALTH, Resource, Verdict,
+use quorun_ledger::Command;
+use quorun_model::{
+    Job, JobResult, Notice, Outcome, RULES_ATTEMPTS, RULES_HEALTH, Resource, Verdict,
 };
 
 use crate::common::{Ledger, begin_rules, complete, id, node_up, result, submit};
@@ -89,7 +90,7 @@ fn report_to_older_leader_keeps_its_usage() {
     let mut result = result("");
     result.output.total_cpu_us = Some(7);
     result.outcome.add_notice(replaced());
-    result.restrict_to(RULES_HEALTH);
+    quorun_ledger::restrict_result(&mut result, RULES_HEALTH);
     assert_eq!(result.outcome.recorded_notices, None);
     assert_eq!(result.output.total_cpu_us, Some(7));
 }

@@ -1,6 +1,7 @@
 //! Problems of an owner.
 
-use quorun_ledger::{Command, MAX_PROBLEMS, ProblemContent, Rejection, Reply, StoredContent};
+use quorun_ledger::{Command, MAX_PROBLEMS, ProblemContent, Rejection, Reply};
+use quorun_model::StoredContent;
 
 use crate::common::{Ledger, file};
 
@@ -50,7 +51,7 @@ fn change_applies_only_to_its_base() {
             base,
             content: title.map(|title| content(Some(title))),
         };
-        assert_eq!(command.needed_rules(), quorun_ledger::RULES_EDITS);
+        assert_eq!(command.needed_rules(), quorun_model::RULES_EDITS);
         ledger.run(command).0
     };
     let stamp = |ledger: &Ledger| Some(ledger.view().problem("o", "p").unwrap().unwrap().stamp());

@@ -1,11 +1,12 @@
 //! Order of the queue: turns of levels and owners.
 
+use quorun_ledger::{
+    Applied, Batch, Command, Event, MemoryStore, Store, StoreError, Transaction, View, store,
+};
+use quorun_model::{JobSpec, Labels, Priority};
+
 use super::numbered;
 use crate::common::{Ledger, complete, id, node_up, result, spec, submit_of, submit_with};
-use quorun_ledger::{
-    Applied, Batch, Command, Event, JobSpec, Labels, MemoryStore, Priority, Store, StoreError,
-    Transaction, View, store,
-};
 
 #[test]
 fn levels_share_slots_by_stride() {

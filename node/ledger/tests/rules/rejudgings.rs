@@ -2,9 +2,11 @@
 
 use quorun_ledger::rejudging::{NewJob, Phase, Rejudging, RejudgingId, Selection, VerdictChange};
 use quorun_ledger::{
-    Command, JobId, JobProblem, JobResult, JobSpec, Judged, MAX_REJUDGINGS,
-    MAX_REJUDGINGS_OF_OWNER, Outcome, Output, Priority, QueueBound, Rejection, Reply, Score,
-    StoredContent, Submission, Verdict,
+    Command, MAX_REJUDGINGS, MAX_REJUDGINGS_OF_OWNER, QueueBound, Rejection, Reply, Submission,
+};
+use quorun_model::{
+    JobId, JobProblem, JobResult, JobSpec, Judged, Outcome, Output, Priority, Score, StoredContent,
+    Verdict,
 };
 
 use crate::common::{Ledger, file, id, node_up, spec};
@@ -196,7 +198,7 @@ fn discarded_rejudging_leaves_no_trace() {
     let left = ledger.view().rejudged_jobs(REJUDGING, false, None, 9, 9);
     assert!(left.unwrap().jobs.is_empty());
     for number in 11..=13 {
-        assert_eq!(state_of(&ledger, number), quorun_ledger::JobState::Finished);
+        assert_eq!(state_of(&ledger, number), quorun_model::JobState::Finished);
     }
     assert_eq!(replaced_by(&ledger, 1), None);
 }

@@ -1,12 +1,13 @@
 //! Older rules of released logs, and encodings that other versions read.
 
+use quorun_ledger::{Batch, Command, Counters, Reply, SizeMethod, Transaction, keys, next_rules};
+use quorun_model::{
+    JobSpec, Priority, RULES, RULES_ATTEMPTS, RULES_EDITS, RULES_HEALTH, RULES_STORED_SIZE, codec,
+};
+
 use super::{numbered, with_key};
 use crate::common::{
     Ledger, begin_rules, complete, id, node_up, result, spec, submit, submit_of, submit_with,
-};
-use quorun_ledger::{
-    Batch, Command, Counters, JobSpec, Priority, RULES, RULES_ATTEMPTS, RULES_EDITS, RULES_HEALTH,
-    RULES_STORED_SIZE, Reply, SizeMethod, Transaction, codec, keys, next_rules,
 };
 
 #[test]
@@ -63,7 +64,8 @@ fn queue_without_levels_keeps_order() {
 /// read the counters.
 #[test]
 fn numbered_rules_change_record_version() {
-    use quorun_ledger::{Counters, Store as _, codec};
+    use quorun_ledger::{Counters, Store as _};
+    use quorun_model::codec;
     let mut ledger = Ledger::released();
     let version = |ledger: &Ledger| {
         let bytes = ledger.store.get(keys::COUNTERS).unwrap();

@@ -1,11 +1,11 @@
 //! Requirements of jobs on the labels of nodes.
 
+use quorun_ledger::{Command, Event, MAX_DIFFERENT_NEEDS, Rejection, Reply, Submission};
+use quorun_model::{JobId, JobSpec};
+
 use super::numbered;
 use super::queue::reads;
 use crate::common::{Ledger, node_up, spec};
-use quorun_ledger::{
-    Command, Event, JobId, JobSpec, MAX_DIFFERENT_NEEDS, Rejection, Reply, Submission,
-};
 
 fn job(number: u64, requires: &[String]) -> Submission {
     Submission {

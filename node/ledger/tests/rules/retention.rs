@@ -1,8 +1,11 @@
 //! Time and retention.
 
+use quorun_ledger::{Command, Reply, Transaction};
+use quorun_model::JobState;
+
 use super::{state_of, with_key};
-use crate::common::{Ledger, complete, id, invariants::check_hash, node_up, submit};
-use quorun_ledger::{Command, JobState, Reply, Transaction};
+use crate::common::invariants::check_hash;
+use crate::common::{Ledger, complete, id, node_up, submit};
 
 #[test]
 fn expiry_by_age_and_size() {

@@ -3,10 +3,8 @@
 use quorun_ledger::environment::{Build, BuildState, Environment};
 use quorun_ledger::rejudging::{NewJob, Selection};
 use quorun_ledger::salvage::{Remains, Salvaged};
-use quorun_ledger::{
-    Batch, Command, JobProblem, JobSpec, ProblemContent, Reply, Settings, StoredContent,
-    Submission, View, keys,
-};
+use quorun_ledger::{Batch, Command, ProblemContent, Reply, Settings, Submission, View, keys};
+use quorun_model::{JobProblem, JobSpec, StoredContent};
 use uuid::Uuid;
 
 use super::tokens::{create, key, revoke};

@@ -1,12 +1,12 @@
 //! Records of sessions, and the conversion of chains.
 
 use quorun_ledger::session::{InSession, Recorded, RunId, SessionSettings};
-use quorun_ledger::{
-    Command, IdempotencyKey, JobSpec, JobState, Rejection, Reply, Submission, keys,
-};
+use quorun_ledger::{Command, Rejection, Reply, Submission, keys};
+use quorun_model::{IdempotencyKey, JobSpec, JobState};
 use uuid::Uuid;
 
-use crate::common::{Ledger, complete, id, invariants::check_hash, node_up, spec};
+use crate::common::invariants::check_hash;
+use crate::common::{Ledger, complete, id, node_up, spec};
 
 pub const QUOTA: u64 = 10_000;
 const DONE: Reply = Reply::Session { more: false };
@@ -239,7 +239,7 @@ fn image_permissions_need_new_rules() {
         )
         .needed_rules()
     };
-    assert_eq!(needed(true), quorun_ledger::RULES_HEALTH);
+    assert_eq!(needed(true), quorun_model::RULES_HEALTH);
     assert!(needed(false) < needed(true));
 }
 

@@ -1,8 +1,11 @@
 //! Runs of sessions, in chains without a record.
 
-use crate::common::{Ledger, complete, file, id, invariants::check_hash, node_up, result, spec};
 use quorun_ledger::session::{InSession, Interpreter};
-use quorun_ledger::{Command, Completion, IdempotencyKey, JobSpec, OutputFile, Rejection, Reply};
+use quorun_ledger::{Command, Completion, Rejection, Reply};
+use quorun_model::{IdempotencyKey, JobSpec, OutputFile};
+
+use crate::common::invariants::check_hash;
+use crate::common::{Ledger, complete, file, id, node_up, result, spec};
 
 fn run(n: u8, after: Option<u8>, interpreter: Option<Interpreter>) -> Command {
     let key = Some(IdempotencyKey {

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
-use quorun_ledger::{
-    Callback, Command, Event, Job, JobSpec, JobState, OutputFile, Priority, QueueBound,
-    RULES_ATTEMPTS, Rejection, Reply, StoredContent, Verdict,
+use quorun_ledger::{Command, Event, QueueBound, Rejection, Reply};
+use quorun_model::{
+    Callback, Job, JobSpec, JobState, OutputFile, Priority, RULES_ATTEMPTS, StoredContent, Verdict,
 };
 
 use super::{numbered, submission};
@@ -266,7 +266,7 @@ fn removal_of_end_user_frees_only_its_own_files() {
         output(&mut ledger, n, "greedy", 10);
     }
     let owner = || "site".to_owned();
-    let stdin = quorun_ledger::Content::Stored(StoredContent {
+    let stdin = quorun_model::Content::Stored(StoredContent {
         hash: file(4),
         size: 10,
     });

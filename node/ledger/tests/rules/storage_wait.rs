@@ -1,6 +1,7 @@
 //! Jobs that wait for the file storage.
 
-use quorun_ledger::{Command, Completion, Job, JobState, Reply};
+use quorun_ledger::{Command, Completion, Reply};
+use quorun_model::{Job, JobState};
 
 use super::state_of;
 use crate::common::{Ledger, complete, id, node_up, submit};

@@ -1,11 +1,12 @@
 //! Submissions: idempotency, and the limits of the queue and of owners.
 
+use quorun_ledger::{
+    Command, MemoryStore, QueueBound, Rejection, Reply, Submission, SubmissionResult, keys,
+};
+use quorun_model::{IdempotencyKey, JobId, JobSpec, Owner};
+
 use super::{owned, submission, with_key};
 use crate::common::{Ledger, complete, id, node_up, spec, submit};
-use quorun_ledger::{
-    Command, IdempotencyKey, JobId, JobSpec, MemoryStore, Owner, QueueBound, Rejection, Reply,
-    Submission, SubmissionResult, keys,
-};
 
 fn all(commands: impl IntoIterator<Item = Command>) -> Command {
     Command::SubmitAll {

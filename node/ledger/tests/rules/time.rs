@@ -1,7 +1,8 @@
 //! Dates follow the clocks, and ages do not.
 
-use quorun_ledger::time::Stopwatch;
-use quorun_ledger::{Command, JobFilter, JobId};
+use quorun_ledger::{Command, JobFilter};
+use quorun_model::JobId;
+use quorun_model::time::Stopwatch;
 use uuid::Uuid;
 
 use crate::common::{Ledger, file, id, spec, submit};

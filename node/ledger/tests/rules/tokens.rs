@@ -3,7 +3,8 @@
 use quorun_ledger::token::{
     Grant, MAX_TOKENS, Rotation, StoredToken, TokenHash, TokenKey, TokenOrigin,
 };
-use quorun_ledger::{Command, RULES_ATTEMPTS, RULES_HEALTH, Rejection, Reply};
+use quorun_ledger::{Command, Rejection, Reply};
+use quorun_model::{RULES_ATTEMPTS, RULES_HEALTH};
 
 use crate::common::{Ledger, salvage};
 

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use quorun_ledger::usage::{DAY_MS, KEPT_DAYS, MAX_END_USERS, OwnerUsage, Usage};
 use quorun_ledger::view::{UsageFilter, UsageGroup};
-use quorun_ledger::{Command, codec, keys};
+use quorun_ledger::{Command, keys};
+use quorun_model::codec;
 
 use crate::common::{ALL_USAGE, Ledger, complete, id, node_up, result, spec_of, submit};
 

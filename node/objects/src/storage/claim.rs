@@ -6,7 +6,7 @@
 use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{ObjectStoreExt as _, PutMode};
-use quorun_ledger::FileHash;
+use quorun_model::FileHash;
 
 use super::ObjectStorage;
 use crate::error::Error;

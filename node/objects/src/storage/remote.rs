@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::TryStreamExt as _;
 use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
-use quorun_ledger::FileHash;
+use quorun_model::FileHash;
 use sha2::{Digest as _, Sha256};
 
 use super::ObjectStorage;

@@ -3,8 +3,8 @@
 use anyhow::{Context, ensure};
 use quorun_api::cluster::{DOCKER_LABEL, NATIVE_LABEL};
 use quorun_cli::local::ExecutorKind;
-use quorun_ledger::Labels;
-use quorun_ledger::requirement::parse_label;
+use quorun_model::Labels;
+use quorun_model::requirement::parse_label;
 
 /// Parses the values of `--label`, and adds the labels of the executor and the container runtime.
 pub(super) fn labels(

@@ -6,7 +6,8 @@ use anyhow::ensure;
 use quorun_engine::admission::Bounds;
 use quorun_engine::files::{FileLimits, Objects};
 use quorun_engine::limits::Ceilings;
-use quorun_ledger::{Limits, QueueBound};
+use quorun_ledger::QueueBound;
+use quorun_model::Limits;
 use quorun_objects::ObjectStorage;
 
 use crate::settings::Settings;

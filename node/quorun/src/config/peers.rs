@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use anyhow::{Context, bail, ensure};
 use quorun_consensus::{ClusterId, Member};
 use quorun_engine::limits::split_host_port;
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 
 use crate::settings::Settings;
 

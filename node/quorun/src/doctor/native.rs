@@ -5,7 +5,7 @@ use quorun_executor::native::{self, Proof};
 use quorun_executor::{Ability, Executor, Health, Labels, Presence, Trial};
 use quorun_languages::Family;
 use quorun_languages::features::Feature;
-use quorun_ledger::{Language, Limits};
+use quorun_model::{Language, Limits};
 
 use super::report::Report;
 use crate::config::Config;

@@ -10,8 +10,8 @@ use quorun_executor::{
     Executor, Health, JobFiles, JobStreams, Kind, Labels, Location, Options, StoreFolder, Task,
     Work, own_images,
 };
-use quorun_ledger::job::{JobId, JobResult, JobSpec, Verdict};
-use quorun_ledger::{Language, SourceFile};
+use quorun_model::job::{JobId, JobResult, JobSpec, Verdict};
+use quorun_model::{Language, SourceFile};
 use tokio_util::sync::CancellationToken;
 
 use super::machine::free_mib;

@@ -19,7 +19,7 @@ use quorun_engine::streams::input_channel::InputChannels;
 use quorun_engine::streams::output_log::OutputLogs;
 use quorun_executor::{Executor, Labels};
 use quorun_files::FileStore;
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 

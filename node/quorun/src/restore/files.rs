@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use quorun_api::backup::{Contents, HEAD, Part, Section, Unpacker};
 use quorun_cli::{eprintln, println};
 use quorun_files::{FileStore, Upload, UploadError};
-use quorun_ledger::FileHash;
+use quorun_model::FileHash;
 use quorun_storage::blocking;
 
 /// First bytes of a backup that consists of the ledger only.

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use quorun_api::environment::LogKind;
 use quorun_engine::submission::Invalid;
-use quorun_ledger::checkpoint::Checkpoint;
+use quorun_ledger::Node;
 use quorun_ledger::environment::{Build, BuildState};
 use quorun_ledger::session::SessionSettings;
-use quorun_ledger::{FileHash, JobId, Node, NodeId, StoredContent};
+use quorun_model::checkpoint::Checkpoint;
+use quorun_model::{FileHash, JobId, NodeId, StoredContent};
 use uuid::Uuid;
 
 use super::log::LogEntry;

@@ -3,7 +3,7 @@
 use quorun_executor::machines::build::{
     self, Destination, INPUT, Mounted, Operation, Origin, Selection,
 };
-use quorun_ledger::action::{Action, Command, RunSpec};
+use quorun_model::action::{Action, Command, RunSpec};
 
 use super::builder::failed;
 use super::runner::{Import, Work};

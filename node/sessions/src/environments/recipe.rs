@@ -6,9 +6,9 @@ use std::path::Path;
 
 use quorun_api::environment::MAX_STEPS;
 use quorun_engine::submission::{self, DraftFile, Invalid};
-use quorun_ledger::action::{FileAction, FileCall};
 use quorun_ledger::session::SessionLimits;
-use quorun_ledger::{Content, FileHash, StoredContent};
+use quorun_model::action::{FileAction, FileCall};
+use quorun_model::{Content, FileHash, StoredContent};
 
 use crate::dockerfile::{Dockerfile, shortened};
 use crate::policy::MAX_TEXTS;

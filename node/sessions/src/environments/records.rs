@@ -12,7 +12,8 @@ use quorun_engine::submission::Invalid;
 use quorun_engine::{jobs, ledger};
 use quorun_ledger::environment::{Build, BuildState, Environment};
 pub use quorun_ledger::environment::{DEFAULT_TAG, split_tag};
-use quorun_ledger::{Command, JobId, Rejection, Reply, StoredContent};
+use quorun_ledger::{Command, Rejection, Reply};
+use quorun_model::{JobId, StoredContent};
 use uuid::Uuid;
 
 use super::log::LogEntry;

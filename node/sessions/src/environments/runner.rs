@@ -14,10 +14,10 @@ use quorun_engine::jobs::Details;
 use quorun_executor::Stream;
 use quorun_executor::machines::build::{DESCRIBE_IMAGE, EXPORTED, INPUT};
 use quorun_executor::machines::checkpoint::State;
-use quorun_ledger::action::{Action, Command, Mode, Repeat, RunSpec};
-use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::SessionSettings;
-use quorun_ledger::{Content, FileHash, StoredContent, Verdict, codec};
+use quorun_model::action::{Action, Command, Mode, Repeat, RunSpec};
+use quorun_model::checkpoint::Checkpoint;
+use quorun_model::{Content, FileHash, StoredContent, Verdict, codec};
 use sha2::{Digest as _, Sha256};
 
 use super::builder::{Builder, Machine, failed};

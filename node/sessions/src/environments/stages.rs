@@ -6,7 +6,7 @@ use std::path::{Component, Path, PathBuf};
 use quorun_engine::submission;
 use quorun_executor::machines::build::{DESCRIBE_IMAGE, Destination, Operation, TOOL};
 use quorun_executor::machines::protocol::{HOME, USER};
-use quorun_ledger::action::{Action, Command, RunSpec};
+use quorun_model::action::{Action, Command, RunSpec};
 use serde::Deserialize;
 
 use super::builder::{Builder, failed};

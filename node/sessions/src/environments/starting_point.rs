@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use futures::future::BoxFuture;
 use quorun_engine::caller::Principal;
 use quorun_engine::submission::Invalid;
-use quorun_ledger::StoredContent;
-use quorun_ledger::action::Action;
-use quorun_ledger::checkpoint::{Checkpoint, Entrypoint};
 use quorun_ledger::environment::{Build, BuildState};
 use quorun_ledger::session::{Session, SessionSettings};
+use quorun_model::StoredContent;
+use quorun_model::action::Action;
+use quorun_model::checkpoint::{Checkpoint, Entrypoint};
 use serde::{Deserialize, Serialize};
 
 use super::records::{BuildId, Target, build_of, split_tag};

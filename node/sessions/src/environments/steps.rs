@@ -5,7 +5,7 @@ use std::path::Path;
 
 use quorun_engine::submission::{self, Invalid};
 use quorun_executor::machines::protocol::{HOME, STATE, USER};
-use quorun_ledger::action::{Action, Command, RunSpec};
+use quorun_model::action::{Action, Command, RunSpec};
 
 use super::builder::{Builder, failed};
 use super::recipe::{CopyFiles, Instruction};

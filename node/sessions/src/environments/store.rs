@@ -1,6 +1,6 @@
 //! The service of environments, and the stored files in which it keeps results and logs.
 
-use quorun_ledger::{Content, StoredContent, codec};
+use quorun_model::{Content, StoredContent, codec};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -10,7 +10,7 @@ use quorun_engine::worker::NotRun;
 use quorun_executor::JobFiles;
 use quorun_executor::deadline::Step;
 use quorun_executor::machines::{JobLayer, JobLayerSpec};
-use quorun_ledger::job::PinnedBuild;
+use quorun_model::job::PinnedBuild;
 
 use super::{Host, MACHINE_LIMIT};
 

@@ -15,9 +15,9 @@ use quorun_engine::ledger;
 use quorun_engine::network::JobNetwork;
 use quorun_executor::machines::protocol::Status;
 use quorun_executor::machines::{MACHINE_ENDED, Machine};
-use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::Session;
 use quorun_ledger::{Command, Reply, View};
+use quorun_model::checkpoint::Checkpoint;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 

@@ -10,14 +10,13 @@ use quorun_engine::files::Segments;
 use quorun_engine::languages::executors::admitted_by;
 use quorun_engine::ledger;
 use quorun_engine::worker::NotRun;
-use quorun_executor::Ability;
 use quorun_executor::machines::protocol::USER;
 use quorun_executor::machines::{Machine, MachineSpec};
-use quorun_executor::{JobFiles, Task, own_images};
-use quorun_ledger::FileHash;
-use quorun_ledger::checkpoint::Checkpoint;
+use quorun_executor::{Ability, JobFiles, Task, own_images};
 use quorun_ledger::node::Hosting;
 use quorun_ledger::session::{Session, SessionSettings};
+use quorun_model::FileHash;
+use quorun_model::checkpoint::Checkpoint;
 use tokio::sync::{Notify, RwLock, Semaphore};
 use tokio::time::Instant;
 

@@ -13,7 +13,7 @@ use quorun_engine::jobs::DEADLINE;
 use quorun_engine::streams::input_channel::InputEvent;
 use quorun_executor::machines::channels::{Channel, Connection, PIECE, Side};
 use quorun_executor::machines::protocol::Call;
-use quorun_ledger::{JobId, NodeId};
+use quorun_model::{JobId, NodeId};
 use quorun_proto::v1::MachineBytes;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, DuplexStream};

@@ -26,7 +26,7 @@ const LASTING: Duration = Duration::from_secs(2);
 
 impl Host {
     /// Returns whether a node can take work, as far as this one knows.
-    pub(crate) async fn is_well(&self, id: quorun_ledger::NodeId) -> bool {
+    pub(crate) async fn is_well(&self, id: quorun_model::NodeId) -> bool {
         let node = &self.0.node;
         if id == node.node {
             return node.membership.health().is_well();

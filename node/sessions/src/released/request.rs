@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use quorun_engine::files::{self, Files};
 use quorun_executor::kernel::REQUEST;
-use quorun_ledger::action::{
+use quorun_model::action::{
     Action, Code, Command, Context, FileAction, FileCall, Input, Mode, Provider, RunSpec,
 };
-use quorun_ledger::{Content, JobSpec};
+use quorun_model::{Content, JobSpec};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -149,7 +149,7 @@ fn action(request: &Request, spec: &JobSpec) -> Action {
 
 #[cfg(test)]
 mod tests {
-    use quorun_ledger::{Commands, SourceFile, Terminal};
+    use quorun_model::{Commands, SourceFile, Terminal};
     use serde_json::json;
 
     use super::*;

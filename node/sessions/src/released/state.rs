@@ -14,8 +14,8 @@ use quorun_executor::machines::checkpoint::{
     Extent, FOLDER, HOME_OWNER, Inode, LINK, Place, REGULAR, Record, State, TYPE, cut,
 };
 use quorun_executor::machines::protocol::{self, HOME};
-use quorun_ledger::checkpoint::{Checkpoint, Segment};
-use quorun_ledger::{Content, SourceFile};
+use quorun_model::checkpoint::{Checkpoint, Segment};
+use quorun_model::{Content, SourceFile};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 

@@ -6,8 +6,8 @@ use std::path::Path;
 use futures::future::BoxFuture;
 use quorun_executor::machines::checkpoint::{FOLDER, Inode, REGULAR, State, TYPE};
 use quorun_executor::machines::protocol::{FileInfo, HOME, STATE, USER};
-use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::Session;
+use quorun_model::checkpoint::Checkpoint;
 
 use super::{Sessions, User, deadline};
 use crate::archive::Entry;

@@ -9,9 +9,9 @@ use quorun_executor::Stream;
 use quorun_executor::kernel::RESULT;
 use quorun_executor::machines::checkpoint::INLINE;
 use quorun_executor::machines::{LossKind, RunReport, WHOLE_OUTPUT};
-use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::Session;
-use quorun_ledger::{Content, JobId, JobSpec, StoredContent};
+use quorun_model::checkpoint::Checkpoint;
+use quorun_model::{Content, JobId, JobSpec, StoredContent};
 use serde::de::DeserializeOwned;
 
 use super::{Sessions, deadline};

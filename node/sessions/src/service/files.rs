@@ -5,9 +5,9 @@ use std::time::Instant;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorun_engine::caller::Principal;
-use quorun_ledger::action::{FileAction, FileCall};
 use quorun_ledger::session::Session;
-use quorun_ledger::{Content, StoredContent};
+use quorun_model::action::{FileAction, FileCall};
+use quorun_model::{Content, StoredContent};
 
 use super::{Sessions, User, deadline};
 use crate::archive::{Archive, Entry};

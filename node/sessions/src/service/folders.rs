@@ -2,8 +2,8 @@
 //! empty one.
 
 use quorun_executor::machines::checkpoint::{FOLDER, Inode, Record, State};
-use quorun_ledger::Content;
-use quorun_ledger::checkpoint::{Checkpoint, Segment};
+use quorun_model::Content;
+use quorun_model::checkpoint::{Checkpoint, Segment};
 
 use super::Sessions;
 use crate::archive::damaged;

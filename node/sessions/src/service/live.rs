@@ -8,9 +8,9 @@ use quorun_engine::submission::{ContainerNeed, Invalid};
 use quorun_executor::Ability;
 use quorun_executor::machines::channels::{Channel, ChannelStream, PIECE};
 use quorun_executor::machines::protocol::{Call, Status};
-use quorun_ledger::action::Action;
 use quorun_ledger::session::Session;
-use quorun_ledger::{JobId, JobState, NodeId};
+use quorun_model::action::Action;
+use quorun_model::{JobId, JobState, NodeId};
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 

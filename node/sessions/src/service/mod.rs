@@ -28,7 +28,8 @@ use quorun_engine::languages::registry::LanguageRegistry;
 use quorun_engine::ledger;
 use quorun_engine::submission::Submissions;
 use quorun_ledger::session::SessionSettings;
-use quorun_ledger::{Limits, StoreError, View};
+use quorun_ledger::{StoreError, View};
+use quorun_model::Limits;
 use quorun_opaque::OpaqueArc;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
@@ -137,7 +138,7 @@ impl Sessions {
         self.node.consensus.time_ms()
     }
 
-    /// Returns the [steady time](quorun_ledger::time), for ages and deadlines, in milliseconds.
+    /// Returns the [steady time](quorun_model::time), for ages and deadlines, in milliseconds.
     #[must_use]
     pub fn steady_ms(&self) -> u64 {
         self.node.consensus.steady_ms()

@@ -9,7 +9,7 @@ use quorun_engine::languages::executors::admitted_by;
 use quorun_engine::submission::{ContainerNeed, Invalid};
 use quorun_executor::{Ability, Kind};
 use quorun_ledger::session::SessionSettings;
-use quorun_ledger::{JobSpec, requirement};
+use quorun_model::{JobSpec, requirement};
 
 use super::{Sessions, User};
 

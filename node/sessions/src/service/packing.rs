@@ -1,8 +1,8 @@
 //! Turns many small writes into one call, so that they need one stored file and one process.
 
 use quorun_engine::caller::Principal;
-use quorun_ledger::action::{FileAction, FileCall};
-use quorun_ledger::{Content, StoredContent};
+use quorun_model::action::{FileAction, FileCall};
+use quorun_model::{Content, StoredContent};
 
 use super::Sessions;
 use crate::error::Error;

@@ -8,9 +8,10 @@ use quorun_engine::caller::Principal;
 use quorun_engine::limits::RUNS_REMOVED_AT_ONCE;
 use quorun_engine::submission::end_user_of;
 use quorun_engine::{jobs, ledger};
-use quorun_ledger::action::{self, Action};
 use quorun_ledger::session::{Session, SessionSettings};
-use quorun_ledger::{Command, IdempotencyKey, Job, JobId, JobState, Rejection, Reply};
+use quorun_ledger::{Command, Rejection, Reply};
+use quorun_model::action::Action;
+use quorun_model::{IdempotencyKey, Job, JobId, JobState, action};
 use uuid::Uuid;
 
 use super::run::Run;

@@ -11,12 +11,12 @@ use quorun_engine::ledger;
 use quorun_engine::streams::input_channel::InputEvent;
 use quorun_engine::submission::Invalid;
 use quorun_executor::machines::RunReport;
-use quorun_ledger::action::{Input, Mode, Repeat, RunSpec};
-use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::{
     InMachine, InSession, MAX_ACTIVE, Recorded, RunId, Session, SessionSettings,
 };
-use quorun_ledger::{IdempotencyKey, JobId, JobSpec, JobState, Verdict, requirement};
+use quorun_model::action::{Input, Mode, Repeat, RunSpec};
+use quorun_model::checkpoint::Checkpoint;
+use quorun_model::{IdempotencyKey, JobId, JobSpec, JobState, Verdict, requirement};
 use tokio::time::timeout_at;
 use uuid::Uuid;
 

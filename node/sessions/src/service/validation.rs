@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 
 use quorun_engine::submission::{ContainerNeed, Invalid, RunDraft};
-use quorun_executor::Ability;
 use quorun_executor::machines::protocol::USER;
-use quorun_executor::own_images;
-use quorun_ledger::JobSpec;
-use quorun_ledger::action::{Action, Code, Provider, Repeat};
+use quorun_executor::{Ability, own_images};
 use quorun_ledger::session::SessionSettings;
+use quorun_model::JobSpec;
+use quorun_model::action::{Action, Code, Provider, Repeat};
 use uuid::Uuid;
 
 use super::native::check_container;

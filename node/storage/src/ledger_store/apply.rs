@@ -4,9 +4,10 @@ use std::cell::RefCell;
 use std::io;
 
 use bytes::Bytes;
-use quorun_ledger::codec::Record as _;
 use quorun_ledger::store::Pair;
-use quorun_ledger::{Batch, CachedState, Command, Event, Reply, Store, StoreError, Transaction};
+use quorun_ledger::{
+    Batch, CachedState, Command, Event, Record as _, Reply, Store, StoreError, Transaction,
+};
 
 use super::{ChunkCounts, LedgerStore};
 use crate::entry::{Entry, Payload};

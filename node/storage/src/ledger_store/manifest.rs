@@ -5,12 +5,12 @@
 //! | `manifest` | magic, version, [`Contents`], CRC-32 of everything before it |
 //! | `N.run` | an SSTable |
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use bytes::Bytes;
-use quorun_ledger::{StateHash, codec};
+use quorun_ledger::StateHash;
+use quorun_model::codec;
 use serde::{Deserialize, Serialize};
 
 use super::LedgerMeta;

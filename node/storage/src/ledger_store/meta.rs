@@ -4,7 +4,7 @@ use std::io;
 
 use bytes::Bytes;
 use prost::Message as _;
-use quorun_ledger::codec;
+use quorun_model::codec;
 use serde::{Deserialize, Serialize};
 
 use crate::entry::{DiskLogId, LogId, Membership};

@@ -52,7 +52,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::{Mutex, RwLock};
-use quorun_ledger::{CachedState, NodeId, StateHash, TombstoneCache, View};
+use quorun_ledger::{CachedState, StateHash, TombstoneCache, View};
+use quorun_model::NodeId;
 use quorun_proto::v1;
 use tokio::sync::{Notify, watch};
 

@@ -8,9 +8,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use quorun_ledger::codec::Record as _;
 use quorun_ledger::salvage::{Gap, Remains, salvage};
-use quorun_ledger::{Batch, MemoryStore, Store as _, View, keys};
+use quorun_ledger::{Batch, MemoryStore, Record as _, Store as _, View, keys};
 use sled::IVec;
 
 use super::frames::invalid;

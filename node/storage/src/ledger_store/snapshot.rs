@@ -33,7 +33,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use quorun_ledger::{StateHash, codec};
+use quorun_ledger::StateHash;
+use quorun_model::codec;
 use serde::{Deserialize, Serialize};
 
 use super::flush::FlushReason;

@@ -12,7 +12,8 @@
 use std::io;
 use std::sync::Arc;
 
-use quorun_ledger::{Counters, RULES, StateHash, codec, keys};
+use quorun_ledger::{Counters, StateHash, keys};
+use quorun_model::{RULES, codec};
 use tokio::sync::oneshot;
 
 use super::layers::SsTables;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 
 use bytes::Bytes;
-use quorun_ledger::codec;
+use quorun_model::codec;
 
 use super::change::{Append, Change, Purge, Truncate};
 use super::disk::{Batch, Disk};

@@ -24,17 +24,16 @@ mod storage;
 mod watermark;
 mod writer;
 
-use std::io;
 use std::ops::RangeBounds;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
+use std::{io, thread};
 
 use parking_lot::{Mutex, RwLock};
-use quorun_ledger::NodeId;
 use quorun_metrics::{Histogram, Pace};
+use quorun_model::NodeId;
 use tokio::sync::{oneshot, watch};
 
 use self::change::{Append, Change, Purge, Truncate};

@@ -6,7 +6,7 @@ use std::io;
 use std::path::PathBuf;
 
 use prost::Message as _;
-use quorun_ledger::codec;
+use quorun_model::codec;
 
 use super::ahead::WriteAhead;
 use super::behind::{Behind, COMMITTED_KEY, HISTORY_KEY, STATE_KEY};
@@ -211,7 +211,7 @@ fn replay(
 /// Compares the log with its watermark.
 fn compare(location: &Location, state: &State, mark: Option<State>) -> Result<(), Error> {
     #[cfg(feature = "bugs")]
-    if quorun_ledger::bugs::Bug::SkipWatermark.is_on() {
+    if quorun_model::bugs::Bug::SkipWatermark.is_on() {
         return Ok(());
     }
     let Some(mark) = mark else {

@@ -15,7 +15,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use quorun_ledger::{NodeId, codec};
+use quorun_model::{NodeId, codec};
 use serde::{Deserialize, Serialize};
 
 use crate::entry::{DiskLogId, LogId, Vote};

@@ -342,7 +342,7 @@ impl Writer {
     /// Deliberate bug for tests: acknowledges changes before they are synced.
     #[cfg(feature = "bugs")]
     fn acknowledge_early(&self, mut written: Written) -> Written {
-        if written.result.is_ok() && quorun_ledger::bugs::Bug::AckBeforeSync.is_on() {
+        if written.result.is_ok() && quorun_model::bugs::Bug::AckBeforeSync.is_on() {
             let last = next_index(self.behind.state.last().as_ref());
             self.shared.durable.send_replace(last);
             for done in written.waiters.drain(..) {

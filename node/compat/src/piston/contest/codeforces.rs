@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use quorun_engine::submission::{Data, Draft, DraftFile};
-use quorun_ledger::Commands;
+use quorun_model::Commands;
 
 use super::{Problem, comparison, take, take_test};
 use crate::dialects::words;

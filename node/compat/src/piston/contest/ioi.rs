@@ -4,7 +4,7 @@
 use std::num::{NonZeroU8, NonZeroU64};
 
 use quorun_engine::submission::{Data, Draft, DraftFile, DraftJudge};
-use quorun_ledger::Commands;
+use quorun_model::Commands;
 use serde::Deserialize;
 
 use super::{Problem, comparison, take, take_test};

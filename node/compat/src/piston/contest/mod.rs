@@ -14,7 +14,7 @@ use quorun_api::submission::LimitsRequest;
 use quorun_engine::jobs::Details;
 use quorun_engine::limits::LEAST;
 use quorun_engine::submission::{Data, Draft, DraftChecker, DraftFile, DraftJudge, DraftTest};
-use quorun_ledger::{Limits, Outcome, Output, Party, Score, Verdict};
+use quorun_model::{Limits, Outcome, Output, Party, Score, Verdict};
 use serde_json::Value;
 
 use super::{Runtime, refuse, stage};

@@ -17,7 +17,7 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::network::{NetStreamAppend, RPCOption};
 use openraft::raft::{AppendEntriesRequest, AppendResult};
 use parking_lot::Mutex;
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use quorun_proto::{QUIET_KEY, v1};
 use tokio::sync::Notify;
 use tonic::{Status, Streaming};

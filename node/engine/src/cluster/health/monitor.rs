@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorun_consensus::Handle;
 use quorun_files::FileStore;
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;

@@ -110,7 +110,7 @@ fn all_know(nodes: &[Node], peers: &[PeerReport]) -> bool {
 #[cfg(test)]
 mod tests {
     use quorun_ledger::node::Hosting;
-    use quorun_ledger::{NodeId, RULES_HEALTH};
+    use quorun_model::{NodeId, RULES_HEALTH};
     use quorun_proto::v1::NodeReport;
 
     use super::*;
@@ -128,7 +128,7 @@ mod tests {
             draining: false,
             storing: [].into(),
             hosting: Hosting::default(),
-            labels: quorun_ledger::Labels::new(),
+            labels: quorun_model::Labels::new(),
         }
     }
 

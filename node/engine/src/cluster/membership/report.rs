@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use quorun_consensus::{EXECUTOR_REPORTS_EVERY, Status};
-use quorun_ledger::{FileTotals, KNOWN_TO_ALL, NodeId};
+use quorun_ledger::KNOWN_TO_ALL;
+use quorun_model::{FileTotals, NodeId};
 use quorun_proto::v1::{HeartbeatRequest, NodeReport, PeerReport, StoredFiles};
 use tonic::Code;
 use tonic::metadata::AsciiMetadataValue;
@@ -131,7 +132,7 @@ impl Membership {
             applied_index: applied,
             disk_low: health.has(Cause::DiskFull),
             disk_short: inner.disk.is_short(),
-            rules: quorun_ledger::RULES,
+            rules: quorun_model::RULES,
             states: inner.agreement.states(),
             diverged: health.has(Cause::Diverged),
             health: Some(health.to_proto(inner.monitor.slowest_sync())),

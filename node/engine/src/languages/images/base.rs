@@ -5,8 +5,8 @@
 //! modules and commands that both images have, and no way to reach others. A doubt only makes the
 //! program wait.
 
-use quorun_ledger::action::{Action, Input, Mode, Program, RunSpec};
-use quorun_ledger::{Checker, Content, JobSpec, Language};
+use quorun_model::action::{Action, Input, Mode, Program, RunSpec};
+use quorun_model::{Checker, Content, JobSpec, Language};
 
 /// Modules of Python's standard library that use no other programs, packages or data of the image.
 const MODULES: &str = "__future__ abc argparse array ast asyncio base64 binascii bisect calendar \
@@ -178,7 +178,7 @@ fn without_arithmetic(line: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use quorun_ledger::SourceFile;
+    use quorun_model::SourceFile;
 
     use super::*;
 

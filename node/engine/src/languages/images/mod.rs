@@ -33,9 +33,10 @@ use quorun_executor::native::Isolation;
 use quorun_executor::{
     Ability, Absence, Executor, Health, Image, Kind, Location, Presence, Trial, own_images,
 };
-use quorun_ledger::job::MACHINE;
-use quorun_ledger::requirement::parts_of_needs;
-use quorun_ledger::{JobFilter, JobState, Language, NodeId, Resource};
+use quorun_ledger::JobFilter;
+use quorun_model::job::MACHINE;
+use quorun_model::requirement::parts_of_needs;
+use quorun_model::{JobState, Language, NodeId, Resource};
 use quorun_opaque::OpaqueArc;
 use quorun_proto::v1::LanguageReport;
 use tokio::sync::{Notify, Semaphore, watch};

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use quorun_executor::deadline::Step;
 use quorun_executor::{Ability, PULL_TIMEOUT, Presence, Trial};
 use quorun_languages::features::Feature;
-use quorun_ledger::Language;
+use quorun_model::Language;
 use quorun_proto::v1::FeatureReport;
 use tokio::sync::OnceCell;
 

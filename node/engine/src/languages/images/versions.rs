@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use futures::future::BoxFuture;
 use quorun_executor::Presence;
-use quorun_ledger::Language;
+use quorun_model::Language;
 
 use super::{ImageManager, Inner};
 use crate::languages::registry::RegisteredLanguage;

@@ -1,6 +1,6 @@
 //! Hard limits that a node has inherited, as from `ulimit`. No program of it can get more.
 
-use quorun_ledger::job::Limits;
+use quorun_model::job::Limits;
 use rustix::process::{Resource, Signal, getrlimit};
 
 use crate::backends::folders::box_bytes;

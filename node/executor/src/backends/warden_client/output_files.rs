@@ -1,7 +1,7 @@
 //! The output files of a run, as they arrive from the warden.
 
 use bytes::{Bytes, BytesMut};
-use quorun_ledger::job::OutputFile;
+use quorun_model::job::OutputFile;
 use quorun_warden::protocol::{self, Collect};
 
 use super::SandboxError;

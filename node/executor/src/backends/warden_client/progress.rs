@@ -1,6 +1,6 @@
 //! State of a run, as far as the warden has reported it.
 
-use quorun_ledger::job::OutputFile;
+use quorun_model::job::OutputFile;
 use quorun_warden::protocol::{self, End, Event, LimitHit, Report, StepKind};
 use rustix::process::Signal;
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use futures::future::BoxFuture;
 use proptest::prelude::*;
 use proptest::sample::Index;
-use quorun_ledger::FileHash;
+use quorun_model::FileHash;
 use quorun_warden::protocol::{Collect, Limits, Report, Step, StepKind};
 use tokio::io::DuplexStream;
 use tokio::sync::mpsc;
@@ -136,7 +136,7 @@ async fn partial_frame_is_completed_before_next_request() {
     let (mut link, mut to_node, mut from_node) = link();
     let (to_stdin, stdin) = mpsc::channel(1);
     let (_to_signals, signals) = mpsc::channel(1);
-    let size = quorun_ledger::job::Terminal {
+    let size = quorun_model::job::Terminal {
         rows: 24,
         columns: 80,
     };

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use quorun_languages::python_bytecode;
-use quorun_ledger::job::{JobResult, Verdict};
+use quorun_model::job::{JobResult, Verdict};
 
 use crate::judging::cases::is_unjudged;
 use crate::running::task::Task;

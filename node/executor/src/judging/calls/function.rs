@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorun_languages::{CaseFormat, Interface};
-use quorun_ledger::Content;
-use quorun_ledger::job::{Argument, Calls, Cause, JobResult, Party, Reason, TestCase, Verdict};
+use quorun_model::Content;
+use quorun_model::job::{Argument, Calls, Cause, JobResult, Party, Reason, TestCase, Verdict};
 use quorun_text::values::Value;
 use tokio_util::sync::CancellationToken;
 

@@ -57,8 +57,8 @@ use std::hash::{BuildHasher, RandomState};
 use bytes::Bytes;
 use quorun_languages::runtime_errors::stack_overflow;
 use quorun_languages::{Family, file};
-use quorun_ledger::job::{Calls, JobResult, Outcome, Output, Party, Reason, TestCase, Verdict};
-use quorun_ledger::{Content, SourceFile};
+use quorun_model::job::{Calls, JobResult, Outcome, Output, Party, Reason, TestCase, Verdict};
+use quorun_model::{Content, SourceFile};
 use quorun_warden::protocol::Collect;
 use tokio_util::sync::CancellationToken;
 

@@ -20,7 +20,7 @@
 //! not follow a hidden one, and the sandbox has no later case. A hidden case that is revealed for its
 //! failure can show only cases that the program has passed, and could have revealed by failing them.
 
-use quorun_ledger::job::{JobResult, TestCase};
+use quorun_model::job::{JobResult, TestCase};
 
 use super::starts_alike;
 use crate::running::task::Task;

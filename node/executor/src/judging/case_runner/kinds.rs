@@ -1,8 +1,8 @@
 //! One run of a test case, with a path for each [`CaseKind`].
 
 use bytes::Bytes;
-use quorun_ledger::Content;
-use quorun_ledger::job::{Cause, JobResult, Limits, Party, Reason, TestCase, Verdict};
+use quorun_model::Content;
+use quorun_model::job::{Cause, JobResult, Limits, Party, Reason, TestCase, Verdict};
 use quorun_warden::protocol::End;
 
 use super::{CaseRunner, Obstacle};

@@ -6,7 +6,7 @@
 
 mod kinds;
 
-use quorun_ledger::job::{JobResult, TestCase};
+use quorun_model::job::{JobResult, TestCase};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 

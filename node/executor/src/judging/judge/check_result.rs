@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use quorun_languages::runtime_errors;
-use quorun_ledger::job::{Cause, Compile, Outcome, Party, Points, Reason, Score, Verdict};
+use quorun_model::job::{Cause, Compile, Outcome, Party, Points, Reason, Score, Verdict};
 
 /// Maximum length of a checker's message, in bytes.
 const MAX_MESSAGE_BYTES: usize = 1 << 10;
@@ -31,7 +31,7 @@ pub(crate) struct CheckResult {
     pub(crate) returned: Option<String>,
     /// The whole value or output, if the job collects answers.
     pub(crate) answer: Option<Bytes>,
-    /// See [`TestResult::own_us`](quorun_ledger::TestResult::own_us).
+    /// See [`TestResult::own_us`](quorun_model::TestResult::own_us).
     pub(crate) own_us: Option<u64>,
 }
 

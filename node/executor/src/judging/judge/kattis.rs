@@ -2,8 +2,8 @@
 //! answer and a folder, exits with 42 or 43, and may leave further information in that folder.
 
 use bytes::Bytes;
-use quorun_ledger::job::{JobResult, OutputFile, Party, Points, Reason, Score};
-use quorun_ledger::{Content, SourceFile};
+use quorun_model::job::{JobResult, OutputFile, Party, Points, Reason, Score};
+use quorun_model::{Content, SourceFile};
 use quorun_warden::protocol::Collect;
 
 use super::CHECKER_FEEDBACK;
@@ -150,7 +150,7 @@ pub(super) fn interpret(party: Party, result: JobResult, feedback: &mut Feedback
 
 #[cfg(test)]
 mod tests {
-    use quorun_ledger::job::{Outcome, Output, Verdict};
+    use quorun_model::job::{Outcome, Output, Verdict};
 
     use super::*;
 

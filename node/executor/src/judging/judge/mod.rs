@@ -15,8 +15,8 @@ mod check_result;
 mod kattis;
 
 use bytes::Bytes;
-use quorun_ledger::job::{Checker, JobResult, JobSpec, Party, Protocol, TestCase};
-use quorun_ledger::{Content, SourceFile};
+use quorun_model::job::{Checker, JobResult, JobSpec, Party, Protocol, TestCase};
+use quorun_model::{Content, SourceFile};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::check_result::CheckResult;

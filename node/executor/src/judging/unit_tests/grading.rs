@@ -6,7 +6,7 @@ use bytes::Bytes;
 use quorun_languages::TooLarge;
 use quorun_languages::frameworks::pairing::pair_names;
 use quorun_languages::frameworks::report::{End, FileUse, Group, MAX_TESTS, Report, ReportedTest};
-use quorun_ledger::job::{
+use quorun_model::job::{
     Cause, JobResult, Notice, Outcome, Output, Party, Points, Reason, Score, TestCase, TestResult,
     TestRun, UnitTests, Verdict, Yardstick,
 };

@@ -16,7 +16,7 @@ mod sandboxes;
 mod sheet;
 
 use quorun_languages::frameworks::{Fault, Runner};
-use quorun_ledger::job::{JobResult, Verdict};
+use quorun_model::job::{JobResult, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use self::grading::Grading;

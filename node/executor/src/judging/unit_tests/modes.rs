@@ -1,6 +1,6 @@
 //! Modes of the files that unit tests start.
 
-use quorun_ledger::job::Checker;
+use quorun_model::job::Checker;
 
 use crate::running::task::Task;
 use crate::sandboxes::health::Unavailable;

@@ -2,8 +2,8 @@
 
 use quorun_languages::frameworks::{Fault, Runner};
 use quorun_languages::{Family, TooLarge};
-use quorun_ledger::SourceFile;
-use quorun_ledger::job::{JobResult, Outcome, Output, TestCase, TestResult, UnitTests};
+use quorun_model::SourceFile;
+use quorun_model::job::{JobResult, Outcome, Output, TestCase, TestResult, UnitTests};
 
 use super::run::{Part, Run};
 use crate::abilities::Ability;

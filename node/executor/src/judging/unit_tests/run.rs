@@ -6,7 +6,7 @@
 
 use quorun_languages::frameworks::Declared;
 use quorun_languages::frameworks::report::{End, Report, ReportedTest};
-use quorun_ledger::job::{Outcome, Output, Verdict};
+use quorun_model::job::{Outcome, Output, Verdict};
 
 use crate::judging::cases::is_unjudged;
 use crate::running::task::Task;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorun_languages::frameworks::{Ending, Progress, Runner};
-use quorun_ledger::job::{JobResult, Outcome, Verdict};
+use quorun_model::job::{JobResult, Outcome, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use super::run::{Restarts, Run};

@@ -1,7 +1,7 @@
 //! The tests that count for a job, after their comparison with a yardstick or a declared total.
 
 use quorun_languages::frameworks::pairing::{Found, Wanted, pair, unpaired};
-use quorun_ledger::job::{
+use quorun_model::job::{
     ExpectedTest, Judged, Outcome, Party, Points, Reason, Score, TestCase, TestResult, TestRun,
     Verdict, Yardstick,
 };

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use futures::{Stream, stream};
-use quorun_ledger::checkpoint::Segment;
+use quorun_model::checkpoint::Segment;
 use quorun_warden::checkpoint::{
     self, FOLDER, FOREIGN, Inode, LAYER_LIST, LINK, LayerList, Place, REGULAR, Record, State, TYPE,
     split,

@@ -13,8 +13,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
-use quorun_ledger::checkpoint::Checkpoint;
-use quorun_ledger::{FileHash, Language, Notice};
+use quorun_model::checkpoint::Checkpoint;
+use quorun_model::{FileHash, Language, Notice};
 use quorun_warden::protocol::machine::HOME;
 use serde_json::Value;
 use tokio::task::spawn_blocking;

@@ -17,8 +17,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use quorun_ledger::FileHash;
-use quorun_ledger::checkpoint::Checkpoint;
+use quorun_model::FileHash;
+use quorun_model::checkpoint::Checkpoint;
 
 use self::archive::Plan;
 use super::machine::{DISK_TIMEOUT, Listing, within};

@@ -3,8 +3,8 @@
 use std::io;
 
 use quorun_languages::features::Feature;
-use quorun_ledger::action::{Code, Context};
-use quorun_ledger::job::{Outcome, Party, Reason};
+use quorun_model::action::{Code, Context};
+use quorun_model::job::{Outcome, Party, Reason};
 use quorun_warden::protocol::machine::Program;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};

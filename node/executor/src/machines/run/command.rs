@@ -3,9 +3,9 @@
 use std::io;
 use std::path::Path;
 
-use quorun_ledger::JobId;
-use quorun_ledger::action::{self, Command};
-use quorun_ledger::job::Outcome;
+use quorun_model::action::Command;
+use quorun_model::job::Outcome;
+use quorun_model::{JobId, action};
 use quorun_warden::protocol::build::DESCRIBE_IMAGE;
 use quorun_warden::protocol::machine::{FileAction, FileCall, Launch, Program, USER};
 

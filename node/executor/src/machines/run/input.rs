@@ -4,8 +4,8 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorun_ledger::Content;
-use quorun_ledger::job::Terminal;
+use quorun_model::Content;
+use quorun_model::job::Terminal;
 use quorun_warden::protocol::channels::{PIECE, Sender};
 use quorun_warden::protocol::machine::Input;
 use tokio::sync::{mpsc, watch};

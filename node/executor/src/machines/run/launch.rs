@@ -2,7 +2,7 @@
 
 use std::io;
 
-use quorun_ledger::job::{Outcome, Party, Reason};
+use quorun_model::job::{Outcome, Party, Reason};
 use quorun_warden::protocol::machine::{Launch, ProcessLimits, Program, USER};
 
 use super::{Run, Work};

@@ -12,10 +12,11 @@ use std::io;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use quorun_ledger::action::{self, Action, Command, Mode, RunSpec};
-use quorun_ledger::checkpoint::Checkpoint;
-use quorun_ledger::job::{JobResult, Outcome, Verdict};
 use quorun_ledger::session::SessionSettings;
+use quorun_model::action;
+use quorun_model::action::{Action, Command, Mode, RunSpec};
+use quorun_model::checkpoint::Checkpoint;
+use quorun_model::job::{JobResult, Outcome, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use self::input::Typing;

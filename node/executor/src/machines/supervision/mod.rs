@@ -10,7 +10,7 @@ pub(super) mod tests;
 use std::io;
 use std::time::Duration;
 
-use quorun_ledger::job::{Limits, Outcome};
+use quorun_model::job::{Limits, Outcome};
 use quorun_warden::protocol::machine::{Exit, Output, Usage};
 use serde_json::{Map, Value};
 use tokio::sync::mpsc;

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
-use quorun_ledger::job::{Reason, Verdict};
+use quorun_model::job::{Reason, Verdict};
 use quorun_warden::protocol::Stream;
 
 use super::*;

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes, BytesMut};
 use quorun_languages::java_server;
-use quorun_ledger::job::Compile;
+use quorun_model::job::Compile;
 use quorun_warden::protocol::archive::Entry;
 use quorun_warden::protocol::{self, Collect, File, Limits, Program, Run, Step};
 use tokio::sync::{mpsc, oneshot};

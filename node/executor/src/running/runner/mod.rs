@@ -6,8 +6,8 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quorun_ledger::job::JobResult;
 use quorun_metrics::Histogram;
+use quorun_model::job::JobResult;
 use tokio_util::sync::CancellationToken;
 
 use crate::attempt::deadline::{self, Step};
@@ -18,10 +18,9 @@ use crate::options::Options;
 use crate::running::artefacts::{Artefact, ArtefactKey, Artefacts};
 use crate::running::compiling::{Compilations, Servers};
 use crate::running::program::{ArchiveAction, GRACE, JobProgram, WarmStarts};
-use crate::running::request;
 use crate::running::task::Task;
 use crate::running::tries::EarlyEnd;
-use crate::running::verdict;
+use crate::running::{request, verdict};
 use crate::sandboxes::health::HealthState;
 use crate::sandboxes::pool::{DiscardReason, Lease, Owner, Pool};
 use crate::sandboxes::run_lock::RunLock;

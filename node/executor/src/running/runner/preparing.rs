@@ -5,7 +5,7 @@
 //! 3. The language's compile step in a sandbox.
 
 use bytes::Bytes;
-use quorun_ledger::job::{JobResult, Outcome, Output, Party, Reason};
+use quorun_model::job::{JobResult, Outcome, Output, Party, Reason};
 use quorun_warden::protocol::End;
 use tokio_util::sync::CancellationToken;
 
@@ -16,10 +16,9 @@ use crate::backends::warden_client::SandboxError;
 use crate::running::artefacts::{Artefact, ArtefactKey};
 use crate::running::compiling::{Claim, Found};
 use crate::running::program::{JobProgram, Transfer};
-use crate::running::request;
 use crate::running::task::Task;
 use crate::running::tries::{EarlyEnd, Try};
-use crate::running::verdict;
+use crate::running::{request, verdict};
 use crate::sandboxes::failure::sandbox_failed;
 use crate::sandboxes::pool::{DiscardReason, Lease};
 use crate::sandboxes::run_lock::Access;

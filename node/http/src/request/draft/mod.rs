@@ -21,8 +21,8 @@ use quorun_engine::submission::{
     Data, Draft, DraftCalls, DraftChecker, DraftFile, DraftJudge, DraftJudging, DraftTest,
     DraftUnitTests, Invalid, ProblemDraft,
 };
-use quorun_ledger::action::FileCall;
-use quorun_ledger::{Callback, CallbackFormat, Commands, Secret};
+use quorun_model::action::FileCall;
+use quorun_model::{Callback, CallbackFormat, Commands, Secret};
 use serde_json::json;
 
 /// Parses and converts a submission that the engine has written.

@@ -12,7 +12,7 @@ use quorun_api::backup::{Contents, Packer, Section};
 use quorun_consensus::Backup;
 use quorun_engine::cluster::Cluster;
 use quorun_engine::files::{BackedUp, Files};
-use quorun_ledger::FileHash;
+use quorun_model::FileHash;
 use tokio::sync::mpsc;
 use tracing::warn;
 use utoipa::ToSchema;

@@ -11,7 +11,7 @@ use quorun_api::cluster::{
 };
 use quorun_engine::cluster::settings::NewSettings;
 use quorun_engine::cluster::{Candidate, Cluster};
-use quorun_ledger::NodeId;
+use quorun_model::NodeId;
 use serde::de::DeserializeOwned;
 
 use crate::error::{ApiError, ErrorType, quoted};

@@ -13,8 +13,8 @@ use quorun_api::cluster::{
 use quorun_api::words::Role;
 use quorun_engine::cluster::health::Health;
 use quorun_engine::cluster::{self, Overview};
-use quorun_ledger::NodeId;
-use quorun_ledger::requirement::format_label;
+use quorun_model::NodeId;
+use quorun_model::requirement::format_label;
 
 use crate::error::ApiError;
 use crate::render::json::Json;

@@ -11,6 +11,7 @@ use axum::body::Body;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{ConnectInfo, FromRef, Path, State};
 use axum::response::{IntoResponse, Response};
+use byte_range::ByteRange;
 use bytes::Bytes;
 use futures::stream;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
@@ -18,8 +19,10 @@ use quorun_api::file::{FileList, StoredFile, describe_users};
 use quorun_engine::admission::{AdmissionControl, Client, Resource};
 use quorun_engine::files::{Content, Files, OwnedFile};
 use quorun_engine::metrics::Metrics;
+use quorun_ledger as ledger;
+use quorun_ledger::FileFilter;
 use quorun_ledger::view::FileUsers;
-use quorun_ledger::{self as ledger, FileFilter, FileHash};
+use quorun_model::FileHash;
 use utoipa::ToSchema;
 
 use super::jobs::list as lists;
@@ -31,7 +34,6 @@ use crate::render::{etag, values};
 use crate::request::path_parameters::path;
 use crate::request::query::{Parameters, RawQuery, allows_stale};
 use crate::request::{body, cursor, schemas};
-use byte_range::ByteRange;
 
 /// Memory that an upload takes, in bytes: two pieces for the disk, and what the connection has read.
 const MEMORY: u64 = 512 << 10;

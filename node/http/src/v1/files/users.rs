@@ -2,7 +2,7 @@
 
 use quorun_api::file::{self as api, FileUserKind, describe_users};
 use quorun_ledger::view::{FileUser, FileUsers};
-use quorun_ledger::{FileHash, Job, StoredFile};
+use quorun_model::{FileHash, Job, StoredFile};
 use serde_json::json;
 
 use crate::error::{ApiError, ErrorType};

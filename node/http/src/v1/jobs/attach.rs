@@ -44,7 +44,7 @@ use quorun_engine::streams::input_channel::InputEvent;
 use quorun_engine::streams::input_connection::ConnectionLost;
 use quorun_engine::submission::terminal_size;
 use quorun_executor::Stream as Std;
-use quorun_ledger::{JobId, JobState, NodeId, Verdict};
+use quorun_model::{JobId, JobState, NodeId, Verdict};
 use tokio::sync::{mpsc, watch};
 use tokio_tungstenite::tungstenite;
 
@@ -518,7 +518,7 @@ mod tests {
         );
         assert_eq!(
             parsed(b"\x04{\"rows\":50,\"columns\":120}"),
-            Ok(Some(InputEvent::Size(quorun_ledger::Terminal {
+            Ok(Some(InputEvent::Size(quorun_model::Terminal {
                 rows: 50,
                 columns: 120
             })))

@@ -5,7 +5,7 @@ use axum::extract::{Path, State};
 use quorun_api::job::{Attempt, Attempts};
 use quorun_engine::jobs::Jobs;
 use quorun_engine::monitoring::history::{History, LostAttempt};
-use quorun_ledger::{Job, JobState};
+use quorun_model::{Job, JobState};
 
 use crate::error::ApiError;
 use crate::render::json::Json;

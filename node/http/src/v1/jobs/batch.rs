@@ -13,7 +13,8 @@ use quorun_api::submission::JobRequest;
 use quorun_engine::caller::Principal;
 use quorun_engine::jobs::{Accepted, Error, Jobs, SubmissionPermit, key_of_item};
 use quorun_engine::submission::{Rules, Submissions};
-use quorun_ledger::{self as ledger, IdempotencyKey, JobSpec};
+use quorun_ledger as ledger;
+use quorun_model::{IdempotencyKey, JobSpec};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -27,8 +28,7 @@ use crate::render::json::Json;
 use crate::request::admission::Admission;
 use crate::request::idempotency::{canonical, idempotency};
 use crate::request::query::{Parameters, RawQuery, wait_time};
-use crate::request::schemas;
-use crate::request::{Requester, body, draft};
+use crate::request::{Requester, body, draft, schemas};
 
 /// Maximum number of jobs in a batch.
 pub const MAX_JOBS: usize = 1000;

@@ -5,8 +5,8 @@ use axum::extract::{Path, State};
 use http::StatusCode;
 use quorun_api::job::Job;
 use quorun_engine::jobs::{Details, Error, Jobs};
-use quorun_ledger::JobState;
-use quorun_ledger::callback::MAX_ON_DEMAND;
+use quorun_model::JobState;
+use quorun_model::callback::MAX_ON_DEMAND;
 
 use crate::error::{ApiError, ErrorType};
 use crate::render;

@@ -29,7 +29,7 @@ use quorun_engine::jobs::follow::{FollowUntil, JobEvent, StreamEvent};
 use quorun_engine::jobs::{Error, Jobs};
 use quorun_engine::problems::results::has_score;
 use quorun_engine::streams::cursor::{Position, StreamCursor};
-use quorun_ledger::JobState;
+use quorun_model::JobState;
 
 use crate::error::ApiError;
 use crate::render;

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use quorun_ledger::JobId;
+use quorun_model::JobId;
 
 use crate::error::ApiError;
 

@@ -6,16 +6,15 @@ use quorun_api::words;
 use quorun_engine::caller::Principal;
 use quorun_engine::jobs::Jobs;
 use quorun_engine::submission::{Rules, Submissions, end_user_of};
-use quorun_ledger::{JobFilter, JobState, Priority, Verdict};
+use quorun_ledger::JobFilter;
+use quorun_model::{JobState, Priority, Verdict};
 
 use super::include::{Include, JobRenderer};
 use crate::error::ApiError;
 use crate::render;
 use crate::render::json::Json;
-use crate::request::Requester;
-use crate::request::cursor;
 use crate::request::query::{Parameters, RawQuery, allows_stale};
-use crate::request::schemas;
+use crate::request::{Requester, cursor, schemas};
 
 /// Default number of jobs on a page.
 const PAGE: usize = 50;

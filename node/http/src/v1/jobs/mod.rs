@@ -21,10 +21,12 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
+use include::{Include, JobRenderer};
 use quorun_api::job::Job;
 use quorun_api::submission::JobRequest;
 use quorun_engine::submission::Submissions;
-use quorun_ledger::{JobId, JobState};
+use quorun_model::{JobId, JobState};
+pub use waiter::Waiter;
 
 use crate::error::ApiError;
 use crate::render;
@@ -33,11 +35,7 @@ use crate::render::values::Encoding;
 use crate::request::idempotency::{canonical, idempotency};
 use crate::request::path_parameters::{job_id, path};
 use crate::request::query::{Parameters, RawQuery, allows_stale, wait_time};
-use crate::request::schemas;
-use crate::request::{Requester, body, draft};
-use include::{Include, JobRenderer};
-
-pub use waiter::Waiter;
+use crate::request::{Requester, body, draft, schemas};
 
 /// Submit a job
 #[utoipa::path(
@@ -199,12 +197,10 @@ fn read_encoding(parameters: &Parameters) -> Result<Encoding, ApiError> {
 
 #[cfg(test)]
 mod tests {
+    use axum::extract::Query;
     use proptest::prelude::*;
 
-    use axum::extract::Query;
-
-    use super::*;
-    use super::{events, plain};
+    use super::{events, plain, *};
     use crate::fuzz;
 
     fn submission(query: &http::Uri) -> Result<(), ApiError> {

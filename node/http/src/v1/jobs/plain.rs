@@ -19,7 +19,7 @@ use quorun_engine::jobs::{Details, Error, Jobs};
 use quorun_engine::streams::cursor::StreamCursor;
 use quorun_engine::submission::{Data, Draft, SOURCE_SETTING, Submissions, empty_source};
 use quorun_executor::Stream as Std;
-use quorun_ledger::{JobId, Outcome, Output, Verdict};
+use quorun_model::{JobId, Outcome, Output, Verdict};
 use quorun_text as text;
 
 use super::Waiter;
@@ -29,8 +29,7 @@ use crate::request::admission::Admission;
 use crate::request::idempotency::idempotency;
 use crate::request::path_parameters::path;
 use crate::request::query::{Parameters, RawQuery};
-use crate::request::schemas;
-use crate::request::{Requester, body};
+use crate::request::{Requester, body, schemas};
 
 /// Maximum time to wait for the end of the job. The client can look up the job later.
 const TIMEOUT: Duration = Duration::from_secs(600);

@@ -9,7 +9,7 @@ use quorun_engine::clock::now_ms;
 use quorun_engine::jobs::throughput::WINDOW_S;
 use quorun_engine::jobs::{Jobs, wait_estimate};
 use quorun_engine::submission::Submissions;
-use quorun_ledger::{Priority, QueueSize};
+use quorun_model::{Priority, QueueSize};
 use serde::Serialize;
 use utoipa::ToSchema;
 

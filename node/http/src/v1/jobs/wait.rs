@@ -10,7 +10,8 @@ use quorun_api::bounded::BoundedVec;
 use quorun_api::job::{Job, JobSummary};
 use quorun_api::problem;
 use quorun_engine::jobs::{Error, WaitUntil};
-use quorun_ledger::{self as ledger, JobId};
+use quorun_ledger as ledger;
+use quorun_model::JobId;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::openapi::schema::AnyOfBuilder;
@@ -24,8 +25,7 @@ use crate::error::ApiError;
 use crate::render;
 use crate::render::json::Json;
 use crate::request::query::{MAX_WAIT_S, Parameters, RawQuery};
-use crate::request::schemas;
-use crate::request::{Requester, body};
+use crate::request::{Requester, body, schemas};
 
 /// Jobs to wait for.
 #[derive(Debug, Deserialize, ToSchema)]

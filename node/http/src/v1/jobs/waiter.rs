@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use axum::extract::FromRef;
 use quorun_engine::jobs::{Accepted, Details, Error, Jobs};
-use quorun_ledger::JobId;
+use quorun_model::JobId;
 
 use crate::app::{App, Shutdown};
 use crate::error::{ApiError, ErrorType};

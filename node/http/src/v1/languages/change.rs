@@ -179,7 +179,7 @@ mod tests {
     use super::*;
     use crate::fuzz;
 
-    fn check(name: &str, bytes: &[u8]) -> Result<quorun_ledger::Language, ApiError> {
+    fn check(name: &str, bytes: &[u8]) -> Result<quorun_model::Language, ApiError> {
         let new = body::json::<DefinitionRequest>(bytes)?.named(name.to_owned())?;
         let ceilings = fuzz::rules().ceilings.limits;
         Ok(quorun_engine::languages::check(new.definition, &ceilings)?)

@@ -12,8 +12,9 @@ use quorun_engine::jobs::Jobs;
 use quorun_engine::problems::grades::Error;
 use quorun_engine::problems::results;
 use quorun_engine::submission::Submissions;
+use quorun_ledger::JobFilter;
 use quorun_ledger::view::{Best, Submitter};
-use quorun_ledger::{JobFilter, codec};
+use quorun_model::codec;
 use quorun_text::sheet;
 use serde_json::json;
 

@@ -8,7 +8,7 @@ use futures::{Stream, StreamExt as _, TryStreamExt as _, future, stream};
 use http::{HeaderMap, header};
 use http_body::Body as _;
 use quorun_engine::admission::{Permit, Resource};
-use quorun_ledger::{Content, StoredContent};
+use quorun_model::{Content, StoredContent};
 use quorun_sessions::{Error, FileStream};
 
 use super::client::{STREAM_MEMORY, SessionClient};

@@ -9,9 +9,9 @@ use http::{HeaderMap, StatusCode};
 use quorun_api::session::{PathEntries, PathEntry, PathType};
 use quorun_engine::admission::Permit;
 use quorun_engine::jobs::session_use::OpenUse;
-use quorun_ledger::Content;
-use quorun_ledger::action::{FileAction, FileCall};
 use quorun_ledger::session::Session;
+use quorun_model::Content;
+use quorun_model::action::{FileAction, FileCall};
 use quorun_sessions::{Error, FileInfo, Place, Step};
 
 use super::{SessionClient, content};

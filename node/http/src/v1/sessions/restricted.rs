@@ -9,7 +9,7 @@ use quorun_api::submission::{FilesRequest, LimitsRequest};
 use quorun_engine::admission::Permit;
 use quorun_engine::caller::Principal;
 use quorun_engine::submission::{Invalid, check_maxima};
-use quorun_ledger::IdempotencyKey;
+use quorun_model::IdempotencyKey;
 
 use super::client::SessionClient;
 use crate::error::{ApiError, ErrorType};

@@ -10,10 +10,8 @@ use http::{HeaderMap, StatusCode};
 use quorun_api::session::{CodeError, OnOutputLimit, RunRequest, SessionRun};
 use quorun_engine::jobs::Details;
 use quorun_engine::submission::terminal_size;
-use quorun_ledger::JobState;
-use quorun_ledger::action::{
-    Action, Code, Command, Context, Input, Mode, Program, Repeat, RunSpec,
-};
+use quorun_model::JobState;
+use quorun_model::action::{Action, Code, Command, Context, Input, Mode, Program, Repeat, RunSpec};
 use quorun_sessions::{Run, Sessions, Source, Step};
 use serde_json::json;
 use uuid::uuid;

@@ -7,8 +7,8 @@ use http::HeaderMap;
 use quorun_api::token::TokenRequest;
 use quorun_api::words::{self, TokenRole};
 use quorun_engine::tokens::check_grant;
-use quorun_ledger::Priority;
 use quorun_ledger::token::{Grant, Role, Scope};
+use quorun_model::Priority;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 

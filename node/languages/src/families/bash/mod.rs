@@ -3,8 +3,8 @@
 
 mod syntax;
 
-use quorun_ledger::Language;
-use quorun_ledger::job::Verdict;
+use quorun_model::Language;
+use quorun_model::job::Verdict;
 
 use self::syntax::{is_command, mask, outline, pieces, statement};
 use crate::harness::harness;

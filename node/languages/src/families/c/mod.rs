@@ -3,7 +3,7 @@
 mod typed;
 pub(super) mod wrapper;
 
-use quorun_ledger::Language;
+use quorun_model::Language;
 
 use crate::harness::harness;
 use crate::insertions::Insertions;

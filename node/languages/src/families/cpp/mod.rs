@@ -2,7 +2,7 @@
 
 mod typed;
 
-use quorun_ledger::{JobSpec, Language};
+use quorun_model::{JobSpec, Language};
 use quorun_text::values::Value;
 
 use super::c::{self, C, UNKNOWN};

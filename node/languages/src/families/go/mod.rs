@@ -5,7 +5,7 @@ mod embed;
 mod imports;
 mod typed;
 
-use quorun_ledger::Language;
+use quorun_model::Language;
 
 pub(crate) use self::imports::GODS;
 use crate::functions::{Declaration, Functions, NodeTypes, Target, without_main};

@@ -2,7 +2,7 @@
 //!
 //! Each has a file of its own, so that an error at the end of the program is reported there.
 
-use quorun_ledger::SourceFile;
+use quorun_model::SourceFile;
 
 use super::{is_source, layout};
 use crate::families::reflection::available_nodes;

@@ -7,8 +7,8 @@
 
 use std::collections::BTreeSet;
 
-use quorun_ledger::SourceFile;
-use quorun_ledger::language::{SOURCE_PLACEHOLDER, STEM_PLACEHOLDER};
+use quorun_model::SourceFile;
+use quorun_model::language::{SOURCE_PLACEHOLDER, STEM_PLACEHOLDER};
 
 use crate::plan::{Plan, text};
 use crate::tokens::{is_name, tokens};
@@ -277,7 +277,7 @@ impl<'a> Unit<'a> {
 
 #[cfg(test)]
 mod tests {
-    use quorun_ledger::language::Language;
+    use quorun_model::language::Language;
 
     use super::*;
     use crate::plan::words;

@@ -8,7 +8,7 @@ pub mod server;
 mod tests;
 pub(super) mod typed;
 
-use quorun_ledger::Language;
+use quorun_model::Language;
 
 use crate::functions::{Functions, Target};
 use crate::harness::{Harness, harness};

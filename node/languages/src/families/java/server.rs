@@ -2,7 +2,7 @@
 //! describes the messages.
 
 use bytes::BufMut;
-use quorun_ledger::{JobSpec, Language};
+use quorun_model::{JobSpec, Language};
 
 use super::{TYPED_HARNESS, UNTYPED_HARNESS};
 use crate::harness::harness;

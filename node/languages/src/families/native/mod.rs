@@ -4,8 +4,8 @@ pub(super) mod calls;
 #[cfg(test)]
 mod tests;
 
-use quorun_ledger::Language;
-use quorun_ledger::language::{COMPILE_ARGS_PLACEHOLDER, SOURCE_PLACEHOLDER, SOURCES_PLACEHOLDER};
+use quorun_model::Language;
+use quorun_model::language::{COMPILE_ARGS_PLACEHOLDER, SOURCE_PLACEHOLDER, SOURCES_PLACEHOLDER};
 
 use crate::functions::Target;
 use crate::plan::{Plan, TooLarge, file, text};

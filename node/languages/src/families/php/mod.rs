@@ -2,7 +2,7 @@
 
 mod typed;
 
-use quorun_ledger::Language;
+use quorun_model::Language;
 
 use crate::harness::harness;
 use crate::insertions::Insertions;

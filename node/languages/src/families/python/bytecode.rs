@@ -1,7 +1,7 @@
 //! Bytecode of the harnesses for Python. To compile one takes longer than most tests.
 
 use bytes::Bytes;
-use quorun_ledger::{JobSpec, Language, Limits};
+use quorun_model::{JobSpec, Language, Limits};
 
 use super::modules::{APART, OF_UNIT_RUNNER, UNIT_RUNNER};
 use super::{ASSERTION_CODE, ASSERTIONS, CALLS, PROGRAM, TYPED_CALLS};

@@ -4,7 +4,7 @@ pub mod bytecode;
 pub(crate) mod modules;
 mod typed;
 
-use quorun_ledger::{JobSpec, Language};
+use quorun_model::{JobSpec, Language};
 use quorun_text::pattern::fixed;
 
 use crate::functions::{Functions, Target};

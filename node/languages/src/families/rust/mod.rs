@@ -3,7 +3,7 @@
 mod assertions;
 mod typed;
 
-use quorun_ledger::Language;
+use quorun_model::Language;
 
 use super::native::{caller_path, compile_wrapper};
 use crate::functions::{Functions, NodeTypes, Target, without_main};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorun_ledger::language::SOURCE_PLACEHOLDER;
+use quorun_model::language::SOURCE_PLACEHOLDER;
 
 use crate::families::javascript::typed::node_class;
 use crate::plan::{Plan, TooLarge, file, text};

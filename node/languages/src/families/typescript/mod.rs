@@ -3,7 +3,7 @@
 mod globals;
 mod typed;
 
-use quorun_ledger::Language;
+use quorun_model::Language;
 
 use super::javascript::JavaScript;
 use crate::functions::{Functions, Target};

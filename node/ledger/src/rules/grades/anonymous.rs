@@ -1,11 +1,12 @@
 //! Grades for the problems of other owners, which their submitters cannot remove.
 
+use quorun_model::RULES_SAFE_DEFAULTS;
+
 use super::records;
 use crate::grades::{Grade, Keeping};
 use crate::keys::grades as keys;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
-use crate::versions::RULES_SAFE_DEFAULTS;
 
 /// Returns whether only the owner of the problem can remove a grade.
 pub(in crate::rules) fn is_protected<S>(tx: &Transaction<S>, grade: &Grade) -> bool {

@@ -1,12 +1,13 @@
 //! Steps of the [`Migration`]. Each returns its cost, in the unit of [`super::tidy`].
 
 use bytes::Bytes;
+use quorun_model::job::Job;
 
 use super::{records, released, submissions};
 use crate::grades::released::ReleasedGrades;
 use crate::grades::{Assessment, Grade, Keeping, Migration};
-use crate::job::Job;
-use crate::keys::{self, grades::MIGRATION};
+use crate::keys::grades::MIGRATION;
+use crate::keys::{self};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::view::{decode, malformed};

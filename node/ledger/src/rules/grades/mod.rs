@@ -7,6 +7,8 @@ pub(super) mod records;
 pub(super) mod released;
 mod submissions;
 
+use quorun_model::RULES_ATTEMPTS;
+
 pub(super) use self::anonymous::{Anonymous, is_protected};
 pub(super) use self::submissions::{
     accepted, adopt, assess, discard_report, finished, job_removed, remove, replace,
@@ -17,7 +19,6 @@ use crate::grades::Quota;
 use crate::keys::{grades as keys, job_of_owned};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
-use crate::versions::RULES_ATTEMPTS;
 use crate::view::{decode, malformed};
 
 /// Ends the series of a problem that is removed.

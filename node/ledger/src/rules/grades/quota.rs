@@ -2,6 +2,7 @@
 //! without an end user count as those of one more.
 
 use bytes::Bytes;
+use quorun_model::RULES_SAFE_DEFAULTS;
 
 use super::anonymous::{Anonymous, is_protected};
 use super::migration::cost_of;
@@ -11,7 +12,6 @@ use crate::keys::grades::{self as keys, Measure};
 use crate::rules::purge;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
-use crate::versions::RULES_SAFE_DEFAULTS;
 use crate::view::decode;
 
 fn largest_holder<S: Store>(

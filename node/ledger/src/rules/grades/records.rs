@@ -1,9 +1,9 @@
 //! Writes of grades and their parts, which keep the indexes and the totals consistent.
 
 use bytes::Bytes;
+use quorun_model::job::{JobId, JobSpec};
 
 use crate::grades::{Grade, GradeTotals, Keeping, Report, Series};
-use crate::job::{JobId, JobSpec};
 use crate::keys::Range;
 use crate::keys::grades::{self as keys, Measure};
 use crate::store::{Store, StoreError};

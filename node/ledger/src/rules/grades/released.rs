@@ -1,13 +1,13 @@
 //! Grades by the rules of version 0.3.0. They begin where a job expires, and end with the problem or
 //! the end user.
 
-use crate::counters::RULES_RECORDS;
+use quorun_model::RULES_RECORDS;
+use quorun_model::job::{Job, Judgement};
+
 use crate::grades::released::{MAX_END_USER_RECORDS, ReleasedGrade, ReleasedGrades};
-use crate::job::{Job, Judgement};
-use crate::keys;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
-use crate::view;
+use crate::{keys, view};
 
 /// Keeps the result of a job that expires, if it is a submission to a shared problem or by an end user.
 pub(in crate::rules) fn keep<S: Store>(

@@ -1,15 +1,16 @@
 //! The grade of a submission through the lives of its jobs.
 
+use quorun_model::RULES_ATTEMPTS;
+use quorun_model::file::FileHash;
+use quorun_model::job::{Job, JobId, JobSpec, Judgement};
+
 use super::records;
-use crate::file::FileHash;
 use crate::grades::{Assessment, Grade, Keeping, Report};
-use crate::job::{Job, JobId, JobSpec, Judgement};
 use crate::keys::grades as keys;
 use crate::problem::ProblemContent;
 use crate::rejudging::RejudgedJob;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
-use crate::versions::RULES_ATTEMPTS;
 
 /// Number of replaced versions of a problem that are remembered.
 const EARLIER_VERSIONS: usize = 16;

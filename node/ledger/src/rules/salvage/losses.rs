@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use quorun_model::file::FileHash;
+use quorun_model::job::{JobId, JobSpec};
 use uuid::Uuid;
 
 use super::Remains;
-use crate::file::FileHash;
-use crate::job::{JobId, JobSpec};
-use crate::keys;
 use crate::store::{MemoryStore, Store as _, StoreError};
-use crate::token;
+use crate::{keys, token};
 
 /// Descriptions of the losses, for the operator.
 #[derive(Debug, Default)]

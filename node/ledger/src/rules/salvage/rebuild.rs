@@ -2,24 +2,25 @@
 
 use std::collections::BTreeMap;
 
+use quorun_model::file::{FileHash, StoredFile};
+use quorun_model::job::Job;
+use quorun_model::language::LanguageEntry;
+use quorun_model::time::{HOUR_MS, Stopwatch, Timeline};
+use quorun_model::{RULES, RULES_FAIR_QUEUE};
+
 use super::{Losses, Remains, rebuild_grades, rebuild_jobs};
-use crate::codec::Record;
 use crate::counters::{AgeIndex, Counters, SizeMethod};
 use crate::environment::Environment;
-use crate::file::{FileHash, StoredFile};
-use crate::job::Job;
 use crate::keys;
-use crate::language::LanguageEntry;
 use crate::problem::Problem;
+use crate::records::Record;
 use crate::rejudging::{Phase, RejudgedJob};
 use crate::rules::{file_shares, files, tokens};
 use crate::settings::Settings;
 use crate::store::{MemoryStore, StoreError};
-use crate::time::{HOUR_MS, Stopwatch, Timeline};
 use crate::token::{StoredToken, TokenKey};
 use crate::transaction::Transaction;
 use crate::usage::{OwnerUsage, Usage};
-use crate::versions::{RULES, RULES_FAIR_QUEUE};
 use crate::view::{decode, malformed};
 
 /// Stands for a lost count of changes. It is higher than any that a command has expected.

@@ -1,14 +1,16 @@
 //! The grades of a rebuilt ledger.
 
+use quorun_model::RULES_ATTEMPTS;
+use quorun_model::job::{Job, JobId};
+
 use super::rebuild::NewLedger;
 use super::{Losses, Remains};
 use crate::grades::released::ReleasedGrades;
 use crate::grades::{Grade, GradeTotals, Keeping, Migration};
-use crate::job::{Job, JobId};
-use crate::keys::{self, grades::MIGRATION};
+use crate::keys::grades::MIGRATION;
+use crate::keys::{self};
 use crate::rules::grades::{self, migration, records, released};
 use crate::store::{Store as _, StoreError};
-use crate::versions::RULES_ATTEMPTS;
 use crate::view::malformed;
 
 /// Copies the grades, after the problems and the jobs. Those of a lost problem stay, and belong to it

@@ -1,19 +1,19 @@
 //! The jobs and sessions of a rebuilt ledger.
 
+use quorun_model::callback::{Delivery, DeliveryState};
+use quorun_model::checkpoint::Checkpoint;
+use quorun_model::file::FileHash;
+use quorun_model::job::{Job, JobId, JobSpec, JobState, Output};
+
 use super::rebuild::NewLedger;
 use super::{Losses, Remains};
-use crate::callback::{Delivery, DeliveryState};
-use crate::checkpoint::Checkpoint;
-use crate::file::FileHash;
-use crate::job::{Job, JobId, JobSpec, JobState, Output};
-use crate::keys;
 use crate::rules::{
     callback, checkpoints, end_users, expire, files, jobs, owners, purge, runs, sessions,
 };
 use crate::session::Session;
 use crate::store::StoreError;
-use crate::stored_size;
 use crate::view::malformed;
+use crate::{keys, stored_size};
 
 /// The records without which a job is lost.
 struct WholeJob {

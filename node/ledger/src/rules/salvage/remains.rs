@@ -4,8 +4,8 @@ use std::fmt;
 
 use bytes::Bytes;
 
-use crate::codec::Record;
 use crate::keys;
+use crate::records::Record;
 use crate::store::{MemoryStore, Pair, Store, StoreError};
 use crate::view::{self, View};
 

@@ -13,6 +13,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorun_model::NodeId;
+use quorun_model::job::{JobId, JobResult, JobState};
 use uuid::Uuid;
 
 use super::losses::path;
@@ -20,9 +22,7 @@ use super::rebuild::NewLedger;
 use super::{Losses, Remains, transact};
 use crate::command::{Batch, Command, Rejection, Reply, Submission};
 use crate::environment::Environment;
-use crate::job::{JobId, JobResult, JobState};
 use crate::keys;
-use crate::node::NodeId;
 use crate::rules::{
     self, cancel, end_users, environments, expire, files, grades, jobs, languages, problems, purge,
     sessions, submit, tokens,

@@ -1,7 +1,7 @@
 //! The checkpoint that a session keeps, and its files.
 
-use quorun_ledger::checkpoint::Saved;
 use quorun_ledger::{Command, Rejection, Reply, Store, keys};
+use quorun_model::checkpoint::Saved;
 
 use super::fixture::{Cluster, PARKED, STAYS, rewind, saved};
 use crate::common::{file, node_up};

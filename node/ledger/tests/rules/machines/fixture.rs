@@ -1,12 +1,11 @@
 //! A ledger with two nodes, and the commands of sessions.
 
-use quorun_ledger::action::{Provider, Repeat, RunSpec};
-use quorun_ledger::checkpoint::{Checkpoint, Saved, Segment};
 use quorun_ledger::node::Hosting;
 use quorun_ledger::session::{InMachine, InSession, Recorded, RunId, Session, SessionSettings};
-use quorun_ledger::{
-    Command, Content, Job, JobId, JobSpec, NodeId, OutputFile, Reply, StoredContent, Submission,
-};
+use quorun_ledger::{Command, Reply, Submission};
+use quorun_model::action::{Provider, Repeat, RunSpec};
+use quorun_model::checkpoint::{Checkpoint, Saved, Segment};
+use quorun_model::{Content, Job, JobId, JobSpec, NodeId, OutputFile, StoredContent};
 use uuid::Uuid;
 
 use super::invariants;

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use quorun_ledger::codec::decode;
+use quorun_ledger::keys;
 use quorun_ledger::session::Session;
-use quorun_ledger::{Job, JobId, JobState, keys};
+use quorun_model::codec::decode;
+use quorun_model::{Job, JobId, JobState};
 use uuid::Uuid;
 
-use crate::common::{Ledger, file, id, invariants::check_hash};
+use crate::common::invariants::check_hash;
+use crate::common::{Ledger, file, id};
 
 pub fn check(ledger: &Ledger) {
     let view = ledger.view();

@@ -1,8 +1,9 @@
 //! A run is not repeated on top of its own writes.
 
-use quorun_ledger::action::Repeat;
-use quorun_ledger::checkpoint::Saved;
-use quorun_ledger::{Command, Job, JobState, Reason, Transaction};
+use quorun_ledger::{Command, Transaction};
+use quorun_model::action::Repeat;
+use quorun_model::checkpoint::Saved;
+use quorun_model::{Job, JobState, Reason};
 use uuid::Uuid;
 
 use super::fixture::{Cluster, saved};

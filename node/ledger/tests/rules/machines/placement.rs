@@ -1,8 +1,9 @@
 //! The node of a session.
 
-use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::SessionSettings;
-use quorun_ledger::{Command, JobState, NodeId, Transaction};
+use quorun_ledger::{Command, Transaction};
+use quorun_model::checkpoint::Checkpoint;
+use quorun_model::{JobState, NodeId};
 
 use super::fixture::{Cluster, saved};
 use crate::common::{id, node_up, submit};

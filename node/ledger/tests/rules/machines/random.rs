@@ -1,10 +1,11 @@
 //! Random histories of sessions.
 
 use proptest::prelude::*;
-use quorun_ledger::action::Repeat;
-use quorun_ledger::checkpoint::Checkpoint;
+use quorun_ledger::Command;
 use quorun_ledger::session::InMachine;
-use quorun_ledger::{Command, Job};
+use quorun_model::Job;
+use quorun_model::action::Repeat;
+use quorun_model::checkpoint::Checkpoint;
 use uuid::Uuid;
 
 use super::fixture::{Cluster, rewind, saved};

@@ -1,7 +1,8 @@
 //! Numbers, order and ends of runs.
 
+use quorun_ledger::Command;
 use quorun_ledger::session::{InMachine, MAX_ACTIVE};
-use quorun_ledger::{Command, Verdict};
+use quorun_model::Verdict;
 
 use super::fixture::{Cluster, saved};
 use crate::rules::session_records::settings;

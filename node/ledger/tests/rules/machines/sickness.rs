@@ -1,8 +1,9 @@
 //! Sessions on nodes that are sick or silent.
 
-use quorun_ledger::action::Repeat;
+use quorun_ledger::Command;
 use quorun_ledger::session::InMachine;
-use quorun_ledger::{Command, Job, JobState};
+use quorun_model::action::Repeat;
+use quorun_model::{Job, JobState};
 use uuid::Uuid;
 
 use super::fixture::{Cluster, STAYS, saved};

@@ -14,7 +14,8 @@ use std::fs::File;
 use std::io::{self, Cursor, Read};
 use std::path::Path;
 
-use quorun_ledger::{StateHash, StoreError, Transaction, codec};
+use quorun_ledger::{StateHash, StoreError, Transaction};
+use quorun_model::codec;
 use serde::{Deserialize, Serialize};
 
 use super::super::flush::flush_bytes;
@@ -262,8 +263,7 @@ mod properties;
 mod tests {
     use std::collections::BTreeSet;
 
-    use quorun_ledger::codec::Record as _;
-    use quorun_ledger::{Batch, Command};
+    use quorun_ledger::{Batch, Command, Record as _};
 
     use super::*;
     use crate::entry::Payload;

@@ -157,7 +157,7 @@ impl SsTable {
                 _ => error,
             })
         };
-        let summary: Summary = quorun_ledger::codec::decode(&next()?)
+        let summary: Summary = quorun_model::codec::decode(&next()?)
             .map_err(|error| invalid(path, &error.to_string()))?;
         let mut index = Vec::new();
         while (index.len() as u64) < summary.blocks {

@@ -6,8 +6,8 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
-use quorun_ledger::codec;
 use quorun_ledger::salvage::Gap;
+use quorun_model::codec;
 
 use super::block::Block;
 use super::{MAGIC, RawPair, SsTable, Summary, TRAILER, parse_trailer};

@@ -135,7 +135,7 @@ impl SsTableWriter {
             blocks: self.index.len() as u64,
             filter: filter.0.len() as u64,
         };
-        self.frame(&quorun_ledger::codec::encode(&summary))?;
+        self.frame(&quorun_model::codec::encode(&summary))?;
         let mut body = Vec::new();
         let index = std::mem::take(&mut self.index);
         for (first, at) in &index {

@@ -10,11 +10,8 @@ mod snapshots;
 use std::fs;
 
 use proptest::prelude::*;
-use quorun_ledger::codec::Record as _;
-use quorun_ledger::{
-    Batch, Command, Content, Counters, JobId, JobSpec, Limits, MemoryStore, SourceFile, Store,
-    Transaction, keys,
-};
+use quorun_ledger::{Batch, Command, Counters, MemoryStore, Record as _, Store, Transaction, keys};
+use quorun_model::{Content, JobId, JobSpec, Limits, SourceFile};
 
 use super::sstable::RawPair;
 use super::*;

@@ -5,7 +5,7 @@ use quorun_api::submission::{MAX_OUTPUTS, MAX_TESTS};
 use quorun_engine::limits::Ceilings;
 use quorun_engine::submission::Rules;
 use quorun_executor::checker_files;
-use quorun_ledger::Checker;
+use quorun_model::Checker;
 use serde_json::{Value, json};
 
 use crate::error::ApiError;
@@ -88,7 +88,7 @@ fn checker() -> impl Strategy<Value = Value> {
     prop_oneof![2 => sound, 3 => any, 1 => value()]
 }
 
-fn checked(job: &Value) -> Result<quorun_ledger::JobSpec, ApiError> {
+fn checked(job: &Value) -> Result<quorun_model::JobSpec, ApiError> {
     let rules = Rules {
         ceilings: &CEILINGS,
         ..fuzz::rules()
@@ -137,8 +137,8 @@ proptest! {
                 let given = checker_files(program.protocol);
                 prop_assert!(program.files.iter().all(|file| !given.contains(&&file.name[..])));
             }
-            let bytes = quorun_ledger::codec::encode(&spec);
-            let read: quorun_ledger::JobSpec = quorun_ledger::codec::decode(&bytes).unwrap();
+            let bytes = quorun_model::codec::encode(&spec);
+            let read: quorun_model::JobSpec = quorun_model::codec::decode(&bytes).unwrap();
             prop_assert_eq!(read, spec);
         }
     }

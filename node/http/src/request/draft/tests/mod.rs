@@ -6,7 +6,7 @@ mod tables;
 use http::HeaderMap;
 use proptest::prelude::*;
 use quorun_api::submission::{MAX_ARGS, MAX_ENV, MAX_FILES, MAX_LABELS};
-use quorun_ledger::JobSpec;
+use quorun_model::JobSpec;
 use serde_json::json;
 
 use crate::error::ApiError;
@@ -34,8 +34,8 @@ proptest! {
     ) {
         match read(&bytes, &headers) {
             Ok(spec) => {
-                let bytes = quorun_ledger::codec::encode(&spec);
-                let again: JobSpec = quorun_ledger::codec::decode(&bytes).unwrap();
+                let bytes = quorun_model::codec::encode(&spec);
+                let again: JobSpec = quorun_model::codec::decode(&bytes).unwrap();
                 prop_assert_eq!(&again, &spec);
                 prop_assert!(spec.files.iter().any(|file| file.name == spec.entrypoint));
                 prop_assert!(spec.files.len() <= MAX_FILES && spec.args.len() <= MAX_ARGS);

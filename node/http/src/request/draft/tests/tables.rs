@@ -2,7 +2,7 @@
 
 use quorun_engine::limits::Ceilings;
 use quorun_engine::submission::Rules;
-use quorun_ledger::{JobSpec, Limits};
+use quorun_model::{JobSpec, Limits};
 use serde_json::{Value, json};
 
 use crate::error::ApiError;

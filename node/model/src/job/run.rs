@@ -1,4 +1,4 @@
-//! Parts of a job that make it a run of a [session](crate::session).
+//! Parts of a job that make it a run of a session.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -14,7 +14,7 @@ pub const RUNS_PER_SLOT: u32 = 2;
 
 /// Prefix of the idempotency keys that number the runs of a session without a record. Clients cannot
 /// send keys with this character.
-pub(crate) const CHAIN: &str = "\u{1}session:";
+pub const CHAIN: &str = "\u{1}session:";
 
 /// A run, by its session and its number there. Run 0 creates the session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -33,7 +33,7 @@ impl RunId {
     }
 
     /// Reverts [`chain_key`](Self::chain_key).
-    pub(crate) fn of_chain_key(key: &str) -> Option<Self> {
+    pub fn of_chain_key(key: &str) -> Option<Self> {
         let (session, number) = key.strip_prefix(CHAIN)?.split_once(':')?;
         Some(Self {
             session: session.parse().ok()?,

@@ -8,10 +8,10 @@ mod judging;
 pub mod network;
 mod notice;
 mod references;
-pub(crate) mod released;
+pub mod released;
 mod resource;
 mod result;
-pub(crate) mod run;
+pub mod run;
 mod spec;
 mod yardstick;
 
@@ -187,7 +187,7 @@ pub struct Job {
     pub end_user: Option<String>,
     /// Time for which the job is kept after it has finished, in milliseconds.
     pub retention_ms: u64,
-    /// Stored size of the job, in bytes. See [`stored_size`](crate::stored_size).
+    /// Stored size of the job, in bytes. See `stored_size`.
     pub weight: u64,
     /// Level of the queue.
     #[serde(default, skip_serializing_if = "Priority::is_normal")]
@@ -216,12 +216,12 @@ pub struct Job {
     /// The job whose result counts instead of this one's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced_by: Option<Box<Replacement>>,
-    /// Number of attempts that were [deferred](crate::Command::Defer) or preempted, that ended on a
+    /// Number of attempts that were deferred or preempted, that ended on a
     /// draining node, or that the restore of a backup took from a run. They
     /// do not count towards `max_attempts`.
     #[serde(default, skip_serializing_if = "is_never")]
     pub deferrals: u32,
-    /// Number of attempts that were [declined](crate::Command::Decline). They do not count either.
+    /// Number of attempts that were declined. They do not count either.
     #[serde(default, skip_serializing_if = "is_never")]
     pub declines: u32,
     /// Nodes on which an attempt has failed or was lost.

@@ -1,6 +1,6 @@
 //! Levels of the queue, and the scheduler that decides which level is served next.
 //!
-//! Each level is a queue of its own, in which the owners take turns (see [`crate::fair_queue`]).
+//! Each level is a queue of its own, in which the owners take turns (the ledger's `fair_queue`).
 //! Jobs that return to the queue go to the front of their level. If all levels have jobs, 16 of 21
 //! turns go to `high`, 4 to `normal` and 1 to `low`. So a `high` job passes almost all jobs of the
 //! other levels, but no level starves: the first `low` job waits for about 20 jobs of the other
@@ -111,13 +111,14 @@ pub struct QueueSize {
 }
 
 impl QueueSize {
-    pub(crate) const fn add(&mut self, size: u64) {
+    /// Counts a further job of `size` bytes.
+    pub const fn add(&mut self, size: u64) {
         self.jobs += 1;
         self.bytes += size;
     }
 
     /// Saturates because jobs that an older version has queued were not counted here.
-    pub(crate) const fn take(&mut self, size: u64) {
+    pub const fn take(&mut self, size: u64) {
         self.jobs = self.jobs.saturating_sub(1);
         self.bytes = self.bytes.saturating_sub(size);
     }
@@ -137,25 +138,25 @@ pub struct Level {
 
 impl Level {
     /// Assigns a queue key before all others of the level.
-    pub(crate) const fn next_front_key(&mut self, priority: Priority) -> u64 {
+    pub const fn next_front_key(&mut self, priority: Priority) -> u64 {
         self.front += 1;
         priority.middle_key() - self.front
     }
 
     /// Assigns a queue key after all others of the level.
-    pub(crate) const fn next_back_key(&mut self, priority: Priority) -> u64 {
+    pub const fn next_back_key(&mut self, priority: Priority) -> u64 {
         let queue_key = self.back_key(priority);
         self.back += 1;
         queue_key
     }
 
     /// Returns the queue key that the next new job would get.
-    pub(crate) const fn back_key(&self, priority: Priority) -> u64 {
+    pub const fn back_key(&self, priority: Priority) -> u64 {
         priority.middle_key() + self.back
     }
 
     /// Used by serde to skip the field.
-    pub(crate) fn is_unused(&self) -> bool {
+    pub fn is_unused(&self) -> bool {
         *self == Self::default()
     }
 }
@@ -177,14 +178,14 @@ impl LevelScheduler {
     }
 
     /// Updates the state when a job enters a level that was empty.
-    pub(crate) fn activate(&mut self, level: Priority) {
+    pub fn activate(&mut self, level: Priority) {
         let served = &mut self.served[level as usize];
         *served = (*served).max(self.now);
     }
 
     /// Updates the state when a job of `level` is assigned to a node. `others` are the other levels
     /// that have queued jobs.
-    pub(crate) fn served(&mut self, level: Priority, others: impl Iterator<Item = Priority>) {
+    pub fn served(&mut self, level: Priority, others: impl Iterator<Item = Priority>) {
         let mut others = others.peekable();
         if others.peek().is_none() {
             return;
@@ -202,7 +203,7 @@ impl LevelScheduler {
     }
 
     /// Returns which of these levels is next.
-    pub(crate) fn next(&self, levels: impl Iterator<Item = Priority>) -> Option<Priority> {
+    pub fn next(&self, levels: impl Iterator<Item = Priority>) -> Option<Priority> {
         levels.min_by_key(|level| (self.tag(*level, 0), *level))
     }
 
@@ -222,7 +223,7 @@ impl LevelScheduler {
     }
 
     /// Used by serde to skip the field.
-    pub(crate) fn is_unused(&self) -> bool {
+    pub fn is_unused(&self) -> bool {
         *self == Self::default()
     }
 }

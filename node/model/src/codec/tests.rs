@@ -11,7 +11,6 @@ use serde::de::IgnoredAny;
 
 use super::decoder::MAX_DEPTH;
 use super::*;
-use crate::{Batch, Command, Counters, Job, Reply};
 
 /// Every shape in serde's data model, except 128-bit numbers.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -141,37 +140,4 @@ fn errors_name_their_cause() {
         let error = decoder::from_slice::<Value>(body).unwrap_err().to_string();
         assert!(error.contains(cause), "{error}");
     }
-}
-
-/// Returns the bodies of the records in the golden file.
-fn golden_bodies() -> Vec<Vec<u8>> {
-    let blocks = include_str!("../../tests/golden/written.txt").split("\n\n");
-    let samples = blocks.filter_map(|block| block.split_once("encode ")?.1.split_once("---\n"));
-    let bodies = samples.map(|(_, hex)| {
-        let hex = hex.replace('\n', "");
-        let starts = (2..hex.len()).step_by(2);
-        starts
-            .map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap())
-            .collect()
-    });
-    bodies.collect()
-}
-
-#[test]
-fn decoder_survives_any_input() {
-    let inputs = quorun_fuzz::Inputs {
-        examples: golden_bodies(),
-        words: &["Submit", "commands", "spec", "solution"],
-        cases: 10_000,
-    };
-    inputs.check(|body| {
-        decode_with_both::<Batch>(body);
-        if let Some(command) = decode_with_both::<Command>(body) {
-            encode_with_both(&command);
-        }
-        decode_with_both::<Reply>(body);
-        decode_with_both::<Job>(body);
-        decode_with_both::<Counters>(body);
-        decode_with_both::<IgnoredAny>(body).is_some()
-    });
 }

@@ -71,7 +71,7 @@ impl Yardstick {
     }
 
     /// Returns the yardstick of the visible files alone, if any of their tests counts.
-    pub(crate) fn of_visible_files(mut self) -> Option<Self> {
+    pub fn of_visible_files(mut self) -> Option<Self> {
         self.tests
             .retain(|test| test.only_in != Some(TestRun::Hidden));
         (self.total() > 0.0).then_some(self)

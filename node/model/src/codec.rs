@@ -1,4 +1,4 @@
-//! Encoding of the ledger's types: one version byte, then MessagePack with named fields.
+//! Encoding of stored and replicated values: one version byte, then MessagePack with named fields.
 //!
 //! Named fields allow later versions to add fields with a default. The version byte allows larger
 //! changes. The encoding is deterministic (fields in declaration order, maps sorted), which the
@@ -50,14 +50,14 @@ pub enum DecodeError {
 /// Encodes a value.
 ///
 /// # Panics
-/// Panics for a type with 128-bit numbers or flattened fields. This crate has none.
+/// Panics for a type with 128-bit numbers or flattened fields. Neither this crate nor the ledger has one.
 #[must_use]
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     encode_as(VERSION, value)
 }
 
 /// Encodes a value with version [`RULED`], which older programs refuse to read.
-pub(crate) fn encode_ruled<T: Serialize>(value: &T) -> Vec<u8> {
+pub fn encode_ruled<T: Serialize>(value: &T) -> Vec<u8> {
     encode_as(RULED, value)
 }
 
@@ -81,7 +81,7 @@ fn finish(mut buffer: Vec<u8>) -> Vec<u8> {
 }
 
 /// Returns the length of a value's encoding in bytes, with the version byte.
-pub(crate) fn encoded_len<T: Serialize>(value: &T) -> u64 {
+pub fn encoded_len<T: Serialize>(value: &T) -> u64 {
     let mut count = 1;
     write(value, Encoder::Count(&mut count));
     count
@@ -107,35 +107,19 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
 }
 
 /// Decodes a value with version [`VERSION`] or [`RULED`].
-pub(crate) fn decode_ruled<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+pub fn decode_ruled<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
     match bytes.split_first() {
         Some((&RULED, body)) => Ok(decoder::from_slice(body)?),
         _ => decode(bytes),
     }
 }
 
-/// A type whose encoding is compiled once, in this crate. The generic functions above are compiled
-/// again in every crate that calls them.
-///
-/// The module `records` lists them.
-pub trait Record: Sized {
-    /// Encodes the value, as [`encode`] does.
-    #[must_use]
-    fn to_record(&self) -> Vec<u8>;
-
-    /// Decodes a value, as [`decode`] does.
-    ///
-    /// # Errors
-    /// Returns an error if the bytes are not a value of this type in a known version.
-    fn from_record(bytes: &[u8]) -> Result<Self, DecodeError>;
-}
-
 /// Used by serde to omit fields that were added later while they have their default.
-pub(crate) const fn is_false(value: &bool) -> bool {
+pub const fn is_false(value: &bool) -> bool {
     !*value
 }
 
 /// Returns whether a field can be left out.
-pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }

@@ -137,7 +137,9 @@ impl DeliveryAttempt {
             .is_some_and(|status| (200..300).contains(&status))
     }
 
-    pub(crate) fn bounded(mut self) -> Self {
+    /// Returns the attempt with its error cut to the length that is stored.
+    #[must_use]
+    pub fn bounded(mut self) -> Self {
         if let Some(error) = &mut self.error
             && let Some((end, _)) = error.char_indices().nth(MAX_ERROR)
         {

@@ -12,7 +12,7 @@ use super::resource::Resource;
 use super::result::{Outcome, Verdict};
 
 /// Message of a cancelled job. It must never change, because all nodes must write the same record.
-pub(crate) const CANCELLED: &str = "cancelled by the submitter";
+pub const CANCELLED: &str = "cancelled by the submitter";
 
 /// Ends of the messages about the limits of a program or a compiler.
 const LIMITS: [(&str, Reason); 8] = [

@@ -283,7 +283,7 @@ pub struct Output {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub yardstick: Option<Box<Yardstick>>,
     /// CPU time of all programs that the attempt has run, in microseconds. The ledger adds it to the
-    /// [usage](crate::usage), and does not store it with the job.
+    /// usage, and does not store it with the job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total_cpu_us: Option<u64>,
 }
@@ -373,7 +373,7 @@ pub struct JobResult {
 impl JobResult {
     /// Returns the CPU time that counts as usage, in microseconds. A run of a session is one program,
     /// and has no total.
-    pub(crate) fn used_cpu_us(&self) -> u64 {
+    pub fn used_cpu_us(&self) -> u64 {
         self.output.total_cpu_us.unwrap_or(self.outcome.cpu_us)
     }
 

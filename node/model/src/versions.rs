@@ -17,12 +17,12 @@ pub const RULES_TEMPLATES: u32 = 4;
 
 /// Rules 5: the ledger has records of files and problems. Jobs can have test groups, interactors and the
 /// other fields of contest problems. Nodes can have labels, and jobs and languages can require them. See
-/// [`JobSpec::needed_rules`](crate::JobSpec::needed_rules).
+/// the ledger's `gate`.
 pub const RULES_FILES: u32 = 5;
 
 /// Rules 6: the ledger keeps what is needed. Files in use cannot be removed, the cluster has a random
 /// identity, rejudgings obey the limits of jobs, and jobs can wait for the file storage. Results
-/// have [causes](crate::Cause), and sessions have [records](crate::session::Session). Test cases
+/// have [causes](crate::Cause), and sessions have records. Test cases
 /// can be [calls](crate::Calls).
 pub const RULES_KEEPING: u32 = 6;
 
@@ -36,7 +36,7 @@ pub const RULES_HEALTH: u32 = 8;
 /// Rules 9: an orderly stop costs a job no attempt, and its attempts go to different nodes.
 /// End users have shares of the finished jobs, the files, the queue and the slots.
 /// [Notices](crate::Notice) and awaited [resources](crate::Resource) are stored as values.
-/// Each submission to a problem has a lasting [grade](crate::grades).
+/// Each submission to a problem has a lasting grade.
 /// Checkpoints record the [entrypoint](crate::checkpoint::Entrypoint) of their session.
 pub const RULES_ATTEMPTS: u32 = 9;
 

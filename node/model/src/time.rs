@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 pub const TOLERANCE_MS: u64 = 1_000;
 
 /// An hour in milliseconds.
-pub(crate) const HOUR_MS: u64 = 3_600_000;
+pub const HOUR_MS: u64 = 3_600_000;
 
 /// Reading of a leader's monotonic clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,16 +38,16 @@ pub struct Timeline {
     /// The date at which the steady time began, plus all that was measured since, in milliseconds.
     pub measured_ms: u64,
     /// Milliseconds by which the date is ahead of the steady time.
-    pub(crate) offset_ms: i64,
+    pub offset_ms: i64,
     /// Highest date that the ledger has had, in Unix milliseconds.
-    pub(crate) latest_date_ms: u64,
+    pub latest_date_ms: u64,
     /// Highest reading of the last leader.
-    pub(crate) stopwatch: Stopwatch,
+    pub stopwatch: Stopwatch,
 }
 
 impl Timeline {
     /// Adds the time that has certainly passed since the last batch.
-    pub(crate) fn measure(&mut self, mut now: Stopwatch) {
+    pub fn measure(&mut self, mut now: Stopwatch) {
         let last = self.stopwatch;
         let passed_ms = if (now.term, now.from_ms) == (last.term, last.from_ms) {
             // Batches can overtake each other on their way to the log.

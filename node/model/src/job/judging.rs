@@ -462,7 +462,7 @@ impl Checker {
     }
 
     /// Returns the size of the payload in bytes, without its encoding.
-    pub(crate) fn payload_size(&self) -> usize {
+    pub fn payload_size(&self) -> usize {
         let program = self.program().into_iter();
         program
             .map(|program| {
