@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use quorun_executor::own_images;
+use quorun_sandbox::own_images;
 use quorun_tests::{Cluster, Engine, Executor, Plan};
 use serde_json::json;
 

@@ -8,9 +8,9 @@ use futures::future::BoxFuture;
 use quorun_engine::files;
 use quorun_engine::job_executor::ExecutorWithFiles;
 use quorun_engine::worker::{JobExecutor, NotRun};
-use quorun_executor::simulation::Script;
-use quorun_executor::{JobStreams, Task};
+use quorun_judge::{JobStreams, Task};
 use quorun_model::{JobId, JobResult, JobSpec, Verdict};
+use quorun_sandbox::simulation::Script;
 use tokio_util::sync::CancellationToken;
 
 use super::client::LONG_WALL_MS;

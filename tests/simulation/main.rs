@@ -2,7 +2,7 @@
 //!
 //! A run has up to five unequal nodes on a simulated network ([`turmoil`]), with simulated disks
 //! and clocks (`quorun_consensus::simulation`) and container engines
-//! (`quorun_executor::simulation`). Above these, each [`process`] runs the production code.
+//! (`quorun_sandbox::simulation`). Above these, each [`process`] runs the production code.
 //! [`client`]s submit, retry, read and cancel jobs, and use [`sessions`].
 //!
 //! The invariants of [`history`] hold in every scenario. The scenarios are a [`storm`] of short
@@ -44,7 +44,7 @@ use std::sync::{Mutex, MutexGuard, Once, PoisonError};
 use std::time::Duration;
 
 use quorun_consensus::simulation::{DiskFault, PortFault};
-use quorun_executor::simulation::EngineFault;
+use quorun_sandbox::simulation::EngineFault;
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 

@@ -4,8 +4,8 @@ use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
 
 use quorun_consensus::Handle;
-use quorun_executor::simulation::SimulatedEngine;
 use quorun_model::NodeId;
+use quorun_sandbox::simulation::SimulatedEngine;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 

@@ -30,10 +30,11 @@ use quorun_engine::rejudgings::Rejudgings;
 use quorun_engine::streams::input_channel::InputChannels;
 use quorun_engine::streams::output_log::OutputLogs;
 use quorun_engine::worker::{self, Worker};
-use quorun_executor::{Executor, Kind, Labels, Options};
 use quorun_files::FileStore;
+use quorun_judge::Judge;
 use quorun_ledger::Event;
 use quorun_model::{Language, Limits, NodeId};
+use quorun_sandbox::{Kind, Labels, Options};
 use quorun_sessions::{Host, HostParts};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -141,7 +142,7 @@ fn language() -> Language {
     languages::define(definition, &Limits::default(), PartialStepLimits::default()).unwrap()
 }
 
-fn start_executor(node: &Node) -> turmoil::Result<Executor> {
+fn start_executor(node: &Node) -> turmoil::Result<Judge> {
     let labels = Labels {
         cluster: "simulation".to_owned(),
         node: node.id,
@@ -159,7 +160,7 @@ fn start_executor(node: &Node) -> turmoil::Result<Executor> {
     // Otherwise warm sandboxes would hide a broken engine from all jobs.
     options.max_jobs_per_sandbox = Some(1);
 
-    let (executor, upkeep) = node.engine.start(&options)?;
+    let (executor, upkeep) = quorun_judge::start_simulated(&node.engine, &options)?;
     tokio::spawn(upkeep);
     Ok(executor)
 }
@@ -228,7 +229,7 @@ fn start_services(
         node: id,
         consensus: consensus.clone(),
         membership: membership.clone(),
-        supply: executor.machines().clone(),
+        supply: executor.containers().clone(),
         files: files.clone(),
         storage: storage.clone(),
         proxy: proxy.clone(),

@@ -9,12 +9,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorun_executor::simulation::Script;
 use quorun_ledger::session::{InMachine, InSession, Recorded, RunId, SessionSettings};
 use quorun_ledger::{Command, Submission};
 use quorun_model::action::{Action, RunSpec};
 use quorun_model::checkpoint::Checkpoint;
 use quorun_model::{JobId, JobSpec, action};
+use quorun_sandbox::simulation::Script;
 use rand::RngExt as _;
 use uuid::Uuid;
 

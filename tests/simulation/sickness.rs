@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use quorun_consensus::simulation::{self, DiskFault, PortFault};
-use quorun_executor::simulation::EngineFault;
+use quorun_sandbox::simulation::EngineFault;
 use rand::RngExt as _;
 
 use super::client::Load;

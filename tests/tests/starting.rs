@@ -9,7 +9,7 @@ use bollard::query_parameters::{
     CreateContainerOptions, RemoveContainerOptionsBuilder, RemoveImageOptions,
     StartContainerOptions, TagImageOptionsBuilder,
 };
-use quorun_executor::own_images;
+use quorun_sandbox::own_images;
 use quorun_tests::{Client, Cluster, Engine, Executor, Plan, eventually};
 use serde_json::{Value, json};
 

@@ -1,8 +1,8 @@
 //! Sentences about what a run of a session has lost, for the APIs that have no fields for it.
 
 use quorun_engine::jobs::Details;
-use quorun_executor::Stream;
 use quorun_http::render;
+use quorun_sandbox::Stream;
 use quorun_sessions::{Error, RunReport, Sessions};
 
 /// Returns what was lost before a run, cut from its output, or not saved after it.

@@ -11,7 +11,7 @@ use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use quorun_consensus::Handle;
-use quorun_executor::{Compilations, OtherNodes};
+use quorun_judge::{Compilations, OtherNodes};
 use quorun_model::NodeId;
 use quorun_proto::v1::compilations_server::{Compilations as Service, CompilationsServer};
 use quorun_proto::v1::{ClaimReply, ClaimRequest, FetchCompiledRequest, FilePiece};

@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use quorun_executor::deadline::Step;
-use quorun_executor::machines::JobLayer;
-use quorun_executor::{
-    Executor, JobFiles, JobStreams, OutputStore, StoredFile, StoredFiles, Task, Work,
-};
+use quorun_judge::{JobStreams, Judge, Task, Work};
 use quorun_model::{FileHash, JobResult, JobSpec, Notice, Outcome, Output, Verdict};
+use quorun_sandbox::containers::JobLayer;
+use quorun_sandbox::deadline::Step;
+use quorun_sandbox::{JobFiles, OutputStore, StoredFile, StoredFiles};
 use tokio_util::sync::CancellationToken;
 
 use crate::files::{Content, Error, Files, StorageWatch};
@@ -23,7 +22,7 @@ use crate::worker::{JobExecutor, NotRun};
 /// Executor whose jobs can refer to stored files and have a network.
 pub struct ExecutorWithFiles {
     /// Runs the jobs.
-    pub executor: Executor,
+    pub executor: Judge,
     /// The cluster's files.
     pub files: Files,
     /// Source of the files that this node lacks.
@@ -140,7 +139,7 @@ impl ExecutorWithFiles {
             return Err(NotRun::Storage(reason.clone()));
         }
         if let (Some(layer), Err(_)) = (&layer, &result) {
-            self.executor.machines().forget_if_removed(layer).await;
+            self.executor.containers().forget_if_removed(layer).await;
         }
 
         let mut result = result?;
@@ -211,7 +210,7 @@ impl ExecutorWithFiles {
             Err(NoLayer::Unusable(reason)) => return Err(unusable(&reason)),
             provided => provided?,
         };
-        layer.enter(task);
+        task.enter(&layer);
         Ok(Some(layer))
     }
 

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use futures::{Stream, StreamExt as _};
 use quorun_consensus::{Error as ConsensusError, Handle};
-use quorun_executor::{LogChunk, Stream as Std};
 use quorun_model::{JobId, JobState, codec};
 use quorun_proto::FROM_KEY;
 use quorun_proto::v1::peer_server::{Peer, PeerServer};
@@ -16,6 +15,7 @@ use quorun_proto::v1::{
     LanguagesReply, MachineBytes, MoveLeaderReply, MoveLeaderRequest, OutputChunk,
     Stream as WireStream, TestEnded, WatchReply, WatchRequest, attach_request,
 };
+use quorun_sandbox::{LogChunk, Stream as Std};
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 

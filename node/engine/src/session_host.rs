@@ -2,11 +2,11 @@
 
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use quorun_executor::machines::JobLayer;
-use quorun_executor::{JobStreams, Task};
+use quorun_judge::{JobStreams, Task};
 use quorun_model::job::PinnedBuild;
 use quorun_model::{JobResult, JobSpec};
 use quorun_proto::v1::MachineBytes;
+use quorun_sandbox::containers::JobLayer;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 

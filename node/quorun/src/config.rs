@@ -23,10 +23,10 @@ use quorun_engine::languages;
 use quorun_engine::languages::images::Pulls;
 use quorun_engine::limits::{Ceilings, split_host_port};
 use quorun_engine::traces::Collector;
-use quorun_executor::Options;
 use quorun_http::access::config::Access;
 use quorun_http::federation::Federation;
 use quorun_model::{Labels, Language, NodeId};
+use quorun_sandbox::Options;
 use rustls::RootCertStore;
 
 use self::labels::labels;
@@ -203,7 +203,7 @@ impl Config {
     }
 
     /// Returns the options of this node's executor.
-    pub fn executor_options(&self, labels: quorun_executor::Labels) -> Options {
+    pub fn executor_options(&self, labels: quorun_sandbox::Labels) -> Options {
         let settings = &self.settings;
         let slots = self.slots as usize;
         let mut options = Options::new(

@@ -26,7 +26,7 @@ impl Cores {
             "--cores makes the number of slots {count}; leave --slots out"
         );
         // Another engine may be on another machine.
-        if quorun_executor::Kind::has_usual_engine()
+        if quorun_sandbox::Kind::has_usual_engine()
             && let Ok(online) = std::fs::read_to_string("/sys/devices/system/cpu/online")
             && let Ok(Self(cores)) = online.parse()
         {
@@ -70,7 +70,7 @@ mod tests {
         assert_eq!(slots(0).unwrap(), 1);
         assert_eq!(
             slots(MOST).is_ok(),
-            !quorun_executor::Kind::has_usual_engine()
+            !quorun_sandbox::Kind::has_usual_engine()
         );
     }
 

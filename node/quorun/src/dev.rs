@@ -12,7 +12,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use quorun_cli::local::{self, ClusterConfig, ExecutorKind, Node, TempFolder};
 use quorun_cli::out;
 use quorun_client::error::{UsageError, usage};
-use quorun_executor::Kind;
+use quorun_sandbox::Kind;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::config::Config;

@@ -49,7 +49,7 @@ fn main() -> ExitCode {
         }
     }
     #[cfg(target_os = "linux")]
-    quorun_executor::provide_warden(&quorun_embedded::WARDEN);
+    quorun_sandbox::provide_warden(&quorun_embedded::WARDEN);
     let code = command::main();
     #[cfg(target_os = "linux")]
     stderr::end(None);

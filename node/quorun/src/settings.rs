@@ -13,8 +13,8 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, ValueEnum, value_parser};
 use quorun_cli::local::ExecutorKind;
 use quorun_engine::limits::{HIGHEST, KEPT_MB, LEAST, LONGEST_S};
-use quorun_executor::Options;
 use quorun_model::NodeId;
+use quorun_sandbox::Options;
 use quorun_text::document::text_of;
 
 use crate::usage::of_clap;

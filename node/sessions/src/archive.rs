@@ -10,12 +10,12 @@ use std::path::Path;
 use bytes::Bytes;
 use futures::Stream;
 use quorun_engine::files::{self, Files};
-use quorun_executor::machines::checkpoint::{
-    FIFO, FOLDER, Inode, LINK, MAX_PATHS, REGULAR, Record, State, TYPE,
-};
-use quorun_executor::machines::protocol::HOME;
 use quorun_model::checkpoint::Segment;
 use quorun_model::{Content, FileHash};
+use quorun_warden::checkpoint::{
+    FIFO, FOLDER, Inode, LINK, MAX_PATHS, REGULAR, Record, State, TYPE,
+};
+use quorun_warden::protocol::machine::HOME;
 use tokio::sync::{Mutex, Semaphore};
 
 use crate::error::Error;

@@ -5,9 +5,9 @@ use std::collections::{BTreeSet, HashMap};
 use futures::future::BoxFuture;
 use quorun_engine::cluster::membership::Membership;
 use quorun_engine::ledger;
-use quorun_executor::machines::MachineSupply;
 use quorun_ledger::environment::BuildState;
 use quorun_model::FileHash;
+use quorun_sandbox::containers::ContainerSupply;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 use uuid::Uuid;
@@ -27,7 +27,7 @@ impl Sessions {
     /// Keeps the needed builds on the engine, and releases the others, as long as the node runs.
     pub fn keep_builds(
         self,
-        supply: MachineSupply,
+        supply: ContainerSupply,
         membership: Membership,
     ) -> BoxFuture<'static, ()> {
         Box::pin(async move {

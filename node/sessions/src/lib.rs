@@ -28,6 +28,7 @@
 //! - `service` is what the APIs call, on any node.
 //! - `host` has the machines on this node. The engine reaches it only as a
 //!   [`SessionHost`](quorun_engine::session_host::SessionHost).
+//! - `containers` carries out runs in one container, and makes its checkpoints.
 //! - `released` reads the forms of released versions.
 //! - `archive` reads the files in a checkpoint.
 //! - `dockerfile`, `policy`, `step` and `error` need no I/O.
@@ -35,6 +36,7 @@
 //! The tests in `tests/simulation` run the engine and the host on a simulated network.
 
 mod archive;
+mod containers;
 mod dockerfile;
 pub mod environments;
 mod error;
@@ -46,15 +48,18 @@ mod service;
 mod step;
 
 pub use archive::{Archive, Entry, PIECE};
+pub use containers::WHOLE_OUTPUT;
 pub use dockerfile::Dockerfile;
 pub use error::Error;
 pub use host::{Host, HostParts};
 pub use policy::{Policy, Sizes};
-pub use quorun_executor::machines::protocol::{FileInfo, HOME, Process, Status, USER};
-pub use quorun_executor::machines::{Completeness, Loss, LossKind, Restored, RunReport};
+pub use quorun_warden::checkpoint;
+pub use quorun_warden::protocol::machine::{FileInfo, HOME, Process, Status, USER};
 pub use service::changes::{Change, Diff, Difference};
 pub use service::live::RunningCommand;
 pub use service::reading::{FileStream, Place};
 pub use service::run::{Run, Source};
 pub use service::{BUSY_TIMEOUT, Parts, Sessions, User, deadline};
 pub use step::{LANGUAGES, Step, check_language, session_limits};
+
+pub use crate::containers::{Completeness, Loss, LossKind, Restored, RunReport};

@@ -7,10 +7,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorun_executor::{Executor, Health, JobFiles, JobStreams, Kind, Labels, Options, Task, Work};
 use quorun_harness::by_executor;
+use quorun_judge::{JobStreams, Judge, Task, Work};
 use quorun_model::job::{JobId, JobResult, JobSpec, Limits, SourceFile, StepLimits, Verdict};
 use quorun_model::language::Language;
+use quorun_sandbox::{Health, JobFiles, Kind, Labels, Options};
 use quorun_tests::engine::Sweep;
 use quorun_tests::{Engine, LONG, eventually};
 use tokio::runtime::Runtime;
@@ -358,7 +359,7 @@ pub(crate) enum After {
 /// An executor with one slot and one sandbox.
 pub(crate) struct Sandbox {
     runtime: Runtime,
-    executor: Executor,
+    executor: Judge,
     upkeep: JoinHandle<()>,
     /// `None` if the sandbox is native.
     engine: Option<Engine>,
@@ -390,7 +391,7 @@ impl Sandbox {
             node: 1,
             incarnation: 1,
         };
-        quorun_executor::provide_warden(&quorun_embedded::WARDEN);
+        quorun_sandbox::provide_warden(&quorun_embedded::WARDEN);
         let options = Options {
             images: vec![(IMAGE.to_owned(), memory_kb)],
             // Sandboxes are only replaced because of what a job did.
@@ -402,7 +403,7 @@ impl Sandbox {
         };
         let (executor, upkeep) = {
             let _context = runtime.enter();
-            quorun_executor::start(options).expect("an executor")
+            quorun_judge::start(options).expect("an executor")
         };
         let upkeep = runtime.spawn(upkeep);
         let sandbox = Self {

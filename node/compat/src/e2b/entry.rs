@@ -1,8 +1,8 @@
 //! Descriptions of files, as clients see them.
 
-use quorun_executor::machines::checkpoint::{FIFO, FOLDER, LINK, TYPE};
 use quorun_http::render::values;
 use quorun_sessions::FileInfo;
+use quorun_sessions::checkpoint::{FIFO, FOLDER, LINK, TYPE};
 use serde_json::{Map, Value, json};
 
 use super::disk;

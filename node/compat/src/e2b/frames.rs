@@ -10,8 +10,8 @@ use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use http::StatusCode;
 use quorun_engine::jobs::Details;
-use quorun_executor::Stream as Std;
 use quorun_model::Verdict;
+use quorun_sandbox::Stream as Std;
 use quorun_sessions::Sessions;
 use serde_json::{Value, json};
 

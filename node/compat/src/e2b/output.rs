@@ -11,10 +11,10 @@ use quorun_engine::admission::Permit;
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent, StreamEvent};
 use quorun_engine::jobs::{Details, Error, Jobs};
 use quorun_engine::streams::cursor::StreamCursor;
-use quorun_executor::Stream as Std;
 use quorun_http::app::{App, Shutdown};
 use quorun_http::v1::sessions::SessionClient;
 use quorun_model::{JobState, Verdict};
+use quorun_sandbox::Stream as Std;
 use quorun_sessions::{Run, Sessions};
 
 use super::state;

@@ -28,7 +28,6 @@ use quorun_engine::jobs::Details;
 use quorun_engine::languages::registry::Snapshot;
 use quorun_engine::limits::LEAST;
 use quorun_engine::submission::{Data, Draft, DraftFile, Submissions};
-use quorun_executor::kernel::{self, REQUEST, RESULT};
 use quorun_http::app::App;
 use quorun_http::error::{ApiError, ErrorType};
 use quorun_http::render::json::Json;
@@ -36,6 +35,8 @@ use quorun_http::request::admission::Admission;
 use quorun_http::request::{Requester, values};
 use quorun_http::v1::jobs::Waiter;
 use quorun_model::{Content, IdempotencyKey, Limits, StoredContent, Verdict};
+use quorun_sandbox::kernel;
+use quorun_sandbox::kernel::{REQUEST, RESULT};
 use serde_json::{Value, json};
 
 use crate::ended::Ended;

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use quorun_executor::deadline::Step;
 use quorun_ledger::{Command, View};
 use quorun_model::FileHash;
+use quorun_sandbox::deadline::Step;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};

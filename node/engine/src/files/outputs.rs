@@ -10,9 +10,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
-use quorun_executor::{NewFile, OutputStore};
 use quorun_files::Upload;
 use quorun_model::{FileHash, JobResult, OutputFile};
+use quorun_sandbox::{NewFile, OutputStore};
 use tokio::time::Instant;
 use tracing::warn;
 

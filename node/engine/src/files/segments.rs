@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use quorun_executor::{NewFile, OutputStore};
 use quorun_files::Upload;
 use quorun_model::FileHash;
+use quorun_sandbox::{NewFile, OutputStore};
 
 use super::{Error, Files};
 

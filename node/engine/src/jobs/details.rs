@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorun_executor::Stream as Std;
 use quorun_languages::runtime_errors::missing_library;
 use quorun_model::job::Party;
 use quorun_model::{Delivery, Job, JobSpec, Notice, Outcome, Output, Resource, Verdict};
+use quorun_sandbox::Stream as Std;
 
 /// A job with its output.
 #[derive(Clone, Debug)]

@@ -14,10 +14,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
-use quorun_executor::{CaseEnded, Chunk, LogChunk, Stream as Std};
 use quorun_model::{JobId, JobState, NodeId, Resource, TestResult, codec};
 use quorun_proto::v1::watch_reply::Event;
 use quorun_proto::v1::{Stream as WireStream, WatchRequest};
+use quorun_sandbox::{CaseEnded, Chunk, LogChunk, Stream as Std};
 use tokio::time::Instant;
 use tracing::debug;
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::{BoxFuture, join_all};
 use quorun_consensus::Handle;
-use quorun_executor::Executor;
+use quorun_judge::Judge;
 use quorun_model::{Limits, NodeId};
 use quorun_opaque::OpaqueArc;
 use quorun_proto::v1::{Blank, LanguageReport};
@@ -41,7 +41,7 @@ pub struct Parts {
     /// Images on this node.
     pub images: ImageManager,
     /// Executor, which finds the digests of images.
-    pub executor: Executor,
+    pub executor: Judge,
     /// True if this node pulls the missing images of languages that are defined in the ledger.
     pub pulls: bool,
     /// Highest limits that a language may have.
@@ -132,7 +132,7 @@ impl Listing {
             (*node, report)
         });
         let limits = &known.language.limits;
-        let room = quorun_executor::largest_file_kb(limits.memory_kb);
+        let room = quorun_sandbox::largest_file_kb(limits.memory_kb);
         let file_limits = [limits.file_kb, self.max_file_kb];
         LanguageStatus {
             known: known.clone(),

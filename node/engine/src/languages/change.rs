@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
-use quorun_executor::Presence;
 use quorun_ledger::{Command, Rejection, Reply};
 use quorun_model::{Language, Limits};
+use quorun_sandbox::Presence;
 use tracing::info;
 
 use super::catalogue::{Age, Catalogue, LanguageStatus, find, named};

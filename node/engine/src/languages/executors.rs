@@ -1,11 +1,11 @@
 //! The executors of the cluster's nodes.
 
 use quorun_api::cluster::{DOCKER_LABEL, NATIVE_LABEL};
-pub use quorun_executor::Ability;
-use quorun_executor::Kind;
-use quorun_executor::native::Isolation;
 use quorun_ledger::Node;
 use quorun_model::Requirement;
+pub use quorun_sandbox::Ability;
+use quorun_sandbox::Kind;
+use quorun_sandbox::native::Isolation;
 
 /// Mark of a native node among the languages in its record. Its label is not enough: a new cluster
 /// records labels only after it has raised its rules, and its first session must already be native.

@@ -11,11 +11,11 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use quorun_api::cluster::DOCKER_LABEL;
 use quorun_consensus::Handle;
-use quorun_executor::{Ability, Kind, own_images};
 use quorun_languages::features::Feature;
 use quorun_ledger::Node;
 use quorun_model::language::{Definition, LanguageEntry, needed};
 use quorun_model::{JobSpec, Language, NodeId, Pinned, Resource};
+use quorun_sandbox::{Ability, Kind, own_images};
 use tokio::sync::watch;
 
 use crate::languages::executors::{Executors, has_label, without_versions};

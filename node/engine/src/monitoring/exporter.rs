@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use prometheus_client::encoding::prometheus_text;
 use prometheus_client::registry::Registry;
 use quorun_consensus::Handle;
-use quorun_executor::Executor;
+use quorun_judge::Judge;
 use quorun_ledger::{Node, Store, StoreError, View};
 use tokio::time::timeout;
 
@@ -39,7 +39,7 @@ pub struct Exporter {
     /// Handle of the consensus.
     pub consensus: Handle,
     /// Executor of this node's jobs.
-    pub executor: Executor,
+    pub executor: Judge,
     /// Stored files.
     pub files: Files,
     /// Membership of this node.

@@ -10,7 +10,7 @@ use prometheus_client::metrics::TypedMetric;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use quorun_consensus::{Handle, Status};
-use quorun_executor::Executor;
+use quorun_judge::Judge;
 use quorun_ledger::Node;
 use quorun_model::{FileTotals, NodeId};
 
@@ -31,7 +31,7 @@ pub(super) struct Scrape {
     /// Handle of the consensus, which has metrics of its own.
     pub consensus: Handle,
     /// Executor, which counts the sandboxes.
-    pub executor: Executor,
+    pub executor: Judge,
     /// Id of this node.
     pub id: NodeId,
     /// Consensus status of this node.
@@ -490,7 +490,7 @@ impl Scrape {
             discarded,
         )?;
 
-        let caches = self.executor.machines().cache_sizes();
+        let caches = self.executor.containers().cache_sizes();
         page.gauge(
             "quorun_session_layers",
             "Layers from which sessions start on this node",

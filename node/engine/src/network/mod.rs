@@ -23,9 +23,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorun_executor::Network;
 use quorun_model::JobSpec;
 use quorun_model::job::network::{ConnectionOutcome, Connections};
+use quorun_sandbox::Network;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 

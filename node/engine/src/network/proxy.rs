@@ -19,9 +19,9 @@ use hyper::client::conn::http1 as client;
 use hyper::ext::ReasonPhrase;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use quorun_executor::DIRECT_HEADER;
-use quorun_executor::relay::{Endpoint, Socket, Waiting, relay};
 use quorun_model::job::network::ConnectionOutcome;
+use quorun_sandbox::DIRECT_HEADER;
+use quorun_sandbox::relay::{Endpoint, Socket, Waiting, relay};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::task::JoinSet;
 

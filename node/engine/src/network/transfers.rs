@@ -5,8 +5,8 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 
-use quorun_executor::relay::{Endpoint, Socket, Waiting};
 use quorun_model::job::network::{ConnectionOutcome, Connections, MAX_CONNECTIONS, OTHER_HOSTS};
+use quorun_sandbox::relay::{Endpoint, Socket, Waiting};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 

@@ -10,8 +10,8 @@ use std::fmt;
 use std::str::FromStr;
 
 use bytes::Bytes;
-use quorun_executor::Stream as Std;
 use quorun_model::JobState;
+use quorun_sandbox::Stream as Std;
 
 /// Upper bound of the length of a position, in bytes.
 const MAX_TEXT: usize = 80;

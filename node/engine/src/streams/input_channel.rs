@@ -12,8 +12,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorun_executor::{Interaction, deadline};
 use quorun_model::Terminal;
+use quorun_sandbox::{Interaction, deadline};
 use tokio::sync::{mpsc, watch};
 
 use crate::streams::output_log::Attempt;

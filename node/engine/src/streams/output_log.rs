@@ -8,8 +8,8 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use quorun_executor::{OutputLog, OutputReader};
 use quorun_model::JobId;
+use quorun_sandbox::{OutputLog, OutputReader};
 
 use crate::streams::cursor::Position;
 

@@ -1,7 +1,7 @@
 //! Checker or interactor of a submission.
 
 use quorun_api::problems::DEFAULT_TOLERANCE;
-use quorun_executor::checker_files;
+use quorun_judge::checker_files;
 use quorun_model::{Checker, CheckerProgram, Protocol, Tolerance, Words};
 
 use super::draft::{DraftChecker, DraftJudge};

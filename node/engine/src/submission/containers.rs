@@ -5,9 +5,9 @@
 //! before the node joined. The node then declines it.
 
 use quorun_api::cluster::{DOCKER_LABEL, NATIVE_LABEL};
-use quorun_executor::native::Isolation;
-use quorun_executor::{Ability, own_images};
 use quorun_model::{CheckerProgram, JobSpec, requirement};
+use quorun_sandbox::native::Isolation;
+use quorun_sandbox::{Ability, own_images};
 
 use super::error::Invalid;
 use super::rules::Rules;

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use quorun_executor::own_images;
 use quorun_ledger::Manifest;
 use quorun_model::job::JobEnvironment;
 use quorun_model::{JobProblem, JobSpec};
+use quorun_sandbox::own_images;
 
 use super::error::{Error, Invalid, InvalidKind};
 use super::rules::not_printable;

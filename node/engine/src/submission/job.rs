@@ -3,12 +3,12 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use quorun_executor::Ability;
 use quorun_languages::features::Feature;
 use quorun_languages::frameworks::{self, replaces};
 use quorun_model::{
     Calls, Commands, Content, JobSpec, Language, Priority, SourceFile, TestCase, UnitTests,
 };
+use quorun_sandbox::Ability;
 
 use super::containers::ContainerNeed;
 use super::draft::{Data, Draft};

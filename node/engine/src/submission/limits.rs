@@ -87,7 +87,7 @@ impl Rules<'_> {
                 most.stack_kb,
             )?,
         };
-        let room = quorun_executor::largest_file_kb(limits.memory_kb);
+        let room = quorun_sandbox::largest_file_kb(limits.memory_kb);
         let most = most.file_kb.unwrap_or(room);
         limits.file_kb = match asked.file_kb {
             Some(_) => {

@@ -3,7 +3,7 @@
 //! Each finds its image, prepares a task and hands it to the [`JobExecutor`](super::JobExecutor). A
 //! step that ends the attempt without the executor's result returns the [`Report`] as its error.
 
-use quorun_executor::{JobStreams, Work};
+use quorun_judge::{JobStreams, Work};
 use quorun_languages::features::Feature;
 use quorun_ledger::Node;
 use quorun_model::{JobResult, JobSpec, Outcome, Party, Reason, Verdict};

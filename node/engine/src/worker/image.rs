@@ -6,10 +6,10 @@
 
 use std::time::Duration;
 
-use quorun_executor::deadline::Step;
-use quorun_executor::{Absence, Location, PULL_TIMEOUT, own_images};
 use quorun_ledger::Command;
 use quorun_model::{JobResult, JobSpec, Language, Notice, Resource};
+use quorun_sandbox::deadline::Step;
+use quorun_sandbox::{Absence, Location, PULL_TIMEOUT, own_images};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 

@@ -10,7 +10,7 @@
 //!
 //! Every attempt ends, and its slot comes back:
 //!
-//! - It runs under a [deadline](quorun_executor::deadline).
+//! - It runs under a [deadline](quorun_sandbox::deadline).
 //! - It does not wait for the file storage in its slot. It is deferred before its run, and vacates
 //!   the slot after it, see `storing`.
 //! - It waits for an image only while that is on its way, and without its slot, see `image`.
@@ -37,9 +37,10 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use quorun_consensus::Handle;
-use quorun_executor::{JobStreams, OutputLog, Task, Unavailable};
+use quorun_judge::{JobStreams, Task};
 use quorun_ledger::Command;
 use quorun_model::{JobId, JobResult, JobSpec, JobState, NodeId};
+use quorun_sandbox::{OutputLog, Unavailable};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{Instrument, debug, info, info_span};

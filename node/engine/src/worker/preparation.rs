@@ -3,10 +3,11 @@
 //! A cancellation only cuts a step short. The executor still gets the task, and reports it as
 //! cancelled.
 
-use quorun_executor::{JobFiles, Task, Work};
+use quorun_judge::{Task, Work};
 use quorun_languages::features::Feature;
 use quorun_model::language::needed;
 use quorun_model::{JobSpec, Language};
+use quorun_sandbox::JobFiles;
 use tokio_util::sync::CancellationToken;
 
 use super::image::ImageSearch;

@@ -3,8 +3,8 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use quorun_executor::OutputLog;
 use quorun_ledger::Command;
+use quorun_sandbox::OutputLog;
 use tokio::time::timeout;
 
 use super::{Attempt, Inner};

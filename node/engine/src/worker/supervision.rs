@@ -5,9 +5,9 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use futures::FutureExt;
-use quorun_executor::cpu_meter;
-use quorun_executor::deadline::{self, Aborted};
 use quorun_model::{JobResult, JobSpec, Outcome, Output, Verdict};
+use quorun_sandbox::deadline::Aborted;
+use quorun_sandbox::{cpu_meter, deadline};
 use tracing::warn;
 
 use super::{Assignment, Inner, Report, SHUTTING_DOWN};

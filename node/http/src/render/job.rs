@@ -5,7 +5,7 @@ use quorun_api::session::{Restored, RestoredState};
 use quorun_api::words;
 use quorun_engine::jobs::Details;
 use quorun_engine::problems::results::has_score;
-use quorun_ledger as ledger;
+use quorun_model as model;
 use quorun_model::{Compile, Output};
 use uuid::{Uuid, uuid};
 
@@ -16,17 +16,17 @@ use super::values::{Encoding, cause, priority, state, time, us_to_ms, verdict, w
 use super::yardstick::yardstick;
 
 /// Returns the id of a job as answers contain it.
-pub fn id(id: ledger::JobId) -> Uuid {
+pub fn id(id: model::JobId) -> Uuid {
     Uuid::from_bytes(*id.as_bytes())
 }
 
 /// Returns a job without its output, as in lists.
-pub fn summary(job: &ledger::Job) -> Job {
+pub fn summary(job: &model::Job) -> Job {
     let outcome = job.outcome.as_ref();
     let judged = outcome.and_then(|outcome| outcome.judged);
     let scored = outcome.and_then(|outcome| results::scored(outcome.verdict, outcome.judged));
     let earned = scored.and_then(|judged| judged.earned);
-    let notices = outcome.map(ledger::Outcome::notices).unwrap_or_default();
+    let notices = outcome.map(model::Outcome::notices).unwrap_or_default();
 
     Job {
         attempts: job.attempt,
@@ -149,7 +149,7 @@ pub fn details_as(details: &Details, mut options: ViewOptions) -> Job {
     results::add_program(&mut rendered, options);
 
     // These sums would give away the times of the hidden cases.
-    if !job.outcome.as_ref().is_some_and(ledger::Outcome::is_solved)
+    if !job.outcome.as_ref().is_some_and(model::Outcome::is_solved)
         && output.tests.iter().any(|test| options.conceals(test))
     {
         rendered.runtime_ms = None;
@@ -177,7 +177,7 @@ pub fn restored(restored: quorun_sessions::Restored) -> Restored {
 }
 
 /// Returns the time spent in each phase of a job; null if unknown.
-fn timings(job: &ledger::Job, output: &Output) -> Timings {
+fn timings(job: &model::Job, output: &Output) -> Timings {
     // Time until the last attempt was assigned. A job that was never assigned queued until its end.
     let dequeued_ms = job.started_ms.or(job.finished_ms);
 

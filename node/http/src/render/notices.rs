@@ -3,11 +3,11 @@
 use quorun_api::job::{Notice, Waiting};
 use quorun_api::words::{NoticeKind, WaitingKind};
 use quorun_engine::jobs::Details;
-use quorun_ledger as ledger;
+use quorun_model as model;
 use quorun_model::Resource;
 
 /// Returns a notice with its kind, its data and its text.
-pub fn notice(notice: &ledger::Notice) -> Notice {
+pub fn notice(notice: &model::Notice) -> Notice {
     let without_data = |kind| Notice {
         count: None,
         image: None,
@@ -17,30 +17,30 @@ pub fn notice(notice: &ledger::Notice) -> Notice {
         wanted_image: None,
     };
     match notice {
-        ledger::Notice::ImageReplaced { wanted, used } => Notice {
+        model::Notice::ImageReplaced { wanted, used } => Notice {
             image: Some(used.clone()),
             wanted_image: Some(wanted.clone()),
             ..without_data(NoticeKind::ImageReplaced)
         },
-        ledger::Notice::EnvironmentOutdated { image } => Notice {
+        model::Notice::EnvironmentOutdated { image } => Notice {
             image: Some(image.clone()),
             ..without_data(NoticeKind::EnvironmentOutdated)
         },
-        ledger::Notice::OutputLost => without_data(NoticeKind::OutputLost),
-        ledger::Notice::TotalUnverified => without_data(NoticeKind::TotalUnverified),
-        ledger::Notice::TestsMissing { count } => Notice {
+        model::Notice::OutputLost => without_data(NoticeKind::OutputLost),
+        model::Notice::TotalUnverified => without_data(NoticeKind::TotalUnverified),
+        model::Notice::TestsMissing { count } => Notice {
             count: Some(*count),
             ..without_data(NoticeKind::TestsMissing)
         },
-        ledger::Notice::TestsUnknown { count } => Notice {
+        model::Notice::TestsUnknown { count } => Notice {
             count: Some(*count),
             ..without_data(NoticeKind::TestsUnknown)
         },
-        ledger::Notice::CasesUnchecked { count } => Notice {
+        model::Notice::CasesUnchecked { count } => Notice {
             count: Some(*count),
             ..without_data(NoticeKind::CasesUnchecked)
         },
-        ledger::Notice::CheckpointsDropped { count } => Notice {
+        model::Notice::CheckpointsDropped { count } => Notice {
             count: Some(*count),
             ..without_data(NoticeKind::CheckpointsDropped)
         },

@@ -7,7 +7,7 @@ use quorun_api::job::{
 use quorun_api::judging::GroupResult;
 use quorun_api::words;
 use quorun_engine::problems::results::has_score;
-use quorun_ledger as ledger;
+use quorun_model as model;
 use quorun_model::job::network;
 use quorun_model::{Content, Points, Score, SourceFile, TestCase};
 
@@ -32,7 +32,7 @@ pub struct ViewOptions {
 
 impl ViewOptions {
     /// Returns whether a case shows only its verdict.
-    pub const fn conceals(&self, result: &ledger::TestResult) -> bool {
+    pub const fn conceals(&self, result: &model::TestResult) -> bool {
         self.has_outside_submitter && result.is_secret() && !self.reveals
     }
 }
@@ -43,7 +43,7 @@ pub fn score(score: Score) -> f64 {
 }
 
 /// Returns the summary of a job's tests if its score and points may be shown.
-pub fn scored(verdict: ledger::Verdict, judged: Option<ledger::Judged>) -> Option<ledger::Judged> {
+pub fn scored(verdict: model::Verdict, judged: Option<model::Judged>) -> Option<model::Judged> {
     if has_score(verdict) { judged } else { None }
 }
 
@@ -93,8 +93,8 @@ pub fn add_program(job: &mut Job, show: &ViewOptions) {
 /// Returns the test cases that were run and those that a compile error prevented, or all of them if
 /// the client requested the submitted test cases.
 pub fn tests(
-    results: &[ledger::TestResult],
-    groups: &[ledger::GroupResult],
+    results: &[model::TestResult],
+    groups: &[model::GroupResult],
     not_run: &[(Option<String>, bool)],
     show: &ViewOptions,
 ) -> Vec<TestResult> {
@@ -155,7 +155,7 @@ pub fn tests(
 }
 
 /// Returns the results of the test groups.
-pub fn groups(groups: &[ledger::GroupResult]) -> Vec<GroupResult> {
+pub fn groups(groups: &[model::GroupResult]) -> Vec<GroupResult> {
     let shown = groups.iter().map(|group| GroupResult {
         max_points: group.earned.most.get(),
         name: group.name.clone(),
@@ -169,7 +169,7 @@ pub fn groups(groups: &[ledger::GroupResult]) -> Vec<GroupResult> {
 pub fn ended(
     attempt: u32,
     index: u32,
-    result: &ledger::TestResult,
+    result: &model::TestResult,
     show: &ViewOptions,
 ) -> TestEvent {
     let shown = test(result, show);
@@ -193,7 +193,7 @@ pub fn ended(
 
 /// Returns a case without the values that its program can choose. A failure of the checker or the
 /// cluster keeps its reason.
-fn concealed(result: &ledger::TestResult) -> TestResult {
+fn concealed(result: &model::TestResult) -> TestResult {
     let outcome = &result.outcome;
     let mut shown = TestResult {
         hidden: true,
@@ -212,7 +212,7 @@ fn concealed(result: &ledger::TestResult) -> TestResult {
 }
 
 /// Returns the reason of the verdict, with the message of the checker unless that is secret.
-fn message(result: &ledger::TestResult, secret: bool) -> Option<String> {
+fn message(result: &model::TestResult, secret: bool) -> Option<String> {
     let words = if secret {
         result.unmentioned_exception()
     } else {
@@ -224,7 +224,7 @@ fn message(result: &ledger::TestResult, secret: bool) -> Option<String> {
     }
 }
 
-fn test(result: &ledger::TestResult, show: &ViewOptions) -> TestResult {
+fn test(result: &model::TestResult, show: &ViewOptions) -> TestResult {
     let secret = result.is_secret() && !show.reveals;
     if result.skipped {
         let mut shown = TestResult {
@@ -287,7 +287,7 @@ fn test(result: &ledger::TestResult, show: &ViewOptions) -> TestResult {
 }
 
 /// Returns the requested output files.
-pub fn files(files: &[ledger::OutputFile], show: &ViewOptions) -> Vec<OutputFile> {
+pub fn files(files: &[model::OutputFile], show: &ViewOptions) -> Vec<OutputFile> {
     let shown = files.iter().map(|file| {
         let mut shown = OutputFile {
             missing: file.missing.clone(),

@@ -8,8 +8,8 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use quorun_api::job::Cause;
 use quorun_api::words;
-use quorun_executor::Stream;
 use quorun_model::{Content, DeliveryState, JobState, Outcome, Party, Priority, Reason, Verdict};
+use quorun_sandbox::Stream;
 
 /// Converts microseconds to milliseconds, rounded.
 pub const fn us_to_ms(us: u64) -> u64 {

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use quorun_cli::local::ExecutorKind;
-use quorun_executor::Kind;
-use quorun_executor::native::Isolation;
+use quorun_sandbox::Kind;
+use quorun_sandbox::native::Isolation;
 
 use crate::settings::{NativeIsolation, Settings};
 

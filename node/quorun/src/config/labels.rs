@@ -30,7 +30,7 @@ pub(super) fn labels(
         ExecutorKind::Native => labels.extend(parse_label(NATIVE_LABEL)),
         ExecutorKind::Process | ExecutorKind::Noop => {}
     }
-    if runtime.is_some_and(quorun_executor::Options::is_gvisor) {
+    if runtime.is_some_and(quorun_sandbox::Options::is_gvisor) {
         labels.entry("gvisor".to_owned()).or_default();
     }
     Ok(labels)

@@ -4,7 +4,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use quorun_executor::{Kind, Location, own_images};
+use quorun_sandbox::{Kind, Location, own_images};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::say;

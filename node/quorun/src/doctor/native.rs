@@ -1,11 +1,12 @@
 //! Checks the guards and the toolchains of the native executor.
 
 use quorun_cli::local::TempFolder;
-use quorun_executor::native::{self, Proof};
-use quorun_executor::{Ability, Executor, Health, Labels, Presence, Trial};
+use quorun_judge::{Judge, Trial};
 use quorun_languages::Family;
 use quorun_languages::features::Feature;
 use quorun_model::{Language, Limits};
+use quorun_sandbox::native::Proof;
+use quorun_sandbox::{Ability, Health, Labels, Presence, native};
 
 use super::report::Report;
 use crate::config::Config;
@@ -79,7 +80,7 @@ pub(super) async fn check(report: &mut Report, config: &Config) -> anyhow::Resul
         &mut options.data_dir,
         folder.path().to_owned(),
     ));
-    let (executor, upkeep) = quorun_executor::start(options)?;
+    let (executor, upkeep) = quorun_judge::start(options)?;
     tokio::spawn(upkeep);
     executor
         .health()
@@ -126,7 +127,7 @@ pub(super) async fn check(report: &mut Report, config: &Config) -> anyhow::Resul
 }
 
 /// Runs the trial of each feature of a language.
-async fn check_features(report: &mut Report, executor: &Executor, language: &Language) {
+async fn check_features(report: &mut Report, executor: &Judge, language: &Language) {
     let name = &language.name;
     let mut present = Vec::new();
     for feature in Feature::all_of(language) {

@@ -6,12 +6,10 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, ensure};
 use quorun_cli::local::TempFolder;
 use quorun_engine::languages::images::base;
-use quorun_executor::{
-    Executor, Health, JobFiles, JobStreams, Kind, Labels, Location, Options, StoreFolder, Task,
-    Work, own_images,
-};
+use quorun_judge::{JobStreams, Judge, Task, Work};
 use quorun_model::job::{JobId, JobResult, JobSpec, Verdict};
 use quorun_model::{Language, SourceFile};
+use quorun_sandbox::{Health, JobFiles, Kind, Labels, Location, Options, StoreFolder, own_images};
 use tokio_util::sync::CancellationToken;
 
 use super::machine::free_mib;
@@ -99,7 +97,7 @@ pub(super) async fn programs(report: &mut Report, config: &Config) -> anyhow::Re
     options.runtime.clone_from(&config.settings.runtime);
     options.cores = config.settings.cores.clone().unwrap_or_default().0;
     options.templates = false;
-    let (executor, upkeep) = quorun_executor::start(options)?;
+    let (executor, upkeep) = quorun_judge::start(options)?;
     let mut health = executor.health();
     tokio::spawn(upkeep);
     health.changed().await?;
@@ -128,7 +126,7 @@ pub(super) async fn programs(report: &mut Report, config: &Config) -> anyhow::Re
 }
 
 /// Reports where the image of a language is. Returns the image in which its programs run now.
-async fn locate(report: &mut Report, executor: &Executor, language: &Language) -> Option<String> {
+async fn locate(report: &mut Report, executor: &Judge, language: &Language) -> Option<String> {
     let image = &language.image;
     let absence = match executor.locate(language).await {
         Location::Here { name, .. } => {
@@ -171,7 +169,7 @@ async fn locate(report: &mut Report, executor: &Executor, language: &Language) -
 }
 
 /// Reports the parts that the build of a standard image has left out.
-async fn parts(report: &mut Report, executor: &Executor, language: &Language) {
+async fn parts(report: &mut Report, executor: &Judge, language: &Language) {
     let script = format!("test ! -e {MISSING_PARTS} || cat {MISSING_PARTS}");
     let reader = Language {
         compile: None,
@@ -190,7 +188,7 @@ async fn parts(report: &mut Report, executor: &Executor, language: &Language) {
     }
 }
 
-async fn image(report: &mut Report, executor: &Executor, language: &Language) {
+async fn image(report: &mut Report, executor: &Judge, language: &Language) {
     let Some(image) = locate(report, executor, language).await else {
         return;
     };
@@ -214,7 +212,7 @@ async fn image(report: &mut Report, executor: &Executor, language: &Language) {
     }
 }
 
-async fn run(executor: &Executor, language: &Language) -> anyhow::Result<JobResult> {
+async fn run(executor: &Judge, language: &Language) -> anyhow::Result<JobResult> {
     let mut limits = language.limits;
     (limits.cpu_ms, limits.wall_ms) = (TRIAL_MS, TRIAL_MS);
     let task = Task {
@@ -244,7 +242,7 @@ async fn run(executor: &Executor, language: &Language) -> anyhow::Result<JobResu
     Ok(run.await?)
 }
 
-async fn run_example(executor: &Executor, language: &Language) -> anyhow::Result<()> {
+async fn run_example(executor: &Judge, language: &Language) -> anyhow::Result<()> {
     let outcome = run(executor, language).await?.outcome;
     // A language without an example gets an empty source, which need not compile.
     let is_expected = language.example.is_empty() && outcome.verdict == Verdict::CompileError;

@@ -17,9 +17,10 @@ use quorun_engine::peer_service::PeerService;
 use quorun_engine::session_host::SessionHost;
 use quorun_engine::streams::input_channel::InputChannels;
 use quorun_engine::streams::output_log::OutputLogs;
-use quorun_executor::{Executor, Labels};
 use quorun_files::FileStore;
+use quorun_judge::Judge;
 use quorun_model::NodeId;
+use quorun_sandbox::Labels;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -40,7 +41,7 @@ pub struct Base {
     pub incarnation: u64,
     /// Random identifier of this process.
     pub process: String,
-    pub executor: Executor,
+    pub executor: Judge,
     pub consensus: Handle,
     pub store: FileStore,
     pub disk: DiskSpace,
@@ -213,18 +214,14 @@ fn known_members(config: &Config) -> BTreeMap<NodeId, Member> {
     BTreeMap::from([(config.id, own)])
 }
 
-fn start_executor(
-    config: &Config,
-    incarnation: u64,
-    tasks: &mut Tasks,
-) -> anyhow::Result<Executor> {
+fn start_executor(config: &Config, incarnation: u64, tasks: &mut Tasks) -> anyhow::Result<Judge> {
     let labels = Labels {
         cluster: config.cluster.to_string(),
         node: config.id,
         incarnation,
     };
     let options = config.executor_options(labels);
-    let (executor, upkeep) = quorun_executor::start(options).context("start the executor")?;
+    let (executor, upkeep) = quorun_judge::start(options).context("start the executor")?;
     tasks.spawn(upkeep);
     Ok(executor)
 }

@@ -9,7 +9,7 @@ use std::path::Path;
 use anyhow::{Context, ensure};
 use quorun_cli::local::ExecutorKind;
 use quorun_client::error::usage;
-use quorun_executor::{Kind, Labels, native};
+use quorun_sandbox::{Kind, Labels, native};
 use rustix::fs::{Access, access};
 use tokio::net::TcpSocket;
 

@@ -346,7 +346,7 @@ fn job_executor(
         consensus: base.consensus.clone(),
         membership: membership.clone(),
         metrics: metrics.clone(),
-        supply: base.executor.machines().clone(),
+        supply: base.executor.containers().clone(),
         files: files.clone(),
         storage: storage.clone(),
         proxy: proxy.clone(),

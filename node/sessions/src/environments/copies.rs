@@ -1,9 +1,8 @@
 //! Files that a stage gets from the context, from another stage or image, or from a URL.
 
-use quorun_executor::machines::build::{
-    self, Destination, INPUT, Mounted, Operation, Origin, Selection,
-};
 use quorun_model::action::{Action, Command, RunSpec};
+use quorun_warden::protocol::build;
+use quorun_warden::protocol::build::{Destination, INPUT, Mounted, Operation, Origin, Selection};
 
 use super::builder::failed;
 use super::runner::{Import, Work};

@@ -11,13 +11,13 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use quorun_api::environment::LogKind;
 use quorun_engine::jobs::Details;
-use quorun_executor::Stream;
-use quorun_executor::machines::build::{DESCRIBE_IMAGE, EXPORTED, INPUT};
-use quorun_executor::machines::checkpoint::State;
 use quorun_ledger::session::SessionSettings;
 use quorun_model::action::{Action, Command, Mode, Repeat, RunSpec};
 use quorun_model::checkpoint::Checkpoint;
 use quorun_model::{Content, FileHash, StoredContent, Verdict, codec};
+use quorun_sandbox::Stream;
+use quorun_warden::checkpoint::State;
+use quorun_warden::protocol::build::{DESCRIBE_IMAGE, EXPORTED, INPUT};
 use sha2::{Digest as _, Sha256};
 
 use super::builder::{Builder, Machine, failed};

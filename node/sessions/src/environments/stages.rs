@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 
 use quorun_engine::submission;
-use quorun_executor::machines::build::{DESCRIBE_IMAGE, Destination, Operation, TOOL};
-use quorun_executor::machines::protocol::{HOME, USER};
 use quorun_model::action::{Action, Command, RunSpec};
+use quorun_warden::protocol::build::{DESCRIBE_IMAGE, Destination, Operation, TOOL};
+use quorun_warden::protocol::machine::{HOME, USER};
 use serde::Deserialize;
 
 use super::builder::{Builder, failed};

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use quorun_engine::submission::{self, Invalid};
-use quorun_executor::machines::protocol::{HOME, STATE, USER};
 use quorun_model::action::{Action, Command, RunSpec};
+use quorun_warden::protocol::machine::{HOME, STATE, USER};
 
 use super::builder::{Builder, failed};
 use super::recipe::{CopyFiles, Instruction};

@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use anyhow::Result;
 use quorun_engine::files::Segments;
-use quorun_executor::machines::Machine;
-use quorun_executor::machines::protocol::Status;
 use quorun_model::JobId;
 use quorun_model::checkpoint::Checkpoint;
+use quorun_warden::protocol::machine::Status;
 use tokio::sync::{Notify, RwLock, Semaphore};
 use tokio::time::Instant;
 use uuid::Uuid;
+
+use crate::containers::Machine;
 
 pub(super) struct Hosted {
     pub(super) id: Uuid,

@@ -7,10 +7,10 @@ use quorun_engine::environments::BuildResult;
 use quorun_engine::files;
 use quorun_engine::session_host::NoLayer;
 use quorun_engine::worker::NotRun;
-use quorun_executor::JobFiles;
-use quorun_executor::deadline::Step;
-use quorun_executor::machines::{JobLayer, JobLayerSpec};
 use quorun_model::job::PinnedBuild;
+use quorun_sandbox::JobFiles;
+use quorun_sandbox::containers::{JobLayer, JobLayerSpec};
+use quorun_sandbox::deadline::Step;
 
 use super::{Host, MACHINE_LIMIT};
 

@@ -13,16 +13,16 @@ use futures::future::BoxFuture;
 use quorun_engine::jobs::DEADLINE;
 use quorun_engine::ledger;
 use quorun_engine::network::JobNetwork;
-use quorun_executor::machines::protocol::Status;
-use quorun_executor::machines::{MACHINE_ENDED, Machine};
 use quorun_ledger::session::Session;
 use quorun_ledger::{Command, Reply, View};
 use quorun_model::checkpoint::Checkpoint;
+use quorun_warden::protocol::machine::Status;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
 use super::Host;
 use super::hosted::{Hosted, Losses};
+use crate::containers::{MACHINE_ENDED, Machine};
 
 /// Interval at which a machine is compared with the ledger, and saved if processes run in it.
 const CHECK_EVERY: Duration = Duration::from_secs(5);

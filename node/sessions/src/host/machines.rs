@@ -10,13 +10,14 @@ use quorun_engine::files::Segments;
 use quorun_engine::languages::executors::admitted_by;
 use quorun_engine::ledger;
 use quorun_engine::worker::NotRun;
-use quorun_executor::machines::protocol::USER;
-use quorun_executor::machines::{Machine, MachineSpec};
-use quorun_executor::{Ability, JobFiles, Task, own_images};
+use quorun_judge::Task;
 use quorun_ledger::node::Hosting;
 use quorun_ledger::session::{Session, SessionSettings};
 use quorun_model::FileHash;
 use quorun_model::checkpoint::Checkpoint;
+use quorun_sandbox::containers::ContainerSpec;
+use quorun_sandbox::{Ability, JobFiles, own_images};
+use quorun_warden::protocol::machine::USER;
 use tokio::sync::{Notify, RwLock, Semaphore};
 use tokio::time::Instant;
 
@@ -24,6 +25,7 @@ use super::hosted::{Activity, Hosted, InUse, Losses};
 use super::keeper::GIVEN_UP;
 use super::requests::MAX_CALLS;
 use super::{Host, HostParts, not_run};
+use crate::containers::Machine;
 
 /// Number of images and environments that the node tells the ledger of.
 const CACHED: usize = 48;
@@ -181,7 +183,7 @@ impl Host {
         let spec = self
             .describe_machine(session, task, checkpoint, &segments)
             .await;
-        let machine = node.supply.start(spec).await.map_err(not_run)?;
+        let machine = Machine::start(&node.supply, spec).await.map_err(not_run)?;
         let build = settings.image.as_ref().map(|_| machine.image().to_owned());
 
         let hosted = new_hosted(session, machine, &task.language.image, segments);
@@ -203,7 +205,7 @@ impl Host {
         task: &Task,
         checkpoint: Checkpoint,
         segments: &Segments,
-    ) -> MachineSpec {
+    ) -> ContainerSpec {
         let node = &self.0.node;
         let settings = &session.settings;
         // Other sessions can get `sudo: false`, which must also bind the processes that run by
@@ -211,7 +213,7 @@ impl Host {
         let allows_set_id =
             settings.image_permissions || settings.runs_as_root() || settings.is_build;
 
-        MachineSpec {
+        ContainerSpec {
             image: task.language.image.clone(),
             may_pull: node.may_pull,
             limits: task.spec.limits,

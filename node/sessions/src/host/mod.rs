@@ -29,11 +29,11 @@ use quorun_engine::metrics::Metrics;
 use quorun_engine::network::Proxy;
 use quorun_engine::streams::input_channel::InputChannels;
 use quorun_engine::worker::NotRun;
-use quorun_executor::kernel::PARTS;
-use quorun_executor::machines::MachineSupply;
 use quorun_model::checkpoint::{Checkpoint, Saved};
 use quorun_model::{NodeId, OutputFile};
 use quorun_opaque::OpaqueArc;
+use quorun_sandbox::containers::ContainerSupply;
+use quorun_sandbox::kernel::PARTS;
 use tokio::sync::watch;
 use tracing::warn;
 use uuid::Uuid;
@@ -55,7 +55,7 @@ pub struct HostParts {
     /// Metrics of this node.
     pub metrics: Metrics,
     /// Source of machines.
-    pub supply: MachineSupply,
+    pub supply: ContainerSupply,
     /// Stored files, which the segments of checkpoints are.
     pub files: Files,
     /// Source of the files that this node lacks.

@@ -15,10 +15,10 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quorun_engine::worker::NotRun;
-use quorun_executor::Task;
-use quorun_executor::deadline::Step;
+use quorun_judge::Task;
 use quorun_ledger::Command;
 use quorun_model::Resource;
+use quorun_sandbox::deadline::Step;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tracing::debug;

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use quorun_engine::ledger;
 use quorun_engine::worker::NotRun;
-use quorun_executor::machines::Machine;
 use quorun_ledger::Node;
 use quorun_ledger::session::Session;
 use tokio::time::{sleep, timeout};
@@ -17,6 +16,7 @@ use tracing::warn;
 use super::hosted::{Hosted, Losses};
 use super::keeper::STOP_GRACE;
 use super::{Host, not_run};
+use crate::containers::Machine;
 
 /// Time in which a machine must answer while the container engine fails.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);

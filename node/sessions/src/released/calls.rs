@@ -3,7 +3,7 @@
 //! Their encoding has only the positions of variants and fields, so these must stay. A reader ignores
 //! the bytes behind what it knows.
 
-use quorun_executor::machines::protocol::{Call, Exit, Launch, Program};
+use quorun_warden::protocol::machine::{Call, Exit, Launch, Program};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
 const ONLY_OF_HOST: &str = "only a session's own node makes this call";

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use quorun_engine::files::{self, Files};
-use quorun_executor::kernel::REQUEST;
 use quorun_model::action::{
     Action, Code, Command, Context, FileAction, FileCall, Input, Mode, Provider, RunSpec,
 };
 use quorun_model::{Content, JobSpec};
+use quorun_sandbox::kernel::REQUEST;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 

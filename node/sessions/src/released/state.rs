@@ -9,13 +9,14 @@
 use std::collections::{BTreeMap, HashMap};
 
 use quorun_engine::files::Files;
-use quorun_executor::kernel::{PARTS, STATE};
-use quorun_executor::machines::checkpoint::{
-    Extent, FOLDER, HOME_OWNER, Inode, LINK, Place, REGULAR, Record, State, TYPE, cut,
-};
-use quorun_executor::machines::protocol::{self, HOME};
 use quorun_model::checkpoint::{Checkpoint, Segment};
 use quorun_model::{Content, SourceFile};
+use quorun_sandbox::kernel::{PARTS, STATE};
+use quorun_warden::checkpoint::{
+    Extent, FOLDER, HOME_OWNER, Inode, LINK, Place, REGULAR, Record, State, TYPE, cut,
+};
+use quorun_warden::protocol::machine;
+use quorun_warden::protocol::machine::HOME;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -170,7 +171,7 @@ pub(crate) async fn import(files: &Files, state: &[SourceFile]) -> Result<Checkp
     let mut last = joined(&members, variables)?;
     let id = state.len() as u32;
     let records_at = last.len() as u64;
-    let state_path = |name: &str| format!("{}/{name}", protocol::STATE).into_bytes();
+    let state_path = |name: &str| format!("{}/{name}", machine::STATE).into_bytes();
     last.extend(record(
         state_path("state"),
         (REGULAR | 0o644, 0),

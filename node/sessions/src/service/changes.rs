@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use futures::future::BoxFuture;
-use quorun_executor::machines::checkpoint::{FOLDER, Inode, REGULAR, State, TYPE};
-use quorun_executor::machines::protocol::{FileInfo, HOME, STATE, USER};
 use quorun_ledger::session::Session;
 use quorun_model::checkpoint::Checkpoint;
+use quorun_warden::checkpoint::{FOLDER, Inode, REGULAR, State, TYPE};
+use quorun_warden::protocol::machine::{FileInfo, HOME, STATE, USER};
 
 use super::{Sessions, User, deadline};
 use crate::archive::Entry;

@@ -1,9 +1,9 @@
 //! A first state that opens folders to all users. It needs no machine, so a session begins as fast as an
 //! empty one.
 
-use quorun_executor::machines::checkpoint::{FOLDER, Inode, Record, State};
 use quorun_model::Content;
 use quorun_model::checkpoint::{Checkpoint, Segment};
+use quorun_warden::checkpoint::{FOLDER, Inode, Record, State};
 
 use super::Sessions;
 use crate::archive::damaged;

@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 
 use quorun_engine::streams::input_channel::InputEvent;
 use quorun_engine::submission::{ContainerNeed, Invalid};
-use quorun_executor::Ability;
-use quorun_executor::machines::channels::{Channel, ChannelStream, PIECE};
-use quorun_executor::machines::protocol::{Call, Status};
 use quorun_ledger::session::Session;
 use quorun_model::action::Action;
 use quorun_model::{JobId, JobState, NodeId};
+use quorun_sandbox::Ability;
+use quorun_warden::protocol::channels::{Channel, ChannelStream, PIECE};
+use quorun_warden::protocol::machine::{Call, Status};
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 

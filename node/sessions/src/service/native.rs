@@ -7,9 +7,9 @@
 use quorun_api::cluster::NATIVE_LABEL;
 use quorun_engine::languages::executors::admitted_by;
 use quorun_engine::submission::{ContainerNeed, Invalid};
-use quorun_executor::{Ability, Kind};
 use quorun_ledger::session::SessionSettings;
 use quorun_model::{JobSpec, requirement};
+use quorun_sandbox::{Ability, Kind};
 
 use super::{Sessions, User};
 

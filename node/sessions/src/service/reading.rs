@@ -9,12 +9,12 @@ use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use quorun_engine::submission::Invalid;
-use quorun_executor::machines::Decoder;
-use quorun_executor::machines::channels::Channel;
-use quorun_executor::machines::protocol::{
+use quorun_ledger::session::Session;
+use quorun_warden::protocol::Decoder;
+use quorun_warden::protocol::channels::Channel;
+use quorun_warden::protocol::machine::{
     Call, FileAction, FileCall, FileInfo, HOME, Launch, Program, USER,
 };
-use quorun_ledger::session::Session;
 use rustix::io::Errno;
 
 use super::{BUSY_TIMEOUT, Sessions, User};

@@ -10,7 +10,6 @@ use quorun_engine::jobs::{self, Details, NewSession};
 use quorun_engine::ledger;
 use quorun_engine::streams::input_channel::InputEvent;
 use quorun_engine::submission::Invalid;
-use quorun_executor::machines::RunReport;
 use quorun_ledger::session::{
     InMachine, InSession, MAX_ACTIVE, Recorded, RunId, Session, SessionSettings,
 };
@@ -21,6 +20,7 @@ use tokio::time::timeout_at;
 use uuid::Uuid;
 
 use super::{Sessions, User, deadline};
+use crate::containers::RunReport;
 use crate::error::Error;
 use crate::host::requests::HostRequest;
 use crate::released::request;

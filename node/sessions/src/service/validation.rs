@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use quorun_engine::submission::{ContainerNeed, Invalid, RunDraft};
-use quorun_executor::machines::protocol::USER;
-use quorun_executor::{Ability, own_images};
 use quorun_ledger::session::SessionSettings;
 use quorun_model::JobSpec;
 use quorun_model::action::{Action, Code, Provider, Repeat};
+use quorun_sandbox::{Ability, own_images};
+use quorun_warden::protocol::machine::USER;
 use uuid::Uuid;
 
 use super::native::check_container;

@@ -30,7 +30,7 @@ pub struct Sources {
     pub agreement: Agreement,
     pub disk: DiskSpace,
     pub files: Option<FileStore>,
-    pub executor: watch::Receiver<quorun_executor::Health>,
+    pub executor: watch::Receiver<quorun_sandbox::Health>,
     /// True once the node shuts down. Its executor then stops on purpose.
     pub draining: watch::Receiver<bool>,
 }
@@ -69,7 +69,7 @@ impl Monitor {
         {
             ailments.push(ailment);
         }
-        if let quorun_executor::Health::NotReady { reason } = &*sources.executor.borrow()
+        if let quorun_sandbox::Health::NotReady { reason } = &*sources.executor.borrow()
             && !*sources.draining.borrow()
         {
             ailments.push(Cause::Engine.because(reason));

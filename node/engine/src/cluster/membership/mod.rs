@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use quorun_consensus::{Handle, ProposeError};
-use quorun_executor::Executor;
 use quorun_files::FileStore;
+use quorun_judge::Judge;
 use quorun_ledger::{Command, Node, Rejection, Reply};
 use quorun_model::{Labels, NodeId, RULES_FILES};
 use quorun_opaque::OpaqueArc;
@@ -118,7 +118,7 @@ struct Inner {
     options: Options,
     incarnation: u64,
     consensus: Handle,
-    executor: Executor,
+    executor: Judge,
     liveness: Liveness,
     disk: DiskSpace,
     agreement: Agreement,
@@ -161,7 +161,7 @@ impl Membership {
         options: Options,
         incarnation: u64,
         consensus: Handle,
-        executor: Executor,
+        executor: Judge,
         liveness: Liveness,
         disk: DiskSpace,
         runnable: watch::Receiver<BTreeSet<String>>,

@@ -29,16 +29,15 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use quorun_consensus::Handle;
-use quorun_executor::native::Isolation;
-use quorun_executor::{
-    Ability, Absence, Executor, Health, Image, Kind, Location, Presence, Trial, own_images,
-};
+use quorun_judge::{Judge, Trial};
 use quorun_ledger::JobFilter;
 use quorun_model::job::MACHINE;
 use quorun_model::requirement::parts_of_needs;
 use quorun_model::{JobState, Language, NodeId, Resource};
 use quorun_opaque::OpaqueArc;
 use quorun_proto::v1::LanguageReport;
+use quorun_sandbox::native::Isolation;
+use quorun_sandbox::{Ability, Absence, Health, Image, Kind, Location, Presence, own_images};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
@@ -115,7 +114,7 @@ pub struct ImageManager {
 struct Inner {
     node: NodeId,
     consensus: Handle,
-    executor: Executor,
+    executor: Judge,
     registry: LanguageRegistry,
     pulls: Pulls,
     /// States by image reference, or by [`Target::needs`] if the executor does not use images.
@@ -166,7 +165,7 @@ impl ImageManager {
     pub fn new(
         node: NodeId,
         consensus: Handle,
-        executor: Executor,
+        executor: Judge,
         registry: LanguageRegistry,
         pulls: Pulls,
     ) -> Self {
@@ -716,7 +715,7 @@ impl Inner {
 }
 
 /// Returns the entries that a node's record has whatever its languages are.
-fn marks_of(executor: &Executor) -> BTreeSet<String> {
+fn marks_of(executor: &Judge) -> BTreeSet<String> {
     let mut marks = BTreeSet::new();
     if executor.kind() == Kind::Native {
         marks.insert(NATIVE_MARK.to_owned());

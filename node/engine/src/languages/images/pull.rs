@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use quorun_executor::{PULL_TIMEOUT, Presence, own_images};
+use quorun_sandbox::{PULL_TIMEOUT, Presence, own_images};
 use tracing::{debug, info, warn};
 
 use super::{ImageManager, Target, shortened};
@@ -19,7 +19,7 @@ impl ImageManager {
 
     /// Pulls the image of a session. The pull goes on if the caller is dropped.
     pub(crate) async fn pull_for_session(&self, image: &str) -> Result<(), String> {
-        let supply = self.inner.executor.machines().clone();
+        let supply = self.inner.executor.containers().clone();
         let image = image.to_owned();
         let pull = tokio::spawn(async move { supply.provide(&image, true).await });
         pull.await.map_err(|error| error.to_string())?

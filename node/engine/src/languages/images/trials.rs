@@ -7,11 +7,12 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use quorun_executor::deadline::Step;
-use quorun_executor::{Ability, PULL_TIMEOUT, Presence, Trial};
+use quorun_judge::Trial;
 use quorun_languages::features::Feature;
 use quorun_model::Language;
 use quorun_proto::v1::FeatureReport;
+use quorun_sandbox::deadline::Step;
+use quorun_sandbox::{Ability, PULL_TIMEOUT, Presence};
 use tokio::sync::OnceCell;
 
 use super::{FAILED, ImageManager, Inner, PRESENT, Target, UNKNOWN, shortened};

@@ -3,8 +3,8 @@
 use std::sync::atomic::Ordering;
 
 use futures::future::BoxFuture;
-use quorun_executor::Presence;
 use quorun_model::Language;
+use quorun_sandbox::Presence;
 
 use super::{ImageManager, Inner};
 use crate::languages::registry::RegisteredLanguage;

@@ -19,9 +19,9 @@ use quorun_api::file::{FileList, StoredFile, describe_users};
 use quorun_engine::admission::{AdmissionControl, Client, Resource};
 use quorun_engine::files::{Content, Files, OwnedFile};
 use quorun_engine::metrics::Metrics;
-use quorun_ledger as ledger;
 use quorun_ledger::FileFilter;
 use quorun_ledger::view::FileUsers;
+use quorun_model as model;
 use quorun_model::FileHash;
 use utoipa::ToSchema;
 
@@ -396,7 +396,7 @@ fn file_hash(part: Result<Path<String>, PathRejection>) -> Result<FileHash, ApiE
 fn show(
     owner: String,
     hash: FileHash,
-    file: &ledger::StoredFile,
+    file: &model::StoredFile,
     users: &FileUsers,
     date_of: impl Fn(u64) -> u64,
 ) -> StoredFile {
@@ -412,7 +412,7 @@ fn show(
 }
 
 fn example() -> StoredFile {
-    let file = ledger::StoredFile {
+    let file = model::StoredFile {
         size: 52_428_800,
         created_ms: 1_767_225_600_000,
         expires_ms: 1_769_817_600_000,

@@ -43,8 +43,8 @@ use quorun_engine::streams::cursor::StreamCursor;
 use quorun_engine::streams::input_channel::InputEvent;
 use quorun_engine::streams::input_connection::ConnectionLost;
 use quorun_engine::submission::terminal_size;
-use quorun_executor::Stream as Std;
 use quorun_model::{JobId, JobState, NodeId, Verdict};
+use quorun_sandbox::Stream as Std;
 use tokio::sync::{mpsc, watch};
 use tokio_tungstenite::tungstenite;
 

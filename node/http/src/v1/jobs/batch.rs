@@ -13,7 +13,7 @@ use quorun_api::submission::JobRequest;
 use quorun_engine::caller::Principal;
 use quorun_engine::jobs::{Accepted, Error, Jobs, SubmissionPermit, key_of_item};
 use quorun_engine::submission::{Rules, Submissions};
-use quorun_ledger as ledger;
+use quorun_model as model;
 use quorun_model::{IdempotencyKey, JobSpec};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -148,7 +148,7 @@ pub async fn submit(
         .into_iter()
         .map(|item| wait_for_job(&waiter, item, timeout));
     let states = join_all(states).await;
-    let jobs: Vec<ledger::Job> = states
+    let jobs: Vec<model::Job> = states
         .iter()
         .flatten()
         .map(|(_, job)| job.clone())
@@ -351,7 +351,7 @@ async fn wait_for_job(
     waiter: &Waiter,
     item: Result<Accepted, ApiError>,
     timeout: Duration,
-) -> Result<(StatusCode, ledger::Job), ApiError> {
+) -> Result<(StatusCode, model::Job), ApiError> {
     let mut accepted = item?;
     if !timeout.is_zero() {
         let finished = waiter.jobs.finish(&mut accepted, Instant::now() + timeout);

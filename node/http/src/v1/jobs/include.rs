@@ -5,7 +5,7 @@ use quorun_api::job::Job;
 use quorun_engine::jobs::{Details, Jobs};
 use quorun_engine::languages::registry::LanguageRegistry;
 use quorun_engine::problems::Problems;
-use quorun_ledger as ledger;
+use quorun_model as model;
 use serde_json::json;
 
 use crate::app::App;
@@ -106,7 +106,7 @@ impl JobRenderer {
                 .then(|| json!(resubmission::request(&spec)));
             if let Some(source) = spec.run.as_ref().and_then(|run| run.source()) {
                 let name = "run".to_owned();
-                let file = ledger::SourceFile {
+                let file = model::SourceFile {
                     name: name.clone(),
                     content: source.clone(),
                     executable: false,
@@ -144,7 +144,7 @@ impl JobRenderer {
         &self,
         requester: &Requester,
         include: Include,
-        jobs: &[ledger::Job],
+        jobs: &[model::Job],
     ) -> Result<Vec<Job>, ApiError> {
         if !include.is_anything() {
             return Ok(jobs.iter().map(render::job::summary).collect());
@@ -174,7 +174,7 @@ impl JobRenderer {
 }
 
 /// Returns the summary of a job whose requested parts are left out.
-pub fn left_out(job: &ledger::Job) -> Job {
+pub fn left_out(job: &model::Job) -> Job {
     Job {
         left_out: true,
         ..render::job::summary(job)

@@ -18,8 +18,8 @@ use quorun_engine::jobs::follow::{FollowUntil, JobEvent};
 use quorun_engine::jobs::{Details, Error, Jobs};
 use quorun_engine::streams::cursor::StreamCursor;
 use quorun_engine::submission::{Data, Draft, SOURCE_SETTING, Submissions, empty_source};
-use quorun_executor::Stream as Std;
 use quorun_model::{JobId, Outcome, Output, Verdict};
+use quorun_sandbox::Stream as Std;
 use quorun_text as text;
 
 use super::Waiter;

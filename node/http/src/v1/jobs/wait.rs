@@ -10,7 +10,7 @@ use quorun_api::bounded::BoundedVec;
 use quorun_api::job::{Job, JobSummary};
 use quorun_api::problem;
 use quorun_engine::jobs::{Error, WaitUntil};
-use quorun_ledger as ledger;
+use quorun_model as model;
 use quorun_model::JobId;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -165,7 +165,7 @@ pub async fn wait(
             waiter.shutdown.begun(),
         )
         .await?;
-    let jobs: Vec<ledger::Job> = waited
+    let jobs: Vec<model::Job> = waited
         .jobs
         .iter()
         .filter_map(|(_, job)| job.clone())

@@ -11,9 +11,8 @@ use quorun_engine::admission::{Permit, Resource};
 use quorun_engine::jobs::Jobs;
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent};
 use quorun_engine::streams::cursor::StreamCursor;
-use quorun_executor::Stream;
-use quorun_executor::machines::WHOLE_OUTPUT;
-use quorun_sessions::Run;
+use quorun_sandbox::Stream;
+use quorun_sessions::{Run, WHOLE_OUTPUT};
 
 use super::runs::named_run;
 use super::{Parts, SessionClient, content};

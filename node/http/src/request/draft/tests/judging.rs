@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use quorun_api::submission::{MAX_OUTPUTS, MAX_TESTS};
 use quorun_engine::limits::Ceilings;
 use quorun_engine::submission::Rules;
-use quorun_executor::checker_files;
+use quorun_judge::checker_files;
 use quorun_model::Checker;
 use serde_json::{Value, json};
 

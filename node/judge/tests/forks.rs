@@ -1,0 +1,572 @@
+//! Runs programs that are forked from a template. This must not change the behaviour of any program.
+//!
+//! The programs in `forks/LANGUAGE` run both ways, as a file or as a folder with the language's
+//! source file. Comments like `#: stdin 1 2` set a program's input, arguments, limits and output
+//! files, and a line that it prints. Languages that cannot fork are compared in zygotes.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use quorun_harness::by_profile;
+use quorun_judge::{Judge, Task, Trial};
+use quorun_model::job::{JobResult, SourceFile};
+use quorun_model::language::Language;
+use quorun_sandbox::Labels;
+use quorun_sandbox::native::Isolation;
+
+use crate::common::docker::{containers, with_labels, with_options, with_two};
+use crate::common::{self, seen};
+use crate::native::with_isolation;
+
+/// Returns a language whose hook is a preloaded library.
+fn hooked(name: &str, source: &str, compile: Option<&[&str]>, run: &[&str]) -> Language {
+    let mut language = common::language(name, compile, run);
+    let hook = format!("/usr/local/lib/quorun/zygote/{name}.so");
+    language.source = source.into();
+    language.zygote.insert("LD_PRELOAD".into(), hook);
+    if compile.is_none() {
+        language.preload.push("nothing".into());
+    }
+    language
+}
+
+fn ruby() -> Language {
+    let mut ruby = hooked("ruby", "main.rb", None, &["ruby", "{source}"]);
+    let stack_kb = ruby.limits.stack_kb.to_string();
+    ruby.zygote.insert("QUORUN_STACK_KB".into(), stack_kb);
+    for (name, value) in [
+        ("RUBY_THREAD_VM_STACK_SIZE", "33554432"),
+        ("QUORUN_LIVE", "{live}"),
+    ] {
+        ruby.env.insert(name.into(), value.into());
+    }
+    ruby
+}
+
+fn perl() -> Language {
+    let mut perl = hooked("perl", "main.pl", None, &["perl", "{source}"]);
+    perl.env.insert("PERL5OPT".into(), "-M5;$|={live}".into());
+    perl
+}
+
+fn php() -> Language {
+    hooked("php", "main.php", None, &["php", "{source}"])
+}
+
+fn java() -> Language {
+    let compile = [
+        "javac",
+        "-J-XX:+UseSerialGC",
+        "-J-XX:TieredStopAtLevel=1",
+        "{source}",
+    ];
+    let run = [
+        "java",
+        "-client",
+        "-Xlog:cds=off",
+        "-XX:+UseSerialGC",
+        "-XX:-UsePerfData",
+        "{stem}",
+    ];
+    hooked("java", "Main.java", Some(&compile), &run)
+}
+
+fn forks(executor: &Judge) -> u64 {
+    executor.sandboxes()["forks"]
+}
+
+/// Runs a task and checks whether its program was forked.
+async fn run(executor: &Judge, task: &Task, forked: bool) -> JobResult {
+    let before = forks(executor);
+    let result = common::run(executor, task.clone()).await;
+    let runs = task.spec.tests.len().max(1) as u64;
+    let expected = if forked { runs } else { 0 };
+    assert_eq!(forks(executor) - before, expected, "{result:?}");
+    result
+}
+
+/// Adds a file, or all files of a folder, to a task.
+fn add(task: &mut Task, path: &Path, name: &str) {
+    if path.is_dir() {
+        for entry in std::fs::read_dir(path).unwrap() {
+            let entry = entry.unwrap().path();
+            let file = entry.file_name().unwrap().to_str().unwrap();
+            let name = format!("{name}/{file}");
+            add(task, &entry, name.trim_start_matches('/'));
+        }
+    } else {
+        task.spec.files.push(SourceFile {
+            name: name.into(),
+            content: std::fs::read(path).unwrap().into(),
+            executable: false,
+        });
+    }
+}
+
+/// Returns the task of a program in the folder `forks`, and a text that its output contains.
+fn task(language: &Language, path: &Path) -> (Task, String) {
+    let source = language.source.as_str();
+    let mut task = common::task(language.clone(), "");
+    task.spec.files.clear();
+    task.spec.entrypoint = source.into();
+    add(&mut task, path, if path.is_dir() { "" } else { source });
+    let files = &task.spec.files;
+    let program = files.iter().find(|file| file.name == source).unwrap();
+    let text = String::from_utf8_lossy(program.content.inline().unwrap()).into_owned();
+    let marker = if language.name == "java" {
+        "//: "
+    } else {
+        "#: "
+    };
+    let mut printed = String::new();
+    for line in text.lines().filter_map(|line| line.strip_prefix(marker)) {
+        let (key, value) = line.split_once(' ').unwrap();
+        let number = || value.parse().unwrap();
+        let words = || value.split(' ').map(str::to_owned).collect();
+        let limits = &mut task.spec.limits;
+        match key {
+            "stdin" => task.spec.stdin = value.replace("\\n", "\n").into(),
+            "prints" => printed = format!("{value}\n"),
+            "args" => task.spec.args = words(),
+            "outputs" => task.spec.outputs = words(),
+            "cpu_ms" => limits.cpu_ms = number(),
+            "wall_ms" => limits.wall_ms = number(),
+            "output_kb" => limits.output_kb = number(),
+            "stack_kb" => limits.stack_kb = number(),
+            "file_kb" => limits.file_kb = Some(number()),
+            "processes" => limits.processes = value.parse().unwrap(),
+            "open_files" => limits.open_files = value.parse().unwrap(),
+            _ => panic!("{key}"),
+        }
+    }
+    (task, printed)
+}
+
+fn programs(language: &Language) -> Vec<PathBuf> {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/forks");
+    let entries = std::fs::read_dir(folder.join(&language.name)).unwrap();
+    let mut programs: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
+    programs.sort();
+    programs
+}
+
+/// Compares forked and plain starts of a language's programs, which are more than `count`.
+fn compare_forks(language: Language, count: usize) {
+    with_options(
+        |_| {},
+        move |executor| compare_forks_of(executor, language, count),
+    );
+}
+
+async fn compare_forks_of(executor: Judge, language: Language, count: usize) {
+    let programs = programs(&language);
+    assert!(programs.len() > count);
+    let mut different = Vec::new();
+    for path in programs {
+        let (mut task, printed) = task(&language, &path);
+        let name = path.file_name().unwrap().to_str().unwrap().to_owned();
+        // In the second round the template has imported its modules, too.
+        for _ in 0..by_profile(1, 2) {
+            task.spec.fresh_interpreter = true;
+            let result = run(&executor, &task, false).await;
+            let plain = seen(&result);
+            let stdout = String::from_utf8_lossy(&result.output.stdout);
+            // The machine's Python can lack a library, or the image's deep recursion.
+            let is_of_machine = executor.native_isolation().is_some();
+            assert!(
+                is_of_machine || stdout.contains(&printed),
+                "{name}: {plain}"
+            );
+            task.spec.fresh_interpreter = false;
+            let forked = seen(&run(&executor, &task, true).await);
+            // Only a program that follows a forked one can find a spare.
+            let again = seen(&run(&executor, &task, true).await);
+            let [plain, forked, again] =
+                [plain, forked, again].map(|text| common::without_addresses(&text));
+            if let Some(forked) = [forked, again].iter().find(|text| **text != plain) {
+                different.push(format!("=== {name}\n{plain}\n=== forked\n{forked}"));
+                break;
+            }
+        }
+    }
+    assert!(different.is_empty(), "{}", different.join("\n"));
+}
+
+fn python() -> Language {
+    let mut python = common::python();
+    python.source = "main.py".into();
+    python
+}
+
+#[test]
+fn forked_python_is_indistinguishable() {
+    compare_forks(python(), 100);
+}
+
+#[test]
+fn python_of_the_machine_is_indistinguishable_with_namespaces() {
+    with_isolation(Isolation::Namespaces, compare_forks_of_the_machine);
+}
+
+#[test]
+fn python_of_the_machine_is_indistinguishable_with_landlock() {
+    with_isolation(Isolation::Landlock, compare_forks_of_the_machine);
+}
+
+async fn compare_forks_of_the_machine(executor: Judge) {
+    let mut python = python();
+    python.example = "print(1)".into();
+    assert_eq!(executor.try_example(&python).await.unwrap(), Trial::Passed);
+    compare_forks_of(executor, python, 100).await;
+}
+
+#[test]
+fn python_of_the_machine_starts_plainly_after_a_failed_trial() {
+    with_isolation(Isolation::Landlock, |executor| async move {
+        let mut python = python();
+        python.example = "print(1)".into();
+        assert_eq!(executor.try_example(&python).await.unwrap(), Trial::Passed);
+        let mut task = common::task(python, "import json; print(1)");
+        common::assert_prints(&run(&executor, &task, true).await, b"1\n");
+
+        // Without `site`, Python does not find the hook.
+        let mut without_hook = task.language.clone();
+        without_hook.run.insert(1, "-S".into());
+        assert_eq!(
+            executor.try_example(&without_hook).await.unwrap(),
+            Trial::Passed
+        );
+        common::assert_prints(&run(&executor, &task, true).await, b"1\n");
+        task.language = without_hook;
+        common::assert_prints(&run(&executor, &task, false).await, b"1\n");
+    });
+}
+
+#[test]
+fn forked_ruby_is_indistinguishable() {
+    compare_forks(ruby(), 20);
+}
+
+#[test]
+fn forked_php_is_indistinguishable() {
+    compare_forks(php(), 15);
+}
+
+#[test]
+fn forked_perl_is_indistinguishable() {
+    compare_forks(perl(), 15);
+}
+
+#[test]
+fn languages_that_take_turns_keep_their_templates() {
+    with_labels(
+        |options| options.slots = 1,
+        |executor, labels| async move {
+            let tasks = [
+                common::task(common::python(), "print(1)"),
+                common::task(ruby(), "puts 1"),
+                common::task(perl(), "print qq(1\\n)"),
+                common::task(php(), "1\n"),
+            ];
+            let mut rounds = Vec::new();
+            for _ in 0..2 {
+                for task in &tasks {
+                    // Another sandbox would be ordered while this one is cleaned.
+                    common::sandboxes(&executor, |counts| counts["busy"] == 0).await;
+                    common::assert_prints(&run(&executor, task, true).await, b"1\n");
+                }
+                rounds.push(templates(&labels));
+            }
+            assert_eq!(rounds[0].len(), tasks.len());
+            assert_eq!(rounds[0], rounds[1]);
+
+            // A larger template displaces others, so that they do not take the memory of jobs.
+            common::sandboxes(&executor, |counts| counts["busy"] == 0).await;
+            let numpy = common::task(common::python(), "import numpy; print(1)");
+            common::assert_prints(&run(&executor, &numpy, true).await, b"1\n");
+            assert!(templates(&labels).len() < tasks.len());
+            for task in &tasks {
+                common::assert_prints(&run(&executor, task, true).await, b"1\n");
+            }
+        },
+    );
+}
+
+#[test]
+fn hooked_programs_stay_in_their_forks() {
+    with_options(
+        |_| {},
+        |executor| async move {
+            // A fork that falls back on a plain start no longer has its hook.
+            for (language, source) in [
+                (ruby(), "print File.read('/proc/self/maps')['zygote']"),
+                (
+                    perl(),
+                    "open F, '/proc/self/maps'; print join('', <F>) =~ /(zygote)/",
+                ),
+                (
+                    php(),
+                    "<?= substr(strstr(file_get_contents('/proc/self/maps'), 'zygote'), 0, 6);",
+                ),
+            ] {
+                let task = common::task(language, source);
+                common::assert_prints(&run(&executor, &task, true).await, b"zygote");
+            }
+        },
+    );
+}
+
+/// Repeats a task until it has begun in a zygote.
+async fn in_zygote(executor: &Judge, task: &Task) -> JobResult {
+    let deadline = Instant::now() + common::TIMEOUT;
+    // This run prepares one. The task's own may end with a check of its syntax, which does not.
+    let mut earlier = task.clone();
+    if task.language.compile.is_none() {
+        earlier
+            .spec
+            .files
+            .iter_mut()
+            .for_each(|file| file.content = String::new().into());
+    }
+    loop {
+        common::run(executor, earlier.clone()).await;
+        common::sandboxes(executor, |counts| counts["busy"] == 0).await;
+        let before = executor.sandboxes()["zygotes"];
+        let result = common::run(executor, task.clone()).await;
+        if executor.sandboxes()["zygotes"] > before {
+            return result;
+        }
+        assert!(Instant::now() < deadline, "never began in a zygote");
+    }
+}
+
+/// Compares starts in a zygote and plain starts of a language's programs.
+fn compare_zygotes(language: Language) {
+    with_two(
+        |options| (options.zygotes, options.templates) = (true, false),
+        move |zygotes, plain| async move {
+            for path in programs(&language) {
+                let (mut task, _) = task(&language, &path);
+                // A zygote has no arguments.
+                task.spec.args.clear();
+                let ahead = seen(&in_zygote(&zygotes, &task).await);
+                task.language.zygote.clear();
+                let ordinary = seen(&common::run(&plain, task).await);
+                assert_eq!(ahead, ordinary, "{}", path.display());
+            }
+        },
+    );
+}
+
+#[test]
+fn java_zygote_is_indistinguishable() {
+    compare_zygotes(java());
+}
+
+#[test]
+fn node_zygote_finds_packages() {
+    let mut node = common::node();
+    node.source = "main.js".into();
+    compare_zygotes(node);
+}
+
+#[test]
+fn ruby_zygote_is_indistinguishable() {
+    compare_zygotes(ruby());
+}
+
+#[test]
+fn perl_zygote_is_indistinguishable() {
+    compare_zygotes(perl());
+}
+
+#[test]
+fn compiler_leaves_the_waiting_runtime_alone() {
+    with_options(
+        |options| (options.zygotes, options.slots) = (true, 2),
+        |executor| async move {
+            let mut language = common::node();
+            language.compile = Some(["cp", "{source}", "made.js"].map(Into::into).into());
+            language.run = ["node", "made.js"].map(Into::into).into();
+            let deadline = Instant::now() + common::TIMEOUT;
+            // Each source is new, so each is compiled.
+            for number in 0.. {
+                let task = common::task(language.clone(), format!("console.log(1) // {number}"));
+                common::assert_prints(&common::run(&executor, task).await, b"1\n");
+                common::sandboxes(&executor, |counts| counts["busy"] == 0).await;
+                if executor.sandboxes()["zygotes"] > 0 {
+                    break;
+                }
+                assert!(Instant::now() < deadline, "never began in a zygote");
+            }
+        },
+    );
+}
+
+#[test]
+fn php_zygote_is_indistinguishable() {
+    compare_zygotes(php());
+}
+
+/// Returns a field of `/proc/PID/stat`, counted from 0, if the process still exists.
+fn stat(pid: &str, field: usize) -> Option<String> {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    stat.split(' ').nth(field).map(str::to_owned)
+}
+
+/// Returns the process ids of the templates in a node's sandboxes, and those of their spares.
+fn templates_and_spares(labels: &Labels) -> (Vec<String>, Vec<String>) {
+    // One that is being created has no processes, and the command fails.
+    let top = |container: String| {
+        let mut command = Command::new("docker");
+        let output = command.args(["top", &container, "-o", "pid,uid"]).output();
+        String::from_utf8(output.unwrap().stdout).unwrap()
+    };
+    let processes: Vec<String> = containers(labels).into_iter().map(top).collect();
+    let lines = processes.iter().flat_map(|text| text.lines());
+    lines
+        .filter_map(|line| line.trim().strip_suffix(" 9999"))
+        .map(|pid| pid.trim().to_owned())
+        // A template leads the session that its spare is in.
+        .partition(|pid| stat(pid, 5).as_ref() == Some(pid))
+}
+
+fn templates(labels: &Labels) -> Vec<String> {
+    templates_and_spares(labels).0
+}
+
+#[test]
+fn idle_template_is_renewed_after_many_programs() {
+    with_labels(
+        |options| options.slots = 1,
+        |executor, labels| async move {
+            let task = common::task(common::python(), "print(hash('x'))");
+            let seed = run(&executor, &task, true).await.output.stdout;
+            // Later, it could be renewed while the engine lists it.
+            let worn = templates(&labels);
+            assert_eq!(worn.len(), 1);
+            for _ in 1..100 {
+                // Another sandbox would be ordered while this one is cleaned.
+                common::sandboxes(&executor, |counts| counts["busy"] == 0).await;
+                assert_eq!(run(&executor, &task, true).await.output.stdout, seed);
+            }
+            let deadline = Instant::now() + common::TIMEOUT;
+            while templates(&labels).iter().any(|pid| worn.contains(pid)) {
+                assert!(Instant::now() < deadline, "{worn:?} are still there");
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+            let next = run(&executor, &task, true).await;
+            assert_ne!(next.output.stdout, seed);
+        },
+    );
+}
+
+/// Runs programs until one has begun in a spare, and another spare waits. Returns the spares.
+async fn spares(executor: &Judge, labels: &Labels) -> Vec<String> {
+    let started = "print(open('/proc/self/stat').read().split()[21], end='')";
+    let task = common::task(common::python(), started);
+    let deadline = Instant::now() + common::TIMEOUT;
+    loop {
+        let before = templates_and_spares(labels).1;
+        let starts: Vec<_> = before.iter().filter_map(|pid| stat(pid, 21)).collect();
+        let start = run(executor, &task, true).await.output.stdout;
+        let after = templates_and_spares(labels).1;
+        let is_new = |pid| !before.contains(pid);
+        if starts.iter().any(|known| known.as_bytes() == &start[..]) && after.iter().any(is_new) {
+            return after;
+        }
+        assert!(Instant::now() < deadline, "no program began in a spare");
+    }
+}
+
+#[test]
+fn spare_becomes_the_next_program_or_gives_way() {
+    with_labels(
+        |_| {},
+        |executor, labels| async move {
+            const COUNT: &str = "import glob, os
+print(sum(os.stat(name).st_uid == 9999 for name in glob.glob('/proc/[0-9]*')) <= 1)";
+            let forked = common::task(common::python(), COUNT);
+            let mut plain = forked.clone();
+            plain.spec.fresh_interpreter = true;
+            let numpy = common::task(common::python(), format!("import numpy; {COUNT}"));
+            for (task, is_forked) in [(&forked, true), (&plain, false), (&numpy, true)] {
+                spares(&executor, &labels).await;
+                // There is no process of that user but the template.
+                common::assert_prints(&run(&executor, task, is_forked).await, b"True\n");
+            }
+
+            let mut rejected = forked.clone();
+            let mut file = rejected.spec.files[0].clone();
+            file.name += "/below";
+            rejected.spec.files.push(file);
+            spares(&executor, &labels).await;
+            run(&executor, &rejected, false).await;
+
+            // Only root succeeds in this.
+            let killed = spares(&executor, &labels).await;
+            let mut kill = Command::new("kill");
+            kill.arg("-9").args(killed).status().unwrap();
+            common::assert_prints(&run(&executor, &forked, true).await, b"True\n");
+
+            spares(&executor, &labels).await;
+            common::sandboxes(&executor, |counts| counts["busy"] == 0).await;
+            let counts = executor.sandboxes();
+            for reason in ["unclean", "ended", "hung", "broken"] {
+                let count = counts.get(&format!("discarded.{reason}"));
+                assert_eq!(count.unwrap_or(&0), &0, "{counts:?}");
+            }
+        },
+    );
+}
+
+#[test]
+fn programs_do_not_pay_for_the_imports_of_their_template() {
+    with_options(
+        |_| {},
+        |executor| async move {
+            // An import of numpy takes longer.
+            let cheap = |source: &'static str| {
+                let mut task = common::task(common::python(), source);
+                task.spec.limits.cpu_ms = 50;
+                task
+            };
+            // Most of these arrive while the template imports a module.
+            for _ in 0..2 * common::PRELOAD.len() {
+                let result = run(&executor, &cheap("print('hello')"), true).await;
+                common::assert_prints(&result, b"hello\n");
+            }
+            // No program has named numpy yet.
+            let maps = cheap("print('_multiarray' in open('/proc/self/maps').read())");
+            common::assert_prints(&run(&executor, &maps, true).await, b"False\n");
+            let first = cheap("import numpy; print(numpy.arange(3).sum())");
+            common::assert_prints(&run(&executor, &first, true).await, b"3\n");
+        },
+    );
+}
+
+#[test]
+fn forks_can_be_switched_off() {
+    let hello = || common::task(common::python(), "print('hello')");
+    with_options(
+        |_| {},
+        move |executor| async move {
+            run(&executor, &hello(), true).await;
+            let mut fresh = hello();
+            fresh.spec.fresh_interpreter = true;
+            let mut without_template = hello();
+            without_template.language.preload.clear();
+            for task in [fresh, without_template] {
+                common::assert_prints(&run(&executor, &task, false).await, b"hello\n");
+            }
+        },
+    );
+    with_options(
+        |options| options.templates = false,
+        move |executor| async move {
+            common::assert_prints(&common::run(&executor, hello()).await, b"hello\n");
+            assert!(!executor.sandboxes().contains_key("forks"));
+        },
+    );
+}

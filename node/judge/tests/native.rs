@@ -1,0 +1,59 @@
+//! The tests that all executors share, in native sandboxes. Those of the network cannot apply.
+
+use quorun_judge::Judge;
+use quorun_sandbox::Kind;
+use quorun_sandbox::native::Isolation;
+
+use crate::common;
+
+pub(crate) fn with_isolation<F>(
+    isolation: Isolation,
+    test: impl FnOnce(Judge) -> F + Send + 'static,
+) where
+    F: Future<Output = ()> + Send + 'static,
+{
+    quorun_harness::required(match isolation {
+        Isolation::Namespaces => quorun_harness::namespaces(),
+        Isolation::Landlock => quorun_harness::landlock(),
+    });
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut options = common::options(Kind::Native, folder.path().to_path_buf());
+    options.native_isolation = Some(isolation);
+    common::with_executor(options, test);
+}
+
+macro_rules! with_each_isolation {
+    ($($module:ident: $isolation:ident),*) => {$(
+        mod $module {
+            use super::*;
+
+            fn with<F>(test: impl FnOnce(Judge) -> F + Send + 'static)
+            where
+                F: Future<Output = ()> + Send + 'static,
+            {
+                with_isolation(Isolation::$isolation, test);
+            }
+
+            suite!(with);
+            judging!(with);
+            mod contest {
+                contest!(super::with);
+            }
+            files!(with);
+
+            #[test]
+            fn address_sanitizer_accepts_a_correct_program() {
+                with(check_address_sanitizer);
+            }
+        }
+    )*};
+}
+
+with_each_isolation!(namespaces: Namespaces, landlock: Landlock);
+
+async fn check_address_sanitizer(executor: Judge) {
+    let mut task = common::task(common::c(), "int main(void) { return 0; }");
+    let compile = task.language.compile.as_mut().unwrap();
+    compile.push("-fsanitize=address".to_owned());
+    common::assert_prints(&common::run(&executor, task).await, b"");
+}

@@ -1,0 +1,37 @@
+//! Runs jobs as child processes without isolation.
+
+use quorun_judge::Judge;
+use quorun_sandbox::Kind;
+
+use crate::common;
+
+fn with<F>(test: impl FnOnce(Judge) -> F + Send + 'static)
+where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let folder = tempfile::tempdir().expect("a folder");
+    common::with_executor(
+        common::options(Kind::Process, folder.path().to_path_buf()),
+        test,
+    );
+}
+
+/// The tests that all executors share. Only the long run repeats them here.
+mod suite {
+    use super::with;
+    use crate::common;
+
+    suite!(with);
+    judging!(with);
+    mod contest {
+        contest!(super::with);
+    }
+    files!(with);
+    mod network {
+        use quorun_model::job::Verdict;
+
+        use super::common;
+
+        network!(super::with);
+    }
+}

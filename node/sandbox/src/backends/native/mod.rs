@@ -1,0 +1,287 @@
+//! Native sandboxes: wardens that run as child processes under a supervisor, which confines their
+//! programs. `sandbox/warden/src/supervisor` explains the guards.
+
+mod folder;
+mod inherited;
+mod supplies;
+pub mod toolchains;
+
+use std::io::{self, Read as _};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use quorun_languages::Family;
+pub use quorun_warden::protocol::native::Isolation;
+use quorun_warden::protocol::native::{FOR_JOBS, FOR_SESSION, PROVE, WARDEN_FOLDER, check_folder};
+use rustix::event::{PollFd, PollFlags, Timespec};
+
+use self::folder::OwnFolder;
+pub use self::inherited::low_limits;
+pub use self::inherited::{Crash, find_cause};
+use self::supplies::Supplies;
+use crate::abilities::Ability;
+use crate::backends::native::toolchains::Toolchains;
+use crate::backends::trees;
+use crate::options::Options;
+use crate::warden;
+
+/// Folder in which the standard image has the hooks of its interpreters.
+const HOOKS: &str = "/usr/local/lib/quorun/zygote";
+/// Variable with which tests use an older version of Landlock than the kernel's, or with 0 none.
+const LANDLOCK_VARIABLE: &str = "QUORUN_TEST_LANDLOCK";
+/// Name of the folder of the [`Supplies`], beside the warden.
+const SUPPLIES: &str = "own";
+const PROOF_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Result of a trial in which all guards have held.
+#[derive(Clone, Debug)]
+pub struct Proof {
+    /// Version of Landlock in use.
+    pub landlock: u32,
+    /// The isolation whose guards have held.
+    pub isolation: Isolation,
+    /// Why namespaces are not used, if they were tried.
+    obstacle: Option<String>,
+}
+
+impl Proof {
+    /// Says what namespaces would add, and why the node does without them.
+    #[must_use]
+    pub fn explain_lack_of_namespaces(&self) -> Option<String> {
+        if self.isolation == Isolation::Namespaces {
+            return None;
+        }
+        let gains = Ability::list(|ability| ability.comes_with(Isolation::Namespaces));
+        let cause = self
+            .obstacle
+            .as_deref()
+            .unwrap_or("--native-isolation is landlock");
+        Some(format!(
+            "sandboxes have no namespaces, which would give programs {gains}, true paths and quicker files: {cause}"
+        ))
+    }
+}
+
+/// Tries each guard, as a node does when it starts.
+///
+/// # Errors
+/// Returns the guard that this machine lacks, with the remedy.
+pub fn prove_guards(options: &Options) -> Result<Proof, String> {
+    Native::new(options).map(|(_, proof)| proof)
+}
+
+/// Returns whether the node runs in the standard image, whose interpreters can start ahead.
+pub fn has_hooks() -> bool {
+    Path::new(HOOKS).is_dir()
+}
+
+/// The toolchains and the folder of a node whose guards are proven.
+#[derive(Debug)]
+pub struct Native {
+    pub toolchains: Toolchains,
+    pub isolation: Isolation,
+    /// Path of the node's folder.
+    path: PathBuf,
+    program: PathBuf,
+    /// `None` in the standard image, which has these things itself.
+    supplies: Option<Supplies>,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    folder: OwnFolder,
+    /// Number of times that the folder was found damaged.
+    repairs: u64,
+    is_closed: bool,
+}
+
+impl Native {
+    pub fn new(options: &Options) -> Result<(Self, Proof), String> {
+        let parent = std::env::temp_dir();
+        let unusable = |error| unusable(&error);
+        let folder = OwnFolder::create(&parent).map_err(unusable)?;
+        let program = warden::install(&folder.path.join("warden")).map_err(unusable)?;
+        let toolchains = Toolchains::find(options)?;
+        let mut supplies = None;
+        if !has_hooks() {
+            let own = supplies.insert(Supplies::new(
+                folder.path.join("warden").join(SUPPLIES),
+                &toolchains,
+            ));
+            own.install().map_err(unusable)?;
+        }
+        // The programs of a node that is root have another user.
+        trees::open_to_all(&folder.path.join("warden")).map_err(unusable)?;
+        let mut native = Self {
+            toolchains,
+            isolation: options.native_isolation.unwrap_or(Isolation::Namespaces),
+            path: folder.path.clone(),
+            program,
+            supplies,
+            state: Mutex::new(State {
+                folder,
+                repairs: 0,
+                is_closed: false,
+            }),
+        };
+
+        let mut proved = native.prove();
+        let mut obstacle = None;
+        if let (Err(error), None) = (&proved, options.native_isolation) {
+            obstacle = Some(error.to_string());
+            native.isolation = Isolation::Landlock;
+            proved = native.prove();
+        }
+        let proof = Proof {
+            landlock: proved.map_err(|error| error.to_string())?,
+            isolation: native.isolation,
+            obstacle,
+        };
+        Ok((native, proof))
+    }
+
+    /// Tries the guards of its isolation. Returns the version of Landlock.
+    fn prove(&self) -> io::Result<u32> {
+        let printed = self.try_role(PROVE)?;
+        if self.isolation == Isolation::Namespaces {
+            // A session has other mounts. Its warden ends at once, because it gets no input.
+            self.try_role(FOR_SESSION)?;
+        }
+        let version = String::from_utf8_lossy(&printed).trim().parse();
+        version.map_err(io::Error::other)
+    }
+
+    /// Runs a supervisor to its end, and returns what it has printed.
+    fn try_role(&self, role: &str) -> io::Result<Vec<u8>> {
+        let folder = self.path.join(format!("{}{role}", self.isolation.name()));
+        let mut command = self.command(role, &folder);
+        command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
+        let trial = warden::spawn(|| command.spawn());
+        finish_trial(trial.map_err(|error| io::Error::other(unusable(&error)))?)
+    }
+
+    /// Returns the folder for the sandboxes. It is not in the data folder, because build tools look for
+    /// their settings in all folders above their own, and that can be a project's.
+    pub fn sandboxes(&self) -> PathBuf {
+        self.path.join("s")
+    }
+
+    /// Returns the command of a supervisor.
+    pub fn command(&self, role: &str, folder: &Path) -> Command {
+        let newest = std::env::var(LANDLOCK_VARIABLE).unwrap_or_else(|_| i32::MAX.to_string());
+        let mut command = Command::new(&self.program);
+        command
+            .arg(role)
+            .arg(folder)
+            .arg(self.isolation.name())
+            .arg(newest)
+            .args(&self.toolchains.readable)
+            .env_clear()
+            .env("PATH", &self.toolchains.path)
+            .envs(self.toolchains.variables.iter().cloned());
+        if let Some(supplies) = &self.supplies {
+            let seen_at = match self.isolation {
+                Isolation::Namespaces => PathBuf::from(WARDEN_FOLDER),
+                Isolation::Landlock => self.path.join("warden"),
+            };
+            command.envs(supplies.variables(&seen_at.join(SUPPLIES), role == FOR_JOBS));
+        }
+        command
+    }
+
+    /// Prepares what the tools of a family would otherwise prepare in each job.
+    pub async fn fill_caches(&self, family: Family) {
+        if let Some(supplies) = &self.supplies {
+            supplies.fill_caches(family).await;
+        }
+    }
+
+    /// Checks that the node's folder has room, and makes it again if it was removed.
+    pub fn check(&self) -> Result<(), String> {
+        let mut state = self.state();
+        if state.is_closed {
+            return Err("the node is shutting down".to_owned());
+        }
+        let has_folder = state.folder.is_intact();
+        let is_complete = has_folder
+            && warden::is_installed(&self.program)
+            && self.supplies.as_ref().is_none_or(Supplies::is_installed);
+        if is_complete {
+            return check_folder(&self.path);
+        }
+
+        state.repairs += 1;
+        let failed = |error: io::Error| {
+            let path = self.path.display();
+            format!(
+                "the node's folder in TMPDIR is gone, and cannot be made again: {path}: {error}"
+            )
+        };
+        if !has_folder {
+            state.folder.restore().map_err(failed)?;
+        }
+        check_folder(&self.path)?;
+        warden::install(&self.path.join("warden")).map_err(failed)?;
+        if let Some(supplies) = &self.supplies {
+            supplies.install().map_err(failed)?;
+            supplies.refill_caches();
+        }
+        trees::open_to_all(&self.path.join("warden")).map_err(failed)?;
+        tracing::warn!(folder = %self.path.display(), "the node's folder in TMPDIR was removed, and is made again");
+        Ok(())
+    }
+
+    /// Returns a number that grows whenever the folder was removed, with the sandboxes in it.
+    pub fn repairs(&self) -> u64 {
+        self.state().repairs
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Removes the node's folder. No sandbox can be made afterwards.
+    pub fn close(&self) {
+        let mut state = self.state();
+        state.is_closed = true;
+        state.folder.remove();
+    }
+}
+
+fn unusable(error: &io::Error) -> String {
+    format!(
+        "sandboxes cannot be made in {}: {error}. Set TMPDIR to a writable directory that is not mounted with noexec",
+        std::env::temp_dir().display()
+    )
+}
+
+/// Waits for the end of the trial, which prints only a few lines. Returns its stdout.
+fn finish_trial(mut trial: Child) -> io::Result<Vec<u8>> {
+    drop(trial.stdin.take());
+    let mut stderr = trial.stderr.take().ok_or(io::ErrorKind::BrokenPipe)?;
+    let timeout = Timespec::try_from(PROOF_TIMEOUT).map_err(io::Error::other)?;
+    let mut closed = [PollFd::new(&stderr, PollFlags::HUP)];
+    if rustix::io::retry_on_intr(|| rustix::event::poll(&mut closed, Some(&timeout)))? == 0 {
+        trial.kill()?;
+        return Err(io::Error::other(format!(
+            "the trial of the guards has not ended within {PROOF_TIMEOUT:?}"
+        )));
+    }
+
+    let mut cause = String::new();
+    stderr.read_to_string(&mut cause)?;
+    let output = trial.wait_with_output()?;
+    if output.status.success() {
+        return Ok(output.stdout);
+    }
+    if cause.is_empty() {
+        cause = format!("the trial of the guards has ended with {}", output.status);
+    }
+    Err(io::Error::other(cause.trim()))
+}

@@ -1,0 +1,35 @@
+//! Machines of sessions: containers with a writable root, each of which serves one session.
+//!
+//! The [supply](quorun_sandbox::containers) makes them ahead. A [`Machine`] begins with a checkpoint (`machine`), and
+//! makes further ones (`saving`). It repeats the `entrypoint` only if that has left more than files.
+//!
+//! Once its servers are `ready`, it carries out any number of runs at once (`run`). Each `process` of a
+//! run is followed by an event loop (`supervision`), which reads its `clock`, keeps what it has
+//! `printed`, and ends with its `verdict`. The container limits memory and processes (`size`). Code runs
+//! in the kernel, a process that stays (`cells`).
+//!
+//! Each run has a `report` with each `loss`, such as those in the `notice` of a restore. The caller
+//! decides which session has a machine, when it has to `stop`, and commits the checkpoints.
+
+mod cells;
+mod clock;
+mod entrypoint;
+mod loss;
+mod machine;
+mod notice;
+mod printed;
+mod process;
+mod ready;
+mod report;
+mod run;
+mod saving;
+mod size;
+mod stop;
+mod supervision;
+mod verdict;
+
+pub use self::loss::{Loss, LossKind, MACHINE_ENDED};
+pub use self::machine::Machine;
+pub use self::printed::WHOLE_OUTPUT;
+pub use self::report::{Completeness, Restored, RunReport};
+pub use self::run::{RunOutcome, Work};

@@ -1,0 +1,389 @@
+//! A run in a machine: its file calls, then its `command` or its `code`, then the checkpoint.
+//!
+//! The checkpoint is committed with the run's result. A run that a client cancels has ended in the
+//! ledger before, so its writes are committed only with the session's next checkpoint.
+
+mod code;
+mod command;
+mod input;
+mod launch;
+
+use std::io;
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use quorun_judge::Task;
+use quorun_ledger::session::SessionSettings;
+use quorun_model::action;
+use quorun_model::action::{Action, Command, Mode, RunSpec};
+use quorun_model::checkpoint::Checkpoint;
+use quorun_model::job::{JobResult, Outcome, Verdict};
+use quorun_sandbox::abilities::REFUSED_SOCKET;
+use quorun_sandbox::attempt::deadline::Step;
+use quorun_sandbox::attempt::input::Interaction;
+use quorun_sandbox::attempt::output_log::OutputLog;
+use quorun_sandbox::containers::{DISK_TIMEOUT, cause};
+use quorun_sandbox::types::MachineSize;
+use tokio_util::sync::CancellationToken;
+
+use self::input::Typing;
+use super::loss::Loss;
+use super::machine::Machine;
+use super::notice::Notice;
+use super::printed::{Excess, Printed};
+use super::ready::Waited;
+use super::report::RunReport;
+use super::saving::{Omission, Snapshot};
+use super::supervision::Supervision;
+use super::verdict::exited;
+
+const NOT_READY_ADVICE: &str = ". This run has not started. Until the next restore, further runs do not wait: read /tmp/start-*.log, and repair the server or change `start` and `ready`";
+const NO_NETWORK: &str =
+    "a program may have tried to reach another host, but the session has no `network`";
+
+/// A run with its place in the session.
+#[derive(Clone, Copy, Debug)]
+pub struct Work<'a> {
+    /// Its job. Processes get the variables of the task's language as they are.
+    pub task: &'a Task,
+    /// Its file calls, and its command or code.
+    pub spec: &'a RunSpec,
+    /// Settings of the session.
+    pub settings: &'a SessionSettings,
+    /// Their version.
+    pub version: u64,
+    /// Its number.
+    pub number: u32,
+    /// True if the session's checkpoint can have writes of an earlier attempt.
+    pub is_partly_saved: bool,
+}
+
+/// End of a run.
+#[derive(Debug)]
+pub struct RunOutcome {
+    /// Result of its job.
+    pub result: JobResult,
+    /// Further facts about it for clients.
+    pub report: RunReport,
+    /// State after it, or the reason why that is lost.
+    pub checkpoint: Result<Checkpoint, String>,
+}
+
+/// The parts of a [`RunOutcome`] that depend on how the run has ended.
+struct Conclusion {
+    outcome: Outcome,
+    checkpoint: Result<Checkpoint, String>,
+}
+
+struct Run<'a> {
+    machine: &'a Arc<Machine>,
+    work: Work<'a>,
+    supervision: Supervision<'a>,
+    /// Set if the run is interactive, until its command takes it.
+    typing: Option<Typing>,
+    report: RunReport,
+}
+
+impl Machine {
+    /// Carries out a run.
+    ///
+    /// # Errors
+    /// Returns an error if the machine has broken, or was stopped under a run that a client waits for.
+    /// The ledger then decides whether another machine repeats the run.
+    pub fn run<'a>(
+        self: &'a Arc<Self>,
+        work: Work<'a>,
+        (log, interaction): (OutputLog, Option<Interaction>),
+        cancel: &'a CancellationToken,
+    ) -> BoxFuture<'a, io::Result<RunOutcome>> {
+        Box::pin(async move {
+            if self.has_stopped().await {
+                return Err(io::Error::other("the session's machine was being stopped"));
+            }
+
+            let mut run = Run::new(self, work, log, interaction, cancel);
+            let Conclusion {
+                outcome,
+                checkpoint,
+            } = match run.execute_and_save().await {
+                Ok(conclusion) => conclusion,
+                Err(error) => run.conclude_without_machine(error)?,
+            };
+
+            let (output, gaps) = run.supervision.printed.finish(&work.task.files).await;
+            if gaps != [0; 2] {
+                run.report.gaps = Some(gaps);
+            }
+            Ok(RunOutcome {
+                result: JobResult { outcome, output },
+                report: run.report,
+                checkpoint,
+            })
+        })
+    }
+
+    /// Reason for the [end](Self::end) of a machine after which runs that clients wait for are given back.
+    pub const NODE_LEAVES: &str = "the session's node is drained or stops, or is sick";
+
+    /// Returns whether its processes were told to end. If so, waits until it has ended.
+    pub async fn has_stopped(&self) -> bool {
+        if !self.state().is_stopping {
+            return false;
+        }
+        let _step = Step::begin(3 * DISK_TIMEOUT);
+        self.ended().cancelled().await;
+        true
+    }
+}
+
+impl<'a> Run<'a> {
+    fn new(
+        machine: &'a Arc<Machine>,
+        work: Work<'a>,
+        log: OutputLog,
+        interaction: Option<Interaction>,
+        cancel: &'a CancellationToken,
+    ) -> Self {
+        let limits = work.task.spec.limits;
+        let excess = if work.spec.truncates_output {
+            Excess::Truncate
+        } else if work.spec.mode() == Mode::Foreground {
+            Excess::Kill
+        } else {
+            Excess::Keep(&machine.output_room)
+        };
+
+        let mut signals = None;
+        let mut typing = None;
+        if let Some(interaction) = interaction {
+            signals = Some(interaction.signals);
+            if work.spec.input() != action::Input::Closed {
+                typing = Some(Typing {
+                    stdin: interaction.stdin,
+                    sizes: interaction.sizes,
+                });
+            }
+        }
+
+        Self {
+            machine,
+            work,
+            supervision: Supervision {
+                limits,
+                millicpus: work.settings.limits.given_millicpus(),
+                printed: Printed::new(log, limits.output_kb, excess),
+                signals,
+                cancel,
+            },
+            typing,
+            report: RunReport::default(),
+        }
+    }
+
+    /// Does the work, and makes a checkpoint. An error means that the machine has ended or broken.
+    async fn execute_and_save(&mut self) -> io::Result<Conclusion> {
+        let executed = self.execute().await;
+        // The signal of an orderly stop has decided the outcome, so that does not count.
+        let has_stopped = self.machine.has_stopped().await;
+        let outcome = executed?;
+        if has_stopped {
+            return Err(io::Error::other("the session's machine was stopped"));
+        }
+
+        let checkpoint = match self.machine.snapshot().await {
+            Ok(snapshot) => Ok(self.report_omission(snapshot)),
+            Err(error) if self.machine.handle.connection.has_ended() => return Err(error),
+            // A limit of the disk, for example. Another attempt would fare no better.
+            Err(error) => Err(error.to_string()),
+        };
+        Ok(Conclusion {
+            outcome,
+            checkpoint,
+        })
+    }
+
+    /// Concludes a run whose machine is gone. An error gives the run back to the ledger.
+    fn conclude_without_machine(&mut self, error: io::Error) -> io::Result<Conclusion> {
+        let machine = self.machine;
+        let spec = self.work.spec;
+        let Some(reason) = machine.state().ended.clone() else {
+            // The node has not ended the machine, so it has broken.
+            return Err(cause(error, &machine.handle.closing));
+        };
+        if spec.mode() == Mode::Foreground && reason == Machine::NODE_LEAVES {
+            return Err(io::Error::other(reason));
+        }
+
+        let last_checkpoint = machine.saved_at_stop();
+        if last_checkpoint.is_some() && matches!(spec.action, Action::Code(_)) {
+            self.report.replace_unsaved(Loss::of_ended_kernel());
+        }
+        Ok(Conclusion {
+            outcome: Outcome::without_run(Verdict::Cancelled, &reason),
+            checkpoint: last_checkpoint.ok_or(reason),
+        })
+    }
+
+    async fn execute(&mut self) -> io::Result<Outcome> {
+        let machine = self.machine;
+        let Work {
+            spec,
+            settings,
+            version,
+            number,
+            ..
+        } = self.work;
+        let is_creation = number == 0;
+
+        machine.configure(version, settings).await?;
+        // A daemon that this run starts would count as a process of the entrypoint.
+        machine.observe_entrypoint().await;
+        let notice = self.note_beginning();
+
+        for call in &spec.calls {
+            let outcome = self.call_file(call).await?;
+            if outcome.verdict != Verdict::Accepted {
+                return Ok(outcome);
+            }
+        }
+
+        // The first run in a machine starts the servers.
+        let mut refusals = Vec::new();
+        let started = machine
+            .started
+            .get_or_try_init(|| self.start_servers(&mut refusals));
+        started.await?;
+        for refusal in refusals {
+            let outcome = self.refuse(&refusal);
+            // A later run goes on, because it must be able to mend the cause.
+            if is_creation {
+                return Ok(outcome);
+            }
+        }
+
+        if matches!(spec.action, Action::Files | Action::Wake) {
+            // The creation of a session shows that its user, its folder and a shell exist.
+            let is_custom =
+                settings.image.is_some() || settings.user.is_some() || settings.cwd.is_some();
+            if is_creation && is_custom {
+                return self.run_command(&Command::shell(":")).await;
+            }
+            return Ok(exited(0));
+        }
+
+        if !matches!(spec.action, Action::Reset(_))
+            && let Some(failure) = self.wait_until_ready().await?
+        {
+            return Ok(failure);
+        }
+
+        let outcome = self.act().await?;
+        if let Some(notice) = notice {
+            self.report_restore(notice);
+        }
+        Ok(outcome)
+    }
+
+    /// Counts the run among those that the next checkpoint includes. Returns the notice of the
+    /// machine's restore, if the run must report that.
+    fn note_beginning(&self) -> Option<Notice> {
+        let mut state = self.machine.state();
+        state.last_run = state.last_run.max(Some(self.work.number));
+
+        let notice = state.notice.as_ref()?;
+        let was_under_way = self.work.task.attempt > 1;
+        if notice.is_shown && !was_under_way {
+            return None;
+        }
+        Some(notice.clone())
+    }
+
+    /// Waits for the session's servers. Returns the outcome of the run if it cannot begin.
+    async fn wait_until_ready(&mut self) -> io::Result<Option<Outcome>> {
+        let cancel = self.supervision.cancel;
+        let waited = cancel.run_until_cancelled(self.machine.ready_for_run());
+        let reason = match waited.await.transpose()? {
+            None => return Ok(Some(Outcome::without_run(Verdict::Cancelled, "cancelled"))),
+            Some(Waited::Ready) => return Ok(None),
+            Some(Waited::NotReady(reason)) => reason,
+        };
+
+        // A session whose creation fails is removed.
+        let advice = if self.work.number == 0 {
+            ""
+        } else {
+            NOT_READY_ADVICE
+        };
+        let message = format!("the session is not ready: {reason}{advice}");
+        self.report.not_ready = true;
+        Ok(Some(self.refuse(&message)))
+    }
+
+    /// Runs the command or the code.
+    async fn act(&mut self) -> io::Result<Outcome> {
+        let machine = self.machine;
+        let size = MachineSize::of(&self.work.task.spec.limits, self.supervision.millicpus);
+        if let Err(error) = machine.resize(size).await {
+            return Ok(self.refuse(&error.to_string()));
+        }
+
+        let connections_before = machine.state().refused_connections;
+        let sockets_before = machine.state().refused_sockets;
+        let mut outcome = match &self.work.spec.action {
+            Action::Command(command) => self.run_command(command).await?,
+            Action::Code(code) => self.run_in_kernel(&code.context, Some(code)).await?,
+            Action::Reset(context) => self.run_in_kernel(context, None).await?,
+            Action::Files | Action::Wake => exited(0),
+        };
+
+        // The program's own error would not say that the sandbox has refused something.
+        if outcome.verdict != Verdict::Accepted && outcome.message.is_none() {
+            let state = machine.state();
+            if state.refused_sockets > sockets_before {
+                outcome.message = Some(REFUSED_SOCKET.to_owned());
+            } else if state.refused_connections > connections_before {
+                outcome.message = Some(NO_NETWORK.to_owned());
+            }
+        }
+        Ok(outcome)
+    }
+
+    /// Adds the notice of a restore to the report. Once a client has got it, later runs leave it out.
+    fn report_restore(&mut self, notice: Notice) {
+        let machine = self.machine;
+        let Work { spec, number, .. } = self.work;
+        let is_entrypoint_repeated = machine.state().entrypoint.is_repeated();
+        notice.add_to_report(
+            &mut self.report,
+            &self.work,
+            machine.image(),
+            is_entrypoint_repeated,
+        );
+
+        // The results of the other runs may never be read.
+        let reaches_client = number > 0
+            && spec.mode() != Mode::Background
+            && !matches!(spec.action, Action::Reset(_))
+            && !self.supervision.cancel.is_cancelled();
+        let mut state = machine.state();
+        if reaches_client
+            && !state.is_stopping
+            && let Some(notice) = &mut state.notice
+        {
+            notice.is_shown = true;
+        }
+    }
+
+    /// Names what a checkpoint lacks, and returns it. The ledger would take the machine from a run that
+    /// ends without one.
+    fn report_omission(&mut self, snapshot: Snapshot) -> Checkpoint {
+        // An upload with `not_saved` fails, which the long paths of a program must not cause.
+        let is_program = matches!(self.work.spec.action, Action::Command(_) | Action::Code(_));
+        match snapshot.omission {
+            Some(Omission::AllChanges(loss)) => self.report.replace_unsaved(loss),
+            Some(Omission::LongPaths(loss)) if is_program => self.report.add_unsaved(loss),
+            Some(Omission::LongPaths(_)) | None => {}
+        }
+        snapshot.checkpoint
+    }
+}

@@ -1,0 +1,84 @@
+//! The memory, processes and processors of a machine. They are limits of the whole container.
+
+use std::io;
+
+use quorun_sandbox::backend::Backend;
+use quorun_sandbox::containers::{CALL_TIMEOUT, within};
+use quorun_sandbox::types::MachineSize;
+use quorun_warden::protocol::machine::Call;
+
+use super::machine::Machine;
+
+impl Machine {
+    /// Changes the limits of the container. Beside other programs they only grow.
+    pub(super) async fn resize(&self, mut wanted: MachineSize) -> io::Result<()> {
+        let mut size = self.handle.size.lock().await;
+        if *size == wanted {
+            return Ok(());
+        }
+
+        let status = self.status().await?;
+        // The lock is taken while code runs.
+        let idle_kernel = self.kernel.try_lock();
+        match idle_kernel {
+            Ok(mut kernel) if status.processes.is_empty() => {
+                // Its variables are saved, and it would not fit.
+                if status.memory_bytes > wanted.memory_kb << 10
+                    && let Some(kernel) = kernel.take()
+                {
+                    within(CALL_TIMEOUT, kernel.end()).await?;
+                }
+            }
+            _ => {
+                wanted.memory_kb = wanted.memory_kb.max(size.memory_kb);
+                wanted.processes = wanted.processes.max(size.processes);
+            }
+        }
+
+        let backend = self.handle.pool.backend();
+        if backend.limits_within() {
+            self.limit_within(wanted).await?;
+        } else if let Backend::Docker(docker) = backend
+            && *size != wanted
+        {
+            let resized = docker.resize(&self.handle.id, wanted).await;
+            resized.map_err(io::Error::other)?;
+        }
+        *size = wanted;
+        Ok(())
+    }
+
+    /// Returns whether the machine can give its programs this much memory. A container in gVisor keeps
+    /// the size with which it was made.
+    fn can_have(&self, memory_kb: u64) -> bool {
+        memory_kb <= self.handle.first_memory_kb || !self.handle.pool.backend().is_gvisor()
+    }
+
+    /// Returns whether a run with this much memory needs a new machine, and no program would be lost
+    /// with this one.
+    pub async fn is_outgrown(&self, memory_kb: u64) -> bool {
+        !self.can_have(memory_kb)
+            && self
+                .status()
+                .await
+                .is_ok_and(|status| status.processes.is_empty())
+    }
+
+    /// Has the warden enforce the limits of a machine in gVisor, or of a native one.
+    pub(super) async fn limit_within(&self, size: MachineSize) -> io::Result<()> {
+        if !self.can_have(size.memory_kb) {
+            return Err(io::Error::other(format!(
+                "in gVisor, a session cannot get more than its {} KiB of memory while other programs run in it",
+                self.handle.first_memory_kb
+            )));
+        }
+
+        let size = size.with_warden();
+        let call = Call::Limit {
+            memory_kb: size.memory_kb,
+            tasks: size.processes,
+        };
+        let limited = async { self.call(&call).await?.receiver.reply().await };
+        within(CALL_TIMEOUT, limited).await
+    }
+}
