@@ -33,8 +33,8 @@ use quorun_engine::worker::{self, Worker};
 use quorun_files::FileStore;
 use quorun_judge::Judge;
 use quorun_ledger::Event;
-use quorun_model::{Language, Limits, NodeId};
-use quorun_sandbox::{Kind, Labels, Options};
+use quorun_model::{Executor, Language, Limits, NodeId};
+use quorun_sandbox::{Labels, Options};
 use quorun_sessions::{Host, HostParts};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -150,7 +150,7 @@ fn start_executor(node: &Node) -> turmoil::Result<Judge> {
     };
     let language = language();
     let mut options = Options::new(
-        Kind::Docker,
+        Executor::Docker,
         node.size.slots as usize,
         labels,
         node.data_dir.clone(),
@@ -160,7 +160,7 @@ fn start_executor(node: &Node) -> turmoil::Result<Judge> {
     // Otherwise warm sandboxes would hide a broken engine from all jobs.
     options.max_jobs_per_sandbox = Some(1);
 
-    let (executor, upkeep) = quorun_judge::start_simulated(&node.engine, &options)?;
+    let (executor, upkeep) = quorun_judge::start_with(node.engine.connect(), &options)?;
     tokio::spawn(upkeep);
     Ok(executor)
 }

@@ -14,7 +14,7 @@ use http::{Method, StatusCode};
 use quorun_api::cluster::{Cluster, Drain, Drained};
 use quorun_api::job::Job;
 use quorun_api::words::JobState;
-use quorun_cli::local::ExecutorKind;
+use quorun_model::Executor;
 use serde_json::json;
 
 use super::client::Nodes;
@@ -189,7 +189,7 @@ pub async fn run_once(
         true => {
             let mut cluster = args.cluster.clone();
             cluster.node_option.push(format!("--max-queue={QUEUE}"));
-            let start = LocalCluster::start(&cluster, ExecutorKind::Noop);
+            let start = LocalCluster::start(&cluster, Executor::Noop);
             Some(interrupt.or(start).await??)
         }
         false => None,

@@ -13,24 +13,23 @@ use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use clap::Args;
 use http::Method;
+use http_runner::{HttpRunner, RunnerAddress};
 use quorun_api::job::Job;
 use quorun_api::language::LanguageList;
 use quorun_api::words::Verdict;
-use quorun_cli::local::ExecutorKind;
+use quorun_cli::local::executor_parser;
+use quorun_model::Executor;
+use report::{Measurement, Round, System, system_json, system_metrics, system_table};
+use runners::{BareInterpreter, DockerRun, Interpreter, InterpreterSource, PRINT_INTERPRETER};
 use serde_json::{Value, json};
+use systems::{RoundSize, Systems};
 
 use super::client::Nodes;
 use super::cluster::{LocalArgs, LocalCluster};
 use super::job::Finished;
-use super::report::rounds as round_report;
-use super::report::{Report, digits};
+use super::report::{Report, digits, rounds as round_report};
 use super::workload::{Expected, JobGenerator, SampleProgram, Workload};
 use super::{Interrupt, OutArgs, TargetArgs, run_label};
-
-use http_runner::{HttpRunner, RunnerAddress};
-use report::{Measurement, Round, System, system_json, system_metrics, system_table};
-use runners::{BareInterpreter, DockerRun, Interpreter, InterpreterSource, PRINT_INTERPRETER};
-use systems::{RoundSize, Systems};
 
 /// Compare a cluster with bare processes, `docker run` and other runners.
 ///
@@ -44,8 +43,8 @@ pub struct BaselineArgs {
     #[command(flatten)]
     target: TargetArgs,
     /// Start a temporary cluster on this machine instead, with this executor
-    #[arg(long, value_enum, value_name = "EXECUTOR")]
-    local: Option<ExecutorKind>,
+    #[arg(long, value_parser = executor_parser(), value_name = "EXECUTOR")]
+    local: Option<Executor>,
     #[command(flatten)]
     cluster: LocalArgs,
     /// Program to run
@@ -111,7 +110,7 @@ pub async fn baseline(args: BaselineArgs, interrupt: &Interrupt) -> anyhow::Resu
             args.clients
         );
         ensure!(
-            args.local != Some(ExecutorKind::Noop),
+            args.local != Some(Executor::Noop),
             "--local noop executes nothing that could be compared"
         );
         Ok(())

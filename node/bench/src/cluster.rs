@@ -6,8 +6,8 @@ use std::path::Path;
 use anyhow::{Context, bail, ensure};
 use clap::Args;
 use futures::stream::{FuturesUnordered, StreamExt};
-use quorun_cli::local::ExecutorKind;
 use quorun_cli::local::{self, ClusterConfig, Node, TempFolder};
+use quorun_model::Executor;
 
 /// Number of log lines that are shown when a node has ended unexpectedly.
 const LOG_LINES: usize = 20;
@@ -45,7 +45,7 @@ pub struct LocalCluster {
 
 impl LocalCluster {
     /// Starts the nodes and waits until all of them are ready for jobs.
-    pub async fn start(args: &LocalArgs, executor: ExecutorKind) -> anyhow::Result<Self> {
+    pub async fn start(args: &LocalArgs, executor: Executor) -> anyhow::Result<Self> {
         let folder = TempFolder::new("bench")?;
         let http = match args.http {
             Some(port) => port,

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use clap::Args;
-use quorun_cli::local::ExecutorKind;
+use quorun_cli::local::executor_parser;
+use quorun_model::Executor;
 use serde::Deserialize;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
@@ -17,10 +18,8 @@ use super::histogram::TimeHistogram;
 use super::load_generator::{JobSender, StopCondition};
 use super::noop::add_memory;
 use super::record::Record;
-use super::report::{
-    Report, Table, digits,
-    json::{round, times_json},
-};
+use super::report::json::{round, times_json};
+use super::report::{Report, Table, digits};
 use super::run::{ShapeArgs, with_progress};
 use super::submission::{SubmissionOutcome, SubmitOptions, submit};
 use super::verify::{Depth, Verified, verify};
@@ -57,8 +56,8 @@ pub struct FailoverArgs {
     duration: Option<Duration>,
     /// Executor of the jobs; `process` needs no Docker, and does NOT isolate programs from this
     /// machine
-    #[arg(long, value_enum, default_value = "process")]
-    executor: ExecutorKind,
+    #[arg(long, value_parser = executor_parser(), default_value = "process")]
+    executor: Executor,
     #[command(flatten)]
     cluster: LocalArgs,
     /// Programs and their weights, as for `quorun bench`
@@ -146,7 +145,7 @@ pub async fn failover(args: FailoverArgs, interrupt: &Interrupt) -> anyhow::Resu
         args.seed,
         jobs.run().to_owned(),
     );
-    if args.executor == ExecutorKind::Noop {
+    if args.executor == Executor::Noop {
         jobs = jobs.not_executed();
         probes = probes.not_executed();
     }

@@ -4,11 +4,12 @@
 use std::sync::Arc;
 
 use clap::Args;
-use quorun_cli::local::ExecutorKind;
+use quorun_model::Executor;
 use serde_json::json;
 
 use super::cluster::{LocalArgs, LocalCluster};
-use super::report::{Report, Table, json::round};
+use super::report::json::round;
+use super::report::{Report, Table};
 use super::run::{ShapeArgs, measure};
 use super::verify::{Depth, verify};
 use super::workload::{JobGenerator, SampleProgram, Workload};
@@ -71,7 +72,7 @@ pub async fn noop(args: NoopArgs, interrupt: &Interrupt) -> anyhow::Result<Repor
             .push(format!("{retention}={RETENTION_MB}"));
     }
     let local = interrupt
-        .or(LocalCluster::start(&cluster, ExecutorKind::Noop))
+        .or(LocalCluster::start(&cluster, Executor::Noop))
         .await??;
     let nodes = args.load.nodes(&local.urls())?;
     let jobs = JobGenerator::new(shape.mix.clone(), args.load.seed, run_label());

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use clap::Args;
-use quorun_cli::local::ExecutorKind;
+use quorun_cli::local::executor_parser;
+use quorun_model::Executor;
 
 use super::client::Nodes;
 use super::cluster::{LocalArgs, LocalCluster};
@@ -31,8 +32,8 @@ pub struct RunArgs {
     #[command(flatten)]
     target: TargetArgs,
     /// Start a temporary cluster on this machine instead, with this executor
-    #[arg(long, value_enum, value_name = "EXECUTOR")]
-    local: Option<ExecutorKind>,
+    #[arg(long, value_parser = executor_parser(), value_name = "EXECUTOR")]
+    local: Option<Executor>,
     #[command(flatten)]
     cluster: LocalArgs,
     #[command(flatten)]
@@ -178,7 +179,7 @@ pub async fn run(args: RunArgs, interrupt: &Interrupt) -> anyhow::Result<Report>
     let urls = local.as_ref().map_or(args.target.url, LocalCluster::urls);
     let nodes = args.load.nodes(&urls)?;
     let mut jobs = JobGenerator::new(args.shape.mix.clone(), args.load.seed, run_label());
-    if args.local == Some(ExecutorKind::Noop) {
+    if args.local == Some(Executor::Noop) {
         jobs = jobs.not_executed();
     }
     let jobs = Arc::new(jobs);
@@ -203,7 +204,7 @@ pub async fn run(args: RunArgs, interrupt: &Interrupt) -> anyhow::Result<Report>
     report.set("mix", args.shape.mix.to_string());
     report.set("seed", args.load.seed);
     report.set("label of the jobs", jobs.run());
-    if args.local == Some(ExecutorKind::Noop) {
+    if args.local == Some(Executor::Noop) {
         report.note("nothing was executed: the nodes have the no-op executor");
     }
     report.load(figures, verified);

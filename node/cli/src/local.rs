@@ -8,39 +8,27 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use clap::ValueEnum;
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use futures::future::LocalBoxFuture;
 use http::{Method, StatusCode};
 use quorun_client::Client;
+use quorun_model::Executor;
 use tokio::process::{Child, ChildStdin, Command};
 
-/// Executor of a node's jobs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum ExecutorKind {
-    /// Isolated containers. The node needs access to the Docker socket.
-    Docker,
-    /// Processes that the kernel confines, with this machine's toolchains. Needs neither Docker nor
-    /// root.
-    Native,
-    /// Plain processes on this machine. They are NOT isolated: only for trusted programs and tests.
-    Process,
-    /// Executes nothing. Every job ends immediately, accepted and without output. Only for
-    /// measurements (`quorun bench noop`).
-    #[value(hide = true)]
-    Noop,
-}
-
-impl ExecutorKind {
-    /// Name on the command line.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Docker => "docker",
-            Self::Native => "native",
-            Self::Process => "process",
-            Self::Noop => "noop",
+/// Returns the parser of an option whose value is an executor.
+pub fn executor_parser() -> impl TypedValueParser<Value = Executor> {
+    let values = Executor::ALL.iter().map(|executor| {
+        let value = PossibleValue::new(executor.name());
+        match executor.help() {
+            Some(help) => value.help(help),
+            None => value.hide(true),
         }
-    }
+    });
+    PossibleValuesParser::new(values).try_map(|name| {
+        let mut all = Executor::ALL.iter().copied();
+        let found = all.find(|executor| executor.name().eq_ignore_ascii_case(&name));
+        found.ok_or("no such executor")
+    })
 }
 
 /// Difference between the peer port and the HTTP port of a node.
@@ -103,7 +91,7 @@ pub struct ClusterConfig {
     /// HTTP port of the first node. The others use the next ones.
     pub http: u16,
     /// Executor of the jobs.
-    pub executor: ExecutorKind,
+    pub executor: Executor,
     /// Folder with a data folder for each node.
     pub data: PathBuf,
     /// Number of jobs that each node executes at once, or `None` for the node's default.

@@ -25,9 +25,7 @@ mod judge;
 mod judging;
 mod running;
 
-#[cfg(feature = "simulation")]
-pub use judge::start_simulated;
-pub use judge::{Error, JobStreams, Judge, Trial, start};
+pub use judge::{JobStreams, Judge, TrialResult, start, start_with};
 pub use judging::checker_files;
 pub use running::compiling::{Compilations, OtherNodes};
 pub use running::request::OUTPUT_EXCESS;

@@ -17,8 +17,8 @@ use std::process::Command;
 
 use bytes::Bytes;
 use quorun_judge::{Judge, Task};
+use quorun_model::Executor;
 use quorun_model::job::{SourceFile, Verdict};
-use quorun_sandbox::Kind;
 use tempfile::TempDir;
 
 use crate::common;
@@ -354,7 +354,7 @@ async fn compare(executor: &Judge, programs: &Programs, bare: &impl Bare) {
 fn figures_of_containers_are_those_of_the_bare_programs() {
     require_docker();
     let folder = tempfile::tempdir().unwrap();
-    let options = common::options(Kind::Docker, folder.path().to_path_buf());
+    let options = common::options(Executor::Docker, folder.path().to_path_buf());
     common::with_executor(options, |executor| async move {
         let programs = Programs::new();
         let bare = Container::new(&programs);
@@ -365,7 +365,7 @@ fn figures_of_containers_are_those_of_the_bare_programs() {
 #[test]
 fn figures_of_plain_processes_are_those_of_the_bare_programs() {
     let folder = tempfile::tempdir().unwrap();
-    let options = common::options(Kind::Process, folder.path().to_path_buf());
+    let options = common::options(Executor::Process, folder.path().to_path_buf());
     common::with_executor(options, |executor| async move {
         let programs = Programs::new();
         compare(&executor, &programs, &Here(&programs)).await;

@@ -3,7 +3,8 @@
 use std::sync::{Arc, Mutex};
 
 use quorun_judge::Judge;
-use quorun_sandbox::{Health, Kind};
+use quorun_model::Executor;
+use quorun_sandbox::Health;
 
 use crate::common;
 use crate::common::docker::{
@@ -506,7 +507,7 @@ fn three_nodes_start_at_once() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
         let nodes = (0..3).map(|_| {
-            let options = common::options(Kind::Docker, folder.path().to_path_buf());
+            let options = common::options(Executor::Docker, folder.path().to_path_buf());
             let labels = options.labels.clone();
             async move {
                 let (executor, upkeep) = quorun_judge::start(options).unwrap();
@@ -532,7 +533,7 @@ fn executor_recovers_when_engine_returns() {
         return;
     };
     let folder = tempfile::tempdir().unwrap();
-    let options = common::options(Kind::Docker, folder.path().to_path_buf());
+    let options = common::options(Executor::Docker, folder.path().to_path_buf());
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
         let (executor, upkeep) = quorun_judge::start(options).unwrap();

@@ -9,11 +9,10 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use quorun_harness::by_profile;
-use quorun_judge::{Judge, Task, Trial};
+use quorun_judge::{Judge, Task, TrialResult};
 use quorun_model::job::{JobResult, SourceFile};
 use quorun_model::language::Language;
-use quorun_sandbox::Labels;
-use quorun_sandbox::native::Isolation;
+use quorun_sandbox::{Isolation, Labels};
 
 use crate::common::docker::{containers, with_labels, with_options, with_two};
 use crate::common::{self, seen};

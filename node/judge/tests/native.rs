@@ -1,8 +1,8 @@
 //! The tests that all executors share, in native sandboxes. Those of the network cannot apply.
 
 use quorun_judge::Judge;
-use quorun_sandbox::Kind;
-use quorun_sandbox::native::Isolation;
+use quorun_model::Executor;
+use quorun_sandbox::Isolation;
 
 use crate::common;
 
@@ -17,7 +17,7 @@ pub(crate) fn with_isolation<F>(
         Isolation::Landlock => quorun_harness::landlock(),
     });
     let folder = tempfile::tempdir().expect("a folder");
-    let mut options = common::options(Kind::Native, folder.path().to_path_buf());
+    let mut options = common::options(Executor::Native, folder.path().to_path_buf());
     options.native_isolation = Some(isolation);
     common::with_executor(options, test);
 }

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorun_judge::{JobStreams, Judge, Task};
+use quorun_model::Executor;
 use quorun_model::job::{
     Checker, CheckerProgram, JobResult, Protocol, SourceFile, TestCase, TestGroup, TestResult,
     Verdict,
 };
-use quorun_sandbox::{Kind, LogChunk, Options};
+use quorun_sandbox::{LogChunk, Options};
 use tokio_util::sync::CancellationToken;
 
 use crate::common;
@@ -20,7 +21,7 @@ where
     F: Future<Output = ()> + Send + 'static,
 {
     let folder = tempfile::tempdir().expect("a folder");
-    let options = common::options(Kind::Process, folder.path().to_path_buf());
+    let options = common::options(Executor::Process, folder.path().to_path_buf());
     let slots = SLOTS;
     common::with_executor(Options { slots, ..options }, test);
 }

@@ -1,7 +1,7 @@
 //! Runs jobs as child processes without isolation.
 
 use quorun_judge::Judge;
-use quorun_sandbox::Kind;
+use quorun_model::Executor;
 
 use crate::common;
 
@@ -11,7 +11,7 @@ where
 {
     let folder = tempfile::tempdir().expect("a folder");
     common::with_executor(
-        common::options(Kind::Process, folder.path().to_path_buf()),
+        common::options(Executor::Process, folder.path().to_path_buf()),
         test,
     );
 }

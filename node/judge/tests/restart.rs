@@ -9,7 +9,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use quorun_judge::Judge;
-use quorun_sandbox::{Health, Kind};
+use quorun_model::Executor;
+use quorun_sandbox::Health;
 
 use crate::common;
 use crate::common::docker::{containers, docker, own_engine, rerun_with_engine, static_image};
@@ -216,7 +217,7 @@ fn restart_engine(folder: &Path) {
     let mut containerd = start_containerd(folder);
     let mut daemon = start(folder);
     static_image(IMAGE);
-    let mut options = common::options(Kind::Docker, folder.join("node"));
+    let mut options = common::options(Executor::Docker, folder.join("node"));
     options.slots = 2;
     options.images = vec![(IMAGE.to_owned(), 64 << 10)];
     let labels = options.labels.clone();

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use quorun_model::Executor;
 use quorun_model::job::Verdict;
-use quorun_sandbox::{Health, Kind};
+use quorun_sandbox::Health;
 
 use crate::common;
 use crate::common::docker::{containers, docker, require_docker, with_labels, with_options};
@@ -84,7 +85,7 @@ fn sandbox_has_no_network() {
 fn unknown_runtime_is_rejected_with_known_ones() {
     require_docker();
     let folder = tempfile::tempdir().unwrap();
-    let mut options = common::options(Kind::Docker, folder.path().to_path_buf());
+    let mut options = common::options(Executor::Docker, folder.path().to_path_buf());
     options.runtime = Some("no-such-runtime".to_owned());
     let known = docker(&[
         "info",

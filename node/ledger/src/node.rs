@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use quorun_model::NodeId;
 use quorun_model::job::JobId;
 use quorun_model::requirement::{Labels, Requirement, parts_of_needs};
+use quorun_model::{Capability, NodeId, NodeOffer};
 use serde::{Deserialize, Serialize};
 
 /// A node that was admitted to a running cluster, as opposed to one of its initial nodes.
@@ -32,7 +32,7 @@ pub struct Node {
     pub slots: u32,
     /// Number of slots in use. A cancelled attempt keeps its slot until the worker reports its end.
     pub busy: u32,
-    /// Languages that it can run, in the form returned by [`needed`](quorun_model::language::needed).
+    /// The stored form of its [offer](Self::offer).
     pub languages: BTreeSet<String>,
     /// Version of the Quorun program that it runs.
     pub version: String,
@@ -90,6 +90,18 @@ impl Hosting {
 }
 
 impl Node {
+    /// Returns what the node offers.
+    #[must_use]
+    pub fn offer(&self) -> NodeOffer {
+        NodeOffer::decode(&self.languages)
+    }
+
+    /// Returns whether the node's sandboxes have a capability.
+    #[must_use]
+    pub fn has(&self, capability: Capability) -> bool {
+        NodeOffer::decode_capabilities(&self.languages).has(capability)
+    }
+
     /// Returns whether the node can take another attempt. Does not check whether the node is alive.
     #[must_use]
     pub fn has_room(&self) -> bool {

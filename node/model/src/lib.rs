@@ -8,6 +8,8 @@
 //! - [`language`] defines languages, and [`checkpoint`] the saved state of a session.
 //! - [`content`] and [`mod@file`] define the files that submissions refer to.
 //! - [`callback`] defines the requests that report the end of a job.
+//! - [`Executor`] names the kinds of sandbox, [`Capabilities`] what they give, and [`NodeOffer`] what a
+//!   node tells the cluster of that and of its languages.
 //! - [`requirement`] defines the labels of nodes, and what jobs require of them.
 //! - [`priority`] defines the levels of the queue.
 //! - [`time`] defines the date, and the steady time by which records age.
@@ -16,13 +18,16 @@
 #[cfg(feature = "bugs")]
 pub mod bugs;
 pub mod callback;
+mod capabilities;
 pub mod checkpoint;
 pub mod codec;
 pub mod content;
+mod executor;
 pub mod file;
 pub mod job;
 pub mod language;
 mod node_id;
+mod offer;
 mod owner;
 pub mod priority;
 pub mod program;
@@ -31,7 +36,9 @@ pub mod time;
 mod versions;
 
 pub use callback::{Callback, CallbackFormat, Delivery, DeliveryAttempt, DeliveryState, Secret};
+pub use capabilities::{Capabilities, Capability};
 pub use content::{Content, StoredContent};
+pub use executor::Executor;
 pub use file::{FileHash, FileTotals, StoredFile};
 pub use job::{
     Aggregation, Calls, Cause, Checker, CheckerProgram, Compile, Earned, GroupResult, GroupTree,
@@ -41,6 +48,7 @@ pub use job::{
 };
 pub use language::{Definition, Language, LanguageEntry, Pinned};
 pub use node_id::NodeId;
+pub use offer::{NodeOffer, WithdrawnFeature};
 pub use owner::Owner;
 pub use priority::{Priority, QueueSize};
 pub use program::{Commands, Limits, SourceFile, StepLimits};

@@ -14,7 +14,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use quorun_cli::local::ExecutorKind;
 use quorun_client::tls::{self, CaFile, Servers};
 use quorun_consensus::{ClusterId, Member, PeerAccess};
 use quorun_engine::admission::Bounds;
@@ -114,7 +113,7 @@ impl Config {
         // Scripts pass an empty name for Docker's default.
         settings.runtime = settings.runtime.filter(|name| !name.is_empty());
         ensure!(
-            settings.runtime.is_none() || settings.executor == ExecutorKind::Docker,
+            settings.runtime.is_none() || settings.has_engine(),
             "--runtime is for --executor docker; the {} executor has none",
             settings.executor.name()
         );
@@ -206,12 +205,7 @@ impl Config {
     pub fn executor_options(&self, labels: quorun_sandbox::Labels) -> Options {
         let settings = &self.settings;
         let slots = self.slots as usize;
-        let mut options = Options::new(
-            executor::kind(settings.executor),
-            slots,
-            labels,
-            settings.data.clone(),
-        );
+        let mut options = Options::new(settings.executor, slots, labels, settings.data.clone());
         options.max_jobs_per_sandbox = settings.max_jobs_per_sandbox.map(|jobs| jobs.max(1));
         options.zygotes = !settings.fresh_interpreters;
         options.cores = settings.cores.clone().unwrap_or_default().0;
@@ -260,6 +254,8 @@ fn default_slots(cores: u32, machine_nodes: u32, id: NodeId) -> u32 {
 
 #[cfg(test)]
 mod tests {
+    use quorun_model::Executor;
+
     use super::*;
 
     fn settings(id: NodeId, peers: &str) -> Settings {
@@ -367,13 +363,13 @@ mod tests {
             executor,
             ..settings(1, "1=a:1")
         };
-        let config = Config::new(with("runsc", ExecutorKind::Docker)).unwrap();
+        let config = Config::new(with("runsc", Executor::Docker)).unwrap();
         assert_eq!(config.settings.runtime.as_deref(), Some("runsc"));
         assert!(config.labels.contains_key("gvisor"));
         assert_eq!(config.labels["quorun/executor"], "docker");
-        let config = Config::new(with("", ExecutorKind::Process)).unwrap();
+        let config = Config::new(with("", Executor::Process)).unwrap();
         assert_eq!(config.settings.runtime, None);
-        assert!(error(with("runsc", ExecutorKind::Process)).contains("--executor docker"));
+        assert!(error(with("runsc", Executor::Process)).contains("--executor docker"));
     }
 
     #[test]

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use anyhow::ensure;
-use quorun_cli::local::ExecutorKind;
+use quorun_model::Executor;
+use quorun_sandbox::ContainerEngine;
+use quorun_sandbox::backend::Tools;
 
 /// Number of cores that a list can name.
 const MOST: u32 = 1024;
@@ -15,10 +17,10 @@ pub struct Cores(pub Vec<u32>);
 
 impl Cores {
     /// Returns the number of slots of a node with these cores and settings.
-    pub fn slots(&self, slots: Option<u32>, executor: ExecutorKind) -> anyhow::Result<u32> {
+    pub fn slots(&self, slots: Option<u32>, executor: Executor) -> anyhow::Result<u32> {
         let count = u32::try_from(self.0.len())?;
         ensure!(
-            matches!(executor, ExecutorKind::Docker),
+            quorun_sandbox::driver(executor).tools == Tools::Images,
             "--cores needs --executor docker"
         );
         ensure!(
@@ -26,7 +28,7 @@ impl Cores {
             "--cores makes the number of slots {count}; leave --slots out"
         );
         // Another engine may be on another machine.
-        if quorun_sandbox::Kind::has_usual_engine()
+        if ContainerEngine::is_at_usual_socket()
             && let Ok(online) = std::fs::read_to_string("/sys/devices/system/cpu/online")
             && let Ok(Self(cores)) = online.parse()
         {
@@ -66,12 +68,9 @@ mod tests {
 
     #[test]
     fn missing_core_is_rejected() {
-        let slots = |core| Cores(vec![core]).slots(None, ExecutorKind::Docker);
+        let slots = |core| Cores(vec![core]).slots(None, Executor::Docker);
         assert_eq!(slots(0).unwrap(), 1);
-        assert_eq!(
-            slots(MOST).is_ok(),
-            !quorun_sandbox::Kind::has_usual_engine()
-        );
+        assert_eq!(slots(MOST).is_ok(), !ContainerEngine::is_at_usual_socket());
     }
 
     #[test]

@@ -9,10 +9,11 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use clap::Args;
 use futures::stream::{FuturesUnordered, StreamExt};
-use quorun_cli::local::{self, ClusterConfig, ExecutorKind, Node, TempFolder};
-use quorun_cli::out;
+use quorun_cli::local::{ClusterConfig, Node, TempFolder, executor_parser};
+use quorun_cli::{local, out};
 use quorun_client::error::{UsageError, usage};
-use quorun_sandbox::Kind;
+use quorun_model::Executor;
+use quorun_sandbox::ContainerEngine;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::config::Config;
@@ -32,8 +33,8 @@ pub struct DevArgs {
     http: u16,
     /// How jobs are executed; `native` needs no Docker, and `process` does NOT isolate programs from
     /// this machine
-    #[arg(long, value_enum, default_value = "docker")]
-    executor: ExecutorKind,
+    #[arg(long, value_parser = executor_parser(), default_value = "docker")]
+    executor: Executor,
     /// Directory that keeps the cluster's data for the next start [default: a temporary directory]
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
@@ -128,7 +129,7 @@ pub async fn dev(args: DevArgs) -> anyhow::Result<ExitCode> {
     let tokens = settings.tokens.is_some();
     let node_config = Config::new(settings)?;
     let _build = match node_config.languages.first() {
-        Some(first) if config.executor == ExecutorKind::Docker => {
+        Some(first) if node_config.settings.has_engine() => {
             require_engine().await?;
             images::provide(&first.image).await?
         }
@@ -141,8 +142,11 @@ pub async fn dev(args: DevArgs) -> anyhow::Result<ExitCode> {
     let result = supervise(&config, &mut nodes, tokens).await;
     local::end(nodes).await;
     if temporary.is_some()
-        && config.executor == ExecutorKind::Docker
-        && let Err(reason) = Box::pin(Kind::release_images(node_config.cluster.to_string())).await
+        && node_config.settings.has_engine()
+        && let Err(reason) = Box::pin(ContainerEngine::release_images(
+            node_config.cluster.to_string(),
+        ))
+        .await
     {
         say(&format!(
             "the images of sessions keep their tags: {reason}\n"
@@ -154,7 +158,7 @@ pub async fn dev(args: DevArgs) -> anyhow::Result<ExitCode> {
 
 /// Fails unless a container engine answers. Without one, the nodes would never become ready.
 async fn require_engine() -> anyhow::Result<()> {
-    if let Err((cause, remedy)) = Box::pin(Kind::container_engine()).await {
+    if let Err((cause, remedy)) = Box::pin(ContainerEngine::describe()).await {
         let remedy = remedy.trim_end_matches('.');
         bail!("{cause}. {remedy}. To run without containers: quorun dev --executor native");
     }

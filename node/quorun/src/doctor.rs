@@ -10,8 +10,8 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
-use quorun_cli::local::ExecutorKind;
 use quorun_cli::println;
+use quorun_sandbox::backend::Tools;
 
 use self::report::Report;
 use crate::config::Config;
@@ -56,12 +56,11 @@ pub async fn doctor(args: DoctorArgs) -> anyhow::Result<ExitCode> {
         settings.peers = Some(format!("{}=127.0.0.1:7000", settings.id.get_or_insert(1)));
     }
     let mut report = Report::default();
-    let has_engine =
-        settings.executor == ExecutorKind::Docker && sandboxes::engine(&mut report).await;
+    let has_engine = settings.has_engine() && sandboxes::engine(&mut report).await;
     if args.engine_only {
         return Ok(report.exit_code());
     }
-    if settings.executor == ExecutorKind::Docker && !has_engine {
+    if settings.has_engine() && !has_engine {
         println!("For a node without Docker, run: quorun doctor -- --executor native");
     }
     let remedy =
@@ -72,7 +71,7 @@ pub async fn doctor(args: DoctorArgs) -> anyhow::Result<ExitCode> {
                 machine::compose(&mut report);
                 Box::pin(sandboxes::programs(&mut report, &config)).await?;
             }
-            if config.settings.executor == ExecutorKind::Native {
+            if config.settings.tools() == Tools::Host {
                 Box::pin(native::check(&mut report, &config)).await?;
             }
             if machine::data_folder(&mut report, &config.settings)

@@ -88,7 +88,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     }
     tasks.spawn(app.sessions.clone().convert_chains());
     tasks.spawn(app.sessions.clone().renew_used());
-    if base.executor.has_images() {
+    if base.executor.image_store().is_some() {
         let supply = base.executor.containers().clone();
         tasks.spawn(
             app.sessions

@@ -11,10 +11,11 @@ use clap::builder::{BoolishValueParser, Resettable};
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, ValueEnum, value_parser};
-use quorun_cli::local::ExecutorKind;
+use quorun_cli::local::executor_parser;
 use quorun_engine::limits::{HIGHEST, KEPT_MB, LEAST, LONGEST_S};
-use quorun_model::NodeId;
+use quorun_model::{Executor, NodeId};
 use quorun_sandbox::Options;
+use quorun_sandbox::backend::Tools;
 use quorun_text::document::text_of;
 
 use crate::usage::of_clap;
@@ -87,8 +88,8 @@ pub struct Settings {
     #[arg(long, value_name = "DIR", default_value = "./data")]
     pub data: PathBuf,
     /// How jobs are executed
-    #[arg(long, value_enum, ignore_case = true, default_value_t = ExecutorKind::Docker)]
-    pub executor: ExecutorKind,
+    #[arg(long, value_parser = executor_parser(), ignore_case = true, default_value = "docker")]
+    pub executor: Executor,
     /// How --executor native keeps programs from the machine
     #[arg(long, value_enum, ignore_case = true, default_value_t = NativeIsolation::Auto)]
     pub native_isolation: NativeIsolation,
@@ -486,6 +487,16 @@ pub struct Settings {
 }
 
 impl Settings {
+    /// Returns where the tools of the node's programs come from.
+    pub const fn tools(&self) -> Tools {
+        quorun_sandbox::driver(self.executor).tools
+    }
+
+    /// Returns whether the node's sandboxes are containers of an engine.
+    pub fn has_engine(&self) -> bool {
+        self.tools() == Tools::Images
+    }
+
     /// Returns the name of the cluster.
     pub fn cluster_name(&self) -> &str {
         self.cluster.as_deref().unwrap_or("quorun")
@@ -648,7 +659,7 @@ mod tests {
         for saved in [text.as_bytes(), &wide] {
             let found = merged(saved).unwrap();
             assert_eq!((found.id, found.slots), (Some(1), Some(3)));
-            assert_eq!(found.executor, ExecutorKind::Process);
+            assert_eq!(found.executor, Executor::Process);
             assert!(found.open);
         }
         for (text, words) in [

@@ -1,204 +1,236 @@
-//! Backends that create sandboxes: the container engine or the operating system.
+//! The interface of a back end, which creates and removes sandboxes.
+//!
+//! A back end is one private directory in `backends`. It has a [`Driver`], which the node can consult
+//! before anything runs, and implements [`Backend`]. What it does not declare, it lacks.
 
-use crate::backends::docker::Docker;
-use crate::backends::native::Native;
-use crate::backends::process::Processes;
-use crate::options::Kind;
-use crate::types::{CreateError, MachineKey, SandboxHandle, SandboxKey};
+use std::fmt::Debug;
+use std::io;
+use std::path::PathBuf;
 
-/// The available backends.
+use async_trait::async_trait;
+use quorun_metrics::Times;
+use quorun_model::{Capabilities, Language, Limits};
+
+use crate::image_store::ImageStore;
+use crate::options::Options;
+use crate::types::{CreateError, MachineKey, MachineSize, Presence, SandboxHandle, SandboxKey};
+
+/// What is known of a back end before it is opened.
 #[derive(Debug)]
-pub enum Backend {
-    Docker(Box<Docker>),
-    Process(Processes),
-    /// Creates no sandboxes; see [`crate::backends::noop`].
-    Noop,
-    #[cfg(feature = "simulation")]
-    Simulated(crate::backends::simulation::SimulatedEngine),
-    #[cfg(test)]
-    Fake(crate::backends::fake::Fake),
+pub struct Driver {
+    /// Source of the programs' tools.
+    pub tools: Tools,
+    /// The settings that select it, each with the capabilities that it gives. Remedies and the
+    /// manual's table name them. A stand-in has none.
+    pub variants: &'static [Variant],
+    /// Checks that the back end can be opened with these options. Returns what `quorun doctor` reports
+    /// of it, or else the cause with its remedy.
+    pub examine: fn(&Options) -> Result<Vec<Finding>, String>,
+    pub(crate) open: fn(&Options) -> Result<Box<dyn Backend>, StartError>,
 }
 
-impl Backend {
-    /// Returns the key of the sandboxes without a network for an image with this much memory.
-    pub fn key(&self, image: &str, memory_kb: u64) -> SandboxKey {
-        match self {
-            Self::Docker(_) => SandboxKey {
-                image: image.to_owned(),
-                memory_kb,
-                network: false,
-            },
-            #[cfg(test)]
-            Self::Fake(_) => SandboxKey {
-                image: image.to_owned(),
-                memory_kb,
-                network: false,
-            },
-            #[cfg(feature = "simulation")]
-            Self::Simulated(_) => SandboxKey {
-                image: image.to_owned(),
-                memory_kb,
-                network: false,
-            },
-            // Child processes do not differ by image or memory.
-            Self::Process(_) => SandboxKey {
-                image: "process".to_owned(),
-                memory_kb: 0,
-                network: false,
-            },
-            Self::Noop => SandboxKey {
-                image: "noop".to_owned(),
-                memory_kb: 0,
-                network: false,
-            },
-        }
-    }
+/// Source of the compilers and interpreters in a back end's sandboxes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tools {
+    /// The images of a container engine.
+    Images,
+    /// The node's host. Each language proves itself with its example.
+    Host,
+    /// The back end stands in for containers in tests and measurements, and takes all their work.
+    StandIn,
+}
 
-    /// Creates a sandbox and waits until its warden is ready.
-    pub async fn create(&self, key: &SandboxKey) -> Result<SandboxHandle, CreateError> {
-        match self {
-            Self::Docker(docker) => docker.create(key, None).await,
-            Self::Process(processes) => processes.create(key.network, false).await,
-            #[cfg(feature = "simulation")]
-            Self::Simulated(engine) => engine.create(false).await,
-            Self::Noop => Err(CreateError::Other(
-                "the no-op executor has no sandboxes".to_owned(),
-            )),
-            #[cfg(test)]
-            Self::Fake(fake) => fake.create(key).await,
-        }
-    }
+/// A way to configure a back end.
+#[derive(Clone, Copy, Debug)]
+pub struct Variant {
+    /// The option of `quorun serve` that selects it.
+    pub setting: &'static str,
+    /// What its sandboxes give.
+    pub capabilities: Capabilities,
+}
 
-    /// Creates the container of a session's machine, and waits until its warden is ready.
-    pub(crate) async fn create_machine(
+/// A line of `quorun doctor`.
+#[derive(Clone, Debug)]
+pub enum Finding {
+    /// Something that works.
+    Good {
+        /// Subject of the line.
+        topic: &'static str,
+        /// What was found.
+        found: String,
+    },
+    /// Something with which the node still works.
+    Weakness {
+        /// Subject of the line.
+        topic: &'static str,
+        /// What was found.
+        found: String,
+        /// What helps. Empty if nothing does, or if `found` says it.
+        remedy: &'static str,
+    },
+}
+
+/// Reason why a node's sandboxes cannot start.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// The settings are wrong.
+    #[error("{0}")]
+    InvalidOptions(String),
+    /// This host cannot confine programs.
+    #[error("the native executor cannot run here: {0}")]
+    Unguarded(String),
+    /// The data folder cannot be used.
+    #[error("preparing the sandboxes below {folder}: {source}")]
+    Folder {
+        /// Path of the folder.
+        folder: PathBuf,
+        /// Cause of the error.
+        source: io::Error,
+    },
+}
+
+/// What an open back end can do. The default declares nothing.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Declaration {
+    /// What its sandboxes give to programs.
+    pub capabilities: Capabilities,
+    /// True if it runs programs at all. Otherwise every job is accepted without a sandbox.
+    pub runs_programs: bool,
+    /// True if a sandbox is made for one image and one memory limit. Otherwise all are alike.
+    pub has_sized_sandboxes: bool,
+    /// True if the interpreters in its sandboxes have the hooks of the standard image.
+    pub has_hooks: bool,
+    /// True if programs can be forked from templates in its sandboxes.
+    pub has_templates: bool,
+    /// True if its sandboxes are in a directory that other programs of the host clean.
+    pub can_lose_files: bool,
+    /// Who limits the memory and the processes of a session.
+    pub limiter: Limiter,
+}
+
+/// Enforcer of a session's limits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Limiter {
+    /// The back end, in [`Backend::resize`].
+    #[default]
+    Backend,
+    /// The warden.
+    Warden,
+    /// The warden, up to the memory with which the container was made. That is so in gVisor.
+    WardenWithinFirstSize,
+}
+
+/// A compiler or a program that has ended with an error.
+#[derive(Debug)]
+pub struct Crash<'a> {
+    /// Signal that has ended it.
+    pub signal: Option<i32>,
+    /// What it has printed.
+    pub printed: Vec<&'a [u8]>,
+}
+
+/// Maker of sandboxes. Each sandbox is a link to a warden, so the other modules treat all alike.
+///
+/// The provided methods are right for a back end that has nothing of the kind.
+#[async_trait]
+pub trait Backend: Debug + Send + Sync {
+    /// Returns what it can do. An engine can change that while the node runs.
+    fn declaration(&self) -> Declaration;
+
+    /// Returns whether programs in a language can run here.
+    async fn presence(&self, language: &Language) -> Presence;
+
+    /// Creates a sandbox for jobs, or with `session` the container of a session, and waits until its
+    /// warden is ready.
+    async fn create(
         &self,
-        image: &str,
-        machine: MachineKey,
-    ) -> Result<SandboxHandle, CreateError> {
-        let key = SandboxKey {
-            network: true,
-            ..self.key(image, machine.size.memory_kb)
-        };
-        match self {
-            Self::Docker(docker) => docker.create(&key, Some(machine)).await,
-            Self::Process(processes) => processes.create(true, true).await,
-            #[cfg(feature = "simulation")]
-            Self::Simulated(engine) => engine.create(true).await,
-            _ => self.create(&key).await,
-        }
-    }
-
-    /// Returns the pace of the requests that create and start containers.
-    pub(crate) fn creations(&self) -> quorun_metrics::Times {
-        match self {
-            Self::Docker(docker) => docker.creations.times(),
-            #[cfg(feature = "simulation")]
-            Self::Simulated(engine) => engine.creations.times(),
-            _ => quorun_metrics::Times::default(),
-        }
-    }
-
-    /// Returns whether sandboxes run in gVisor.
-    pub fn is_gvisor(&self) -> bool {
-        matches!(self, Self::Docker(docker) if docker.is_gvisor())
-    }
-
-    /// Returns the kind of the executor.
-    pub fn kind(&self) -> Kind {
-        match self {
-            Self::Process(_) if self.native().is_some() => Kind::Native,
-            Self::Process(_) => Kind::Process,
-            Self::Noop => Kind::Noop,
-            _ => Kind::Docker,
-        }
-    }
-
-    /// Returns the folder and the toolchains of [native](crate::backends::native) sandboxes.
-    pub fn native(&self) -> Option<&Native> {
-        match self {
-            Self::Process(processes) => processes.as_native(),
-            _ => None,
-        }
-    }
-
-    /// Returns whether the memory and the processes of a machine are limited through its warden.
-    pub fn limits_within(&self) -> bool {
-        self.is_gvisor() || self.native().is_some()
-    }
+        key: &SandboxKey,
+        session: Option<MachineKey>,
+    ) -> Result<SandboxHandle, CreateError>;
 
     /// Removes a sandbox, whatever its state.
-    pub async fn remove(&self, handle: SandboxHandle) {
-        match self {
-            Self::Docker(docker) => docker.remove(handle).await,
-            Self::Process(processes) => processes.remove(handle).await,
-            #[cfg(feature = "simulation")]
-            Self::Simulated(_) => {}
-            Self::Noop => {}
-            #[cfg(test)]
-            Self::Fake(fake) => fake.remove(handle).await,
-        }
-    }
+    async fn remove(&self, handle: SandboxHandle);
 
-    /// Returns whether the whole sandbox is known to have been killed because it ran out of memory.
-    pub async fn was_out_of_memory(&self, id: &str) -> bool {
-        match self {
-            Self::Docker(docker) => docker.was_out_of_memory(id).await,
-            _ => false,
-        }
+    /// Removes all remaining sandboxes of this node, up to this incarnation.
+    async fn remove_all(&self);
+
+    /// Returns the store of its images.
+    fn image_store(&self) -> Option<&dyn ImageStore> {
+        None
     }
 
     /// Checks that sandboxes can be created now. Returns the reason if they cannot.
-    pub async fn check(&self) -> Result<(), String> {
-        match self {
-            Self::Docker(docker) => docker.check().await,
-            Self::Process(processes) => processes.as_native().map_or(Ok(()), Native::check),
-            #[cfg(feature = "simulation")]
-            Self::Simulated(engine) => engine.check().await,
-            _ => Ok(()),
-        }
+    async fn check(&self) -> Result<(), String> {
+        Ok(())
     }
 
-    /// Removes the sandboxes left by earlier incarnations of this node.
-    pub async fn remove_orphans(&self) {
-        // The process backend removes them when it is created.
-        if let Self::Docker(docker) = self {
-            docker.remove_orphans().await;
-        }
+    /// Returns the pace of the requests that create sandboxes.
+    fn creations(&self) -> Times {
+        Times::default()
     }
 
-    /// Removes the sandboxes that another node left, up to and including this incarnation, if this
-    /// node's engine holds them.
-    pub async fn remove_orphans_of(&self, node: u64, incarnation: u64) {
-        if let Self::Docker(docker) = self {
-            docker.remove_orphans_of(node, incarnation).await;
-        }
+    /// Prepares what the tools of a language would otherwise prepare in each job.
+    async fn prepare_tools(&self, _language: &Language) -> Result<(), String> {
+        Ok(())
     }
+
+    /// Changes the limits of a session's container, if it is the [`Limiter`].
+    async fn resize(&self, _id: &str, _size: MachineSize) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Restricts a sandbox to a list of cores.
+    async fn pin(&self, _id: &str, _cores: &str) -> Result<(), String> {
+        Err("--cores needs --executor docker".to_owned())
+    }
+
+    /// Returns whether a whole sandbox is known to have been killed because it ran out of memory.
+    async fn was_out_of_memory(&self, _id: &str) -> bool {
+        false
+    }
+
+    /// Checks that the disk which the sandboxes share has room. A job has just failed.
+    ///
+    /// # Errors
+    /// Returns the reason if it has none.
+    fn check_room(&self) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Returns a number that grows whenever all sandboxes were removed from outside.
+    fn losses(&self) -> u64 {
+        0
+    }
+
+    /// Describes a limit of the host that can have caused one of these crashes of a job.
+    fn find_low_limit(&self, _limits: &Limits, _crashes: &[Crash<'_>]) -> Option<String> {
+        None
+    }
+
+    /// Removes the sandboxes that earlier incarnations of this node have left.
+    async fn remove_orphans(&self) {}
+
+    /// Removes the sandboxes that another node has left within reach, up to this incarnation.
+    async fn remove_orphans_of(&self, _node: u64, _incarnation: u64) {}
 
     /// Returns whether there are sandboxes whose removal has failed.
-    pub(crate) fn has_leftovers(&self) -> bool {
-        match self {
-            Self::Docker(docker) => docker.has_leftovers(),
-            _ => false,
-        }
+    fn has_leftovers(&self) -> bool {
+        false
     }
 
     /// Retries the removal of those sandboxes.
-    pub(crate) async fn retry_removals(&self) {
-        if let Self::Docker(docker) = self {
-            docker.retry_removals().await;
-        }
-    }
+    async fn retry_removals(&self) {}
+}
 
-    /// Removes all remaining sandboxes of this node, up to this incarnation.
-    pub(crate) async fn remove_all(&self) {
-        match self {
-            Self::Docker(docker) => docker.remove_all().await,
-            Self::Process(processes) => processes.remove_all().await,
-            #[cfg(feature = "simulation")]
-            Self::Simulated(_) => {}
-            Self::Noop => {}
-            #[cfg(test)]
-            Self::Fake(fake) => fake.remove_all(),
+impl dyn Backend {
+    /// Returns the key of the sandboxes without a network for an image with this much memory.
+    #[must_use]
+    pub fn key(&self, image: &str, memory_kb: u64) -> SandboxKey {
+        let mut key = SandboxKey::default();
+        if self.declaration().has_sized_sandboxes {
+            image.clone_into(&mut key.image);
+            key.memory_kb = memory_kb;
         }
+        key
     }
 }

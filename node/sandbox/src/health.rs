@@ -137,7 +137,7 @@ impl HealthState {
         self.is_suspended.store(false, Ordering::Release);
     }
 
-    pub fn is_suspended(&self) -> bool {
+    pub(crate) fn is_suspended(&self) -> bool {
         self.is_suspended.load(Ordering::Acquire)
     }
 

@@ -1,23 +1,10 @@
-//! Configuration of an executor.
+//! Configuration of a node's sandboxes.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorun_model::Executor;
 use quorun_warden::protocol::native::Isolation;
-
-/// Environment in which jobs run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    /// Containers of the local engine.
-    Docker,
-    /// Child processes of the node, which the kernel confines.
-    Native,
-    /// Child processes of the node, without isolation.
-    Process,
-    /// No execution: every attempt ends at once. This serves only to measure the system around the
-    /// execution.
-    Noop,
-}
 
 /// Identity of the node that a sandbox belongs to. It is attached to containers as labels, so that
 /// nodes that share an engine can tell their sandboxes apart.
@@ -31,11 +18,11 @@ pub struct Labels {
     pub incarnation: u64,
 }
 
-/// Settings of an executor.
+/// Settings of a node's sandboxes, and of the judge that uses them.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Environment in which jobs run.
-    pub kind: Kind,
+    /// Kind of the sandboxes.
+    pub executor: Executor,
     /// Maximum number of jobs that run at the same time.
     pub slots: usize,
     /// The core of each slot, or none if sandboxes may use all. Only available in containers.
@@ -101,9 +88,9 @@ impl Options {
 
     /// Returns the default settings of a node.
     #[must_use]
-    pub fn new(kind: Kind, slots: usize, labels: Labels, data_dir: PathBuf) -> Self {
+    pub fn new(executor: Executor, slots: usize, labels: Labels, data_dir: PathBuf) -> Self {
         Self {
-            kind,
+            executor,
             slots,
             cores: Vec::new(),
             labels,

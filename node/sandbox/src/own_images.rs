@@ -50,6 +50,8 @@ pub fn current(name: &str) -> String {
 
 /// Repository of the images with a layer that a node has made. No registry can have its domain.
 pub(crate) const LAYERS: &str = "quorun.invalid/layer";
+/// Repository of the tags that keep the builds of sessions on the engine. No registry can have its domain.
+pub(crate) const HOLDS: &str = "quorun.invalid/kept";
 
 /// Returns whether an image has such a layer, and so files that a client has chosen.
 pub fn is_layer(image: &str) -> bool {

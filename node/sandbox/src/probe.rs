@@ -105,7 +105,7 @@ async fn try_images(pool: &Pool) -> Result<(), String> {
         .iter()
         .filter(|key| tried.insert(&key.image))
     {
-        match pool.backend().create(key).await {
+        match pool.backend().create(key, None).await {
             Ok(mut handle) => {
                 outcome = run_small_job(&mut handle.link).await;
                 pool.remove(handle);

@@ -3,7 +3,7 @@
 use crate::warden_client::Link;
 
 /// Properties of a sandbox. Sandboxes with the same key are interchangeable.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SandboxKey {
     /// Name of the image.
     pub image: String,

@@ -544,8 +544,8 @@ pub struct Report {
     pub limit: Option<LimitHit>,
     /// Reason why the program could not be started.
     pub start_error: Option<StartError>,
-    /// `true` if it has exited with an error after a native sandbox had refused it an internet socket.
-    pub has_failed_without_sockets: bool,
+    /// `true` if a native sandbox has refused it an internet socket.
+    pub was_refused_socket: bool,
 }
 
 /// Reason for which a step was ended early.

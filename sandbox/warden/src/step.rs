@@ -540,8 +540,7 @@ impl RunningStep {
             stderr_truncated: self.stderr.truncated(),
             limit,
             start_error: None,
-            has_failed_without_sockets: exit_code.is_some_and(|code| code != 0)
-                && supervision::count(Count::RefusedSockets) > Some(0),
+            was_refused_socket: supervision::count(Count::RefusedSockets) > Some(0),
         }
     }
 }

@@ -9,9 +9,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorun_harness::by_executor;
 use quorun_judge::{JobStreams, Judge, Task, Work};
+use quorun_model::Executor;
 use quorun_model::job::{JobId, JobResult, JobSpec, Limits, SourceFile, StepLimits, Verdict};
 use quorun_model::language::Language;
-use quorun_sandbox::{Health, JobFiles, Kind, Labels, Options};
+use quorun_sandbox::{Health, JobFiles, Labels, Options};
 use quorun_tests::engine::Sweep;
 use quorun_tests::{Engine, LONG, eventually};
 use tokio::runtime::Runtime;
@@ -379,8 +380,8 @@ impl Sandbox {
             .enable_all()
             .build()
             .expect("a runtime");
-        let kind = by_executor(Kind::Docker, Kind::Native);
-        let engine = (kind == Kind::Docker).then(|| runtime.block_on(Engine::find()));
+        let kind = by_executor(Executor::Docker, Executor::Native);
+        let engine = (kind == Executor::Docker).then(|| runtime.block_on(Engine::find()));
         let data = tempfile::tempdir().expect("a folder");
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         // Both suites of attacks have their own counter.
@@ -412,7 +413,7 @@ impl Sandbox {
             upkeep,
             engine,
             memory_kb,
-            _sweep: (kind == Kind::Docker).then(|| Sweep::of(&cluster)),
+            _sweep: (kind == Executor::Docker).then(|| Sweep::of(&cluster)),
             cluster,
             _data: data,
         };

@@ -9,7 +9,6 @@ use axum::extract::FromRef;
 use quorun_api::bounded::BoundedVec;
 use quorun_engine::jobs::{Details, Jobs};
 use quorun_engine::languages::Catalogue;
-use quorun_engine::languages::executors::Ability;
 use quorun_engine::languages::registry::LanguageRegistry;
 use quorun_engine::submission::{Data, Draft, DraftFile, Submissions};
 use quorun_http::app::{App, Shutdown};
@@ -17,7 +16,7 @@ use quorun_http::error::ApiError;
 use quorun_http::v1::sessions::SessionClient;
 use quorun_ledger::session::SessionSettings;
 use quorun_model::action::{Action, Code, Command, Context, Mode, RunSpec};
-use quorun_model::{IdempotencyKey, JobId, Limits};
+use quorun_model::{Capability, IdempotencyKey, JobId, Limits};
 use quorun_sessions::{LANGUAGES, Sessions, Step};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -261,7 +260,7 @@ pub fn list(services: &Services) -> Vec<Value> {
         .advertised()
         .map(|known| known.language.name.as_str())
         .collect();
-    let has_ports = current.executors().give(Ability::Loopback);
+    let has_ports = current.has(Capability::Loopback);
     let tools = TOOLS.iter().map(|(tool, name, about)| {
         let reads = matches!(
             tool,
@@ -561,7 +560,7 @@ impl Call {
             }
             Tool::ListLanguages | Tool::RunCode => {
                 let listing = self.services.catalogue.list().await;
-                let has_images = listing.languages.executors().give(Ability::Images);
+                let has_images = listing.languages.has(Capability::Images);
                 let lines = listing.languages.advertised().map(|known| {
                     let line = format!("{}: {}", known.language.name, known.language.title);
                     // Only the titles of an image's languages have versions.

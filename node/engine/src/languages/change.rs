@@ -204,7 +204,8 @@ impl Catalogue {
             Presence::Missing(_) if self.parts.pulls => language.image.clone(),
             Presence::Missing(_) | Presence::Unknown(_) => return None,
         };
-        executor.digest_in_registry(&image, REGISTRY_TIMEOUT).await
+        let asked = executor.image_store()?.digest_in_registry(&image);
+        tokio::time::timeout(REGISTRY_TIMEOUT, asked).await.ok()?
     }
 
     /// Proposes the change of a language, and waits until this node has applied it.

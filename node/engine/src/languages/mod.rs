@@ -8,11 +8,12 @@ mod catalogue;
 mod change;
 mod definition;
 mod error;
-pub mod executors;
 mod image_name;
 pub mod images;
 mod limits;
+pub mod offers;
 pub mod registry;
+mod titles;
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -5,45 +5,23 @@
 //! when the entry is removed. A job in a language of the ledger carries its definition (see
 //! [`quorun_model::Pinned`]), and waits for a node that can run this definition.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use quorun_api::cluster::DOCKER_LABEL;
 use quorun_consensus::Handle;
 use quorun_languages::features::Feature;
-use quorun_ledger::Node;
 use quorun_model::language::{Definition, LanguageEntry, needed};
-use quorun_model::{JobSpec, Language, NodeId, Pinned, Resource};
-use quorun_sandbox::{Ability, Kind, own_images};
+use quorun_model::{
+    Capabilities, Capability, JobSpec, Language, NodeId, NodeOffer, Pinned, Resource,
+};
+use quorun_sandbox::own_images;
 use tokio::sync::watch;
 
-use crate::languages::executors::{Executors, has_label, without_versions};
+use crate::languages::offers::Offers;
+use crate::languages::titles::without_versions;
 use crate::ledger;
 use crate::ledger_cache::LedgerCache;
-
-/// Addition to a language among those in a node's record. No job needs one, so the ledger and nodes
-/// of older versions ignore it.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Mark {
-    /// The language's image is on its way to the node.
-    Coming,
-    /// The node runs the language in the base image.
-    Base,
-    /// The node has withdrawn a feature of the language.
-    Lacks(Feature),
-}
-
-impl Mark {
-    /// Returns the entry of the record for a requirement.
-    pub(crate) fn of(self, needs: &str) -> String {
-        match self {
-            Self::Coming => format!("coming:{needs}"),
-            Self::Base => format!("base:{needs}"),
-            Self::Lacks(feature) => format!("lacks:{feature}:{needs}"),
-        }
-    }
-}
 
 /// A language that submissions can name.
 #[derive(Clone, Debug)]
@@ -74,13 +52,7 @@ impl RegisteredLanguage {
 #[derive(Clone, Debug, Default)]
 pub struct Snapshot {
     known: Vec<RegisteredLanguage>,
-    /// Nodes that are not lost, with the requirements that they meet.
-    nodes: BTreeMap<NodeId, BTreeSet<String>>,
-    /// Requirements met by nodes that are lost but not removed.
-    lost: BTreeSet<String>,
-    executors: Executors,
-    /// Requirements met by Docker nodes, also by lost ones.
-    in_docker: BTreeSet<String>,
+    offers: Offers,
     /// Languages of the extra images, whether a node has them or not.
     extra: Arc<Vec<Language>>,
 }
@@ -89,7 +61,7 @@ impl Snapshot {
     fn new<'a>(
         file: impl IntoIterator<Item = &'a Language>,
         mut entries: BTreeMap<String, LanguageEntry>,
-        nodes: Vec<Node>,
+        offers: Offers,
     ) -> Self {
         let mut known = Vec::new();
         for language in file {
@@ -128,44 +100,31 @@ impl Snapshot {
             });
         }
 
-        let executors = Executors::of(&nodes);
-        let docker_nodes = nodes.iter().filter(|node| has_label(node, DOCKER_LABEL));
-        let in_docker = docker_nodes
-            .flat_map(|node| node.languages.clone())
-            .collect();
-        let (lost, nodes): (Vec<_>, Vec<_>) = nodes.into_iter().partition(|node| node.lost);
+        // The tools of a native node are not those of the standard image.
+        if offers.has_native() {
+            for known in &mut known {
+                if known.definition.is_none() && own_images::is_standard(&known.image) {
+                    known.language.title = without_versions(&known.language.title);
+                }
+            }
+        }
         Self {
             known,
-            executors,
-            in_docker,
-            nodes: nodes
-                .into_iter()
-                .map(|node| (node.id, node.languages))
-                .collect(),
-            lost: lost.into_iter().flat_map(|node| node.languages).collect(),
+            offers,
             extra: Arc::default(),
         }
     }
 
-    /// Notes that the cluster has a native node, whose tools are not those of the standard image.
-    fn note_native(&mut self) {
-        self.executors.has_native = true;
-        for known in &mut self.known {
-            if known.definition.is_none() && own_images::is_standard(&known.image) {
-                known.language.title = without_versions(&known.language.title);
-            }
-        }
-    }
-
-    /// Returns the kinds of nodes that the cluster has.
+    /// Returns what the nodes offer.
     #[must_use]
-    pub const fn executors(&self) -> Executors {
-        self.executors
+    pub const fn offers(&self) -> &Offers {
+        &self.offers
     }
 
-    /// Returns whether a Docker node meets a requirement, now or when its image has arrived.
-    pub(crate) fn runs_in_docker(&self, needs: &str) -> bool {
-        self.in_docker.contains(needs) || self.in_docker.contains(&Mark::Coming.of(needs))
+    /// Returns whether a node of the cluster has a capability.
+    #[must_use]
+    pub fn has(&self, capability: Capability) -> bool {
+        self.offers.capabilities().has(capability)
     }
 
     /// Returns all languages: those of the file in the file's order, then the others by name.
@@ -195,7 +154,7 @@ impl Snapshot {
             return None;
         }
         let image = &crate::languages::find(&self.extra, name)?.image;
-        if !self.executors.give(Ability::Images) {
+        if !self.has(Capability::Images) {
             return Some(format!(
                 "its image, {image}, needs a node with --executor docker"
             ));
@@ -208,57 +167,64 @@ impl Snapshot {
 
     /// Returns the nodes that are not lost.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.nodes.keys().copied()
+        self.offers.live().map(|(id, _)| id)
+    }
+
+    /// Returns the nodes that are not lost, and whose offer meets a condition.
+    fn nodes_with(&self, condition: impl Fn(&NodeOffer) -> bool) -> impl Iterator<Item = NodeId> {
+        let meeting = self
+            .offers
+            .live()
+            .filter(move |(_, offer)| condition(offer));
+        meeting.map(|(id, _)| id)
     }
 
     /// Returns the nodes that are not lost and meet a requirement.
     pub fn runners<'a>(&'a self, needs: &'a str) -> impl Iterator<Item = NodeId> + 'a {
-        let can = self.nodes.iter().filter(|(_, can)| can.contains(needs));
-        can.map(|(id, _)| *id)
+        self.nodes_with(move |offer| offer.languages.contains(needs))
     }
 
-    /// Returns the nodes that are not lost and have a mark for a requirement.
-    pub(crate) fn marked(&self, mark: Mark, needs: &str) -> impl Iterator<Item = NodeId> {
-        let entry = mark.of(needs);
-        let marked = self
-            .nodes
-            .iter()
-            .filter(move |(_, can)| can.contains(&entry));
-        marked.map(|(id, _)| *id)
+    /// Returns the nodes to which the image of a requirement is on its way.
+    pub(crate) fn awaiting(&self, needs: &str) -> impl Iterator<Item = NodeId> {
+        self.nodes_with(move |offer| offer.coming.contains(needs))
     }
 
     /// Returns the nodes that meet a requirement without the base image.
-    pub(crate) fn full_runners<'a>(&'a self, needs: &'a str) -> impl Iterator<Item = NodeId> + 'a {
-        let is_full = move |node: &NodeId| self.marked(Mark::Base, needs).all(|base| base != *node);
-        self.runners(needs).filter(is_full)
+    pub(crate) fn full_runners(&self, needs: &str) -> impl Iterator<Item = NodeId> {
+        self.nodes_with(move |offer| {
+            offer.languages.contains(needs) && !offer.in_base_image.contains(needs)
+        })
     }
 
     /// Returns the nodes that meet a requirement, and have not withdrawn a feature of it.
-    pub(crate) fn runners_with<'a>(
-        &'a self,
-        needs: &'a str,
+    pub(crate) fn runners_with(
+        &self,
+        needs: &str,
         feature: Feature,
-    ) -> impl Iterator<Item = NodeId> + 'a {
-        let has_it = move |node: &NodeId| {
-            self.marked(Mark::Lacks(feature), needs)
-                .all(|other| other != *node)
-        };
-        self.runners(needs).filter(has_it)
+    ) -> impl Iterator<Item = NodeId> {
+        self.nodes_with(move |offer| has_feature(offer, needs, feature))
+    }
+
+    /// Returns the nodes that have withdrawn a feature of a requirement.
+    pub(crate) fn lacking(&self, needs: &str, feature: Feature) -> impl Iterator<Item = NodeId> {
+        self.nodes_with(move |offer| offer.has_withdrawn(needs, feature.name()))
     }
 
     /// Returns whether all nodes with a language have withdrawn a feature of it.
     pub(crate) fn lack(&self, needs: &str, feature: Feature) -> bool {
-        let mark = Mark::Lacks(feature);
-        let may_return = self.may_come_back(needs) && !self.lost.contains(&mark.of(needs));
-        self.marked(mark, needs).next().is_some()
+        let may_return = self
+            .offers
+            .lost()
+            .any(|offer| has_feature(offer, needs, feature));
+        self.lacking(needs, feature).next().is_some()
             && self.runners_with(needs, feature).next().is_none()
-            && self.marked(Mark::Coming, needs).next().is_none()
+            && self.awaiting(needs).next().is_none()
             && !may_return
     }
 
     /// Returns the image of a requirement if no node has it and it is on its way.
     pub fn awaited_image(&self, needs: &str) -> Option<Resource> {
-        self.marked(Mark::Coming, needs).next()?;
+        self.awaiting(needs).next()?;
         let known = self.known.iter().find(|known| known.needs() == needs)?;
         let is_awaited = self.full_runners(needs).next().is_none();
         is_awaited.then(|| Resource::Image(own_images::current(&known.image)))
@@ -267,7 +233,9 @@ impl Snapshot {
     /// Returns whether a lost node would meet a requirement if it came back.
     #[must_use]
     pub fn may_come_back(&self, needs: &str) -> bool {
-        self.lost.contains(needs)
+        self.offers
+            .lost()
+            .any(|offer| offer.languages.contains(needs))
     }
 
     /// Returns whether jobs in the language would run, now or when its image has arrived. Until the
@@ -280,15 +248,15 @@ impl Snapshot {
     /// Returns the languages that are named to clients which cannot read their states. An image may
     /// still arrive, but a machine's toolchain does not.
     pub fn advertised(&self) -> impl Iterator<Item = &RegisteredLanguage> {
-        let has_images = self.executors.give(Ability::Images);
+        let has_images = self.has(Capability::Images);
         self.all()
             .filter(move |known| !known.disabled && (has_images || self.is_offered(known)))
     }
 
     fn can_run(&self, needs: &str, of_file: bool) -> bool {
-        (self.nodes.is_empty() && of_file)
+        (self.nodes().next().is_none() && of_file)
             || self.runners(needs).next().is_some()
-            || self.marked(Mark::Coming, needs).next().is_some()
+            || self.awaiting(needs).next().is_some()
     }
 
     /// Returns the reason why a job's language prevents its acceptance, if there is one.
@@ -308,6 +276,10 @@ impl Snapshot {
         let needs = needed(spec.provider(), version);
         (!self.can_run(&needs, version.is_none())).then_some(Refused::NotReady)
     }
+}
+
+fn has_feature(offer: &NodeOffer, needs: &str, feature: Feature) -> bool {
+    offer.languages.contains(needs) && !offer.has_withdrawn(needs, feature.name())
 }
 
 /// Reasons why jobs in a language are rejected.
@@ -335,7 +307,8 @@ pub fn pinned(known: &RegisteredLanguage) -> Option<Box<Pinned>> {
 pub struct LanguageRegistry {
     file: Arc<Vec<Language>>,
     extra: Arc<Vec<Language>>,
-    executor: Kind,
+    /// Capabilities of this node.
+    own: Option<Capabilities>,
     now: LedgerCache<Arc<Snapshot>>,
 }
 
@@ -343,11 +316,11 @@ impl LanguageRegistry {
     /// Creates a registry with the languages of the file. The ledger has not been read yet.
     #[must_use]
     pub fn new(file: Vec<Language>) -> Self {
-        let snapshot = Snapshot::new(&file, BTreeMap::new(), Vec::new());
+        let snapshot = Snapshot::new(&file, BTreeMap::new(), Offers::default());
         Self {
             file: Arc::new(file),
             extra: Arc::default(),
-            executor: Kind::Docker,
+            own: None,
             now: LedgerCache::new(Arc::new(snapshot)),
         }
     }
@@ -360,15 +333,13 @@ impl LanguageRegistry {
         self
     }
 
-    /// Sets the executor of this node. It takes requests before the ledger has its label.
+    /// Sets the capabilities of this node. It takes requests before the ledger has its offer.
     #[must_use]
-    pub fn with_executor(mut self, executor: Kind) -> Self {
-        self.executor = executor;
-        if executor == Kind::Native {
-            let mut now = self.current();
-            Arc::make_mut(&mut now).note_native();
-            self.now = LedgerCache::new(now);
-        }
+    pub fn with_capabilities(mut self, own: Capabilities) -> Self {
+        self.own = Some(own);
+        let offers = Offers::new(Vec::new(), self.own);
+        let snapshot = Snapshot::new(self.file.iter(), BTreeMap::new(), offers);
+        self.now = LedgerCache::new(Arc::new(snapshot));
         self
     }
 
@@ -430,32 +401,36 @@ impl LanguageRegistry {
             let read = ledger::read(consensus, |view| Ok((view.languages()?, view.nodes()?)));
             let (entries, nodes) = read.await?;
             let entries = entries.into_iter().collect();
+            let offers = Offers::new(nodes, self.own);
+
             let is_offered = |language: &&Language| {
-                let mut nodes = nodes.iter();
-                let coming = Mark::Coming.of(&language.name);
-                nodes.any(|node: &Node| {
-                    node.languages.contains(&language.name) || node.languages.contains(&coming)
-                })
+                let mut all = offers.live().map(|(_, offer)| offer).chain(offers.lost());
+                all.any(|offer| offer.will_run(&language.name))
             };
             let extra: Vec<_> = self.extra.iter().filter(is_offered).collect();
             let file = self.file.iter().chain(extra);
-            let mut snapshot = Snapshot {
+            Ok(Arc::new(Snapshot {
                 extra: Arc::clone(&self.extra),
-                ..Snapshot::new(file, entries, nodes)
-            };
-            if self.executor == Kind::Native || snapshot.executors.has_native {
-                snapshot.note_native();
-            }
-            Ok(Arc::new(snapshot))
+                ..Snapshot::new(file, entries, offers)
+            }))
         }))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use quorun_ledger::Node;
     use quorun_model::{Commands, Labels};
 
     use super::*;
+
+    fn snapshot(
+        file: &[Language],
+        entries: BTreeMap<String, LanguageEntry>,
+        nodes: Vec<Node>,
+    ) -> Snapshot {
+        Snapshot::new(file, entries, Offers::new(nodes, None))
+    }
 
     fn language(name: &str, aliases: &[&str]) -> Language {
         let mut language = crate::languages::tests::plain(name);
@@ -507,7 +482,7 @@ mod tests {
             ("c".to_owned(), entry(5, true, None)),
             ("elsewhere".to_owned(), entry(6, true, None)),
         ]);
-        let now = Snapshot::new(&file, entries, Vec::new());
+        let now = snapshot(&file, entries, Vec::new());
         let names: Vec<_> = now.all().map(|known| known.needs()).collect();
         assert_eq!(names, ["python@3", "c", "zig@4"]);
         assert_eq!(now.find("python").unwrap().language.run, ["pypy"]);
@@ -518,7 +493,7 @@ mod tests {
         assert_eq!(now.find("SNAKE").unwrap().version, 3);
         assert_eq!(now.find("c").unwrap().language.name, "c", "names first");
         assert!(now.find("c").unwrap().disabled);
-        let back = Snapshot::new(&file, BTreeMap::new(), Vec::new());
+        let back = snapshot(&file, BTreeMap::new(), Vec::new());
         assert_eq!(back.find("py").unwrap().needs(), "python");
     }
 
@@ -560,14 +535,14 @@ mod tests {
             assert_eq!(refused.is_none(), now.is_offered(now.find(name).unwrap()));
             refused
         };
-        let nobody = Snapshot::new(&file, entries(), Vec::new());
+        let nobody = snapshot(&file, entries(), Vec::new());
         assert_eq!(refused(&nobody, "python"), None, "nobody has said anything");
         assert_eq!(refused(&nobody, "zig"), Some(Refused::NotReady));
         let nodes = vec![
             node(1, &["python", "zig@3", "nim@5"], false),
             node(2, &["python", "c", "zig@4"], true),
         ];
-        let now = Snapshot::new(&file, entries(), nodes.clone());
+        let now = snapshot(&file, entries(), nodes.clone());
         assert_eq!(refused(&now, "python"), None);
         assert_eq!(refused(&now, "c"), Some(Refused::NotReady), "only the lost");
         assert!(now.may_come_back("c") && !now.may_come_back("nim@5"));
@@ -575,7 +550,7 @@ mod tests {
         assert_eq!(refused(&now, "nim"), Some(Refused::Disabled));
         let mut nodes = nodes;
         nodes[1].lost = false;
-        let now = Snapshot::new(&file, entries(), nodes);
+        let now = snapshot(&file, entries(), nodes);
         assert_eq!(refused(&now, "zig"), None);
         assert_eq!(now.runners("python").collect::<Vec<_>>(), [1, 2]);
     }
@@ -588,12 +563,12 @@ mod tests {
             &["python", "base:python", "coming:python", "coming:c"],
             false,
         );
-        let now = Snapshot::new(&file, BTreeMap::new(), vec![starting.clone()]);
+        let now = snapshot(&file, BTreeMap::new(), vec![starting.clone()]);
         let offered = now.all().map(|known| now.is_offered(known));
         assert_eq!(offered.collect::<Vec<_>>(), [true, true, false]);
         assert!(now.awaited_image("python").is_some() && now.awaited_image("go").is_none());
         let nodes = vec![starting, node(2, &["python"], false)];
-        let now = Snapshot::new(&file, BTreeMap::new(), nodes);
+        let now = snapshot(&file, BTreeMap::new(), nodes);
         assert_eq!(now.full_runners("python").collect::<Vec<_>>(), [2]);
         assert!(now.awaited_image("python").is_none() && now.awaited_image("c").is_some());
     }

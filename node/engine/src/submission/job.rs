@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use quorun_languages::features::Feature;
 use quorun_languages::frameworks::{self, replaces};
 use quorun_model::{
-    Calls, Commands, Content, JobSpec, Language, Priority, SourceFile, TestCase, UnitTests,
+    Calls, Capability, Commands, Content, JobSpec, Language, Priority, SourceFile, TestCase,
+    UnitTests,
 };
-use quorun_sandbox::Ability;
 
-use super::containers::ContainerNeed;
+use super::capabilities::Need;
 use super::draft::{Data, Draft};
 use super::end_user::check_end_user;
 use super::error::Invalid;
@@ -135,7 +135,7 @@ impl Rules<'_> {
             }
         }
         if let Some(tests) = effective_checker.unit_tests() {
-            let has_environments = self.languages.executors().give(Ability::Images);
+            let has_environments = self.languages.has(Capability::Images);
             check_unit_tests(tests, language, &files, &entrypoint, has_environments)?;
         }
 
@@ -209,8 +209,8 @@ impl Rules<'_> {
             network,
         };
 
-        if let Some(need) = ContainerNeed::of_job(&spec).or(need_of_judges) {
-            self.require_container(&mut spec, need)?;
+        if let Some(need) = Need::of_job(&spec).or(need_of_judges) {
+            self.require_capability(&mut spec, need)?;
         }
         // An environment can add what the language's image lacks, and so can a search path.
         let has_path = spec.env.keys().any(|name| name.ends_with("PATH"));
@@ -229,7 +229,7 @@ impl Rules<'_> {
         }
         let name = known.language.name.as_str();
         let needs = feature.needs(&known.language);
-        let place = self.languages.executors().best().place_of_tools();
+        let place = self.languages.offers().capabilities().place_of_tools();
         let detail = format!(
             "{name} lacks the feature {feature} on every node: it needs {needs}; install that {place}. GET /v1/languages/{name} has the cause"
         );

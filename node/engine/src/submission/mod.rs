@@ -64,9 +64,9 @@
 
 mod callback;
 mod calls;
+mod capabilities;
 mod checker;
 mod checker_trial;
-mod containers;
 mod custom_tests;
 mod draft;
 mod end_user;
@@ -100,7 +100,7 @@ mod unit_tests;
 mod warnings;
 mod yardstick;
 
-pub use containers::ContainerNeed;
+pub use capabilities::Need;
 pub use draft::{
     Data, Draft, DraftCalls, DraftChecker, DraftFile, DraftJudge, DraftJudging, DraftTest,
     DraftUnitTests, EditedCases, ProblemDraft,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorun_model::Language;
 
-use super::containers::ContainerNeed;
+use super::capabilities::Need;
 use super::error::Invalid;
 use super::rules::Rules;
 use crate::hosts::{HostPattern, NotAHost};
@@ -31,7 +31,7 @@ impl Rules<'_> {
             })?;
             if !self.hosts.allows(&host) {
                 // The operator's permission would not help.
-                self.check_cluster_gives(ContainerNeed::NETWORK)?;
+                self.check_cluster_gives(Need::NETWORK)?;
                 let detail = format!(
                     "{field}: {host} is not allowed; the operator of the cluster can allow it with --network-allow"
                 );

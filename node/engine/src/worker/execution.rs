@@ -6,7 +6,8 @@
 use quorun_judge::{JobStreams, Work};
 use quorun_languages::features::Feature;
 use quorun_ledger::Node;
-use quorun_model::{JobResult, JobSpec, Outcome, Party, Reason, Verdict};
+use quorun_model::{Capability, JobResult, JobSpec, Outcome, Party, Reason, Verdict};
+use quorun_sandbox::attempt::sockets::{self, REFUSED_SOCKET};
 
 use super::image::ImageSearch;
 use super::preparation::{ResolvedJob, language_needs};
@@ -59,8 +60,13 @@ impl Inner {
             interaction: None,
         };
         let cancel = assignment.cancel.clone();
-        let result = self.executor.execute_task(task, streams, cancel).await?;
+        let execution = self.executor.execute_task(task, streams, cancel);
+        let (result, was_refused_socket) = sockets::watch(execution).await;
+        let result = result?;
 
+        if was_refused_socket {
+            Box::pin(self.pass_on_to_loopback(assignment, &result.outcome)).await?;
+        }
         if let Some(feature) = feature.filter(|_| lacks_feature(&result)) {
             self.images.examine_feature(&needs, feature);
         }
@@ -140,6 +146,21 @@ impl Inner {
         Ok(search.add_notice(result))
     }
 
+    /// Gives a job back that has failed without a loopback, if a node with one can repeat it. Placement
+    /// then chooses such a node.
+    async fn pass_on_to_loopback(
+        &self,
+        assignment: &Assignment,
+        outcome: &Outcome,
+    ) -> Result<(), Report> {
+        let has_failed = !matches!(outcome.verdict, Verdict::Accepted | Verdict::Cancelled);
+        let has_loopback = |node: &Node| node.has(Capability::Loopback);
+        if has_failed && self.can_be_repeated(assignment, has_loopback).await {
+            return Err(Report::Release(REFUSED_SOCKET.to_owned()));
+        }
+        Ok(())
+    }
+
     /// Gives a job back if it has failed here and another node may succeed.
     async fn pass_on_failure(
         &self,
@@ -173,25 +194,30 @@ impl Inner {
         }
         self.executor.doubt();
 
+        if !self.can_be_repeated(assignment, |_| true).await {
+            return None;
+        }
+        outcome.message.clone()
+    }
+
+    /// Returns whether a job has an attempt left, and a suitable node that has not tried it is ready.
+    async fn can_be_repeated(&self, assignment: &Assignment, suits: fn(&Node) -> bool) -> bool {
         let (id, _) = assignment.attempt;
         let read = ledger::read(&self.consensus, move |view| {
             Ok((view.job(id)?, view.nodes()?))
         });
-        let (Some(job), nodes) = read.await.ok()? else {
-            return None;
+        let Ok((Some(job), mut nodes)) = read.await else {
+            return false;
         };
 
-        let ready = self.membership.ready_peers().await;
-        let is_untried = |node: &Node| {
-            ready.contains(&node.id)
-                && !node.draining
-                && !job.avoids(node.id)
-                && node.can_run(&job.needs())
-        };
-        if job.used_attempts() >= job.max_attempts || !nodes.iter().any(is_untried) {
-            return None;
+        nodes.retain(|node| {
+            suits(node) && !node.draining && !job.avoids(node.id) && node.can_run(&job.needs())
+        });
+        if job.used_attempts() >= job.max_attempts || nodes.is_empty() {
+            return false;
         }
-        outcome.message.clone()
+        let ready = self.membership.ready_peers().await;
+        nodes.iter().any(|node| ready.contains(&node.id))
     }
 }
 

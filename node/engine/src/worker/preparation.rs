@@ -13,8 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::image::ImageSearch;
 use super::{Assignment, Inner, NotRun, Report};
 use crate::files;
-use crate::languages::registry::Mark;
-use crate::submission::ContainerNeed;
+use crate::submission::Need;
 
 /// A submission that has the tests of its problem, so that its kind is known.
 pub(super) struct ResolvedJob {
@@ -112,9 +111,7 @@ impl Inner {
         let name = spec.provider();
         let needs = language_needs(spec);
 
-        if let Some(need) =
-            ContainerNeed::of_job(spec).filter(|need| !self.images.gives(need.ability))
-        {
+        if let Some(need) = Need::of_job(spec).filter(|need| !self.images.gives(need.capability)) {
             return Some(need.explain(&format!("node {node} is native")));
         }
         if let Some(reason) = self.images.toolchain_failure(&needs).await {
@@ -145,9 +142,7 @@ impl Inner {
         let feature = Feature::of_job(language, &spec.checker, &spec.files)?;
         let needs = language_needs(spec);
         let now = self.registry.current();
-        let is_withdrawn = now
-            .marked(Mark::Lacks(feature), &needs)
-            .any(|node| node == self.node);
+        let is_withdrawn = now.lacking(&needs, feature).any(|node| node == self.node);
         (is_withdrawn && now.runners_with(&needs, feature).next().is_some()).then_some(feature)
     }
 

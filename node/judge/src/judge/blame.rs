@@ -4,14 +4,12 @@ use quorun_languages::features::Feature;
 use quorun_model::Language;
 use quorun_model::job::{JobResult, Limits, Outcome, Output, Party, Reason, Verdict};
 use quorun_sandbox::attempt::deadline::{PULL_TIMEOUT, Step};
-use quorun_sandbox::backend::Backend;
-use quorun_sandbox::backends::native;
-use quorun_sandbox::backends::native::Crash;
+use quorun_sandbox::backend::Crash;
 use quorun_sandbox::health::Unavailable;
 use tokio_util::sync::CancellationToken;
 
 use super::Judge;
-use super::trials::{Trial, is_rejected};
+use super::trials::{TrialResult, is_rejected};
 use crate::running::task::Task;
 
 /// Limits and features that a job needs from the machine.
@@ -51,9 +49,7 @@ impl Judge {
         cancel: &CancellationToken,
     ) -> Result<JobResult, Unavailable> {
         let crashes = crashes(&result);
-        if let Backend::Process(_) = self.runner.pool.backend()
-            && let Some(limit) = native::find_cause(&demands.limits, &crashes)
-        {
+        if let Some(limit) = self.backend().find_low_limit(&demands.limits, &crashes) {
             let message = format!("the program may have failed only because {limit}");
             return Ok(without_score(Reason::Internal, message));
         }
@@ -76,11 +72,11 @@ impl Judge {
         for feature in suspects {
             // In a separate task, the trial does not count as the job's work.
             let _step = Step::begin(PULL_TIMEOUT);
-            let executor = self.clone();
+            let judge = self.clone();
             let tried = language.clone();
-            let trial = tokio::spawn(async move { executor.try_feature(&tried, feature).await });
+            let trial = tokio::spawn(async move { judge.try_feature(&tried, feature).await });
             match cancel.run_until_cancelled(trial).await {
-                Some(Ok(Ok(Some(Trial::Failed(reason))))) => {
+                Some(Ok(Ok(Some(TrialResult::Failed(reason))))) => {
                     let name = &language.name;
                     let message = format!("{name} lacks the feature {feature} here: {reason}");
                     return Ok(without_score(Reason::NotStarted, message));

@@ -1,12 +1,9 @@
-//! The way into the executor: each kind of [`Work`] takes its own path from here.
+//! The way into the judge: each kind of [`Work`] takes its own path from here.
 
 use futures::future::BoxFuture;
-use quorun_model::job::{JobResult, Verdict};
+use quorun_model::job::{JobResult, Outcome, Output, Verdict};
 use quorun_sandbox::attempt::input::{Input, Interaction};
 use quorun_sandbox::attempt::output_log::OutputLog;
-use quorun_sandbox::backend::Backend;
-use quorun_sandbox::backends::native::Native;
-use quorun_sandbox::backends::noop;
 use quorun_sandbox::health::Unavailable;
 use tokio_util::sync::CancellationToken;
 
@@ -16,6 +13,9 @@ use crate::judging::{judge_test_cases, judge_unit_tests};
 use crate::running::task::Task;
 use crate::running::tries::TaskIo;
 use crate::running::work::Work;
+
+/// Message of a job that was not run, so that its result is not mistaken for a real one.
+const NOT_EXECUTED: &str = "nothing was executed: the node has the no-op executor";
 
 /// Connections to the clients that follow a job or interact with it.
 #[derive(Debug, Default)]
@@ -63,17 +63,14 @@ impl Judge {
         streams: JobStreams,
         cancel: CancellationToken,
     ) -> Result<JobResult, Unavailable> {
-        let native = self.runner.pool.backend().native();
-        let repairs = native.map(Native::repairs);
+        let backend = self.backend();
+        let losses = backend.losses();
         let result = self.choose_path(task, streams, cancel).await?;
 
-        if let Backend::Process(processes) = self.runner.pool.backend()
-            && has_failed(&result)
-        {
-            processes
-                .check_folder()
-                .map_err(|reason| self.runner.health.set_unavailable(reason))?;
-            if native.map(Native::repairs) != repairs {
+        if has_failed(&result) {
+            let room = backend.check_room();
+            room.map_err(|reason| self.runner.health.set_unavailable(reason))?;
+            if backend.losses() != losses {
                 let reason = "the job's sandbox was removed from TMPDIR".to_owned();
                 return Err(Unavailable { reason });
             }
@@ -89,8 +86,8 @@ impl Judge {
     ) -> BoxFuture<'_, Result<JobResult, Unavailable>> {
         Box::pin(async move {
             debug_assert_eq!(task.work, Work::of(&task.spec));
-            if let Backend::Noop = self.runner.pool.backend() {
-                return Ok(noop::result());
+            if !self.backend().declaration().runs_programs {
+                return Ok(accepted_without_run());
             }
             let added = task.files.add_small_sources(&mut task.spec).await;
             added.map_err(|reason| Unavailable { reason })?;
@@ -135,6 +132,16 @@ impl Judge {
     }
 }
 
+/// Returns the result of every attempt on a back end that runs no programs.
+fn accepted_without_run() -> JobResult {
+    let mut outcome = Outcome::without_run(Verdict::Accepted, NOT_EXECUTED);
+    outcome.exit_code = Some(0);
+    JobResult {
+        outcome,
+        output: Output::default(),
+    }
+}
+
 fn has_failed(result: &JobResult) -> bool {
     !matches!(
         result.outcome.verdict,
@@ -144,12 +151,10 @@ fn has_failed(result: &JobResult) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use quorun_model::job;
+    use quorun_model::{Executor, job};
+    use quorun_sandbox::{Health, Labels, Options};
 
     use super::*;
-    use quorun_model::Output;
-    use quorun_sandbox::backends::noop::MESSAGE;
-    use quorun_sandbox::{Health, Kind, Labels, Options};
 
     #[tokio::test]
     async fn noop_accepts_jobs_without_sandbox() {
@@ -159,7 +164,7 @@ mod tests {
             node: 1,
             incarnation: 1,
         };
-        let mut options = Options::new(Kind::Noop, 2, labels, folder.path().to_path_buf());
+        let mut options = Options::new(Executor::Noop, 2, labels, folder.path().to_path_buf());
         options.images = vec![("image:1".into(), 1024)];
         let (executor, upkeep) = crate::start(options).unwrap();
         tokio::spawn(upkeep);
@@ -169,7 +174,7 @@ mod tests {
         let done = executor.execute(task, JobStreams::default(), CancellationToken::new());
         let done = done.await.unwrap();
         assert_eq!(done.outcome.verdict, Verdict::Accepted);
-        assert_eq!(done.outcome.message.as_deref(), Some(MESSAGE));
+        assert_eq!(done.outcome.message.as_deref(), Some(NOT_EXECUTED));
         assert_eq!(done.output, Output::default());
         assert!(executor.sandboxes().values().all(|count| *count == 0));
         executor.shutdown().await;

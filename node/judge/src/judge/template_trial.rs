@@ -7,7 +7,7 @@ use quorun_model::job::{JobResult, Verdict};
 use quorun_sandbox::health::Unavailable;
 
 use super::Judge;
-use super::images::own_task;
+use super::tools::own_task;
 
 /// A program that shows most of what a fork must imitate.
 const PROGRAM: &str = include_str!("../../../../sandbox/native/try_template.py");

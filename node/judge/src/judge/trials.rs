@@ -1,8 +1,11 @@
 //! Trials: jobs that are known to be right, and so show what a toolchain can do.
 //!
-//! The trial of a [feature](Feature) runs when a job first fails with it, before that job gets its
-//! verdict. The result is kept by the image's id, which without images lasts until the node
-//! restarts. A failed trial is repeated, because the missing tool can be installed at any time.
+//! The trial of a language is its example. A node with the host's tools runs it before the language's
+//! first job. The trial of a [feature](Feature) runs when a job first fails with it, before that job
+//! gets its verdict.
+//!
+//! One cache has the results of both. A failed trial is repeated, because the missing tool can be
+//! installed at any time.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,9 +13,9 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use quorun_languages::features::Feature;
-use quorun_languages::{Family, file};
-use quorun_model::Language;
+use quorun_languages::file;
 use quorun_model::job::{JobResult, Party, Verdict};
+use quorun_model::{Language, codec};
 use quorun_sandbox::health::Unavailable;
 use quorun_sandbox::kernel;
 use quorun_sandbox::own_images::is_layer;
@@ -21,7 +24,7 @@ use quorun_warden::protocol::network::PROXY_VARIABLES;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::images::{first_line, own_task};
+use super::tools::{first_line, own_task};
 use super::{JobStreams, Judge};
 use crate::running::task::Task;
 
@@ -30,9 +33,10 @@ const CPU_MS: u64 = 30_000;
 const WALL_MS: u64 = 120_000;
 /// Pause before a failed trial is first repeated. It doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
-/// Longest pause for the machine's tools, and for an image, which never changes.
+/// Longest pause for a feature of the host's tools. Other trials pause longer: an image never changes, and
+/// the example of a language would cost processor time although no job has asked for it.
 const LONGEST_PAUSE: Duration = Duration::from_secs(20);
-const LONGEST_PAUSE_OF_IMAGE: Duration = Duration::from_hours(1);
+const LONGEST_PAUSE_OF_OTHERS: Duration = Duration::from_hours(1);
 /// Time for which a passed trial of the machine's tools counts. They can be removed.
 const PASSED_FOR: Duration = Duration::from_mins(10);
 /// Time for which a trial that has shown nothing is not repeated.
@@ -42,16 +46,24 @@ const MAX_RESULTS: usize = 1024;
 
 /// Result of a trial.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Trial {
+pub enum TrialResult {
     /// The trial has shown no fault of the toolchain.
     Passed,
     /// The toolchain cannot compile or run it, for the given reason.
     Failed(String),
 }
 
-/// Everything that decides the trial of a feature.
+/// Everything that decides a trial.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Key {
+enum Key {
+    /// The example of the language with this encoding.
+    Example(Vec<u8>),
+    Feature(FeatureKey),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct FeatureKey {
+    /// Without images, this ID lasts until the node restarts.
     image_id: String,
     source: String,
     compile: Option<Vec<String>>,
@@ -61,25 +73,33 @@ struct Key {
 }
 
 impl Key {
-    fn new(image_id: &str, language: &Language, feature: Feature) -> Self {
-        // Those differ for each job with a network.
-        let mut env = language.env.clone();
-        env.retain(|name, _| !PROXY_VARIABLES.contains(&name.as_str()));
-        Self {
+    fn of_example(language: &Language) -> Self {
+        Self::Example(codec::encode(language))
+    }
+
+    fn of_feature(image_id: &str, language: &Language, feature: Feature) -> Self {
+        Self::Feature(FeatureKey {
             image_id: image_id.to_owned(),
             source: language.source.clone(),
             compile: language.compile.clone(),
             run: language.run.clone(),
-            env,
+            env: without_proxy(language),
             feature,
-        }
+        })
     }
+}
+
+/// Returns the variables of a language without those that differ for each job with a network.
+fn without_proxy(language: &Language) -> BTreeMap<String, String> {
+    let mut env = language.env.clone();
+    env.retain(|name, _| !PROXY_VARIABLES.contains(&name.as_str()));
+    env
 }
 
 #[derive(Debug)]
 struct Entry {
     language: Language,
-    result: Option<Trial>,
+    result: Option<TrialResult>,
     /// Held while the trial runs.
     turn: Arc<tokio::sync::Mutex<()>>,
     ended: Instant,
@@ -88,7 +108,7 @@ struct Entry {
     valid_until: Option<Instant>,
 }
 
-/// The results of the features' trials on this node. Cheap to clone.
+/// The results of the trials on this node. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Trials(Arc<Mutex<HashMap<Key, Entry>>>);
 
@@ -97,7 +117,7 @@ impl Trials {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn result(&self, key: &Key) -> Option<Trial> {
+    fn result(&self, key: &Key) -> Option<TrialResult> {
         self.entries().get(key)?.result.clone()
     }
 
@@ -112,11 +132,12 @@ impl Trials {
     /// can be at fault, if a language has very strict flags.
     pub(super) fn overrule(&self, language: &Language, feature: Feature) {
         for (key, entry) in self.entries().iter_mut() {
-            if matches!(entry.result, Some(Trial::Failed(_)))
+            if matches!(entry.result, Some(TrialResult::Failed(_)))
                 && entry.language.image == language.image
-                && *key == Key::new(&key.image_id, language, feature)
+                && let Key::Feature(FeatureKey { image_id, .. }) = key
+                && *key == Key::of_feature(image_id, language, feature)
             {
-                entry.result = Some(Trial::Passed);
+                entry.result = Some(TrialResult::Passed);
                 entry.valid_until = None;
             }
         }
@@ -130,7 +151,7 @@ impl Trials {
         }
         let entry = entries.entry(key.clone()).or_insert_with(|| Entry {
             language: Language {
-                env: key.env.clone(),
+                env: without_proxy(language),
                 ..language.clone()
             },
             result: None,
@@ -146,52 +167,37 @@ impl Trials {
     fn due(&self) -> Vec<(Key, Language)> {
         let entries = self.entries();
         let due = entries.iter().filter(|(_, entry)| {
-            matches!(entry.result, Some(Trial::Failed(_))) && entry.ended.elapsed() >= entry.pause
+            matches!(entry.result, Some(TrialResult::Failed(_)))
+                && entry.ended.elapsed() >= entry.pause
         });
         Vec::from_iter(due.map(|(key, entry)| (key.clone(), entry.language.clone())))
     }
 }
 
 impl Judge {
-    /// Compiles and runs the language's example in a sandbox. A language without one passes.
+    /// Returns the result of a language's example, and runs that if it has not run yet. A language
+    /// without one passes.
     ///
     /// # Errors
     /// Returns an error if this node cannot run jobs now.
     pub fn try_example<'a>(
         &'a self,
         language: &'a Language,
-    ) -> BoxFuture<'a, Result<Trial, Unavailable>> {
+    ) -> BoxFuture<'a, Result<TrialResult, Unavailable>> {
         Box::pin(async move {
-            let task = own_task(language.clone(), language.example.clone().into());
-            let Some(task) = task.filter(|_| !language.example.is_empty()) else {
-                return Ok(Trial::Passed);
-            };
-            if let Some(native) = self.runner.pool.backend().native()
-                && let Some(family) = Family::of(language)
-            {
-                // The node runs scripts from its folder, which must still be its own.
-                native.check().map_err(|reason| Unavailable { reason })?;
-                native.fill_caches(family).await;
+            let key = Key::of_example(language);
+            let _turn = self.trials.turn(&key, language).lock_owned().await;
+            if self.trials.result(&key).is_none() {
+                self.update_trial(&key).await?;
             }
-            let result = self.run_trial(task).await?;
-
-            if is_rejected(&result) {
-                let cause = find_error(&result);
-                return Ok(Trial::Failed(format!(
-                    "its example fails with this machine's toolchain: {cause}"
-                )));
-            }
-            match result.outcome.verdict {
-                Verdict::InternalError => Err(Unavailable {
-                    reason: result.outcome.message.unwrap_or_default(),
-                }),
-                // A limit can be the effect of load.
-                _ => self
-                    .try_own_template(language)
-                    .await
-                    .map(|()| Trial::Passed),
-            }
+            Ok(self.trials.result(&key).unwrap_or(TrialResult::Passed))
         })
+    }
+
+    /// Returns the result of a language's example, if that has run.
+    #[must_use]
+    pub fn example_state(&self, language: &Language) -> Option<TrialResult> {
+        self.trials.result(&Key::of_example(language))
     }
 
     /// Returns the result of a feature's trial, and runs that if necessary. Returns `None` if the
@@ -203,12 +209,12 @@ impl Judge {
         &'a self,
         language: &'a Language,
         feature: Feature,
-    ) -> BoxFuture<'a, Result<Option<Trial>, Unavailable>> {
+    ) -> BoxFuture<'a, Result<Option<TrialResult>, Unavailable>> {
         Box::pin(async move {
             let Presence::Present(image) = self.presence(language).await else {
                 return Ok(None);
             };
-            let key = Key::new(&image.id, language, feature);
+            let key = Key::of_feature(&image.id, language, feature);
             let _turn = self.trials.turn(&key, language).lock_owned().await;
             if !self.trials.is_valid(&key) {
                 self.update_trial(&key).await?;
@@ -224,19 +230,23 @@ impl Judge {
         language: &Language,
         image_id: &str,
         feature: Feature,
-    ) -> Option<Trial> {
-        self.trials.result(&Key::new(image_id, language, feature))
+    ) -> Option<TrialResult> {
+        self.trials
+            .result(&Key::of_feature(image_id, language, feature))
     }
 
     /// Returns the features of a language whose trials have failed in the image with this id.
     #[must_use]
     pub fn withdrawn_features(&self, language: &Language, image_id: &str) -> Vec<Feature> {
-        let entries = self.trials.entries();
-        let failed = entries.iter().filter(|(key, entry)| {
-            matches!(entry.result, Some(Trial::Failed(_)))
-                && **key == Key::new(image_id, language, key.feature)
-        });
-        Vec::from_iter(failed.map(|(key, _)| key.feature))
+        let mut withdrawn = Vec::new();
+        for (key, entry) in self.trials.entries().iter() {
+            if let (Key::Feature(tried), Some(TrialResult::Failed(_))) = (key, &entry.result)
+                && *key == Key::of_feature(image_id, language, tried.feature)
+            {
+                withdrawn.push(tried.feature);
+            }
+        }
+        withdrawn
     }
 
     /// Repeats the failed trials. Never returns.
@@ -244,10 +254,7 @@ impl Judge {
         loop {
             tokio::time::sleep(FIRST_PAUSE / 2).await;
             for (key, language) in self.trials.due() {
-                // A layer is there only while a job uses it.
-                let is_current = !is_layer(&language.image)
-                    && matches!(self.presence(&language).await, Presence::Present(image) if image.id == key.image_id);
-                if !is_current {
+                if !self.is_current(&key, &language).await {
                     self.trials.entries().remove(&key);
                 } else if let Err(error) = self.update_trial(&key).await {
                     tracing::debug!(%error, "a trial was not repeated");
@@ -256,64 +263,125 @@ impl Judge {
         }
     }
 
-    /// Runs the trial of a feature, and records what it shows.
+    /// Returns whether this node still has the tools with which a trial has run.
+    async fn is_current(&self, key: &Key, language: &Language) -> bool {
+        // A layer is there only while a job uses it.
+        if is_layer(&language.image) {
+            return false;
+        }
+        match (self.presence(language).await, key) {
+            (Presence::Present(_), Key::Example(_)) => true,
+            (Presence::Present(image), Key::Feature(key)) => image.id == key.image_id,
+            (Presence::Missing(_) | Presence::Unknown(_), _) => false,
+        }
+    }
+
+    /// Runs a trial, and records what it shows.
     async fn update_trial(&self, key: &Key) -> Result<(), Unavailable> {
         let language = self
             .trials
             .entries()
             .get(key)
             .map(|entry| entry.language.clone());
-        let Some((task, language)) =
-            language.and_then(|language| Some((trial_task(&language, key.feature)?, language)))
-        else {
+        let Some(language) = language else {
             return Ok(());
         };
-        let ran = self.run_trial(task).await;
+        let shown = match key {
+            Key::Example(_) => self.run_example(&language).await.map(Some),
+            Key::Feature(key) => self.run_feature(&language, key.feature).await,
+        };
 
         let mut entries = self.trials.entries();
         let Some(entry) = entries.get_mut(key) else {
             return Ok(());
         };
-        let longest = if self.has_images() {
-            LONGEST_PAUSE_OF_IMAGE
-        } else {
+        let can_change = matches!(key, Key::Feature(_)) && self.image_store().is_none();
+        let longest = if can_change {
             LONGEST_PAUSE
+        } else {
+            LONGEST_PAUSE_OF_OTHERS
         };
         entry.pause = (2 * entry.pause).min(longest);
         entry.ended = Instant::now();
 
-        let ran = ran?;
-        entry.valid_until = None;
-        let result = if ran.outcome.verdict == Verdict::Accepted {
-            if !self.has_images() {
-                entry.valid_until = Some(entry.ended + PASSED_FOR);
-            }
-            Trial::Passed
-        } else if is_rejected(&ran) {
-            let needs = key.feature.needs(&language);
-            let place = self.kind().place_of_tools();
-            let cause = find_error(&ran);
-            Trial::Failed(format!(
-                "it needs {needs}; install that {place}. Its trial fails with: {cause}"
-            ))
-        } else {
+        let Some(result) = shown? else {
             entry.valid_until = Some(entry.ended + UNDECIDED_FOR);
             return Ok(());
         };
-        if let (Trial::Failed(reason), None | Some(Trial::Passed)) = (&result, &entry.result) {
-            let feature = key.feature.name();
-            tracing::warn!(
-                language = language.name,
-                feature,
-                reason,
-                "a feature is withdrawn"
-            );
+        entry.valid_until = None;
+        if can_change && result == TrialResult::Passed {
+            entry.valid_until = Some(entry.ended + PASSED_FOR);
         }
-        if let (Trial::Passed, Some(Trial::Failed(_))) = (&result, &entry.result) {
-            self.note_mended(&language);
+        let before = entry.result.replace(result.clone());
+
+        let Key::Feature(FeatureKey { feature, .. }) = key else {
+            return Ok(());
+        };
+        match (before, result) {
+            (None | Some(TrialResult::Passed), TrialResult::Failed(reason)) => {
+                let feature = feature.name();
+                tracing::warn!(
+                    language = language.name,
+                    feature,
+                    reason,
+                    "a feature is withdrawn"
+                );
+            }
+            (Some(TrialResult::Failed(_)), TrialResult::Passed) => self.note_mended(&language),
+            _ => {}
         }
-        entry.result = Some(result);
         Ok(())
+    }
+
+    /// Compiles and runs the example of a language in a sandbox.
+    async fn run_example(&self, language: &Language) -> Result<TrialResult, Unavailable> {
+        let task = own_task(language.clone(), language.example.clone().into());
+        let Some(task) = task.filter(|_| !language.example.is_empty()) else {
+            return Ok(TrialResult::Passed);
+        };
+        let prepared = self.backend().prepare_tools(language).await;
+        prepared.map_err(|reason| Unavailable { reason })?;
+        let result = self.run_trial(task).await?;
+
+        if is_rejected(&result) {
+            let cause = find_error(&result);
+            return Ok(TrialResult::Failed(format!(
+                "its example fails with this machine's toolchain: {cause}"
+            )));
+        }
+        if result.outcome.verdict == Verdict::InternalError {
+            let reason = result.outcome.message.unwrap_or_default();
+            return Err(Unavailable { reason });
+        }
+
+        // A limit can be the effect of load, so any other verdict passes.
+        self.try_own_template(language).await?;
+        Ok(TrialResult::Passed)
+    }
+
+    /// Runs the trial of a feature. Returns `None` if it shows nothing.
+    async fn run_feature(
+        &self,
+        language: &Language,
+        feature: Feature,
+    ) -> Result<Option<TrialResult>, Unavailable> {
+        let Some(task) = trial_task(language, feature) else {
+            return Ok(None);
+        };
+        let result = self.run_trial(task).await?;
+        if result.outcome.verdict == Verdict::Accepted {
+            return Ok(Some(TrialResult::Passed));
+        }
+        if !is_rejected(&result) {
+            return Ok(None);
+        }
+
+        let needs = feature.needs(language);
+        let place = self.capabilities().place_of_tools();
+        let cause = find_error(&result);
+        Ok(Some(TrialResult::Failed(format!(
+            "it needs {needs}; install that {place}. Its trial fails with: {cause}"
+        ))))
     }
 
     pub(super) async fn run_trial(&self, task: Task) -> Result<JobResult, Unavailable> {

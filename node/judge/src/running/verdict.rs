@@ -5,7 +5,7 @@ use quorun_languages::{Refusal, runtime_errors};
 use quorun_model::job::{
     Cause, Compile, JobResult, Limits, Outcome, Output, OutputFile, Party, Reason, Verdict,
 };
-use quorun_sandbox::abilities::REFUSED_SOCKET;
+use quorun_sandbox::attempt::sockets::REFUSED_SOCKET;
 use quorun_sandbox::attempt::text;
 use quorun_sandbox::warden_client::{Compiled, Transcript};
 use quorun_warden::protocol::native::most_files;
@@ -199,7 +199,7 @@ fn outcome_of_run(task: &Task, limits: &Limits, report: &Report) -> Outcome {
         Some(LimitHit::Delay) => overloaded("program", report.delayed_us),
         None => match (report.exit_code, report.signal) {
             (Some(0), _) => without_message(Outcome::without_run(Verdict::Accepted, "")),
-            (Some(code), _) if report.has_failed_without_sockets => failed(
+            (Some(code), _) if report.was_refused_socket => failed(
                 Reason::ExitCode,
                 format!("exit code {code}; {REFUSED_SOCKET}"),
             ),

@@ -5,7 +5,8 @@ use std::process::Command;
 
 use quorun_harness::required;
 use quorun_judge::Judge;
-use quorun_sandbox::{Kind, Labels, Options};
+use quorun_model::Executor;
+use quorun_sandbox::{Labels, Options};
 
 use super::{IMAGE, options, ready, with_executor};
 
@@ -72,7 +73,7 @@ pub fn with_labels<F>(
 {
     require_docker();
     let folder = tempfile::tempdir().expect("a folder");
-    let mut settings = options(Kind::Docker, folder.path().to_path_buf());
+    let mut settings = options(Executor::Docker, folder.path().to_path_buf());
     settings.runtime = quorun_harness::runtime();
     change(&mut settings);
     let labels = settings.labels.clone();
@@ -91,7 +92,7 @@ pub fn with_two<F>(
 {
     require_docker();
     let folder = tempfile::tempdir().expect("a folder");
-    let second = options(Kind::Docker, folder.path().to_path_buf());
+    let second = options(Executor::Docker, folder.path().to_path_buf());
     with_options(change, |first| async move {
         let (second, upkeep) = quorun_judge::start(second).expect("an executor");
         let upkeep = tokio::spawn(upkeep);

@@ -18,12 +18,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorun_judge::{JobStreams, Judge, Task, Work};
-use quorun_model::Content;
 use quorun_model::job::{
     JobId, JobResult, JobSpec, Limits, SourceFile, StepLimits, TestCase, Verdict,
 };
 use quorun_model::language::Language;
-use quorun_sandbox::{Chunk, Health, JobFiles, Kind, Labels, LogChunk, Options, OutputReader};
+use quorun_model::{Content, Executor};
+use quorun_sandbox::{Chunk, Health, JobFiles, Labels, LogChunk, Options, OutputReader};
 use tokio_util::sync::CancellationToken;
 
 /// Image of the Docker tests.
@@ -325,7 +325,7 @@ pub fn assert_prints(result: &JobResult, expected: &[u8]) {
 }
 
 /// Returns the settings of a test's executor.
-pub fn options(kind: Kind, data_dir: PathBuf) -> Options {
+pub fn options(kind: Executor, data_dir: PathBuf) -> Options {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     let labels = Labels {
         cluster: format!("test-{}", std::process::id()),

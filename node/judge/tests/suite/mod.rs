@@ -120,7 +120,7 @@ macro_rules! suite {
                     NODE_OPTIONS NODE_PATH NUMBA_NUM_THREADS NUMEXPR_NUM_THREADS OMP_NUM_THREADS \
                     OPENBLAS_NUM_THREADS POLARS_MAX_THREADS PYTHONPATH RAYON_NUM_THREADS";
                 let mut names = Vec::from_iter(names.split(','));
-                if executor.kind() == quorun_sandbox::Kind::Native {
+                if !executor.capabilities().has(quorun_model::Capability::Images) {
                     names.retain(|name| !of_toolchains.split(' ').any(|own| own == *name));
                 }
                 let names = names.join(",");

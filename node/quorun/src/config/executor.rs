@@ -2,20 +2,9 @@
 
 use std::path::PathBuf;
 
-use quorun_cli::local::ExecutorKind;
-use quorun_sandbox::Kind;
-use quorun_sandbox::native::Isolation;
+use quorun_sandbox::Isolation;
 
 use crate::settings::{NativeIsolation, Settings};
-
-pub(super) const fn kind(kind: ExecutorKind) -> Kind {
-    match kind {
-        ExecutorKind::Docker => Kind::Docker,
-        ExecutorKind::Native => Kind::Native,
-        ExecutorKind::Process => Kind::Process,
-        ExecutorKind::Noop => Kind::Noop,
-    }
-}
 
 pub(super) const fn isolation(choice: NativeIsolation) -> Option<Isolation> {
     match choice {

@@ -2,14 +2,14 @@
 
 use anyhow::{Context, ensure};
 use quorun_api::cluster::{DOCKER_LABEL, NATIVE_LABEL};
-use quorun_cli::local::ExecutorKind;
-use quorun_model::Labels;
 use quorun_model::requirement::parse_label;
+use quorun_model::{Executor, Labels};
+use quorun_sandbox::backend::Tools;
 
 /// Parses the values of `--label`, and adds the labels of the executor and the container runtime.
 pub(super) fn labels(
     given: &[String],
-    executor: ExecutorKind,
+    executor: Executor,
     runtime: Option<&str>,
 ) -> anyhow::Result<Labels> {
     let mut labels = Labels::new();
@@ -25,10 +25,10 @@ pub(super) fn labels(
         );
     }
 
-    match executor {
-        ExecutorKind::Docker => labels.extend(parse_label(DOCKER_LABEL)),
-        ExecutorKind::Native => labels.extend(parse_label(NATIVE_LABEL)),
-        ExecutorKind::Process | ExecutorKind::Noop => {}
+    match quorun_sandbox::driver(executor).tools {
+        Tools::Images => labels.extend(parse_label(DOCKER_LABEL)),
+        Tools::Host => labels.extend(parse_label(NATIVE_LABEL)),
+        Tools::StandIn => {}
     }
     if runtime.is_some_and(quorun_sandbox::Options::is_gvisor) {
         labels.entry("gvisor".to_owned()).or_default();
@@ -44,7 +44,7 @@ mod tests {
     fn invalid_labels_are_named() {
         let parse = |texts: &[&str]| {
             let texts: Vec<String> = texts.iter().map(|text| (*text).to_owned()).collect();
-            labels(&texts, ExecutorKind::Process, None)
+            labels(&texts, Executor::Process, None)
         };
         let parsed = parse(&["GPU", " memory=64g"]).unwrap();
         let expected = [("gpu", ""), ("memory", "64g")].map(|(n, v)| (n.to_owned(), v.to_owned()));

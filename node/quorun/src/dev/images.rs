@@ -4,7 +4,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use quorun_sandbox::{Kind, Location, own_images};
+use quorun_sandbox::{ContainerEngine, Location, own_images};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::say;
@@ -35,7 +35,7 @@ pub(super) async fn provide(image: &str) -> anyhow::Result<Option<Build>> {
     loop {
         // Read first, because the image appears before the command ends.
         let ended = build.as_mut().map(|build| build.0.try_wait()).transpose()?;
-        let absence = match Box::pin(Kind::locate(image)).await {
+        let absence = match Box::pin(ContainerEngine::locate(image)).await {
             Location::Missing(absence) => absence,
             // The nodes report an engine that does not answer.
             Location::Here { .. } | Location::Unknown(_) => return Ok(build),

@@ -1,77 +1,34 @@
 //! Checks the guards and the toolchains of the native executor.
 
 use quorun_cli::local::TempFolder;
-use quorun_judge::{Judge, Trial};
+use quorun_judge::{Judge, TrialResult};
 use quorun_languages::Family;
 use quorun_languages::features::Feature;
-use quorun_model::{Language, Limits};
-use quorun_sandbox::native::Proof;
-use quorun_sandbox::{Ability, Health, Labels, Presence, native};
+use quorun_model::{Capabilities, Language};
+use quorun_sandbox::backend::Finding;
+use quorun_sandbox::{Health, Labels, Presence};
 
 use super::report::Report;
 use crate::config::Config;
 
-/// Ways in which native sandboxes are weaker than containers, each with its remedy.
-const WEAKNESSES: [(&str, &str); 2] = [
-    (
-        "programs share the kernel, all processors and one user; a flaw in a guard gives them all that this user has",
-        "That is enough for a class, for samples of a model, and in a pod of its own. For strangers, use Docker with gVisor.",
-    ),
-    (
-        "memory is measured, not capped: a program can exceed it briefly, and a hostile one can hide some",
-        "Give the node a limit of its own (systemd, Slurm, a pod), and TMPDIR another file system than the data folder.",
-    ),
-];
-
-fn report_guards(report: &mut Report, proof: &Proof) {
-    let isolation = proof.isolation.name();
-    let landlock = proof.landlock;
-    report.ok(
-        "guards",
-        &format!("files, network, processes, memory and disk, with isolation {isolation} and Landlock {landlock}"),
-    );
-    for (weakness, remedy) in WEAKNESSES {
-        report.warning("guards", weakness, remedy);
-    }
-
-    let Some(lack) = proof.explain_lack_of_namespaces() else {
-        return;
-    };
-    report.warning("guards", &lack, "See docs/operating/native.md#isolation.");
-    report.warning(
-        "guards",
-        "a job's files are measured too, and programs can learn the size and times of any file whose path they guess",
-        "",
-    );
-    if rustix::process::geteuid().is_root() {
-        report.warning(
-            "guards",
-            "programs have the user root, although without capabilities",
-            "Run the node as a user of its own.",
-        );
-    }
-}
-
 pub(super) async fn check(report: &mut Report, config: &Config) -> anyhow::Result<()> {
     let mut options = config.executor_options(Labels::default());
-    let proof = match native::prove_guards(&options) {
-        Ok(proof) => proof,
+    let findings = match (quorun_sandbox::driver(options.executor).examine)(&options) {
+        Ok(findings) => findings,
         Err(reason) => {
             report.problem("guards", &reason, "");
             return Ok(());
         }
     };
-    report_guards(report, &proof);
-
-    let lacks = Ability::list(|ability| !ability.comes_with(proof.isolation));
-    let lacks = format!("native sandboxes have no {lacks}");
-    report.warning(
-        "features",
-        &lacks,
-        "For those, add a node with --executor docker.",
-    );
-    for limit in native::low_limits(&Limits::default()) {
-        report.warning("limits", &limit, "");
+    for finding in findings {
+        match finding {
+            Finding::Good { topic, found } => report.ok(topic, &found),
+            Finding::Weakness {
+                topic,
+                found,
+                remedy,
+            } => report.warning(topic, &found, remedy),
+        }
     }
 
     // A running node may be using the data folder.
@@ -87,6 +44,13 @@ pub(super) async fn check(report: &mut Report, config: &Config) -> anyhow::Resul
         .wait_for(|health| *health == Health::Ready)
         .await?;
 
+    let lacks = Capabilities::ALL.without(executor.capabilities());
+    report.warning(
+        "features",
+        &format!("native sandboxes have no {lacks}"),
+        "For those, add a node with --executor docker.",
+    );
+
     let mut missing = Vec::new();
     let mut families = Vec::new();
     for language in &config.languages {
@@ -96,7 +60,7 @@ pub(super) async fn check(report: &mut Report, config: &Config) -> anyhow::Resul
             continue;
         }
         match executor.try_example(language).await {
-            Ok(Trial::Passed) => {
+            Ok(TrialResult::Passed) => {
                 let version = executor.version(language).await.ok().flatten();
                 report.ok(
                     "language",
@@ -108,7 +72,7 @@ pub(super) async fn check(report: &mut Report, config: &Config) -> anyhow::Resul
                     check_features(report, &executor, language).await;
                 }
             }
-            Ok(Trial::Failed(reason)) => {
+            Ok(TrialResult::Failed(reason)) => {
                 report.warning("language", &format!("{name}: {reason}"), "");
             }
             Err(error) => report.problem("language", &format!("{name}: {error}"), ""),
@@ -132,11 +96,11 @@ async fn check_features(report: &mut Report, executor: &Judge, language: &Langua
     let mut present = Vec::new();
     for feature in Feature::all_of(language) {
         let problem = match executor.try_feature(language, feature).await {
-            Ok(Some(Trial::Passed)) => {
+            Ok(Some(TrialResult::Passed)) => {
                 present.push(feature.name());
                 continue;
             }
-            Ok(Some(Trial::Failed(reason))) => format!("{name} lacks {feature}: {reason}"),
+            Ok(Some(TrialResult::Failed(reason))) => format!("{name} lacks {feature}: {reason}"),
             Ok(None) => {
                 format!("{name}: the trial of {feature} has hit a limit, or could not start")
             }

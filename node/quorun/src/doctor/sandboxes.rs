@@ -9,7 +9,9 @@ use quorun_engine::languages::images::base;
 use quorun_judge::{JobStreams, Judge, Task, Work};
 use quorun_model::job::{JobId, JobResult, JobSpec, Verdict};
 use quorun_model::{Language, SourceFile};
-use quorun_sandbox::{Health, JobFiles, Kind, Labels, Location, Options, StoreFolder, own_images};
+use quorun_sandbox::{
+    ContainerEngine, Health, JobFiles, Labels, Location, Options, StoreFolder, own_images,
+};
 use tokio_util::sync::CancellationToken;
 
 use super::machine::free_mib;
@@ -27,7 +29,7 @@ const MISSING_PARTS: &str = "/usr/local/lib/quorun/missing";
 
 /// Checks the engine, and returns whether sandboxes can be tried on it.
 pub(super) async fn engine(report: &mut Report) -> bool {
-    let engine = match Box::pin(Kind::container_engine()).await {
+    let engine = match Box::pin(ContainerEngine::describe()).await {
         Ok(engine) => engine,
         Err((found, remedy)) => {
             report.problem("engine", &found, &remedy);
@@ -93,7 +95,12 @@ pub(super) async fn programs(report: &mut Report, config: &Config) -> anyhow::Re
         node: 0,
         incarnation: 1,
     };
-    let mut options = Options::new(Kind::Docker, 1, labels, folder.path().to_owned());
+    let mut options = Options::new(
+        config.settings.executor,
+        1,
+        labels,
+        folder.path().to_owned(),
+    );
     options.runtime.clone_from(&config.settings.runtime);
     options.cores = config.settings.cores.clone().unwrap_or_default().0;
     options.templates = false;

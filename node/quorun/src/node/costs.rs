@@ -7,13 +7,13 @@ use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use quorun_model::Executor;
 use quorun_storage::simulation::{LEDGER_READS, LEDGER_WRITES};
 use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
 use crate::settings::Settings;
-use quorun_cli::local::ExecutorKind;
 
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
@@ -115,7 +115,7 @@ async fn plain_job_stays_cheap() {
         peers: Some(format!("1=127.0.0.1:{}", port + 1)),
         http,
         data: folder.path().to_owned(),
-        executor: ExecutorKind::Noop,
+        executor: Executor::Noop,
         ..Settings::default()
     };
     let stop = CancellationToken::new();

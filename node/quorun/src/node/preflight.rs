@@ -7,9 +7,8 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use anyhow::{Context, ensure};
-use quorun_cli::local::ExecutorKind;
 use quorun_client::error::usage;
-use quorun_sandbox::{Kind, Labels, native};
+use quorun_sandbox::Labels;
 use rustix::fs::{Access, access};
 use tokio::net::TcpSocket;
 
@@ -52,15 +51,10 @@ pub fn check(config: &Config) -> anyhow::Result<()> {
         config.peer
     );
 
-    if settings.executor == ExecutorKind::Docker {
-        Kind::check_engine_settings().map_err(anyhow::Error::msg)?;
-    }
-    if settings.executor == ExecutorKind::Native {
-        let options = config.executor_options(Labels::default());
-        native::prove_guards(&options)
-            .map_err(anyhow::Error::msg)
-            .context("--executor native")?;
-    }
+    let driver = quorun_sandbox::driver(settings.executor);
+    (driver.examine)(&config.executor_options(Labels::default()))
+        .map_err(anyhow::Error::msg)
+        .with_context(|| format!("--executor {}", settings.executor.name()))?;
     // A member that has its place no longer uses --join.
     if settings.executor_only || identity::of_folder(&settings.data)?.is_none() {
         for url in &config.join.urls {

@@ -254,7 +254,7 @@ async fn start_languages(
     tasks: &mut Tasks,
 ) -> anyhow::Result<(LanguageRegistry, ImageManager)> {
     let registry = LanguageRegistry::new(config.languages.clone())
-        .with_executor(base.executor.kind())
+        .with_capabilities(base.executor.capabilities())
         .with_extra(config.extra_languages.clone());
     read_at_start(&base.consensus, || registry.changed(&base.consensus)).await?;
     let images = ImageManager::new(

@@ -6,4 +6,5 @@ pub mod deadline;
 pub mod files;
 pub mod input;
 pub mod output_log;
+pub mod sockets;
 pub mod text;

@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
+use async_trait::async_trait;
+use quorun_model::Language;
 use tokio::io::DuplexStream;
 use tokio::sync::Semaphore;
 
-use crate::types::{CreateError, SandboxHandle, SandboxKey};
+use crate::backend::{Backend, Declaration};
+use crate::types::{CreateError, Image, MachineKey, Presence, SandboxHandle, SandboxKey};
 use crate::warden_client::Link;
 
 /// The engine. Clones share their state, so a test can inspect the engine that the pool uses.
@@ -81,8 +84,27 @@ impl Fake {
             *stream = tokio::io::duplex(1).0;
         }
     }
+}
 
-    pub(crate) async fn create(&self, key: &SandboxKey) -> Result<SandboxHandle, CreateError> {
+#[async_trait]
+impl Backend for Fake {
+    fn declaration(&self) -> Declaration {
+        Declaration {
+            runs_programs: true,
+            has_sized_sandboxes: true,
+            ..Declaration::default()
+        }
+    }
+
+    async fn presence(&self, _: &Language) -> Presence {
+        Presence::Present(Image::default())
+    }
+
+    async fn create(
+        &self,
+        key: &SandboxKey,
+        _: Option<MachineKey>,
+    ) -> Result<SandboxHandle, CreateError> {
         if let Ok(permit) = self.state.permits.acquire().await {
             permit.forget();
         }
@@ -103,7 +125,7 @@ impl Fake {
         })
     }
 
-    pub(crate) async fn remove(&self, handle: SandboxHandle) {
+    async fn remove(&self, handle: SandboxHandle) {
         tokio::task::yield_now().await;
         let number = handle.id.parse().unwrap();
         let found = self.state.alive.lock().unwrap().remove(&number);
@@ -113,7 +135,7 @@ impl Fake {
         }
     }
 
-    pub(crate) fn remove_all(&self) {
+    async fn remove_all(&self) {
         let mut alive = self.state.alive.lock().unwrap();
         let count = alive.len() as u64;
         alive.clear();

@@ -12,6 +12,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::layers::Layer;
 use crate::attempt::deadline::Step;
+use crate::backend::Backend;
 use crate::health::Unavailable;
 use crate::pool::Pool;
 use crate::types::MachineSize;
@@ -35,8 +36,7 @@ pub struct ContainerHandle {
     pub size: tokio::sync::Mutex<MachineSize>,
     /// Memory with which it was made, in KiB.
     pub first_memory_kb: u64,
-    /// The pool, whose back end has made it.
-    pub pool: Pool,
+    pub(super) pool: Pool,
     /// Connection to its warden.
     pub connection: Connection,
     /// Requests of its warden, until somebody takes them to answer them.
@@ -49,6 +49,14 @@ pub struct ContainerHandle {
     pub closing: CancellationToken,
     pub(super) _layer: Option<Arc<Layer>>,
     pub(super) _guard: DropGuard,
+}
+
+impl ContainerHandle {
+    /// Returns the back end that has made it.
+    #[must_use]
+    pub fn backend(&self) -> &dyn Backend {
+        self.pool.backend()
+    }
 }
 
 /// Gives a call to the warden a time limit.

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
 use crate::attempt::deadline::PULL_TIMEOUT;
-use crate::backends::docker::{Build, Docker, NotShown, Parts};
+use crate::image_store::{Build, ImageStore, NotShown, Parts};
 use crate::own_images::is_own;
 
 #[derive(Debug)]
@@ -49,14 +49,14 @@ impl ImageCache {
     /// Returns an image, which it pulls first if necessary.
     pub(super) async fn provide(
         &self,
-        docker: &Docker,
+        store: &dyn ImageStore,
         name: &str,
         may_pull: bool,
     ) -> Result<Build, String> {
         self.change(|pulled| pulled.sort_by_key(|image| image.name == name));
-        let mut found = docker.look_up(name).await;
+        let mut found = store.look_up(name).await;
         if matches!(found, Err(NotShown::Missing(_))) && may_pull && !is_own(name) {
-            let pulled = tokio::time::timeout(PULL_TIMEOUT, docker.pull(name, drop)).await;
+            let pulled = tokio::time::timeout(PULL_TIMEOUT, store.pull(name, Box::new(drop))).await;
             let pulled =
                 pulled.unwrap_or_else(|_| Err(format!("it took longer than {PULL_TIMEOUT:?}")));
             pulled.map_err(|reason| format!("the image {name} cannot be pulled: {reason}"))?;
@@ -68,10 +68,10 @@ impl ImageCache {
                     parts: None,
                 });
             });
-            found = docker.look_up(name).await;
+            found = store.look_up(name).await;
         }
         match found {
-            Ok(image) => Ok(Build::of(&image)),
+            Ok(build) => Ok(build),
             Err(NotShown::Missing(reason)) if is_own(name) => Err(reason),
             Err(NotShown::Missing(reason) | NotShown::Unknown(reason)) => {
                 Err(format!("the image {name} is not available: {reason}"))
@@ -96,9 +96,9 @@ impl ImageCache {
     }
 
     /// Removes images while there are too many. The last used one stays, and so do those of containers.
-    pub(super) async fn trim(&self, docker: &Docker) {
+    pub(super) async fn trim(&self, store: &dyn ImageStore) {
         for name in self.names(|image| image.parts.is_none()) {
-            self.measure(docker, &name).await;
+            self.measure(store, &name).await;
         }
 
         let mut names = self.names(|_| true);
@@ -107,21 +107,21 @@ impl ImageCache {
             if self.bytes() <= self.max_bytes {
                 break;
             }
-            if docker.remove_with_holds(&name).await {
+            if store.remove_with_holds(&name).await {
                 self.forget(&name);
             }
         }
     }
 
-    async fn measure(&self, docker: &Docker, name: &str) {
-        if let Some(parts) = docker.image_parts(name).await {
+    async fn measure(&self, store: &dyn ImageStore, name: &str) {
+        if let Some(parts) = store.parts(name).await {
             self.record(|pulled| {
                 if let Some(image) = pulled.iter_mut().find(|image| image.name == name) {
                     image.bytes = parts.values().sum();
                     image.parts = Some(parts);
                 }
             });
-        } else if let Err(NotShown::Missing(_)) = docker.look_up(name).await {
+        } else if let Err(NotShown::Missing(_)) = store.look_up(name).await {
             self.forget(name);
         }
     }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use quorun_model::checkpoint::Checkpoint;
-use quorun_model::{FileHash, Limits};
+use quorun_model::{Capabilities, FileHash, Limits};
 use quorun_opaque::OpaqueArc;
 use quorun_warden::protocol::channels::{Connection, Side};
 use quorun_warden::protocol::machine::{Call, ImageFolder};
@@ -20,15 +20,13 @@ use super::handle::{ContainerHandle, DISK_TIMEOUT, Listing, cause, within};
 use super::image_cache::ImageCache;
 use super::layers::for_jobs::{JobLayer, JobLayerSpec, unusable};
 use super::layers::{Layer, Layers};
-use crate::abilities::Ability;
 use crate::attempt::files::JobFiles;
-use crate::backend::Backend;
-use crate::backends::docker::{Build, Docker};
 use crate::health::{HealthState, Unavailable};
+use crate::image_store::{Build, ImageStore};
 use crate::options::Options;
 use crate::own_images;
 use crate::pool::Pool;
-use crate::types::{MachineKey, MachineSize};
+use crate::types::{MachineKey, MachineSize, SandboxKey};
 
 /// Maximum number of machines that wait, and the time for which each does.
 const SPARES: usize = 4;
@@ -198,7 +196,7 @@ struct Started {
 }
 
 impl ContainerSupply {
-    pub fn new(pool: Pool, health: HealthState, options: &Options) -> Self {
+    pub(crate) fn new(pool: Pool, health: HealthState, options: &Options) -> Self {
         Self(OpaqueArc::new(Inner {
             pool,
             health,
@@ -218,10 +216,14 @@ impl ContainerSupply {
         }))
     }
 
-    /// Returns whether its machines have an ability.
+    /// Returns the capabilities of its containers.
     #[must_use]
-    pub fn gives(&self, ability: Ability) -> bool {
-        self.0.pool.backend().kind().gives(ability)
+    pub fn capabilities(&self) -> Capabilities {
+        self.0.pool.backend().declaration().capabilities
+    }
+
+    fn image_store(&self) -> Option<&dyn ImageStore> {
+        self.0.pool.backend().image_store()
     }
 
     /// Waits until the engine cannot create machines, and returns the reason.
@@ -234,8 +236,8 @@ impl ContainerSupply {
     /// # Errors
     /// Returns the reason if the image is not available.
     pub async fn provide(&self, image: &str, may_pull: bool) -> Result<(), String> {
-        if let Backend::Docker(docker) = self.0.pool.backend() {
-            self.0.images.provide(docker, image, may_pull).await?;
+        if let Some(store) = self.image_store() {
+            self.0.images.provide(store, image, may_pull).await?;
         }
         Ok(())
     }
@@ -244,15 +246,15 @@ impl ContainerSupply {
     /// current one.
     async fn find_saved_or_current(
         &self,
-        docker: &Docker,
+        store: &dyn ImageStore,
         image: &str,
         may_pull: bool,
         saved: &str,
     ) -> Result<Build, String> {
-        let current = self.0.images.provide(docker, image, may_pull).await;
+        let current = self.0.images.provide(store, image, may_pull).await;
         if !saved.is_empty()
             && !current.as_ref().is_ok_and(|build| build.is(saved))
-            && let Some(earlier) = docker.find_build(saved).await?
+            && let Some(earlier) = store.find_build(saved).await?
             && may_stay_with(&earlier, image)
         {
             return Ok(earlier);
@@ -262,11 +264,11 @@ impl ContainerSupply {
 
     /// Returns the build for a machine, and keeps it on the engine.
     async fn provide_build(&self, spec: &ContainerSpec) -> Result<Build, String> {
-        let Backend::Docker(docker) = self.0.pool.backend() else {
+        let Some(store) = self.image_store() else {
             return Ok(Build::default());
         };
         let build = self
-            .find_saved_or_current(docker, &spec.image, spec.may_pull, &spec.checkpoint.image)
+            .find_saved_or_current(store, &spec.image, spec.may_pull, &spec.checkpoint.image)
             .await?;
 
         let reference = spec.reference_to(&build);
@@ -275,7 +277,7 @@ impl ContainerSupply {
             .lock()
             .await
             .insert(reference.to_owned());
-        docker.hold(&build, reference).await;
+        store.hold(&build, reference).await;
         Ok(build)
     }
 
@@ -285,9 +287,9 @@ impl ContainerSupply {
     /// Returns an error if the engine does not list its images.
     pub fn hold<'a>(&'a self, needed: &'a BTreeSet<String>) -> BoxFuture<'a, io::Result<()>> {
         Box::pin(async move {
-            match self.0.pool.backend() {
-                Backend::Docker(docker) => docker.hold_all(needed).await,
-                _ => Ok(()),
+            match self.image_store() {
+                Some(store) => store.hold_all(needed).await,
+                None => Ok(()),
             }
         })
     }
@@ -299,9 +301,9 @@ impl ContainerSupply {
     pub fn release_except(&self, mut needed: BTreeSet<String>) -> BoxFuture<'_, io::Result<()>> {
         Box::pin(async move {
             needed.append(&mut *self.0.recent_builds.lock().await);
-            match self.0.pool.backend() {
-                Backend::Docker(docker) => docker.release_except(&needed).await,
-                _ => Ok(()),
+            match self.image_store() {
+                Some(store) => store.release_except(&needed).await,
+                None => Ok(()),
             }
         })
     }
@@ -372,18 +374,17 @@ impl ContainerSupply {
         spec: &ContainerSpec,
         kind: &Kind,
     ) -> io::Result<Option<Arc<Layer>>> {
-        let backend = self.0.pool.backend();
-        let Backend::Docker(docker) = backend else {
+        let Some(store) = self
+            .image_store()
+            .filter(|store| store.restores_from_layers())
+        else {
             return Ok(None);
         };
-        if backend.is_gvisor() {
-            return Ok(None);
-        }
 
         // It is awaited only if a layer is made.
         let listing = self.provide_listing(kind);
         let layers = &self.0.layers;
-        layers.provide(docker, spec, &kind.image.id, listing).await
+        layers.provide(store, spec, &kind.image.id, listing).await
     }
 
     /// Returns the listing of an image. If there is none yet, a container is made only for it.
@@ -420,12 +421,12 @@ impl ContainerSupply {
     }
 
     async fn make_job_layer(&self, spec: &JobLayerSpec) -> io::Result<JobLayer> {
-        let Backend::Docker(docker) = self.0.pool.backend() else {
+        let Some(store) = self.image_store() else {
             return Err(unusable("jobs in an environment need --executor docker"));
         };
 
         let image =
-            self.find_saved_or_current(docker, &spec.image, spec.may_pull, &spec.checkpoint.image);
+            self.find_saved_or_current(store, &spec.image, spec.may_pull, &spec.checkpoint.image);
         let kind = Kind {
             image: image.await.map_err(io::Error::other)?,
             layer: None,
@@ -436,14 +437,14 @@ impl ContainerSupply {
         let listing = self.provide_listing(&kind);
         self.0
             .layers
-            .provide_for_jobs(docker, spec, &kind.image, listing)
+            .provide_for_jobs(store, spec, &kind.image, listing)
             .await
     }
 
     /// Lets the next job make a layer again if somebody has removed it from the engine.
     pub async fn forget_if_removed(&self, layer: &JobLayer) {
-        if let Backend::Docker(docker) = self.0.pool.backend() {
-            Box::pin(self.0.layers.forget_if_removed(docker, layer)).await;
+        if let Some(store) = self.image_store() {
+            Box::pin(self.0.layers.forget_if_removed(store, layer)).await;
         }
     }
 
@@ -479,8 +480,8 @@ impl ContainerSupply {
         });
 
         // Until the container existed, another node on this engine could remove the hold.
-        if let Backend::Docker(docker) = self.0.pool.backend() {
-            docker.hold(&kind.image, image_reference).await;
+        if let Some(store) = self.image_store() {
+            store.hold(&kind.image, image_reference).await;
         }
         self.stock_spares(kind, wanted_spares);
         Ok(machine)
@@ -528,7 +529,7 @@ impl ContainerSupply {
     /// common.
     #[must_use]
     pub fn can_stand_by(&self) -> bool {
-        self.started().len() > 1 && matches!(self.0.pool.backend(), Backend::Docker(_))
+        self.started().len() > 1 && self.image_store().is_some()
     }
 
     /// Keeps up to `max_spares` spares for sessions with this much memory in all. They are like the
@@ -595,28 +596,28 @@ impl ContainerSupply {
     }
 
     /// Removes old spares, and surplus images and layers. Never returns.
-    pub async fn tidy(&self) {
+    pub(crate) async fn tidy(&self) {
         loop {
             tokio::time::sleep(Duration::from_secs(5)).await;
             self.spares()
                 .retain(|spare| spare.since.elapsed() < SPARE_FOR);
             remove_surplus(&mut self.spares());
 
-            if let Backend::Docker(docker) = self.0.pool.backend() {
-                self.0.images.trim(docker).await;
+            if let Some(store) = self.image_store() {
+                self.0.images.trim(store).await;
                 let give_up = |layer: &str| {
                     self.started()
                         .retain(|machine| machine.kind.source() != layer);
                     self.spares().retain(|spare| spare.kind.source() != layer);
                     self.0.pool.retire(layer);
                 };
-                self.0.layers.trim(docker, give_up).await;
+                self.0.layers.trim(store, give_up).await;
             }
         }
     }
 
     /// Ends all machines, and waits for the containers that are being made.
-    pub async fn close(&self) {
+    pub(crate) async fn close(&self) {
         self.0.closing.cancel();
         let _ = tokio::time::timeout(
             Duration::from_secs(5),
@@ -644,10 +645,13 @@ impl ContainerSupply {
             allows_set_id: kind.allows_set_id,
             allows_hosts: inner.allows_hosts,
         };
-        let mut handle = inner
-            .pool
-            .backend()
-            .create_machine(kind.source(), key)
+        let backend = inner.pool.backend();
+        let sandbox = SandboxKey {
+            network: true,
+            ..backend.key(kind.source(), kind.size.memory_kb)
+        };
+        let mut handle = backend
+            .create(&sandbox, Some(key))
             .await
             .inspect_err(|_| inner.health.doubt())
             .map_err(io::Error::other)?;

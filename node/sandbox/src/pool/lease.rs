@@ -5,7 +5,6 @@ use std::time::Instant;
 use super::Pool;
 use super::discard::DiscardReason;
 use super::sandbox::Sandbox;
-use crate::backend::Backend;
 use crate::types::SandboxKey;
 use crate::warden_client::Link;
 
@@ -45,10 +44,10 @@ impl Lease {
 
     /// Restricts the sandbox to a list of cores.
     pub async fn pin(&mut self, cores: &str) -> Result<(), String> {
-        if let (Some(sandbox), Backend::Docker(docker)) = (&mut self.sandbox, self.pool.backend())
+        if let Some(sandbox) = &mut self.sandbox
             && sandbox.cores.as_deref() != Some(cores)
         {
-            docker.pin(&sandbox.handle.id, cores).await?;
+            self.pool.backend().pin(&sandbox.handle.id, cores).await?;
             sandbox.cores = Some(cores.to_owned());
         }
         Ok(())

@@ -46,7 +46,7 @@ pub struct Pool {
 
 #[derive(Debug)]
 struct Shared {
-    backend: Backend,
+    backend: Box<dyn Backend>,
     config: RwLock<Arc<PoolConfig>>,
     state: Mutex<PoolState>,
     /// Signals a change to the jobs that wait for a sandbox.
@@ -61,7 +61,7 @@ struct Shared {
 type OrderedSandbox = oneshot::Receiver<Result<Delivery, CreateError>>;
 
 impl Pool {
-    pub fn new(backend: Backend, config: PoolConfig) -> Self {
+    pub(crate) fn new(backend: Box<dyn Backend>, config: PoolConfig) -> Self {
         let state = PoolState::new(&config, Instant::now());
         Self {
             shared: OpaqueArc::new(Shared {
@@ -77,8 +77,8 @@ impl Pool {
     }
 
     /// Returns the back end that makes its sandboxes.
-    pub fn backend(&self) -> &Backend {
-        &self.shared.backend
+    pub fn backend(&self) -> &(dyn Backend + 'static) {
+        &*self.shared.backend
     }
 
     /// Returns the current configuration.
@@ -239,7 +239,7 @@ impl Pool {
         let pool = self.clone();
         let (order, sender) = order.unzip();
         self.shared.tasks.spawn(async move {
-            let answer = match pool.shared.backend.create(&key).await {
+            let answer = match pool.shared.backend.create(&key, None).await {
                 Ok(handle) => {
                     let sandbox = pool
                         .state()

@@ -18,7 +18,7 @@ fn pool(fake: &Fake, slots: usize, max_jobs: u32) -> Pool {
         makers: 2,
         kinds: vec![key(0)],
     };
-    Pool::new(Backend::Fake(fake.clone()), config)
+    Pool::new(Box::new(fake.clone()), config)
 }
 
 fn key(number: u8) -> SandboxKey {

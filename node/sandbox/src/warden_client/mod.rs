@@ -22,11 +22,11 @@ pub use self::network::Network;
 use self::output_files::OutputFiles;
 use self::progress::RunProgress;
 pub use self::progress::{Compiled, Transcript};
-use crate::attempt::cpu_meter;
 use crate::attempt::deadline::{self, STOP_TIMEOUT, Step};
 use crate::attempt::files::JobFiles;
 use crate::attempt::input::Input;
 use crate::attempt::output_log::OutputLog;
+use crate::attempt::{cpu_meter, sockets};
 
 /// Size of the read buffer, in bytes.
 const READ_BUFFER_BYTES: usize = 64 << 10;
@@ -446,6 +446,9 @@ impl Link {
             match self.event_within(END_TIMEOUT).await? {
                 Event::Done(End::Ran(report)) => {
                     cpu_meter::add(report.cpu_us);
+                    if report.was_refused_socket {
+                        sockets::note_refusal();
+                    }
                     is_out_of_memory = report.limit == Some(LimitHit::Memory);
                 }
                 other => return Err(unexpected(&other)),

@@ -6,8 +6,8 @@ use rustix::process::Signal;
 
 use super::output_files::OutputFiles;
 use super::{Pause, SandboxError, unexpected};
-use crate::attempt::cpu_meter;
 use crate::attempt::output_log::{OutputLog, Stream};
+use crate::attempt::{cpu_meter, sockets};
 
 /// Events that a warden reported for a run.
 #[derive(Debug)]
@@ -142,9 +142,12 @@ impl RunProgress {
     }
 }
 
-/// Counts the CPU time of a program, and marks its streams that were cut.
+/// Counts the CPU time of a program and its refused sockets, and marks its streams that were cut.
 fn note_report(report: &Report, output: &OutputLog) {
     cpu_meter::add(report.cpu_us);
+    if report.was_refused_socket {
+        sockets::note_refusal();
+    }
     if report.stdout_truncated {
         output.cut(Stream::Stdout);
     }

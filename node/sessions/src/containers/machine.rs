@@ -11,7 +11,6 @@ use quorun_ledger::session::SessionSettings;
 use quorun_model::checkpoint::Checkpoint;
 use quorun_model::{FileHash, JobId};
 use quorun_sandbox::attempt::files::JobFiles;
-use quorun_sandbox::backend::Backend;
 use quorun_sandbox::containers::{
     CALL_TIMEOUT, ContainerHandle, ContainerSpec, ContainerSupply, Provided, within,
 };
@@ -304,18 +303,10 @@ impl Machine {
 
     /// Returns the configuration of its image as the engine's JSON.
     pub(super) async fn image_configuration(&self) -> io::Result<Vec<u8>> {
-        let found = match self.handle.pool.backend() {
-            Backend::Docker(docker) => {
-                within(
-                    CALL_TIMEOUT,
-                    Box::pin(docker.inspect_image(&self.handle.image)),
-                )
-                .await?
-                .config
-            }
-            _ => None,
-        };
-        Ok(serde_json::to_vec(&found.unwrap_or_default())?)
+        match self.handle.backend().image_store() {
+            Some(store) => within(CALL_TIMEOUT, store.configuration(&self.handle.image)).await,
+            None => Ok(b"{}".to_vec()),
+        }
     }
 
     /// Returns the processes of the commands that are under way, and all further changes.

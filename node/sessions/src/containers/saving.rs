@@ -10,6 +10,7 @@ use quorun_model::checkpoint::{Checkpoint, Entrypoint, Segment};
 use quorun_model::{Content, StoredContent};
 use quorun_sandbox::attempt::deadline::Step;
 use quorun_sandbox::attempt::files::{JobFiles, NewFile};
+use quorun_sandbox::backend::Limiter;
 use quorun_sandbox::containers::{DISK_TIMEOUT, within};
 use quorun_warden::checkpoint::{INLINE, SegmentInfo};
 use quorun_warden::protocol::machine::{Call, Process, Saving, Setup};
@@ -58,7 +59,7 @@ impl Machine {
         has_image_permissions: bool,
         begins_plain: bool,
     ) -> io::Result<()> {
-        if self.handle.pool.backend().limits_within() {
+        if self.limiter() != Limiter::Backend {
             let size = *self.handle.size.lock().await;
             self.limit_within(size).await?;
         }
@@ -102,7 +103,7 @@ impl Machine {
     /// Returns whether the machine is in a folder that others clean, and has ended because they have
     /// removed one of its files. Its warden can tell that only until the next program runs.
     pub async fn was_cleaned(self: &Arc<Self>) -> bool {
-        self.handle.pool.backend().native().is_some() && self.snapshot().await.is_err()
+        self.handle.backend().declaration().can_lose_files && self.snapshot().await.is_err()
     }
 
     /// Saves what can be saved now. An error is final.

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use quorun_sandbox::backend::Backend;
+use quorun_sandbox::backend::Limiter;
 use quorun_sandbox::containers::{CALL_TIMEOUT, within};
 use quorun_sandbox::types::MachineSize;
 use quorun_warden::protocol::machine::Call;
@@ -10,6 +10,10 @@ use quorun_warden::protocol::machine::Call;
 use super::machine::Machine;
 
 impl Machine {
+    pub(super) fn limiter(&self) -> Limiter {
+        self.handle.backend().declaration().limiter
+    }
+
     /// Changes the limits of the container. Beside other programs they only grow.
     pub(super) async fn resize(&self, mut wanted: MachineSize) -> io::Result<()> {
         let mut size = self.handle.size.lock().await;
@@ -35,13 +39,10 @@ impl Machine {
             }
         }
 
-        let backend = self.handle.pool.backend();
-        if backend.limits_within() {
+        if self.limiter() != Limiter::Backend {
             self.limit_within(wanted).await?;
-        } else if let Backend::Docker(docker) = backend
-            && *size != wanted
-        {
-            let resized = docker.resize(&self.handle.id, wanted).await;
+        } else if *size != wanted {
+            let resized = self.handle.backend().resize(&self.handle.id, wanted).await;
             resized.map_err(io::Error::other)?;
         }
         *size = wanted;
@@ -51,7 +52,7 @@ impl Machine {
     /// Returns whether the machine can give its programs this much memory. A container in gVisor keeps
     /// the size with which it was made.
     fn can_have(&self, memory_kb: u64) -> bool {
-        memory_kb <= self.handle.first_memory_kb || !self.handle.pool.backend().is_gvisor()
+        memory_kb <= self.handle.first_memory_kb || self.limiter() != Limiter::WardenWithinFirstSize
     }
 
     /// Returns whether a run with this much memory needs a new machine, and no program would be lost

@@ -7,16 +7,16 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorun_engine::files::Segments;
-use quorun_engine::languages::executors::admitted_by;
+use quorun_engine::languages::offers::requires_native;
 use quorun_engine::ledger;
 use quorun_engine::worker::NotRun;
 use quorun_judge::Task;
 use quorun_ledger::node::Hosting;
 use quorun_ledger::session::{Session, SessionSettings};
-use quorun_model::FileHash;
 use quorun_model::checkpoint::Checkpoint;
+use quorun_model::{Capability, FileHash};
 use quorun_sandbox::containers::ContainerSpec;
-use quorun_sandbox::{Ability, JobFiles, own_images};
+use quorun_sandbox::{JobFiles, own_images};
 use quorun_warden::protocol::machine::USER;
 use tokio::sync::{Notify, RwLock, Semaphore};
 use tokio::time::Instant;
@@ -39,8 +39,7 @@ fn begins_plain(settings: &SessionSettings, checkpoint: &Checkpoint) -> bool {
 
 /// Checks that this node has the executor and the processors that a session needs.
 fn check_node_suits(node: &HostParts, settings: &SessionSettings) -> Result<(), NotRun> {
-    if admitted_by(&settings.requires).gives(Ability::Images) && !node.supply.gives(Ability::Images)
-    {
+    if !requires_native(&settings.requires) && !node.supply.capabilities().has(Capability::Images) {
         return Err(not_run(format!(
             "the session needs a node with --executor docker, but node {} is native",
             node.node

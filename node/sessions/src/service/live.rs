@@ -4,17 +4,15 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use quorun_engine::streams::input_channel::InputEvent;
-use quorun_engine::submission::{ContainerNeed, Invalid};
+use quorun_engine::submission::Invalid;
 use quorun_ledger::session::Session;
 use quorun_model::action::Action;
 use quorun_model::{JobId, JobState, NodeId};
-use quorun_sandbox::Ability;
 use quorun_warden::protocol::channels::{Channel, ChannelStream, PIECE};
 use quorun_warden::protocol::machine::{Call, Status};
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 
-use super::native::check_container;
 use super::run::Run;
 use super::{BUSY_TIMEOUT, Sessions, User, deadline};
 use crate::error::Error;
@@ -266,16 +264,7 @@ impl Sessions {
         session: &Session,
         port: u16,
     ) -> Result<ChannelStream, Error> {
-        let need = ContainerNeed::new(Ability::Loopback, "port", "a port");
-        if !self
-            .node
-            .languages
-            .current()
-            .executors()
-            .give_natively(need.ability)
-        {
-            check_container(&session.settings, need)?;
-        }
+        self.check_ports(session)?;
 
         let request = HostRequest::Warden(Call::Connect(port));
         let mut until = Instant::now();

@@ -2,15 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use quorun_engine::submission::{ContainerNeed, Invalid, RunDraft};
+use quorun_engine::submission::{Invalid, Need, RunDraft};
 use quorun_ledger::session::SessionSettings;
-use quorun_model::JobSpec;
 use quorun_model::action::{Action, Code, Provider, Repeat};
-use quorun_sandbox::{Ability, own_images};
+use quorun_model::{Capability, JobSpec};
+use quorun_sandbox::own_images;
 use quorun_warden::protocol::machine::USER;
 use uuid::Uuid;
 
-use super::native::check_container;
 use super::{LABEL, Sessions, User};
 use crate::error::Error;
 use crate::policy::{MAX_TEXTS, Policy};
@@ -33,7 +32,8 @@ impl Sessions {
     /// Returns whether the sessions that a client creates may be root.
     #[must_use]
     pub fn may_be_root(&self, user: &User) -> bool {
-        if user.principal.end_user().is_some() || !self.executor_for(user).gives(Ability::Root) {
+        if user.principal.end_user().is_some() || !self.capabilities_for(user).has(Capability::Root)
+        {
             return false;
         }
         self.node
@@ -52,8 +52,8 @@ impl Sessions {
     ) -> Result<(), Invalid> {
         let account = account.or(settings.user.as_deref()).unwrap_or(USER);
         if account != USER {
-            let need = ContainerNeed::new(Ability::Root, "user", "an account other than `user`");
-            check_container(settings, need)?;
+            let need = Need::new(Capability::Root, "user", "an account other than `user`");
+            self.check_need(settings, need)?;
         }
 
         // An end user gets the account that the owner has chosen for the session, and no other.
@@ -157,7 +157,7 @@ impl Sessions {
         check_language(&settings.language)?;
         if settings.image.is_some() && settings.environment.is_none() {
             // Otherwise the error would suggest other images.
-            check_container(settings, ContainerNeed::IMAGE)?;
+            self.check_need(settings, Need::IMAGE)?;
         }
         run.provider = self.provider(settings.image.as_deref())?;
 

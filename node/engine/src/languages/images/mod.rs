@@ -12,10 +12,9 @@
 //! version. While the standard image is missing on all nodes, the base image runs the programs that
 //! `base` admits.
 //!
-//! The languages that the node can run are written to its record in the ledger, so that it only
-//! receives jobs of these languages. The state of each language is reported on request.
-//! The record also has a [`Mark`] for each language whose image is on its way, so that the cluster
-//! accepts its jobs.
+//! The result is the node's [offer](NodeOffer), which is written to its record in the ledger. The node
+//! thus receives only jobs of its languages, and the cluster accepts those whose image is on its way.
+//! The state of each language is reported on request.
 
 pub mod base;
 mod pull;
@@ -29,22 +28,19 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use quorun_consensus::Handle;
-use quorun_judge::{Judge, Trial};
+use quorun_judge::{Judge, TrialResult};
 use quorun_ledger::JobFilter;
 use quorun_model::job::MACHINE;
 use quorun_model::requirement::parts_of_needs;
-use quorun_model::{JobState, Language, NodeId, Resource};
+use quorun_model::{JobState, Language, NodeId, NodeOffer, Resource, WithdrawnFeature};
 use quorun_opaque::OpaqueArc;
 use quorun_proto::v1::LanguageReport;
-use quorun_sandbox::native::Isolation;
-use quorun_sandbox::{Ability, Absence, Health, Image, Kind, Location, Presence, own_images};
+use quorun_sandbox::{Absence, Health, Image, Location, Presence, own_images};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
-use self::trials::Trials;
-use crate::languages::executors::{NAMESPACES_MARK, NATIVE_MARK};
-use crate::languages::registry::{LanguageRegistry, Mark, RegisteredLanguage, Snapshot};
+use crate::languages::registry::{LanguageRegistry, RegisteredLanguage, Snapshot};
 use crate::ledger;
 
 /// Interval between two checks, unless something changes.
@@ -121,7 +117,8 @@ struct Inner {
     states: Mutex<BTreeMap<String, ImageState>>,
     runnable: watch::Sender<BTreeSet<String>>,
     versions: Mutex<Versions>,
-    trials: Trials,
+    /// Held by the task that tries the examples of all languages.
+    examples_turn: tokio::sync::Mutex<()>,
     /// Wakes the loop because something has changed.
     wake: Notify,
     pulling: Arc<Semaphore>,
@@ -170,8 +167,11 @@ impl ImageManager {
         pulls: Pulls,
     ) -> Self {
         let file = registry.file().iter();
-        let mut runnable = marks_of(&executor);
-        runnable.extend(file.map(|language| language.name.clone()));
+        let offer = NodeOffer {
+            capabilities: executor.capabilities(),
+            languages: file.map(|language| language.name.clone()).collect(),
+            ..NodeOffer::default()
+        };
         Self {
             inner: OpaqueArc::new(Inner {
                 node,
@@ -180,9 +180,9 @@ impl ImageManager {
                 registry,
                 pulls,
                 states: Mutex::default(),
-                runnable: watch::Sender::new(runnable),
+                runnable: watch::Sender::new(offer.encode()),
                 versions: Mutex::default(),
-                trials: Trials::default(),
+                examples_turn: tokio::sync::Mutex::new(()),
                 wake: Notify::new(),
                 pulling: Arc::new(Semaphore::new(MAX_PULLS)),
                 version_lock: tokio::sync::Mutex::new(()),
@@ -191,8 +191,7 @@ impl ImageManager {
         }
     }
 
-    /// Returns a receiver for the set of runnable languages. Languages of the file are listed by
-    /// name, those of the ledger as `name@version`.
+    /// Returns a receiver for the stored form of this node's offer.
     #[must_use]
     pub fn runnable(&self) -> watch::Receiver<BTreeSet<String>> {
         self.inner.runnable.subscribe()
@@ -237,7 +236,7 @@ impl ImageManager {
             debug!(%error, "what waits was not read");
             Vec::new()
         });
-        let runnable = inner.can_run(&targets, now, waiting);
+        let runnable = inner.offer(&targets, now, waiting).encode();
         let changed = inner.runnable.send_if_modified(|known| {
             let changed = *known != runnable;
             *known = runnable;
@@ -247,7 +246,7 @@ impl ImageManager {
             debug!(languages = ?inner.runnable.borrow(), "what this node can run has changed");
         }
         inner.keep_warm(&targets);
-        if ready && !self.gives(Ability::Images) {
+        if ready && inner.tries_examples() {
             self.try_all(targets);
         } else if ready {
             // Determine the versions of the languages that an admin has set, because every client
@@ -271,7 +270,7 @@ impl ImageManager {
     /// Returns where the image of a language is, or `None` if the executor has no images.
     pub(crate) async fn locate(&self, language: &Language) -> Option<Location> {
         let inner = &self.inner;
-        if !inner.executor.has_images() {
+        if inner.executor.image_store().is_none() {
             return None;
         }
         let known = inner.states().get(&language.image).cloned();
@@ -363,7 +362,9 @@ impl Inner {
     fn pulls(&self, target: &Target) -> bool {
         let Pulls { of_ledger, of_file } = self.pulls;
         let allowed = if target.of_file { of_file } else { of_ledger };
-        allowed && self.executor.has_images() && !own_images::is_own(&target.language.image)
+        allowed
+            && self.executor.image_store().is_some()
+            && !own_images::is_own(&target.language.image)
     }
 
     /// Returns the languages of the queued jobs and runs.
@@ -395,7 +396,7 @@ impl Inner {
 
     /// Returns the key in `states` of what the language needs.
     fn key(&self, target: &Target) -> String {
-        if self.executor.has_images() {
+        if self.executor.image_store().is_some() {
             target.language.image.clone()
         } else {
             target.needs.clone()
@@ -406,7 +407,7 @@ impl Inner {
     /// languages, those of the node's file that an entry of the ledger replaces, and those of the
     /// extra images. Jobs of the replaced ones may have been accepted earlier.
     fn targets(&self, now: &Snapshot) -> Vec<Target> {
-        let extra: &[Language] = if self.executor.has_images() {
+        let extra: &[Language] = if self.executor.image_store().is_some() {
             self.registry.extra()
         } else {
             &[]
@@ -449,7 +450,7 @@ impl Inner {
     /// Checks whether what a language needs is present, unless a recent result exists.
     async fn check(&self, target: &Target) {
         let key = self.key(target);
-        if let Some(Trial::Failed(reason)) = self.trials.result(&target.needs) {
+        if let Some(TrialResult::Failed(reason)) = self.executor.example_state(&target.language) {
             let failed = ImageState {
                 missing: Some(shortened(&reason)),
                 ..ImageState::default()
@@ -563,7 +564,6 @@ impl Inner {
     }
 
     fn forget_all_but(&self, targets: &[Target]) {
-        self.trials.forget_all_but(targets);
         let keys: BTreeSet<String> = targets.iter().map(|target| self.key(target)).collect();
         let mut states = self.states();
         states.retain(|key, state| state.pulling.is_some() || keys.contains(key));
@@ -576,21 +576,19 @@ impl Inner {
         self.versions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns what this node declares to be runnable:
+    /// Returns what this node offers:
     ///
     /// - the languages whose requirements are met
     /// - the languages of the base image, unless another node has their whole image
-    /// - the marks of these and of their withdrawn features, and of the languages whose images are on their way
+    /// - their withdrawn features, and the languages whose images are on their way
     /// - the requirements of waiting jobs that no node would run otherwise. These jobs then end, if
     ///   necessary with an error that says what is missing, instead of waiting forever.
-    fn can_run(
-        &self,
-        targets: &[Target],
-        now: &Snapshot,
-        waiting: Vec<String>,
-    ) -> BTreeSet<String> {
+    fn offer(&self, targets: &[Target], now: &Snapshot, waiting: Vec<String>) -> NodeOffer {
         let states = self.states();
-        let mut runnable = marks_of(&self.executor);
+        let mut offer = NodeOffer {
+            capabilities: self.executor.capabilities(),
+            ..NodeOffer::default()
+        };
         let mut coming = BTreeSet::new();
         for target in targets {
             let state = states.get(&self.key(target));
@@ -601,33 +599,38 @@ impl Inner {
                 _ => target.of_file && !target.extra,
             };
             if here {
-                runnable.insert(target.needs.clone());
+                offer.languages.insert(target.needs.clone());
                 if let Some(id) = state.and_then(|state| state.id.as_ref()) {
                     let withdrawn = self.executor.withdrawn_features(&target.language, id);
-                    let marks = withdrawn.into_iter().map(Mark::Lacks);
-                    runnable.extend(marks.map(|mark| mark.of(&target.needs)));
+                    offer
+                        .withdrawn
+                        .extend(withdrawn.into_iter().map(|feature| WithdrawnFeature {
+                            language: target.needs.clone(),
+                            feature: feature.name().to_owned(),
+                        }));
                 }
                 continue;
             }
+
             if state.is_some_and(|state| base_for(target, state).is_some())
                 && now
                     .full_runners(&target.needs)
                     .all(|node| node == self.node)
             {
-                runnable.extend([target.needs.clone(), Mark::Base.of(&target.needs)]);
+                offer.languages.insert(target.needs.clone());
+                offer.in_base_image.insert(target.needs.clone());
             }
             if state.is_some_and(|state| state.is_coming) {
-                runnable.insert(Mark::Coming.of(&target.needs));
+                offer.coming.insert(target.needs.clone());
             }
             // A node without the image must leave the jobs to one that is getting it.
             if state.is_none_or(|s| s.is_coming || s.pulling.is_some() || s.missing.is_none())
-                || now
-                    .marked(Mark::Coming, &target.needs)
-                    .any(|node| node != self.node)
+                || now.awaiting(&target.needs).any(|node| node != self.node)
             {
                 coming.insert(&target.needs);
             }
         }
+
         for needs in waiting {
             let known = targets.iter().any(|target| target.needs == needs);
             // A requirement without a version that this node does not know belongs to another
@@ -635,10 +638,10 @@ impl Inner {
             let mine = known || needs.contains('@');
             let others = now.runners(&needs).any(|node| node != self.node);
             if mine && !coming.contains(&needs) && (!known || !others) {
-                runnable.insert(needs);
+                offer.languages.insert(needs);
             }
         }
-        runnable
+        offer
     }
 
     fn keep_warm(&self, targets: &[Target]) {
@@ -676,8 +679,8 @@ impl Inner {
         let meanwhile = base_for(&target, &state)
             .map(|base| format!("; meanwhile {base} runs programs that need nothing else"))
             .unwrap_or_default();
-        let is_unproven = !self.executor.kind().gives(Ability::Images)
-            && self.trials.result(&target.needs) != Some(Trial::Passed);
+        let is_unproven = self.tries_examples()
+            && self.executor.example_state(&target.language) != Some(TrialResult::Passed);
         let (word, reason) = match (&state.pulling, &state.missing, &state.id) {
             (_, None, Some(_)) if is_unproven => {
                 (UNKNOWN, Some("its example has not run yet".to_owned()))
@@ -712,18 +715,6 @@ impl Inner {
             version: version.unwrap_or_default(),
         }
     }
-}
-
-/// Returns the entries that a node's record has whatever its languages are.
-fn marks_of(executor: &Judge) -> BTreeSet<String> {
-    let mut marks = BTreeSet::new();
-    if executor.kind() == Kind::Native {
-        marks.insert(NATIVE_MARK.to_owned());
-    }
-    if executor.native_isolation() == Some(Isolation::Namespaces) {
-        marks.insert(NAMESPACES_MARK.to_owned());
-    }
-    marks
 }
 
 /// Returns the name of the base image that stands in for the missing image of a language.

@@ -68,11 +68,15 @@ impl ImageManager {
                 }
             };
             let pulled = async {
-                let pulled = inner.executor.pull(&image, progress).await;
+                let store = inner
+                    .executor
+                    .image_store()
+                    .ok_or("this node has no images")?;
+                let pulled = store.pull(&image, Box::new(progress)).await;
                 if pulled.is_err()
                     && let Some(named) = target.named()
                     && let Presence::Missing(_) = inner.executor.presence(&named).await
-                    && let Err(reason) = inner.executor.pull(&named.image, progress).await
+                    && let Err(reason) = store.pull(&named.image, Box::new(progress)).await
                 {
                     debug!(
                         image = named.image,

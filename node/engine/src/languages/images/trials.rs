@@ -2,51 +2,21 @@
 //!
 //! A command on the machine does not show that a language works: its compiler can lack the dialect.
 //! The node therefore runs each language's example once, in the background. Meanwhile it offers the
-//! language, and a job waits for the trial of its own language only.
+//! language, and a job waits for the trial of its own language only. The judge keeps the results.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-
-use quorun_judge::Trial;
+use quorun_judge::TrialResult;
 use quorun_languages::features::Feature;
-use quorun_model::Language;
+use quorun_model::{Capability, Language};
 use quorun_proto::v1::FeatureReport;
 use quorun_sandbox::deadline::Step;
-use quorun_sandbox::{Ability, PULL_TIMEOUT, Presence};
-use tokio::sync::OnceCell;
+use quorun_sandbox::{PULL_TIMEOUT, Presence};
 
 use super::{FAILED, ImageManager, Inner, PRESENT, Target, UNKNOWN, shortened};
 
-type Results = BTreeMap<String, Arc<OnceCell<Trial>>>;
-
-/// Results of the trials, by [`Target::needs`].
-#[derive(Default)]
-pub(super) struct Trials {
-    results: Mutex<Results>,
-    /// Held by the task that tries all languages.
-    turn: tokio::sync::Mutex<()>,
-}
-
-impl Trials {
-    fn results(&self) -> MutexGuard<'_, Results> {
-        self.results.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Returns the result of a language's trial, if that has ended.
-    pub(super) fn result(&self, needs: &str) -> Option<Trial> {
-        self.results().get(needs)?.get().cloned()
-    }
-
-    pub(super) fn forget_all_but(&self, targets: &[Target]) {
-        self.results()
-            .retain(|needs, _| targets.iter().any(|target| target.needs == *needs));
-    }
-}
-
 impl ImageManager {
-    /// Returns whether this node's executor gives an ability.
-    pub(crate) fn gives(&self, ability: Ability) -> bool {
-        self.inner.executor.kind().gives(ability)
+    /// Returns whether this node's sandboxes have a capability.
+    pub(crate) fn gives(&self, capability: Capability) -> bool {
+        self.inner.executor.capabilities().has(capability)
     }
 
     /// Lets the cluster learn whether this node has withdrawn a feature of a language. The trial
@@ -59,7 +29,8 @@ impl ImageManager {
         };
         tokio::spawn(async move {
             let language = inner.as_here(target.language);
-            if let Ok(Some(Trial::Failed(_))) = inner.executor.try_feature(&language, feature).await
+            if let Ok(Some(TrialResult::Failed(_))) =
+                inner.executor.try_feature(&language, feature).await
             {
                 inner.wake.notify_one();
             }
@@ -70,7 +41,7 @@ impl ImageManager {
     pub(super) fn try_all(&self, targets: Vec<Target>) {
         let inner = self.inner.clone();
         tokio::spawn(async move {
-            let Ok(_turn) = inner.trials.turn.try_lock() else {
+            let Ok(_turn) = inner.examples_turn.try_lock() else {
                 return;
             };
             for target in &targets {
@@ -84,9 +55,16 @@ impl ImageManager {
 
     /// Returns why a language does not work here, if this node has no images. Waits for its trial.
     pub(crate) async fn toolchain_failure(&self, needs: &str) -> Option<String> {
-        if self.gives(Ability::Images) || self.inner.trials.result(needs) == Some(Trial::Passed) {
+        if !self.inner.tries_examples() {
             return None;
         }
+        let now = self.inner.registry.current();
+        if let Some(known) = now.all().find(|known| known.needs() == needs)
+            && self.inner.executor.example_state(&known.language) == Some(TrialResult::Passed)
+        {
+            return None;
+        }
+
         let inner = self.inner.clone();
         let targets = inner.targets(&inner.registry.current());
         let target = targets.into_iter().find(|target| target.needs == needs)?;
@@ -99,6 +77,11 @@ impl ImageManager {
 }
 
 impl Inner {
+    /// Returns whether this node has its host's tools, which must prove themselves.
+    pub(super) fn tries_examples(&self) -> bool {
+        !self.executor.capabilities().has(Capability::Images)
+    }
+
     /// Reports the features of a language in the image with this id.
     pub(super) fn report_features(
         &self,
@@ -107,8 +90,8 @@ impl Inner {
     ) -> Vec<FeatureReport> {
         let reports = Feature::all_of(language).into_iter().map(|feature| {
             let (state, reason) = match self.executor.feature_state(language, image_id, feature) {
-                Some(Trial::Passed) => (PRESENT, String::new()),
-                Some(Trial::Failed(reason)) => (FAILED, shortened(&reason)),
+                Some(TrialResult::Passed) => (PRESENT, String::new()),
+                Some(TrialResult::Failed(reason)) => (FAILED, shortened(&reason)),
                 None => (UNKNOWN, String::new()),
             };
             FeatureReport {
@@ -126,16 +109,14 @@ impl Inner {
             return Some(reason);
         }
 
-        let needs = target.needs.clone();
-        let result = Arc::clone(self.trials.results().entry(needs).or_default());
-        let is_new = !result.initialized();
-        let trial = result.get_or_try_init(|| self.executor.try_example(&target.language));
-        let Ok(Trial::Failed(reason)) = trial.await else {
+        let is_new = self.executor.example_state(&target.language).is_none();
+        let Ok(TrialResult::Failed(reason)) = self.executor.try_example(&target.language).await
+        else {
             return None;
         };
         if is_new {
             self.wake.notify_one();
         }
-        Some(reason.clone())
+        Some(reason)
     }
 }

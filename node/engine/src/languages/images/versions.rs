@@ -56,7 +56,7 @@ impl Inner {
         };
         let states = self.states();
         let here = states.iter().find_map(|(key, state)| {
-            let mine = *key == language.image || !self.executor.has_images();
+            let mine = *key == language.image || self.executor.image_store().is_none();
             state.id.clone().filter(|_| mine)
         });
         here.is_some_and(|id| {

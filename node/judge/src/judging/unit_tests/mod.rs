@@ -42,7 +42,7 @@ pub(crate) async fn judge_unit_tests(
     };
     let framework = match Runner::choose(&task.language, tests) {
         Ok(framework) => framework,
-        Err(fault) => return Ok(refusal(&fault, runner.pool.backend().kind())),
+        Err(fault) => return Ok(refusal(&fault, runner.capabilities())),
     };
 
     let rounds = Round::all(&task, tests, framework);
@@ -77,7 +77,7 @@ async fn run_rounds(
         // A run without the submission shows whether the tests themselves are broken.
         if let Some(control) = round.control(&run) {
             let control = runner.run_unwatched(&control, sandboxes.cancel).await?;
-            if let Some(refusal) = round.refusal(&run, control, runner.pool.backend().kind()) {
+            if let Some(refusal) = round.refusal(&run, control, runner.capabilities()) {
                 return Ok(refusal);
             }
         }
@@ -90,7 +90,7 @@ async fn run_rounds(
                     .await?)
         {
             let fault = Fault::EmptyFolder(folder.clone());
-            return Ok(refusal(&fault, runner.pool.backend().kind()));
+            return Ok(refusal(&fault, runner.capabilities()));
         }
 
         let has_yardstick = grading.has_yardstick();

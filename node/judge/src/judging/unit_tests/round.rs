@@ -2,10 +2,8 @@
 
 use quorun_languages::frameworks::{Fault, Runner};
 use quorun_languages::{Family, TooLarge};
-use quorun_model::SourceFile;
 use quorun_model::job::{JobResult, Outcome, Output, TestCase, TestResult, UnitTests};
-use quorun_sandbox::abilities::Ability;
-use quorun_sandbox::options::Kind;
+use quorun_model::{Capabilities, Capability, SourceFile};
 
 use super::run::{Part, Run};
 use crate::judging::cases::is_unjudged;
@@ -107,7 +105,12 @@ impl<'a> Round<'a> {
     }
 
     /// Returns the job's result, if the control run shows that the submission cannot get a score.
-    pub(crate) fn refusal(&self, run: &Run, control: JobResult, kind: Kind) -> Option<JobResult> {
+    pub(crate) fn refusal(
+        &self,
+        run: &Run,
+        control: JobResult,
+        capabilities: Capabilities,
+    ) -> Option<JobResult> {
         if is_unjudged(control.outcome.verdict) {
             return Some(JobResult {
                 outcome: control.outcome,
@@ -124,13 +127,13 @@ impl<'a> Round<'a> {
             None => return None,
         };
         if !self.is_hidden || !matches!(fault, Fault::Broken(_)) {
-            return Some(refusal(&fault, kind));
+            return Some(refusal(&fault, capabilities));
         }
 
         // The reason can quote a hidden file, so only their owner gets it.
         let mut result = refusal(
             &Fault::Broken("a mistake in the hidden files".to_owned()),
-            kind,
+            capabilities,
         );
         let case = TestCase {
             hidden: true,
@@ -184,9 +187,12 @@ impl<'a> Round<'a> {
 }
 
 /// Returns the result of a job whose tests are refused. It has no score.
-pub(crate) fn refusal(fault: &Fault, kind: Kind) -> JobResult {
+pub(crate) fn refusal(fault: &Fault, capabilities: Capabilities) -> JobResult {
     JobResult {
-        outcome: Outcome::failed(fault.cause(), fault.explain(kind.gives(Ability::Images))),
+        outcome: Outcome::failed(
+            fault.cause(),
+            fault.explain(capabilities.has(Capability::Images)),
+        ),
         output: Output::default(),
     }
 }

@@ -119,7 +119,7 @@ fn request(task: &Task) -> Option<Bytes> {
 async fn run(pool: Pool, image: String, image_id: String, mut orders: mpsc::Receiver<Order>) {
     let backend = pool.backend();
     let mut worked = None;
-    if let Ok(mut sandbox) = backend.create(&backend.key(&image, MEMORY_KB)).await {
+    if let Ok(mut sandbox) = backend.create(&backend.key(&image, MEMORY_KB), None).await {
         let (output, files, cancel) = (
             OutputLog::default(),
             JobFiles::default(),

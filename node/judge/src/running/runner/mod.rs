@@ -7,12 +7,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorun_metrics::Histogram;
+use quorun_model::Capabilities;
 use quorun_model::job::JobResult;
+use quorun_sandbox::Options;
 use quorun_sandbox::attempt::deadline;
 use quorun_sandbox::attempt::deadline::Step;
 use quorun_sandbox::attempt::output_log::OutputLog;
 use quorun_sandbox::health::HealthState;
-use quorun_sandbox::options::Options;
 use quorun_sandbox::pool::{DiscardReason, Lease, Owner, Pool};
 use quorun_sandbox::types::{CreateError, SandboxKey};
 use quorun_sandbox::warden_client::{Cleanup, Interrupted, Link, SandboxError};
@@ -72,6 +73,10 @@ impl ProgramRunner {
             health,
             waits: Arc::new(Histogram::of_times()),
         }
+    }
+
+    pub(crate) fn capabilities(&self) -> Capabilities {
+        self.pool.backend().declaration().capabilities
     }
 
     /// Returns whether each slot has a core of its own.

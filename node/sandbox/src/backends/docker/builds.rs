@@ -16,48 +16,27 @@ use bollard::models::ImageInspect;
 use bollard::query_parameters::{ListContainersOptionsBuilder, TagImageOptionsBuilder};
 use serde_json::json;
 
-use super::{Docker, LABEL_CLUSTER, NotShown, describe};
-use crate::own_images;
+use super::{Docker, LABEL_CLUSTER, describe};
+use crate::image_store::{Build, NotShown};
+use crate::own_images::{self, HOLDS};
 
 const CONTENT_PREFIX: &str = "content:";
-/// Repository of the holds. No registry can have its domain.
-const HOLDS: &str = "quorun.invalid/kept";
 
-/// An image on the engine.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Build {
-    /// The engine's ID.
-    pub(crate) id: String,
-    pub(crate) content_id: String,
-    pub(crate) tags: Vec<String>,
+/// Returns the build that the engine describes.
+pub(super) fn build_of(image: &ImageInspect) -> Build {
+    let id = image.id.clone().unwrap_or_default();
+    Build {
+        content_id: content_id(image).unwrap_or_else(|| id.clone()),
+        id,
+        tags: image.repo_tags.clone().unwrap_or_default(),
+    }
 }
 
-impl Build {
-    pub(crate) fn of(image: &ImageInspect) -> Self {
-        let id = image.id.clone().unwrap_or_default();
-        Self {
-            content_id: content_id(image).unwrap_or_else(|| id.clone()),
-            id,
-            tags: image.repo_tags.clone().unwrap_or_default(),
-        }
-    }
-
-    pub(crate) fn is(&self, reference: &str) -> bool {
-        self.id == reference || self.content_id == reference
-    }
-
-    /// Returns its tags without the holds.
-    pub(crate) fn names(&self) -> impl Iterator<Item = &String> {
-        self.tags.iter().filter(|tag| !tag.starts_with(HOLDS))
-    }
-
-    /// Returns whether it has a name to lose, and is not one of Quorun's own images. A build without a
-    /// name would be deleted together with its hold.
-    fn needs_hold(&self) -> bool {
-        let is_own =
-            |name: &String| own_images::is_own(name) || name.starts_with("quorun.invalid/");
-        self.names().any(|name| name != "<none>:<none>") && !self.names().any(is_own)
-    }
+/// Returns whether a build has a name to lose, and is not one of Quorun's own images. One without a
+/// name would be deleted together with its hold.
+fn needs_hold(build: &Build) -> bool {
+    let is_own = |name: &String| own_images::is_own(name) || name.starts_with("quorun.invalid/");
+    build.names().any(|name| name != "<none>:<none>") && !build.names().any(is_own)
 }
 
 /// Returns the hash of all that programs can notice of an image, if the engine names its layers.
@@ -94,7 +73,7 @@ impl ContentIds {
 
 impl Docker {
     async fn build(&self, name: &str) -> Option<Build> {
-        Some(Build::of(&self.look_up(name).await.ok()?))
+        Some(build_of(&self.look_up(name).await.ok()?))
     }
 
     /// Returns the content ID for an ID of the engine, or that ID if the engine does not show the image.
@@ -130,9 +109,9 @@ impl Docker {
 
     /// Returns the build that a reference stands for, or `None` if the engine does not have it.
     /// Returns the reason if the engine does not say.
-    pub(crate) async fn find_build(&self, reference: &str) -> Result<Option<Build>, String> {
+    pub(super) async fn find_build(&self, reference: &str) -> Result<Option<Build>, String> {
         let find = async |name: &str| match self.look_up(name).await {
-            Ok(found) => Ok(Some(Build::of(&found))),
+            Ok(found) => Ok(Some(build_of(&found))),
             Err(NotShown::Missing(_)) => Ok(None),
             Err(NotShown::Unknown(reason)) => Err(reason),
         };
@@ -171,10 +150,10 @@ impl Docker {
     }
 
     /// Keeps a build on the engine, also if it loses its name.
-    pub(crate) async fn hold(&self, build: &Build, reference: &str) {
+    pub(super) async fn hold(&self, build: &Build, reference: &str) {
         let name = self.hold_name(reference);
         // If the hold moved from an equal build, that would stay behind without a name.
-        if !build.needs_hold() || self.build(&name).await.is_some() {
+        if !needs_hold(build) || self.build(&name).await.is_some() {
             return;
         }
 
@@ -218,9 +197,9 @@ impl Docker {
     }
 
     /// Removes an image and then its holds, unless a container uses it. Returns whether it is gone.
-    pub(crate) async fn remove_with_holds(&self, name: &str) -> bool {
+    pub(super) async fn remove_with_holds(&self, name: &str) -> bool {
         let build = match self.look_up(name).await {
-            Ok(image) => Build::of(&image),
+            Ok(image) => build_of(&image),
             Err(NotShown::Missing(_)) => return true,
             Err(NotShown::Unknown(_)) => return false,
         };
@@ -239,7 +218,7 @@ impl Docker {
     }
 
     /// Holds the builds with these references.
-    pub(crate) async fn hold_all(&self, references: &BTreeSet<String>) -> io::Result<()> {
+    pub(super) async fn hold_all(&self, references: &BTreeSet<String>) -> io::Result<()> {
         for build in self.builds().await? {
             for reference in references.iter().filter(|reference| build.is(reference)) {
                 self.hold(&build, reference).await;
@@ -250,7 +229,7 @@ impl Docker {
 
     /// Removes all holds but those for these references. Those of images that the cluster's containers
     /// use stay, because the ledger names a machine's build only from its first checkpoint on.
-    pub(crate) async fn release_except(&self, references: &BTreeSet<String>) -> io::Result<()> {
+    pub(super) async fn release_except(&self, references: &BTreeSet<String>) -> io::Result<()> {
         let wanted = BTreeSet::from_iter(references.iter().map(|one| self.hold_name(one)));
         let builds = self.builds().await?;
         let of_cluster = format!("{LABEL_CLUSTER}={}", self.labels.cluster);
@@ -278,7 +257,7 @@ mod tests {
         let of = |id: &str, layer: &str, config: Value| {
             let layers = json!({ "Type": "layers", "Layers": [layer] });
             let image = json!({ "Id": id, "RootFS": layers, "Config": config });
-            Build::of(&serde_json::from_value(image).unwrap()).content_id
+            build_of(&serde_json::from_value(image).unwrap()).content_id
         };
         let plain = of("1", "a", json!({}));
         let stored = blake3::hash(br#"[["a"],[],"","",[],[],[],[],[]]"#);

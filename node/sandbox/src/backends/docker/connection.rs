@@ -11,7 +11,7 @@ use rustix::io::Errno;
 use super::context::{self, Context};
 use super::host::{self, Host};
 use super::{Docker, INFO_TIMEOUT, StoreFolder, causes, default_if_refused, describe, not_reached};
-use crate::options::{Kind, Labels};
+use crate::options::Labels;
 use crate::types::Location;
 
 /// Socket of the engine unless `DOCKER_HOST` or a context selects another.
@@ -79,7 +79,7 @@ pub(super) fn connect() -> Result<bollard::Docker, DockerError> {
     }
 }
 
-/// Description of the container engine.
+/// The container engine that `--executor docker` uses.
 #[derive(Clone, Debug)]
 pub struct ContainerEngine {
     /// Name and version.
@@ -92,23 +92,20 @@ pub struct ContainerEngine {
     pub folder: Option<StoreFolder>,
 }
 
-impl Kind {
-    /// Returns whether the engine of [`Kind::Docker`] is the one at this machine's usual socket.
-    #[must_use]
-    pub fn has_usual_engine() -> bool {
-        socket().is_some_and(|socket| socket == Path::new(SOCKET))
+/// Checks the settings that select the engine. It need not be running.
+pub(super) fn check_settings() -> Result<(), String> {
+    match connect() {
+        // Wrong settings stay wrong, but a missing socket may appear later.
+        Ok(_) | Err(DockerError::SocketNotFoundError(_)) => Ok(()),
+        Err(error) => Err(format!("{}: {}", source(), describe(&error))),
     }
+}
 
-    /// Checks the settings that select the engine of [`Kind::Docker`]. It need not be running.
-    ///
-    /// # Errors
-    /// Returns the settings and what is wrong with them.
-    pub fn check_engine_settings() -> Result<(), String> {
-        match connect() {
-            // Wrong settings stay wrong, but a missing socket may appear later.
-            Ok(_) | Err(DockerError::SocketNotFoundError(_)) => Ok(()),
-            Err(error) => Err(format!("{}: {}", source(), describe(&error))),
-        }
+impl ContainerEngine {
+    /// Returns whether the engine is the one at this machine's usual socket.
+    #[must_use]
+    pub fn is_at_usual_socket() -> bool {
+        socket().is_some_and(|socket| socket == Path::new(SOCKET))
     }
 
     /// Removes the tags that keep images for the sessions of a cluster whose data is gone.
@@ -121,7 +118,7 @@ impl Kind {
         released.map_err(|error| error.to_string())
     }
 
-    /// Looks for an image on the engine that [`Kind::Docker`] uses.
+    /// Looks for an image on the engine.
     pub async fn locate(image: &str) -> Location {
         match without_node(String::new()) {
             Ok(docker) => docker.locate(image).await,
@@ -129,11 +126,11 @@ impl Kind {
         }
     }
 
-    /// Describes the engine that [`Kind::Docker`] uses.
+    /// Describes the engine.
     ///
     /// # Errors
     /// Returns the cause and its remedy if the engine does not answer.
-    pub async fn container_engine() -> Result<ContainerEngine, (String, String)> {
+    pub async fn describe() -> Result<Self, (String, String)> {
         let asked = async {
             let client = connect()?
                 .with_timeout(INFO_TIMEOUT)
@@ -141,7 +138,7 @@ impl Kind {
                 .await?;
             let version = default_if_refused(client.version().await)?;
             let info = host::corrected(&version, default_if_refused(client.info().await)?);
-            Ok(ContainerEngine {
+            Ok(Self {
                 title: host::title(&version, &info),
                 support: Host::of(&version, &info).map(|host| host.warnings),
                 memory_mib: info.mem_total.map(|bytes| bytes.unsigned_abs() >> 20),

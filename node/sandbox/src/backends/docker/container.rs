@@ -137,7 +137,7 @@ impl Docker {
     }
 
     /// Restricts a container to a list of cores.
-    pub(crate) async fn pin(&self, id: &str, cores: &str) -> Result<(), String> {
+    pub(super) async fn pin(&self, id: &str, cores: &str) -> Result<(), String> {
         let update = ContainerUpdateBody {
             cpuset_cpus: Some(cores.to_owned()),
             ..ContainerUpdateBody::default()

@@ -16,7 +16,7 @@ const KERNEL_BYTES: i64 = 192 << 20;
 const HOST_THREADS: i64 = 3 * 1024 + 256;
 
 impl Docker {
-    pub(crate) fn is_gvisor(&self) -> bool {
+    pub(super) fn is_gvisor(&self) -> bool {
         self.gvisor.load(Ordering::Relaxed)
     }
 }

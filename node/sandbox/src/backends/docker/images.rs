@@ -11,8 +11,10 @@ use bollard::query_parameters::{
 };
 use futures::StreamExt;
 
+use super::builds::build_of;
 use super::connection::config_folder;
-use super::{Build, Docker, credentials, default_if_refused, describe};
+use super::{Docker, credentials, default_if_refused, describe};
+use crate::image_store::NotShown;
 use crate::own_images;
 use crate::types::{Image, Location, Presence};
 
@@ -21,12 +23,6 @@ const LABEL_COMING: &str = "quorun.coming";
 
 const MAX_RETRIES: usize = 10;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-
-/// Reason why the engine does not show an image.
-pub(crate) enum NotShown {
-    Missing(String),
-    Unknown(String),
-}
 
 /// Repeats a request that has failed because another image was removed meanwhile. To list or remove
 /// images, the containerd store reads the manifests of all of them, and fails if one has vanished.
@@ -59,7 +55,7 @@ impl Docker {
     }
 
     /// Removes an image, and returns whether it is gone. The engine keeps one that a container uses.
-    pub(crate) async fn remove_image(&self, name: &str) -> bool {
+    pub(super) async fn remove_image(&self, name: &str) -> bool {
         let removed = async {
             let client = self.client().await?;
             despite_removals(|| client.remove_image(name, None::<RemoveImageOptions>, None)).await
@@ -75,10 +71,10 @@ impl Docker {
     }
 
     /// Returns whether the engine has an image.
-    pub async fn image(&self, name: &str) -> Presence {
+    pub(super) async fn image(&self, name: &str) -> Presence {
         match self.look_up(name).await {
             Ok(found) => Presence::Present(Image {
-                id: Build::of(&found).content_id,
+                id: build_of(&found).content_id,
                 engine_id: found.id,
                 digest: digest_of(name, &found.repo_digests.unwrap_or_default()),
             }),
@@ -88,7 +84,7 @@ impl Docker {
     }
 
     /// Returns the engine's description of an image.
-    pub(crate) async fn look_up(&self, name: &str) -> Result<ImageInspect, NotShown> {
+    pub(super) async fn look_up(&self, name: &str) -> Result<ImageInspect, NotShown> {
         let asked = async {
             let client = self.client().await?;
             client.inspect_image(name).await
@@ -112,7 +108,7 @@ impl Docker {
     }
 
     /// Looks for an image, and for what can replace it.
-    pub async fn locate(&self, name: &str) -> Location {
+    pub(super) async fn locate(&self, name: &str) -> Location {
         let mut absence = match self.image_or_successor(name).await {
             Location::Missing(absence) => absence,
             found => return found,
@@ -161,7 +157,7 @@ impl Docker {
 
     /// Looks an image up in its registry and returns its name with the digest
     /// (`repository@digest`).
-    pub async fn digest_in_registry(&self, name: &str) -> Option<String> {
+    pub(super) async fn digest_in_registry(&self, name: &str) -> Option<String> {
         if own_images::is_own(name) {
             return None;
         }
@@ -173,7 +169,11 @@ impl Docker {
     }
 
     /// Pulls an image.
-    pub async fn pull(&self, name: &str, progress: impl Fn(String) + Send) -> Result<(), String> {
+    pub(super) async fn pull(
+        &self,
+        name: &str,
+        progress: impl Fn(String) + Send,
+    ) -> Result<(), String> {
         if own_images::is_own(name) {
             return Err(own_images::missing(name));
         }

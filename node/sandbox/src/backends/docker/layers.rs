@@ -16,15 +16,8 @@ use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
 use super::{Docker, describe};
+use crate::image_store::{END_OF_TAR, padding};
 use crate::own_images::LAYERS;
-
-/// End of a tar archive, and so an empty one.
-pub(crate) const END_OF_TAR: [u8; 1024] = [0; 1024];
-
-/// Returns the zeros that follow content of this size in a tar archive.
-pub(crate) fn padding(size: u64) -> &'static [u8] {
-    &END_OF_TAR[..(size.next_multiple_of(512) - size) as usize]
-}
 
 fn header(name: &str, size: u64) -> io::Result<Vec<u8>> {
     let mut header = tar::Header::new_gnu();
@@ -70,7 +63,7 @@ fn description(
 }
 
 impl Docker {
-    pub async fn inspect_image(&self, name: &str) -> io::Result<ImageInspect> {
+    pub(super) async fn inspect_image(&self, name: &str) -> io::Result<ImageInspect> {
         let found = async { self.client().await?.inspect_image(name).await };
         found
             .await
@@ -78,7 +71,7 @@ impl Docker {
     }
 
     /// Makes an image of `base` and a tar archive of `size` bytes, and returns its name.
-    pub(crate) async fn add_layer(
+    pub(super) async fn add_layer(
         &self,
         base: &str,
         size: u64,

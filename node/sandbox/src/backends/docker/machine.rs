@@ -108,7 +108,7 @@ fn hide_entrypoint(container: &mut ContainerCreateBody) {
 }
 
 impl Docker {
-    pub async fn resize(&self, id: &str, size: MachineSize) -> Result<(), String> {
+    pub(super) async fn resize(&self, id: &str, size: MachineSize) -> Result<(), String> {
         let (memory, pids_limit) = limits(size);
         let update = ContainerUpdateBody {
             memory,

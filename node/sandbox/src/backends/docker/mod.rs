@@ -12,7 +12,8 @@ mod folder;
 mod gvisor;
 mod host;
 mod images;
-pub(crate) mod layers;
+mod interface;
+mod layers;
 mod machine;
 mod removal;
 mod sizes;
@@ -40,18 +41,16 @@ use quorun_metrics::Pace;
 use quorun_warden::protocol::{CONFINED_OPTION, Ready};
 use tokio_util::io::StreamReader;
 
-pub(crate) use self::builds::Build;
 use self::builds::ContentIds;
 pub use self::connection::ContainerEngine;
 use self::connection::connect;
 pub use self::folder::StoreFolder;
 use self::host::Host;
-pub(crate) use self::images::NotShown;
-pub(crate) use self::sizes::Parts;
+pub(super) use self::interface::DRIVER;
 use self::socket::{SharedFolder, WardenSocket};
 use self::volume::Volume;
 use self::weight::WeightScale;
-use crate::options::{Kind, Labels, Options};
+use crate::options::{Labels, Options};
 use crate::own_images::is_layer;
 use crate::types::{CreateError, MachineKey, SandboxHandle, SandboxKey};
 use crate::warden_client::Link;
@@ -67,7 +66,7 @@ const INFO_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Time until the warden of a started container must be ready. Engines are slow when many
 /// containers start at once.
-pub const START_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Mount point of the warden's volume in a container.
 const WARDEN_FOLDER: &str = "/.quorun";
@@ -82,7 +81,7 @@ const LABEL_INCARNATION: &str = "quorun.incarnation";
 
 /// Client of the container engine for one node.
 #[derive(Debug)]
-pub struct Docker {
+pub(crate) struct Docker {
     labels: Labels,
     cpus: f64,
     runtime: Option<String>,
@@ -115,13 +114,13 @@ pub struct Docker {
 
 impl Docker {
     /// Checks the settings. The engine does not have to be running yet.
-    pub fn new(
+    pub(super) fn new(
         labels: &Labels,
         cpus: f64,
         runtime: Option<String>,
         data_dir: PathBuf,
     ) -> Result<Self, String> {
-        Kind::check_engine_settings()?;
+        connection::check_settings()?;
         Ok(Self {
             labels: labels.clone(),
             cpus,
@@ -168,7 +167,7 @@ impl Docker {
     }
 
     /// Checks that the engine answers and, once per connection, that it is suitable for sandboxes.
-    pub async fn check(&self) -> Result<(), String> {
+    pub(super) async fn check(&self) -> Result<(), String> {
         // Only the ping is quick: Podman asks the package manager before it tells its version.
         let supported = async { self.check_support(&self.client().await?).await };
         let asked = match tokio::time::timeout(PING_TIMEOUT, self.ping()).await {
@@ -260,7 +259,7 @@ impl Docker {
     }
 
     /// Creates a sandbox, or a machine of some size, and waits until its warden is ready.
-    pub async fn create(
+    pub(super) async fn create(
         &self,
         key: &SandboxKey,
         machine: Option<MachineKey>,
@@ -498,7 +497,7 @@ impl Docker {
 
     /// Returns whether the engine reports that the container ran out of memory. Returns `false` if
     /// the container no longer exists or the engine does not answer.
-    pub async fn was_out_of_memory(&self, id: &str) -> bool {
+    pub(super) async fn was_out_of_memory(&self, id: &str) -> bool {
         let inspect = async {
             let client = self.client().await.ok()?;
             // The connection to the warden ends before the engine knows why. This answers when the

@@ -17,7 +17,7 @@ const REMOVE_PAUSE: Duration = Duration::from_millis(50);
 
 impl Docker {
     /// Removes a sandbox.
-    pub(crate) async fn remove(&self, handle: SandboxHandle) {
+    pub(super) async fn remove(&self, handle: SandboxHandle) {
         let SandboxHandle { id, link, .. } = handle;
         drop(link);
         match self.client().await {
@@ -38,12 +38,12 @@ impl Docker {
     }
 
     /// Returns whether there are containers whose removal has failed.
-    pub(crate) fn has_leftovers(&self) -> bool {
+    pub(super) fn has_leftovers(&self) -> bool {
         !self.leftovers().is_empty()
     }
 
     /// Retries the removal of containers that could not be removed earlier.
-    pub(crate) async fn retry_removals(&self) {
+    pub(super) async fn retry_removals(&self) {
         let ids = std::mem::take(&mut *self.leftovers());
         let client = self.client().await;
         for id in ids {
@@ -56,7 +56,7 @@ impl Docker {
         }
     }
 
-    pub(crate) async fn remove_orphans(&self) {
+    pub(super) async fn remove_orphans(&self) {
         let current = self.labels.incarnation;
         self.remove_where(self.labels.node, |incarnation| incarnation < current)
             .await;
@@ -64,14 +64,14 @@ impl Docker {
 
     /// Removes the containers that another node left on this engine, up to and including
     /// incarnation `last`.
-    pub(crate) async fn remove_orphans_of(&self, node: u64, last: u64) {
+    pub(super) async fn remove_orphans_of(&self, node: u64, last: u64) {
         if node != self.labels.node {
             self.remove_where(node, |incarnation| incarnation <= last)
                 .await;
         }
     }
 
-    pub(crate) async fn remove_all(&self) {
+    pub(super) async fn remove_all(&self) {
         let current = self.labels.incarnation;
         self.remove_where(self.labels.node, |incarnation| incarnation <= current)
             .await;

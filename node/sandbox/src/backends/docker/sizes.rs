@@ -7,9 +7,7 @@ use bollard::query_parameters::ListImagesOptionsBuilder;
 
 use super::Docker;
 use super::images::{familiar, repository};
-
-/// Bytes of the parts of an image. A part that images share has the same key in all of them.
-pub(crate) type Parts = HashMap<blake3::Hash, u64>;
+use crate::image_store::Parts;
 
 impl Docker {
     /// Returns the space that an image takes with all its layers, in bytes.
@@ -32,7 +30,7 @@ impl Docker {
     }
 
     /// Returns the bytes that an image of [`add_layer`](Self::add_layer) takes beyond its base.
-    pub(crate) async fn layer_size(&self, name: &str) -> Option<u64> {
+    pub(super) async fn layer_size(&self, name: &str) -> Option<u64> {
         let image = self.inspect_image(name).await.ok()?;
         let history = self.history(name).await?;
         // The base's own size would include its packed layers, which this image does not have.
@@ -45,7 +43,7 @@ impl Docker {
     }
 
     /// Returns the parts of an image, if the engine shows it.
-    pub(crate) async fn image_parts(&self, name: &str) -> Option<Parts> {
+    pub(super) async fn image_parts(&self, name: &str) -> Option<Parts> {
         let image = self.inspect_image(name).await.ok()?;
         let bytes = self.image_size(name, &image).await?;
         let history = self.history(name).await.unwrap_or_default();

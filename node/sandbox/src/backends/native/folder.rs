@@ -6,7 +6,7 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use crate::backends::trees;
+use crate::backends::host::trees;
 
 /// Beginning of the name of each node's folder.
 const PREFIX: &str = "quorun-native-";

@@ -2,9 +2,9 @@
 //! programs. `sandbox/warden/src/supervisor` explains the guards.
 
 mod folder;
-mod inherited;
+mod interface;
 mod supplies;
-pub mod toolchains;
+mod toolchains;
 
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
@@ -12,18 +12,17 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use quorun_languages::Family;
-pub use quorun_warden::protocol::native::Isolation;
-use quorun_warden::protocol::native::{FOR_JOBS, FOR_SESSION, PROVE, WARDEN_FOLDER, check_folder};
+use quorun_warden::protocol::native::{
+    FOR_JOBS, FOR_SESSION, Isolation, PROVE, WARDEN_FOLDER, check_folder,
+};
 use rustix::event::{PollFd, PollFlags, Timespec};
 
 use self::folder::OwnFolder;
-pub use self::inherited::low_limits;
-pub use self::inherited::{Crash, find_cause};
+pub(super) use self::interface::DRIVER;
 use self::supplies::Supplies;
-use crate::abilities::Ability;
-use crate::backends::native::toolchains::Toolchains;
-use crate::backends::trees;
+use self::toolchains::Toolchains;
+use super::host::children::Children;
+use super::host::trees;
 use crate::options::Options;
 use crate::warden;
 
@@ -35,58 +34,33 @@ const LANDLOCK_VARIABLE: &str = "QUORUN_TEST_LANDLOCK";
 const SUPPLIES: &str = "own";
 const PROOF_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Result of a trial in which all guards have held.
+/// Result of a proof in which all guards have held.
 #[derive(Clone, Debug)]
-pub struct Proof {
+struct Proof {
     /// Version of Landlock in use.
-    pub landlock: u32,
+    landlock: u32,
     /// The isolation whose guards have held.
-    pub isolation: Isolation,
+    isolation: Isolation,
     /// Why namespaces are not used, if they were tried.
     obstacle: Option<String>,
 }
 
-impl Proof {
-    /// Says what namespaces would add, and why the node does without them.
-    #[must_use]
-    pub fn explain_lack_of_namespaces(&self) -> Option<String> {
-        if self.isolation == Isolation::Namespaces {
-            return None;
-        }
-        let gains = Ability::list(|ability| ability.comes_with(Isolation::Namespaces));
-        let cause = self
-            .obstacle
-            .as_deref()
-            .unwrap_or("--native-isolation is landlock");
-        Some(format!(
-            "sandboxes have no namespaces, which would give programs {gains}, true paths and quicker files: {cause}"
-        ))
-    }
-}
-
-/// Tries each guard, as a node does when it starts.
-///
-/// # Errors
-/// Returns the guard that this machine lacks, with the remedy.
-pub fn prove_guards(options: &Options) -> Result<Proof, String> {
-    Native::new(options).map(|(_, proof)| proof)
-}
-
 /// Returns whether the node runs in the standard image, whose interpreters can start ahead.
-pub fn has_hooks() -> bool {
+fn has_hooks() -> bool {
     Path::new(HOOKS).is_dir()
 }
 
 /// The toolchains and the folder of a node whose guards are proven.
 #[derive(Debug)]
-pub struct Native {
-    pub toolchains: Toolchains,
-    pub isolation: Isolation,
+struct Native {
+    toolchains: Toolchains,
+    isolation: Isolation,
     /// Path of the node's folder.
     path: PathBuf,
     program: PathBuf,
     /// `None` in the standard image, which has these things itself.
     supplies: Option<Supplies>,
+    children: Children,
     state: Mutex<State>,
 }
 
@@ -99,7 +73,7 @@ struct State {
 }
 
 impl Native {
-    pub fn new(options: &Options) -> Result<(Self, Proof), String> {
+    fn new(options: &Options) -> Result<(Self, Proof), String> {
         let parent = std::env::temp_dir();
         let unusable = |error| unusable(&error);
         let folder = OwnFolder::create(&parent).map_err(unusable)?;
@@ -121,6 +95,8 @@ impl Native {
             path: folder.path.clone(),
             program,
             supplies,
+            // Not in the data folder: build tools look for their settings in all folders above their own.
+            children: Children::new(folder.path.join("s"), true),
             state: Mutex::new(State {
                 folder,
                 repairs: 0,
@@ -162,18 +138,12 @@ impl Native {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
-        let trial = warden::spawn(|| command.spawn());
-        finish_trial(trial.map_err(|error| io::Error::other(unusable(&error)))?)
-    }
-
-    /// Returns the folder for the sandboxes. It is not in the data folder, because build tools look for
-    /// their settings in all folders above their own, and that can be a project's.
-    pub fn sandboxes(&self) -> PathBuf {
-        self.path.join("s")
+        let proof = warden::spawn(|| command.spawn());
+        finish_proof(proof.map_err(|error| io::Error::other(unusable(&error)))?)
     }
 
     /// Returns the command of a supervisor.
-    pub fn command(&self, role: &str, folder: &Path) -> Command {
+    fn command(&self, role: &str, folder: &Path) -> Command {
         let newest = std::env::var(LANDLOCK_VARIABLE).unwrap_or_else(|_| i32::MAX.to_string());
         let mut command = Command::new(&self.program);
         command
@@ -195,15 +165,8 @@ impl Native {
         command
     }
 
-    /// Prepares what the tools of a family would otherwise prepare in each job.
-    pub async fn fill_caches(&self, family: Family) {
-        if let Some(supplies) = &self.supplies {
-            supplies.fill_caches(family).await;
-        }
-    }
-
     /// Checks that the node's folder has room, and makes it again if it was removed.
-    pub fn check(&self) -> Result<(), String> {
+    fn repair_folder(&self) -> Result<(), String> {
         let mut state = self.state();
         if state.is_closed {
             return Err("the node is shutting down".to_owned());
@@ -237,17 +200,12 @@ impl Native {
         Ok(())
     }
 
-    /// Returns a number that grows whenever the folder was removed, with the sandboxes in it.
-    pub fn repairs(&self) -> u64 {
-        self.state().repairs
-    }
-
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Removes the node's folder. No sandbox can be made afterwards.
-    pub fn close(&self) {
+    fn close(&self) {
         let mut state = self.state();
         state.is_closed = true;
         state.folder.remove();
@@ -261,27 +219,27 @@ fn unusable(error: &io::Error) -> String {
     )
 }
 
-/// Waits for the end of the trial, which prints only a few lines. Returns its stdout.
-fn finish_trial(mut trial: Child) -> io::Result<Vec<u8>> {
-    drop(trial.stdin.take());
-    let mut stderr = trial.stderr.take().ok_or(io::ErrorKind::BrokenPipe)?;
+/// Waits for the end of the proof, which prints only a few lines. Returns its stdout.
+fn finish_proof(mut proof: Child) -> io::Result<Vec<u8>> {
+    drop(proof.stdin.take());
+    let mut stderr = proof.stderr.take().ok_or(io::ErrorKind::BrokenPipe)?;
     let timeout = Timespec::try_from(PROOF_TIMEOUT).map_err(io::Error::other)?;
     let mut closed = [PollFd::new(&stderr, PollFlags::HUP)];
     if rustix::io::retry_on_intr(|| rustix::event::poll(&mut closed, Some(&timeout)))? == 0 {
-        trial.kill()?;
+        proof.kill()?;
         return Err(io::Error::other(format!(
-            "the trial of the guards has not ended within {PROOF_TIMEOUT:?}"
+            "the proof of the guards has not ended within {PROOF_TIMEOUT:?}"
         )));
     }
 
     let mut cause = String::new();
     stderr.read_to_string(&mut cause)?;
-    let output = trial.wait_with_output()?;
+    let output = proof.wait_with_output()?;
     if output.status.success() {
         return Ok(output.stdout);
     }
     if cause.is_empty() {
-        cause = format!("the trial of the guards has ended with {}", output.status);
+        cause = format!("the proof of the guards has ended with {}", output.status);
     }
     Err(io::Error::other(cause.trim()))
 }

@@ -18,8 +18,8 @@ use quorun_languages::Family;
 use tokio::process::Command;
 use tokio::sync::Mutex;
 
+use crate::backends::host::trees;
 use crate::backends::native::toolchains::Toolchains;
-use crate::backends::trees;
 
 macro_rules! source {
     ($path:literal) => {

@@ -10,13 +10,16 @@ mod sandbox;
 use std::io;
 use std::time::Duration;
 
-use quorun_metrics::Pace;
+use async_trait::async_trait;
+use quorun_metrics::{Pace, Times};
+use quorun_model::{Capabilities, Language};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
+use crate::backend::{Backend, Declaration};
 use crate::backends::docker::{PING_TIMEOUT, START_TIMEOUT};
-use crate::types::{CreateError, SandboxHandle};
+use crate::types::{CreateError, Image, MachineKey, Presence, SandboxHandle, SandboxKey};
 use crate::warden_client::Link;
 
 /// Time that the start of a container takes.
@@ -59,16 +62,17 @@ pub enum EngineFault {
 #[derive(Clone, Debug, Default)]
 pub struct SimulatedEngine {
     fault: watch::Sender<Option<EngineFault>>,
-    pub(crate) creations: Pace,
+    creations: Pace,
 }
 
 impl SimulatedEngine {
     /// Returns the engine as a new process sees it, which has a clock of its own.
-    pub fn connect(&self) -> Self {
-        Self {
+    #[must_use]
+    pub fn connect(&self) -> Box<dyn Backend> {
+        Box::new(Self {
             fault: self.fault.clone(),
             creations: Pace::default(),
-        }
+        })
     }
 
     /// Begins or ends a fault.
@@ -84,15 +88,43 @@ impl SimulatedEngine {
             Err(_) => Err(format!("no answer within {limit:?}")),
         }
     }
+}
 
-    pub async fn check(&self) -> Result<(), String> {
+#[async_trait]
+impl Backend for SimulatedEngine {
+    fn declaration(&self) -> Declaration {
+        Declaration {
+            capabilities: Capabilities::ALL,
+            runs_programs: true,
+            has_sized_sandboxes: true,
+            ..Declaration::default()
+        }
+    }
+
+    async fn presence(&self, _: &Language) -> Presence {
+        Presence::Present(Image::default())
+    }
+
+    async fn remove(&self, _: SandboxHandle) {}
+
+    async fn remove_all(&self) {}
+
+    fn creations(&self) -> Times {
+        self.creations.times()
+    }
+
+    async fn check(&self) -> Result<(), String> {
         if *self.fault.borrow() == Some(EngineFault::Hangs) {
             self.hang(PING_TIMEOUT).await?;
         }
         Ok(())
     }
 
-    pub async fn create(&self, is_machine: bool) -> Result<SandboxHandle, CreateError> {
+    async fn create(
+        &self,
+        _: &SandboxKey,
+        session: Option<MachineKey>,
+    ) -> Result<SandboxHandle, CreateError> {
         let _creation = self.creations.begin();
         sleep(START).await;
         let fault = *self.fault.borrow();
@@ -109,7 +141,7 @@ impl SimulatedEngine {
 
         // The warden ends with its connection, and an error ends that connection.
         let (node, warden) = tokio::io::duplex(64 << 10);
-        if is_machine {
+        if session.is_some() {
             tokio::spawn(machine::serve(warden));
         } else {
             tokio::spawn(sandbox::serve(warden, self.fault.subscribe()));

@@ -16,8 +16,8 @@ use tar::{EntryType, Header};
 
 use super::renames;
 use crate::attempt::files::{JobFiles, Pieces};
-use crate::backends::docker::layers::{END_OF_TAR, padding};
 use crate::containers::handle::Listing;
+use crate::image_store::{END_OF_TAR, padding};
 
 /// Maximum size of the records of a checkpoint that gets a layer, in bytes.
 const MAX_RECORDS: u64 = 64 << 20;

@@ -23,8 +23,8 @@ use super::archive::{self, Chunks};
 use super::tree::Tree;
 use super::{Costs, Layer, Layers};
 use crate::attempt::files::JobFiles;
-use crate::backends::docker::{Build, Docker, NotShown};
 use crate::containers::handle::{DISK_TIMEOUT, Listing, within};
+use crate::image_store::{Build, ImageStore, NotShown};
 
 /// Variables that describe the user of a build, which jobs do not have.
 const USER_VARIABLES: [&str; 4] = ["HOME", "LOGNAME", "TMPDIR", "USER"];
@@ -136,7 +136,7 @@ impl Layers {
     /// Makes a layer, unless another job has done so meanwhile.
     pub(in crate::containers) async fn provide_for_jobs(
         &self,
-        docker: &Docker,
+        store: &dyn ImageStore,
         spec: &JobLayerSpec,
         image: &Build,
         listing: impl Future<Output = io::Result<Arc<Listing>>>,
@@ -147,21 +147,25 @@ impl Layers {
             return Ok(known);
         }
 
-        let making = async { make(docker, spec, image, listing.await?).await };
+        let making = async { make(store, spec, image, listing.await?).await };
         let made = within(DISK_TIMEOUT, Box::pin(making)).await?;
         self.all().push(Arc::clone(&made.layer));
         Ok(made)
     }
 
-    pub(in crate::containers) async fn forget_if_removed(&self, docker: &Docker, used: &JobLayer) {
-        if let Err(NotShown::Missing(_)) = docker.look_up(&used.layer.name).await {
+    pub(in crate::containers) async fn forget_if_removed(
+        &self,
+        store: &dyn ImageStore,
+        used: &JobLayer,
+    ) {
+        if let Err(NotShown::Missing(_)) = store.look_up(&used.layer.name).await {
             self.all().retain(|layer| !Arc::ptr_eq(layer, &used.layer));
         }
     }
 }
 
 async fn make(
-    docker: &Docker,
+    store: &dyn ImageStore,
     spec: &JobLayerSpec,
     image: &Build,
     listing: Arc<Listing>,
@@ -187,8 +191,7 @@ async fn make(
         }
     }
 
-    let config = docker.inspect_image(&image.id).await?.config;
-    let image_variables = config.and_then(|config| config.env).unwrap_or_default();
+    let image_variables = store.variables(&image.id).await?;
     let mut notice = None;
     if !spec.checkpoint.image.is_empty() && !image.is(&spec.checkpoint.image) {
         notice = Some(Notice::EnvironmentOutdated {
@@ -212,10 +215,14 @@ async fn make(
             "its files exceed its disk_mb of {limit_mb}, because sparse files count in full"
         )));
     }
-    let name = docker
-        .add_layer(&image.id, plan.size, plan.pieces(&spec.files, segments))
+    let name = store
+        .add_layer(
+            &image.id,
+            plan.size,
+            Box::pin(plan.pieces(&spec.files, segments)),
+        )
         .await?;
-    let bytes = plan.size.max(docker.layer_size(&name).await.unwrap_or(0));
+    let bytes = plan.size.max(store.layer_size(&name).await.unwrap_or(0));
     let layer = Arc::new(Layer {
         name,
         base: image.id.clone(),

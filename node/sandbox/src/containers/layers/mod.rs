@@ -23,7 +23,7 @@ use quorun_model::checkpoint::Checkpoint;
 use self::archive::Plan;
 use super::handle::{DISK_TIMEOUT, Listing, within};
 use super::supply::ContainerSpec;
-use crate::backends::docker::Docker;
+use crate::image_store::ImageStore;
 
 /// Bytes of content that take as long to restore as one byte of records. A path has about 100 of
 /// those.
@@ -171,7 +171,7 @@ impl Layers {
     /// pays.
     pub(super) async fn provide(
         &self,
-        docker: &Docker,
+        store: &dyn ImageStore,
         spec: &ContainerSpec,
         image: &str,
         listing: impl Future<Output = io::Result<Arc<Listing>>>,
@@ -186,7 +186,7 @@ impl Layers {
 
             // Another machine may have made the layer meanwhile.
             if self.find_offer(spec, image, &wanted).new_layer_pays {
-                let layer = self.make_layer(docker, spec, image, listing.await?).await;
+                let layer = self.make_layer(store, spec, image, listing.await?).await;
                 self.all().push(Arc::new(layer));
             }
             offer = self.find_offer(spec, image, &wanted);
@@ -201,7 +201,7 @@ impl Layers {
     /// Adds the layer of a checkpoint to the engine. If that fails, the layer is marked as failed.
     async fn make_layer(
         &self,
-        docker: &Docker,
+        store: &dyn ImageStore,
         spec: &ContainerSpec,
         image: &str,
         listing: Arc<Listing>,
@@ -232,10 +232,10 @@ impl Layers {
 
             layer.folders.clone_from(&plan.folders);
             let pieces = plan.pieces(&spec.files, segments);
-            layer.name = docker.add_layer(image, plan.size, pieces).await?;
+            layer.name = store.add_layer(image, plan.size, Box::pin(pieces)).await?;
             layer.bytes = plan
                 .size
-                .max(docker.layer_size(&layer.name).await.unwrap_or(0));
+                .max(store.layer_size(&layer.name).await.unwrap_or(0));
             Ok(())
         };
 
@@ -247,7 +247,7 @@ impl Layers {
 
     /// Removes the layers that are old or surplus, the least recently used first. Those of machines
     /// stay. `give_up` drops the spare machines and the warm sandboxes of a layer.
-    pub(super) async fn trim(&self, docker: &Docker, give_up: impl Fn(&str)) {
+    pub(super) async fn trim(&self, store: &dyn ImageStore, give_up: impl Fn(&str)) {
         let mut all = self.all().clone();
         all.sort_by_cached_key(|layer| *layer.used());
         let mut bytes: u64 = all.iter().map(|layer| layer.bytes).sum();
@@ -272,7 +272,7 @@ impl Layers {
                 continue;
             }
 
-            if layer.name.is_empty() || docker.remove_image(&layer.name).await {
+            if layer.name.is_empty() || store.remove_image(&layer.name).await {
                 bytes -= layer.bytes;
                 count -= 1;
             } else {

@@ -14,8 +14,8 @@ use std::sync::Arc;
 use quorun_warden::checkpoint::{Extent, FOLDER, Inode, LINK, REGULAR, Record, State, TYPE, split};
 
 use super::archive::{HARD_LINK, Plan};
-use crate::backends::docker::layers::END_OF_TAR;
 use crate::containers::handle::Listing;
+use crate::image_store::END_OF_TAR;
 
 /// Mount points of a sandbox, and files that the engine reads or writes before it gives up its rights.
 /// By `nsswitch.conf`, the image gives the users of jobs a name.

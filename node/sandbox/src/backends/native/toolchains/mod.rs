@@ -32,14 +32,14 @@ const CREDENTIALS: &str = ".condarc .env .env.* .git .netrc .npmrc .pypirc .ssh 
 
 /// Files and environment that native programs get from this machine.
 #[derive(Debug)]
-pub struct Toolchains {
+pub(crate) struct Toolchains {
     /// Existing files and directories that programs may read and execute. One that is reached
     /// through a symbolic link is listed in both spellings.
     pub(crate) readable: Vec<PathBuf>,
     /// The `PATH` of programs.
-    pub path: OsString,
+    pub(crate) path: OsString,
     /// Further environment variables of programs.
-    pub variables: Vec<(String, OsString)>,
+    pub(crate) variables: Vec<(String, OsString)>,
     /// The folders of Node's global packages, in the form of `NODE_PATH`.
     pub(crate) node_packages: OsString,
 }
@@ -54,7 +54,7 @@ struct Surroundings {
 
 impl Toolchains {
     /// Finds the toolchains on this process's `PATH`. Fails if `--native-read` is invalid.
-    pub fn find(options: &Options) -> Result<Self, String> {
+    pub(crate) fn find(options: &Options) -> Result<Self, String> {
         let surroundings = Surroundings {
             home: std::env::home_dir(),
             temporary: std::env::temp_dir(),
@@ -72,7 +72,7 @@ impl Toolchains {
     }
 
     /// Returns whether programs find a command, by its name or its absolute path, and may read it.
-    pub fn has_command(&self, command: &str) -> bool {
+    pub(crate) fn has_command(&self, command: &str) -> bool {
         self.find_command(command).is_some()
     }
 

@@ -3,8 +3,10 @@
 use std::fs;
 use std::process::Command;
 
+use quorun_model::Executor;
+
 use super::*;
-use crate::options::{Kind, Labels};
+use crate::options::Labels;
 
 struct Home {
     root: PathBuf,
@@ -23,7 +25,7 @@ impl Home {
             incarnation: 1,
         };
         let home = Self {
-            options: Options::new(Kind::Native, 1, labels, root.join("data")),
+            options: Options::new(Executor::Native, 1, labels, root.join("data")),
             root,
             library_path: Vec::new(),
             _directory: directory,

@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 /// Removes a tree, even if programs have closed folders in it to their owner.
-pub fn remove(top: &Path) -> io::Result<()> {
+pub(crate) fn remove(top: &Path) -> io::Result<()> {
     match fs::remove_dir_all(top) {
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
             add_rights(top, 0o700, 0)?;

@@ -3,6 +3,7 @@
 use quorun_model::job::Limits;
 use rustix::process::{Resource, Signal, getrlimit};
 
+use crate::backend::Crash;
 use crate::directories::box_bytes;
 
 /// A limit of the kernel that a job's limits must fit into.
@@ -112,12 +113,6 @@ const NO_MEMORY: &[&str] = &[
     "memory allocation of",
 ];
 
-/// A compiler or a program that has ended with an error.
-pub struct Crash<'a> {
-    pub signal: Option<i32>,
-    pub printed: Vec<&'a [u8]>,
-}
-
 fn stack_kb(limits: &Limits) -> u64 {
     limits.stack_kb.min(limits.memory_kb)
 }
@@ -160,7 +155,7 @@ impl Ceiling {
 
 /// Describes each inherited limit that is too low for a job with these limits, with its remedy.
 #[must_use]
-pub fn low_limits(limits: &Limits) -> Vec<String> {
+pub(crate) fn low_limits(limits: &Limits) -> Vec<String> {
     Vec::from_iter(
         CEILINGS
             .iter()
@@ -169,7 +164,7 @@ pub fn low_limits(limits: &Limits) -> Vec<String> {
 }
 
 /// Describes an inherited limit that can have caused one of these crashes of a job.
-pub fn find_cause(limits: &Limits, crashes: &[Crash<'_>]) -> Option<String> {
+pub(crate) fn find_cause(limits: &Limits, crashes: &[Crash<'_>]) -> Option<String> {
     CEILINGS.iter().find_map(|ceiling| {
         let shortfall = ceiling.shortfall(limits)?;
         crashes
