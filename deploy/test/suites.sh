@@ -6,22 +6,8 @@ readonly SUITES=(lint cluster sandbox clients deploy containerd upgrade)
 readonly SUITE_PROGRAMS=(quorun-executor::integration quorun-tests quorun-tests::cluster)
 readonly SUITE_TARGETS=(--package=quorun-{features,executor,tests} --lib --test={cluster,integration})
 
-# Their tests by suite, as filters of nextest. A test belongs to the first suite that matches.
-readonly RUST_SUITES=(upgrade clients sandbox cluster)
-declare -grA SUITE_TESTS=(
-    [upgrade]='test(rolling_upgrade)'
-    [clients]='test(/^(drop_in|e2b|mcp|jobs::openapi|jobs::walk|sessions::tools)::/)'
-    [sandbox]='package(quorun-executor)
-        | test(/^(attacks|attacks_zygotes|calls|class|docker|engine_faults|engines|environments)::/)
-        | test(/^(jobs::problems|languages|native|network|sessions|starting)::/)
-        | test(language_without_image_takes_no_jobs) | test(invariants_hold_in_containers) | test(sick::broken_engine)
-        | test(resources::engine_returns)
-        | test(port_forward_carries_both_directions)'
-    [cluster]='kind(lib)
-        | test(/^(access|authoring|backup|bad_input|bench|bodies|chaos|collector|dev|dialogues|disk_full|divergence|end_users)::/)
-        | test(/^(executor_nodes|federation|files|jobs|keeping|labels|load|membership|metrics|native_nodes|objects|observability)::/)
-        | test(/^(operator|outputs|overload|owners|rejudging|resources|settings|shim|short_of_disk|sick|stalls|storage|submissions|tokens)::/)'
-)
+# The suites that have a directory in tests/tests. It is the first part of their tests' paths.
+readonly RUST_SUITES=(cluster sandbox clients upgrade)
 
 # Succeeds if one of these suites is to run.
 wants() { # SUITE...
@@ -35,22 +21,15 @@ wants() { # SUITE...
 wants_engine() { wants sandbox clients deploy containerd; }
 wants_nodes() { wants_engine || wants quick cluster upgrade; }
 
-# Prints the filter for the tests of a suite, for the quick tests, or for the tests that belong to none.
-filter_of() { # SUITE|quick|none
-    local suite filter
-    filter="($(printf 'binary_id(=%s) | ' "${SUITE_PROGRAMS[@]}") none())"
-    if [[ $1 == quick ]]; then
-        echo "not $filter"
-        return
-    fi
-    for suite in "${RUST_SUITES[@]}"; do
-        if [[ $suite == "$1" ]]; then
-            filter+=" & (${SUITE_TESTS[$suite]})"
-            break
-        fi
-        filter+=" & not (${SUITE_TESTS[$suite]})"
-    done
-    echo "$filter"
+# Prints nextest's filter for the tests of a suite, or for the quick tests.
+filter_of() { # SUITE|quick
+    local directory="(binary_id(=quorun-tests::cluster) & test(#$1::*))"
+    case $1 in
+        quick) echo "not ($(printf 'binary_id(=%s) | ' "${SUITE_PROGRAMS[@]}") none())" ;;
+        cluster) echo "$directory | binary_id(=quorun-tests)" ;;
+        sandbox) echo "$directory | binary_id(=quorun-executor::integration)" ;;
+        *) echo "$directory" ;;
+    esac
 }
 
 # Prints the test programs that `cargo test` leaves out.
@@ -61,11 +40,35 @@ programs_outside_quick_tests() {
         | if .kind == ["lib"] then $package else "\($package)::\(.name)" end'
 }
 
+# Prints the tests with nodes whose path begins with no suite.
+tests_without_suite() { # LIST_OF_TESTS
+    awk -F '\t' -v known=" ${RUST_SUITES[*]} " '$1 == "quorun-tests::cluster" { split($2, path, "::"); if (! index(known, " " path[1] " ")) print $2 }' "$1"
+}
+
+# Prints the names in nextest's settings that match no test. It skips a line about a test program that is not built.
+stale_filters() { # LIST_OF_TESTS
+    local line name
+    cut -f 2 "$1" > "$WORK/test-names"
+    while read -r line; do
+        if [[ $line =~ binary_id\(([^\)]+)\) ]] && ! grep -q "^${BASH_REMATCH[1]}"$'\t' "$1"; then
+            continue
+        fi
+        while read -r name; do
+            grep -qE -- "$name" "$WORK/test-names" || echo "$name"
+        done < <(grep -oP '\btest\(/?\K[^/)]+' <<< "$line")
+    done < <(grep -v '^#' .config/nextest.toml)
+}
+
 check_each_test_has_a_suite() {
-    local programs tests TEST_SELECTION=(-E "$(filter_of none)")
+    local programs tests filters TEST_SELECTION=()
+    selected_tests --ignore-default-filter --run-ignored all > "$WORK/all-tests"
+
     programs=$(programs_outside_quick_tests | awk -v known=" ${SUITE_PROGRAMS[*]} " '! index(known, " " $0 " ")')
-    tests=$(selected_tests --ignore-default-filter --run-ignored all)
-    [[ -z $programs$tests ]] || die "no suite in deploy/test/suites.sh has these tests:"$'\n'"$programs"$'\n'"$tests"
+    [[ -z $programs ]] || die "no suite in deploy/test/suites.sh has these test programs:"$'\n'"$programs"
+    tests=$(tests_without_suite "$WORK/all-tests")
+    [[ -z $tests ]] || die "these tests are in no suite's directory of tests/tests:"$'\n'"$tests"
+    filters=$(stale_filters "$WORK/all-tests")
+    [[ -z $filters ]] || die "these names in .config/nextest.toml match no test:"$'\n'"$filters"
 }
 
 run_rust_suite() { # SUITE|quick

@@ -7,7 +7,7 @@
 
 A paragraph that begins with `**Needs Docker:**` marks the rest of its section, or before the first section the whole guide.
 
-The `console` blocks are run by tests/tests/jobs/walk.rs.
+The `console` blocks are run by tests/tests/clients/manual.rs.
 """
 
 import re

@@ -18,7 +18,7 @@ RIGHT, HALF, EXIT = (
 )
 ASSERTIONS = ["assert f(2, 2) == 4", "assert f(2, 3) == 6"]
 CALLS = {"fn_name": "f", "inputs": ["2\n2", "2\n3"], "outputs": ["4", "6"]}
-FORMS = json.loads((Path(__file__).parents[3] / "tests/tests/calls/forms.json").read_text())
+FORMS = json.loads((Path(__file__).parents[3] / "tests/tests/sandbox/calls/forms.json").read_text())
 """Rows that `quorun eval` is held to as well."""
 EXAMPLES = FORMS["in_image" if os.environ.get("EXECUTOR") == "docker" else "examples"]
 

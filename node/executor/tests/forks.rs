@@ -198,7 +198,7 @@ fn python() -> Language {
     python
 }
 
-#[test]
+#[test(long)]
 fn forked_python_is_indistinguishable() {
     compare_forks(python(), 100);
 }
@@ -208,7 +208,7 @@ fn python_of_the_machine_is_indistinguishable_with_namespaces() {
     with_isolation(Isolation::Namespaces, compare_forks_of_the_machine);
 }
 
-#[test]
+#[test(long)]
 fn python_of_the_machine_is_indistinguishable_with_landlock() {
     with_isolation(Isolation::Landlock, compare_forks_of_the_machine);
 }
@@ -242,12 +242,12 @@ fn python_of_the_machine_starts_plainly_after_a_failed_trial() {
     });
 }
 
-#[test]
+#[test(long)]
 fn forked_ruby_is_indistinguishable() {
     compare_forks(ruby(), 20);
 }
 
-#[test]
+#[test(long)]
 fn forked_php_is_indistinguishable() {
     compare_forks(php(), 15);
 }
@@ -358,7 +358,7 @@ fn compare_zygotes(language: Language) {
     );
 }
 
-#[test]
+#[test(long)]
 fn java_zygote_is_indistinguishable() {
     compare_zygotes(java());
 }
@@ -370,7 +370,7 @@ fn node_zygote_finds_packages() {
     compare_zygotes(node);
 }
 
-#[test]
+#[test(long)]
 fn ruby_zygote_is_indistinguishable() {
     compare_zygotes(ruby());
 }
@@ -403,7 +403,7 @@ fn compiler_leaves_the_waiting_runtime_alone() {
     );
 }
 
-#[test]
+#[test(long)]
 fn php_zygote_is_indistinguishable() {
     compare_zygotes(php());
 }

@@ -35,7 +35,7 @@ macro_rules! with_each_isolation {
 
             suite!(with);
             judging!(with);
-            mod contest {
+            pub(super) mod contest {
                 contest!(super::with);
             }
             files!(with);
@@ -49,6 +49,7 @@ macro_rules! with_each_isolation {
 }
 
 with_each_isolation!(namespaces: Namespaces, landlock: Landlock);
+quorun_harness::long_modules!(landlock::contest);
 
 async fn check_address_sanitizer(executor: Executor) {
     let mut task = common::task(common::c(), "int main(void) { return 0; }");

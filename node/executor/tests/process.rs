@@ -20,7 +20,9 @@ where
     );
 }
 
-/// The tests that all executors share. Only the long run repeats them here.
+quorun_harness::long_modules!(suite);
+
+/// The tests that all executors share.
 mod suite {
     use super::with;
     use crate::common;

@@ -96,7 +96,7 @@ async fn compare(executor: Executor, folder: &str, quick: &[&str], plain: &[&str
     }
 }
 
-#[test]
+#[test(long)]
 fn node_runs_programs_as_after_plain_start() {
     let limits = ["--max-old-space-size=512", "--stack-size=57344"];
     with_options(
@@ -111,7 +111,7 @@ fn node_runs_programs_as_after_plain_start() {
     );
 }
 
-#[test]
+#[test(long)]
 fn ruby_runs_programs_as_after_plain_start() {
     with_options(
         |_| {},

@@ -26,7 +26,9 @@ where
     );
 }
 
-/// The tests that all executors share. Only the long run repeats them here.
+quorun_harness::long_modules!(suite);
+
+/// The tests that all executors share.
 mod suite {
     use super::with;
     use crate::common;
@@ -118,7 +120,7 @@ fn compare(
     );
 }
 
-#[test]
+#[test(long)]
 fn python_zygote_is_indistinguishable() {
     compare(common::python, "main.py", PYTHON);
 }

@@ -1,5 +1,5 @@
 //! Tests of all families, through [`Plan::prepare`]. Whether the results compile and run is tested
-//! with a cluster, in `tests/tests/calls`.
+//! with a cluster, in `tests/tests/sandbox/calls`.
 
 use proptest::prelude::*;
 use quorun_ledger::file::FileHash;

@@ -7,6 +7,9 @@
 //!
 //! Tools that the test's suite provides, such as a container engine, are [`required`] instead.
 //!
+//! `#[test(long)]` leaves a test to the long form of its suite, and [`long_modules`] does so for whole
+//! modules. The path of such a test ends with `::long`, which `.config/nextest.toml` selects.
+//!
 //! A test program sets `harness = false`, and begins and ends with:
 //!
 //! ```ignore
@@ -37,6 +40,8 @@ pub struct Test {
     /// Path of its module, which begins with the name of the test program.
     pub module: &'static str,
     pub name: &'static str,
+    /// Whether it has the mark `long`.
+    pub is_long: bool,
     /// Returns the reason why this machine cannot run the test.
     pub needs: fn() -> Result<(), String>,
     pub run: fn(),
@@ -44,24 +49,52 @@ pub struct Test {
 
 inventory::collect!(Test);
 
+/// Path of a module whose tests are all long, with `::` at its end.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct LongModule(pub &'static str);
+
+inventory::collect!(LongModule);
+
+/// Marks all tests in these submodules as `long`. It is for tests that several modules share, so
+/// that the mark cannot stand at the test.
+#[macro_export]
+macro_rules! long_modules {
+    ($($($part:ident)::+),+) => {$(
+        #[allow(unused_imports, reason = "it only proves that the module exists")]
+        use self::$($part)::+ as _;
+
+        $crate::inventory::submit! {
+            $crate::LongModule(concat!(module_path!(), "::", $(stringify!($part), "::"),+))
+        }
+    )+};
+}
+
 /// Registers a function, for the attribute [`test`].
 #[doc(hidden)]
 #[macro_export]
 macro_rules! register {
-    ([$(needs = $needs:expr)?] async $name:ident) => {
-        $crate::register! { @ [$($needs)?] $name, || $crate::block_on($name()) }
+    ($arguments:tt async $name:ident) => {
+        $crate::register! { $arguments $name, || $crate::block_on($name()) }
     };
-    ([$(needs = $needs:expr)?] $name:ident) => {
-        $crate::register! { @ [$($needs)?] $name, $name }
+    ($arguments:tt $name:ident) => {
+        $crate::register! { $arguments $name, $name }
     };
-    (@ [] $name:ident, $run:expr) => {
-        $crate::register! { @ [Ok(())] $name, $run }
+    ([long $(, needs = $needs:expr)?] $name:ident, $run:expr) => {
+        $crate::register! { @ true [$($needs)?] $name, $run }
     };
-    (@ [$needs:expr] $name:ident, $run:expr) => {
+    ([$(needs = $needs:expr)?] $name:ident, $run:expr) => {
+        $crate::register! { @ false [$($needs)?] $name, $run }
+    };
+    (@ $is_long:literal [] $name:ident, $run:expr) => {
+        $crate::register! { @ $is_long [Ok(())] $name, $run }
+    };
+    (@ $is_long:literal [$needs:expr] $name:ident, $run:expr) => {
         $crate::inventory::submit! {
             $crate::Test {
                 module: module_path!(),
                 name: stringify!($name),
+                is_long: $is_long,
                 needs: || Result::map($needs, drop),
                 run: $run,
             }
@@ -199,9 +232,14 @@ pub fn record_cluster(label: &str) {
 
 impl Test {
     fn path(&self) -> String {
-        match self.module.split_once("::") {
-            Some((_program, module)) => format!("{module}::{}", self.name),
-            None => self.name.to_owned(),
+        let whole = format!("{}::{}", self.module, self.name);
+        let (_program, path) = whole.split_once("::").expect("a path of two parts");
+
+        let mut long_modules = inventory::iter::<LongModule>.into_iter();
+        if self.is_long || long_modules.any(|module| whole.starts_with(module.0)) {
+            format!("{path}::long")
+        } else {
+            path.to_owned()
         }
     }
 
@@ -240,7 +278,7 @@ pub fn run(threads: usize) -> ExitCode {
     let mut arguments = Arguments::from_args();
     arguments.test_threads.get_or_insert(threads);
     let mut tests: Vec<_> = inventory::iter::<Test>.into_iter().collect();
-    tests.sort_by_key(|test| test.path());
+    tests.sort_by_cached_key(|test| test.path());
     // An ordinary run checks the needs of only those tests that it selects.
     let checks_all = arguments.list || arguments.ignored;
     let trials = tests.into_iter().map(|test| {

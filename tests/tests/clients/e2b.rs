@@ -1,6 +1,6 @@
 //! The API of E2B: requests with the answers that its reference describes, and its public SDK.
 
-mod machine;
+mod container;
 mod requests;
 mod snapshots;
 mod templates;

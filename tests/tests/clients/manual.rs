@@ -491,7 +491,7 @@ fn transcript(page: &str) -> Vec<(String, String)> {
     Vec::from_iter(examples.map(|example| (example.command, example.answer)))
 }
 
-#[test(needs = released_guides("--available"))]
+#[test(long, needs = released_guides("--available"))]
 async fn guides_of_the_last_release_still_work() {
     require_tools();
     let folder = tempfile::tempdir().expect("a folder");
@@ -508,7 +508,7 @@ async fn guides_of_the_last_release_still_work() {
     }
 }
 
-#[test]
+#[test(long)]
 async fn guides_work_on_native_nodes_or_are_refused() {
     require_tools();
     required(namespaces());

@@ -2,6 +2,7 @@
 
 mod conformance;
 mod results;
+mod tools;
 
 use std::process::{Output, Stdio};
 

@@ -9,8 +9,8 @@ use quorun_tests::{Client, Cluster, Executor, Plan, Python, Tokens, TypeScript};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::walk;
-use crate::rejudging;
+use super::manual;
+use crate::cluster::rejudging;
 
 /// Runs a command that must succeed. Its output is shown if it does not.
 async fn done(mut command: Command, what: &str) -> Output {
@@ -77,7 +77,7 @@ async fn give_work_again(admin: &Client) {
     }
 }
 
-#[test]
+#[test(long)]
 async fn schemathesis_finds_nothing() {
     let python = Python::find();
     let folder = TempDir::new().expect("a folder");
@@ -118,7 +118,7 @@ async fn schemathesis_finds_nothing() {
             output = done(command, "schemathesis") => {
                 let said = String::from_utf8_lossy(&output.stdout);
                 // All calls except the one that returns the document itself.
-                let all = format!("Tested: {}\n", walk::calls().len() - 1);
+                let all = format!("Tested: {}\n", manual::calls().len() - 1);
                 let is_fuzzed = by_profile(n == 0, true);
                 assert!(!is_fuzzed || said.contains(&all), "not every call was made: {said}");
             }
@@ -166,7 +166,7 @@ async fn a_generated_client_runs_jobs() {
     assert_eq!(String::from_utf8_lossy(&output.stdout), "ok\n");
 }
 
-#[test]
+#[test(long)]
 async fn typescript_example_compiles_and_runs() {
     let typescript = TypeScript::find();
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/clients.md");

@@ -1,4 +1,4 @@
-//! APIs of other systems: Judge0, Piston, SandboxFusion and Jobe. The folder `drop_in` has a table for
+//! APIs of other systems: Judge0, Piston, SandboxFusion and Jobe. The directory `other_apis` has a table for
 //! each, with requests and the answers that its reference describes.
 
 pub mod table;
@@ -17,7 +17,7 @@ use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 async fn judge0_answers_as_in_reference() {
     let cluster = SharedCluster::join().await;
     let long = "x".repeat(513);
-    let table = include_str!("drop_in/judge0.txt");
+    let table = include_str!("other_apis/judge0.txt");
     table::check(cluster.any(), table, &[("long", &long)]).await;
 }
 
@@ -29,7 +29,7 @@ async fn judge0_takes_tokens() {
     let cluster = Cluster::start(tokens.plan().nodes(1)).await;
     // The requests of the table have their own tokens.
     let client = Client::new(cluster.any().url());
-    let table = include_str!("drop_in/judge0_tokens.txt");
+    let table = include_str!("other_apis/judge0_tokens.txt");
     table::check(&client, table, &[("user", &user), ("admin", &admin)]).await;
 }
 
@@ -37,7 +37,7 @@ async fn judge0_takes_tokens() {
 async fn errors_follow_settings_and_images() {
     let plan = Plan::new(Executor::Process).nodes(1);
     let cluster = Cluster::start(plan.arg("--judge0-max-batch=21")).await;
-    table::check(cluster.any(), include_str!("drop_in/settings.txt"), &[]).await;
+    table::check(cluster.any(), include_str!("other_apis/settings.txt"), &[]).await;
 }
 
 #[test]
@@ -52,33 +52,33 @@ async fn piston_lists_contests_only_as_packages() {
 #[test]
 async fn piston_answers_as_in_reference() {
     let cluster = SharedCluster::join().await;
-    table::check(cluster.any(), include_str!("drop_in/piston.txt"), &[]).await;
+    table::check(cluster.any(), include_str!("other_apis/piston.txt"), &[]).await;
 }
 
 #[test]
 async fn sandboxfusion_answers_as_in_reference() {
     let cluster = SharedCluster::join().await;
-    let table = include_str!("drop_in/sandboxfusion.txt");
+    let table = include_str!("other_apis/sandboxfusion.txt");
     table::check(cluster.any(), table, &[]).await;
 }
 
-#[test]
+#[test(long)]
 async fn languages_of_standard_image_run_as_in_references() {
     let cluster = SharedCluster::with_containers().await;
-    let table = include_str!("drop_in/images/standard.txt");
+    let table = include_str!("other_apis/images/standard.txt");
     table::check(cluster.any(), table, &[]).await;
 }
 
 #[test]
 async fn piston_judges_contests() {
     let cluster = SharedCluster::with_containers().await;
-    table::check(cluster.any(), include_str!("drop_in/contests.txt"), &[]).await;
+    table::check(cluster.any(), include_str!("other_apis/contests.txt"), &[]).await;
 }
 
 #[test]
 async fn jobe_answers_as_in_reference() {
     let cluster = SharedCluster::join().await;
-    table::check(cluster.any(), include_str!("drop_in/jobe.txt"), &[]).await;
+    table::check(cluster.any(), include_str!("other_apis/jobe.txt"), &[]).await;
 }
 
 /// Sends messages to `/api/v2/connect`. Returns the events of the server, and the code with which it
@@ -228,7 +228,7 @@ async fn busy_cluster_answers_as_in_references() {
         "nobody waits for the program any more"
     );
     let queued = client.submit(&job).await;
-    table::check(client, include_str!("drop_in/busy.txt"), &[]).await;
+    table::check(client, include_str!("other_apis/busy.txt"), &[]).await;
     for job in [queued, holder] {
         client.delete(&format!("/v1/jobs/{job}")).await.expect(200);
     }

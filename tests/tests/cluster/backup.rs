@@ -16,7 +16,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::Command;
 
-use crate::files::{content, has, put, sha256};
+use crate::cluster::files::{content, has, put, sha256};
 
 fn folder() -> TempDir {
     tempfile::Builder::new()

@@ -10,7 +10,7 @@ use std::process::Stdio;
 use quorun_tests::node::{Node, Settings};
 use quorun_tests::raw::Exchange;
 use quorun_tests::{
-    Client, Cluster, Engine, ExecutionRecorder, Executor, Plan, SharedCluster, eventually, ports,
+    Client, Cluster, ExecutionRecorder, Executor, Plan, SharedCluster, eventually, ports,
 };
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -148,7 +148,7 @@ async fn unknown_query_parameters_are_named() {
 }
 
 /// Asserts that the detail of an error contains `words`.
-fn assert_says(problem: &Value, words: &str) {
+pub(crate) fn assert_says(problem: &Value, words: &str) {
     let detail = problem["detail"].as_str().expect("a detail");
     assert!(detail.contains(words), "{problem}");
 }
@@ -615,54 +615,6 @@ async fn node_without_engine_takes_no_jobs() {
     let done = cluster.client(leader).finished(&id).await;
     assert_eq!(done["stdout"], "later\n", "{done}");
     assert_eq!(done["node"], able);
-}
-
-#[test]
-async fn language_without_image_takes_no_jobs() {
-    Engine::find().await;
-    let standard = include_str!("../../sandbox/image/languages.toml");
-    let image = "quorun/there-is-no-such-image:1";
-    let missing = format!(
-        "{standard}\n[[language]]\nname = \"nowhere\"\nimage = \"{image}\"\nsource = \"x\"\nrun = [\"true\"]\nexample = \"x\"\n"
-    );
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("languages.toml");
-    std::fs::write(&file, missing).expect("write");
-    let plan = Plan::new(Executor::Docker)
-        .nodes(1)
-        .arg("--pull=never")
-        .arg(format!("--languages={}", file.display()));
-    let mut cluster = Cluster::start(plan).await;
-    let client = cluster.any();
-    // Until the node has looked for the image, jobs are accepted and fail with the image's name as
-    // the reason.
-    eventually("the language is not offered", async || {
-        let job = json!({ "language": "nowhere", "source": "x" });
-        let answer = client.post_json("/v1/jobs?wait=60", &job).await;
-        if answer.status == 503 {
-            return Err(answer.problem(503, "language-not-ready"));
-        }
-        if answer.status == 422 {
-            let problem = answer.problem(422, "language-unavailable");
-            assert_says(&problem, image);
-            return Ok(());
-        }
-        let done = answer.expect(200);
-        assert_eq!(done["verdict"], "internal_error", "{done}");
-        assert!(done["message"].to_string().contains(image), "{done}");
-        Err(done)
-    })
-    .await;
-    let shown = client.get("/v1/languages/nowhere").await.expect(200);
-    assert_eq!(shown["offered"], false, "{shown}");
-    let reason = shown["nodes"][0]["reason"].to_string();
-    assert!(reason.contains("quorun/there-is-no-such-image"), "{shown}");
-    assert_eq!(client.get("/readyz").await.status, 200);
-    let good = client
-        .run(&json!({ "language": "bash", "source": "echo good", "limits": { "wall_ms": 60_000 } }))
-        .await;
-    assert_eq!(good["stdout"], "good\n", "{good}");
-    cluster.stop().await;
 }
 
 #[test]

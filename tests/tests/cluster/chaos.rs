@@ -12,9 +12,9 @@ use quorun_tests::chaos::history::History;
 use quorun_tests::chaos::plan::{FaultPlan, Kind, Sickness};
 use quorun_tests::chaos::report::Report;
 use quorun_tests::chaos::{self, Settings};
-use quorun_tests::{Engine, Executor, LONG, eventually};
+use quorun_tests::{Executor, LONG, eventually};
 
-fn usual() -> Settings {
+pub(crate) fn usual() -> Settings {
     Settings {
         seed: 20_260_801,
         length: Duration::from_secs(45),
@@ -38,7 +38,7 @@ fn usual() -> Settings {
 }
 
 /// Runs a test that must pass, and must have made these kinds of checks.
-async fn passes(settings: &Settings, checks: &[&str]) -> Report {
+pub(crate) async fn passes(settings: &Settings, checks: &[&str]) -> Report {
     let report = chaos::run(settings).await;
     let table = report.table();
     assert!(
@@ -52,7 +52,7 @@ async fn passes(settings: &Settings, checks: &[&str]) -> Report {
     report
 }
 
-#[test]
+#[test(long)]
 async fn invariants_hold_under_all_faults() {
     let checks = [
         "sqlite-journal after a fork",
@@ -65,7 +65,7 @@ async fn invariants_hold_under_all_faults() {
         "purge of the last run",
     ];
     let mut settings = usual();
-    // A lasting fault takes long, so the short run has only one. `sick.rs` has the others.
+    // A lasting fault takes long, so the short run has only one. `sick_nodes.rs` has the others.
     settings.kinds.retain(|kind| match kind {
         Kind::Lasting(sickness) => by_profile(*sickness == Sickness::StalledDisk, true),
         _ => true,
@@ -96,19 +96,6 @@ pub fn long_run() -> Result<(), String> {
         Err("is part of the long run: ./deploy.sh test --long".to_owned()),
         Ok(()),
     )
-}
-
-#[test(needs = long_run())]
-async fn invariants_hold_in_containers() {
-    Engine::find().await;
-    let settings = Settings {
-        executor: Executor::Docker,
-        kinds: FaultPlan::usual(Executor::Docker),
-        rate: 2.0,
-        mix_rate: 0.5,
-        ..usual()
-    };
-    passes(&settings, &["git after a fork", "mmap after a backup"]).await;
 }
 
 #[test(needs = long_run())]

@@ -4,7 +4,7 @@ use quorun_tests::{Client, Cluster, Executor, Plan, Tokens, eventually, program}
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::rejudging;
+use crate::cluster::rejudging;
 
 /// A name that a spreadsheet would compute, and the same in a URL.
 const ODD: &str = "=1+1, é/x";

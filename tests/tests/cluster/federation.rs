@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 
-use crate::tokens::{at, create, mint};
+use crate::cluster::tokens::{at, create, mint};
 
 /// Starts two clusters of one node, and returns them with clients of one owner.
 async fn two(tokens: &Tokens) -> ([Cluster; 2], [Client; 2]) {

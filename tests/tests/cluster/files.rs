@@ -9,7 +9,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use crate::membership::members;
+use crate::cluster::membership::members;
 
 /// Returns bytes that look random, and the same ones for the same seed.
 pub fn content(seed: u64, length: usize) -> Vec<u8> {
@@ -640,7 +640,7 @@ async fn command_line_stores_and_returns_files() {
     }
 }
 
-#[test(needs = crate::resources::small_disks::can_mount())]
+#[test(needs = crate::cluster::resource_faults::small_disks::can_mount())]
 async fn unreadable_file_is_named_in_the_status() {
     use std::os::unix::fs::PermissionsExt as _;
 

@@ -1,12 +1,12 @@
 //! Jobs from a client's point of view: `/lang`, `/v1/jobs`, and the command line.
 
 mod attach;
-mod cli;
+pub(crate) mod cli;
 mod cli_ends;
 mod cli_files;
 mod cli_input;
 mod cli_notices;
-mod cli_session;
+pub(crate) mod cli_session;
 mod live;
 
 use std::io::Write;
@@ -24,10 +24,7 @@ use serde_json::{Value, json};
 mod callbacks;
 mod judging;
 mod many;
-mod meant;
-mod openapi;
-mod problems;
-mod walk;
+mod tolerant_input;
 
 /// Prints, waits until the file named by its input exists, and prints again.
 const TWO_PARTS: &str = "

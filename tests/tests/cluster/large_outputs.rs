@@ -3,7 +3,7 @@
 use quorun_tests::{Answer, Cluster, ExecutionRecorder, Executor, Plan};
 use serde_json::{Value, json};
 
-use crate::files::{content, path, put, sha256};
+use crate::cluster::files::{content, path, put, sha256};
 
 /// Returns a job that leaves a file of `size` bytes and a small one.
 fn job(size: usize) -> Value {

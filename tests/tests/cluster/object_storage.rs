@@ -1,6 +1,6 @@
 //! Stored files in an object storage: an S3 server, with its failures.
 
-mod identity;
+pub(crate) mod identity;
 mod outage;
 mod requests;
 pub mod server;
@@ -10,11 +10,11 @@ use reqwest::Method;
 use serde_json::json;
 
 use self::server::{Fault, S3};
-use crate::files::{content, copies, has, path, put, sha256};
+use crate::cluster::files::{content, copies, has, path, put, sha256};
 
 const PREFIX: &str = "of/quorun";
 
-fn plan() -> Plan {
+pub(crate) fn plan() -> Plan {
     Plan::new(Executor::Process)
 }
 

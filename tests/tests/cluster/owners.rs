@@ -4,7 +4,7 @@ use quorun_tests::{Client, Cluster, Executor, Plan, Tokens};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::files::{put, sha256};
+use crate::cluster::files::{put, sha256};
 
 const JOBE_FILE: &str = "/jobe/index.php/restapi/files/0123456789abcdef";
 

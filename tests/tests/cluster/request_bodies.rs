@@ -143,7 +143,7 @@ async fn long_arguments_and_brackets_in_text_are_accepted() {
     assert_eq!(cluster.any().lang("python", &source).await.status, 200);
 }
 
-#[test]
+#[test(long)]
 async fn concurrent_bodies_of_the_worst_shapes_fit_into_a_gibibyte() {
     let mut cluster = start().await;
     let client = cluster.any().clone();

@@ -9,7 +9,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-use crate::files::{put, sha256};
+use crate::cluster::files::{put, sha256};
 
 fn single() -> Plan {
     Plan::new(Executor::Process).nodes(1)

@@ -4,7 +4,7 @@ use quorun_tests::{Client, Cluster, Executor, Plan, eventually, program};
 use reqwest::Method;
 use serde_json::json;
 
-use crate::files::{content, has, path, put, sha256};
+use crate::cluster::files::{content, has, path, put, sha256};
 
 /// Adds a node with room for 1 MiB to a cluster that has a larger file.
 async fn passes_files_on(plan: Plan) {

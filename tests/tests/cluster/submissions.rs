@@ -7,8 +7,8 @@ use quorun_tests::{Client, Cluster, Executor, Plan, Tokens, eventually, program}
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::backup::restore;
-use crate::rejudging::reaches;
+use crate::cluster::backup::restore;
+use crate::cluster::rejudging::reaches;
 
 /// Inputs of the test cases of each problem. The second case is hidden.
 const INPUTS: [u32; 2] = [2, 3];
@@ -202,7 +202,7 @@ impl Site {
     }
 }
 
-#[test]
+#[test(long)]
 async fn scores_of_a_year_equal_the_model() {
     let tokens = Tokens::new();
     let token = tokens.draw("site", "admin", &[]);

@@ -4,8 +4,8 @@ use quorun_tests::node::Node;
 use quorun_tests::{Client, Cluster, ExecutionRecorder, Tokens, eventually};
 use serde_json::{Value, json};
 
-use crate::files::{content, has, put, sha256};
-use crate::membership::{ids, members, works};
+use crate::cluster::files::{content, has, put, sha256};
+use crate::cluster::membership::{ids, members, works};
 
 /// Starts an executor node with the label `far`.
 async fn join(cluster: &mut Cluster, more: &[&str]) -> u64 {

@@ -1,7 +1,7 @@
 //! Test cases that call a function or are assertions.
 
 mod apart;
-mod apart_trial;
+mod apart_validation;
 mod eval;
 mod feedback;
 mod practice;
@@ -10,7 +10,7 @@ mod reuse;
 mod scores;
 mod signatures;
 mod sql;
-mod trial;
+mod validation;
 
 use quorun_tests::{Client, SharedCluster};
 use reqwest::Method;
@@ -107,11 +107,11 @@ pub(crate) fn right_jobs(language: &str) -> Vec<(String, Value)> {
 }
 
 macro_rules! each_language {
-    ($($name:ident),+) => {
+    ($($name:ident $(: $mark:ident)?),+) => {
         mod functions {
             use super::{SharedCluster, check};
             $(
-                #[test]
+                #[test($($mark)?)]
                 async fn $name() {
                     let cluster = SharedCluster::with_containers().await;
                     check(cluster.any(), stringify!($name), include_str!("calls/functions.toml")).await;
@@ -121,7 +121,7 @@ macro_rules! each_language {
     };
 }
 
-each_language!(python, javascript, typescript, ruby, java, cpp, go, rust);
+each_language!(python, javascript, typescript, ruby, java, cpp: long, go, rust: long);
 
 /// Runs each assertion that `calls/assertions.toml` has for a language as a job.
 async fn check_assertions(language: &str) {
@@ -153,10 +153,10 @@ async fn check_assertions(language: &str) {
 }
 
 macro_rules! assertions {
-    ($($name:ident),+) => {
+    ($($name:ident $(: $mark:ident)?),+) => {
         mod assertions {
             $(
-                #[test]
+                #[test($($mark)?)]
                 async fn $name() {
                     super::check_assertions(stringify!($name)).await;
                 }
@@ -166,7 +166,7 @@ macro_rules! assertions {
 }
 
 assertions!(
-    python, javascript, typescript, ruby, c, cpp, java, go, rust, php, perl, bash
+    python, javascript, typescript, ruby: long, c: long, cpp, java: long, go: long, rust: long, php, perl, bash
 );
 
 #[test]

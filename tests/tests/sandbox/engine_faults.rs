@@ -92,7 +92,7 @@ async fn an_engine_fails(how: EngineState) {
     cluster.stop().await;
 }
 
-#[test]
+#[test(long)]
 async fn dead_engine_disables_only_its_node() {
     an_engine_fails(EngineState::Refuses).await;
 }

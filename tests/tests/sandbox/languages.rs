@@ -4,7 +4,7 @@ mod compiling;
 mod contest;
 pub mod extra;
 mod programs;
-mod set;
+mod run_time_changes;
 mod surroundings;
 mod timing;
 mod toolchains;

@@ -1,4 +1,4 @@
-//! Clusters whose standard image is missing, on its way, or of an earlier version.
+//! Clusters with an image that is missing, on its way, or of an earlier version.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -12,6 +12,8 @@ use bollard::query_parameters::{
 use quorun_executor::own_images;
 use quorun_tests::{Client, Cluster, Engine, Executor, Plan, eventually};
 use serde_json::{Value, json};
+
+use crate::cluster::bad_input::assert_says;
 
 /// A standard image and its base image under a tag of their own. Dropping it removes the names.
 struct Images {
@@ -33,7 +35,7 @@ impl Images {
             tag,
             folder: tempfile::tempdir().unwrap(),
         };
-        let languages = include_str!("../../sandbox/image/languages.toml")
+        let languages = include_str!("../../../sandbox/image/languages.toml")
             .replace(&own_images::standard(), &images.standard())
             .replace("wall_ms = 5000", "wall_ms = 30000");
         std::fs::write(images.folder.path().join("languages.toml"), languages).unwrap();
@@ -407,4 +409,52 @@ async fn engine_of_the_current_context_is_used() {
     let _doctor = doctor.env("DOCKER_CONFIG", folder.path()).spawn().unwrap();
     let asked = tokio::time::timeout(Duration::from_secs(60), engine.accept()).await;
     asked.expect("the engine of the context is asked").unwrap();
+}
+
+#[test]
+async fn language_without_image_takes_no_jobs() {
+    Engine::find().await;
+    let standard = include_str!("../../../sandbox/image/languages.toml");
+    let image = "quorun/there-is-no-such-image:1";
+    let missing = format!(
+        "{standard}\n[[language]]\nname = \"nowhere\"\nimage = \"{image}\"\nsource = \"x\"\nrun = [\"true\"]\nexample = \"x\"\n"
+    );
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = folder.path().join("languages.toml");
+    std::fs::write(&file, missing).expect("write");
+    let plan = Plan::new(Executor::Docker)
+        .nodes(1)
+        .arg("--pull=never")
+        .arg(format!("--languages={}", file.display()));
+    let mut cluster = Cluster::start(plan).await;
+    let client = cluster.any();
+    // Until the node has looked for the image, jobs are accepted and fail with the image's name as
+    // the reason.
+    eventually("the language is not offered", async || {
+        let job = json!({ "language": "nowhere", "source": "x" });
+        let answer = client.post_json("/v1/jobs?wait=60", &job).await;
+        if answer.status == 503 {
+            return Err(answer.problem(503, "language-not-ready"));
+        }
+        if answer.status == 422 {
+            let problem = answer.problem(422, "language-unavailable");
+            assert_says(&problem, image);
+            return Ok(());
+        }
+        let done = answer.expect(200);
+        assert_eq!(done["verdict"], "internal_error", "{done}");
+        assert!(done["message"].to_string().contains(image), "{done}");
+        Err(done)
+    })
+    .await;
+    let shown = client.get("/v1/languages/nowhere").await.expect(200);
+    assert_eq!(shown["offered"], false, "{shown}");
+    let reason = shown["nodes"][0]["reason"].to_string();
+    assert!(reason.contains("quorun/there-is-no-such-image"), "{shown}");
+    assert_eq!(client.get("/readyz").await.status, 200);
+    let good = client
+        .run(&json!({ "language": "bash", "source": "echo good", "limits": { "wall_ms": 60_000 } }))
+        .await;
+    assert_eq!(good["stdout"], "good\n", "{good}");
+    cluster.stop().await;
 }

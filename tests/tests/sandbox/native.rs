@@ -23,7 +23,7 @@ const INAPPLICABLE: &str = include_str!("native/inapplicable.txt");
 /// Returns the plan of one native node that has these folders first on its `PATH`. It knows only
 /// these standard languages, so that it tries no other compiler. `folder` gets their file.
 pub(crate) fn plan_with(languages: &[&str], tools: &[&Path], folder: &Path) -> Plan {
-    let standard = include_str!("../../sandbox/image/languages.toml");
+    let standard = include_str!("../../../sandbox/image/languages.toml");
     let mut file: toml::Table = standard.parse().unwrap();
     let definitions = file["language"].as_array_mut().unwrap();
     definitions.retain(|language| languages.contains(&language["name"].as_str().unwrap()));
@@ -51,7 +51,7 @@ async fn run_in(client: &Client, runs: &str, run: Value) -> Value {
     client.post_json(runs, &run).await.json()
 }
 
-#[test(needs = landlock())]
+#[test(long, needs = landlock())]
 async fn attacks_fail_in_a_default_container() {
     Engine::find().await;
     let program = std::env::current_exe().unwrap();

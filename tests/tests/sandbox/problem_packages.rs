@@ -6,7 +6,7 @@ use quorun_tests::{Answer, Client, Cluster, Engine, Executor, Plan, SharedCluste
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::cli::{err, out, quorun};
+use crate::cluster::jobs::cli::{err, out, quorun};
 
 /// Packages that together have every type of problem of the format.
 fn packages() -> Vec<PathBuf> {
@@ -19,7 +19,7 @@ fn packages() -> Vec<PathBuf> {
     packages
 }
 
-#[test]
+#[test(long)]
 async fn reference_solutions_get_the_verdicts_of_their_packages() {
     Engine::find().await;
     let cluster = Cluster::start(Plan::new(Executor::Docker).nodes(1).slots(6)).await;

@@ -1,18 +1,19 @@
 //! Sessions.
 
 mod agents;
+mod at_most_once;
+mod atomic_checkpoints;
 mod bounds;
 mod diff;
-mod disk;
+pub(crate) mod disk;
 mod docker_run;
+pub(crate) mod feature_versions;
 mod images;
 mod in_use;
-mod instant;
 mod layers;
 mod libraries;
 mod limits;
 mod many_files;
-mod once;
 mod output;
 mod owners;
 mod parking;
@@ -26,9 +27,7 @@ mod restores;
 mod root;
 mod size;
 mod state;
-mod tools;
 mod unsaved;
-mod upgrade;
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
@@ -39,7 +38,7 @@ use quorun_tests::{Client, Cluster, ExecutionRecorder, Executor, Plan, SharedClu
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
 
-async fn create(client: &Client, request: &Value) -> String {
+pub(crate) async fn create(client: &Client, request: &Value) -> String {
     let session = client.post_json("/v1/sessions", request).await.expect(201);
     format!("/v1/sessions/{}", session["id"].as_str().expect("an id"))
 }

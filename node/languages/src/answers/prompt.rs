@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn answer_gets_what_it_has_left_out() {
-        let table = include_str!("../../../../tests/tests/calls/forms.json");
+        let table = include_str!("../../../../tests/tests/sandbox/calls/forms.json");
         let table: Value = serde_json::from_str(table).unwrap();
         for example in table["prompts"].as_array().unwrap() {
             let text = |name: &str| example[name].as_str().unwrap();

@@ -1,4 +1,4 @@
-//! Signatures, cases and records. `tests/tests/calls/sql.rs` runs the harness.
+//! Signatures, cases and records. `tests/tests/sandbox/calls/sql.rs` runs the harness.
 
 use serde_json::{Value, json};
 

@@ -2,7 +2,9 @@
 
 use proc_macro::{Delimiter, Group, TokenStream, TokenTree};
 
-/// Registers a function as a test. It may be `async`, and the argument may be `needs = CONDITION`.
+/// Registers a function as a test. It may be `async`.
+///
+/// The arguments are `long`, `needs = CONDITION`, or both in this order.
 #[proc_macro_attribute]
 pub fn test(arguments: TokenStream, function: TokenStream) -> TokenStream {
     let words = function

@@ -73,7 +73,7 @@ async fn conforms(revision: &str, scenarios: &[&str]) {
     ));
 }
 
-#[test]
+#[test(long)]
 async fn revision_with_handshake_conforms() {
     let scenarios = [
         "server-initialize",

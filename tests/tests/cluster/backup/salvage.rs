@@ -11,7 +11,7 @@ use quorun_tests::{Client, Cluster, Executor, Plan, eventually};
 use serde_json::{Value, json};
 
 use super::{contents, fails, folder, restore_with, restoring, save};
-use crate::files::{content, has, put, sha256};
+use crate::cluster::files::{content, has, put, sha256};
 
 fn plan() -> Plan {
     Plan::new(Executor::Noop).arg("--snapshot-after=20")

@@ -146,7 +146,7 @@ fn sources(folder: &Path, text: &mut String) {
 
 #[test]
 fn every_error_type_has_a_test() {
-    let page = include_str!("../../../docs/reference/errors.md");
+    let page = include_str!("../../../../docs/reference/errors.md");
     // Only the part of this file after the list counts.
     let own = include_str!("kinds.rs").split_once("\n];\n");
     let mut text = own.expect("the list").1.to_owned();

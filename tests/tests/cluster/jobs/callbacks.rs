@@ -15,7 +15,7 @@ use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
 use super::job;
-use crate::drop_in::table;
+use crate::clients::other_apis::table;
 
 /// Behaviour of a receiver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -36,15 +36,15 @@ pub(super) fn command(home: &Path, args: &[&str]) -> Command {
     command
 }
 
-pub(super) async fn quorun(home: &Path, args: &[&str]) -> Output {
+pub(crate) async fn quorun(home: &Path, args: &[&str]) -> Output {
     command(home, args).output().await.expect("run quorun")
 }
 
-pub(super) fn out(output: &Output) -> String {
+pub(crate) fn out(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-pub(super) fn err(output: &Output) -> String {
+pub(crate) fn err(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 

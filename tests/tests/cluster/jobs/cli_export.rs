@@ -7,8 +7,8 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::{command, err, out, write};
-use crate::files::{put, sha256};
-use crate::tokens::create;
+use crate::cluster::files::{put, sha256};
+use crate::cluster::tokens::create;
 
 const STORED: &[u8] = b"stored\n";
 

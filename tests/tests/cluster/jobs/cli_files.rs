@@ -8,7 +8,7 @@ use serde_json::json;
 use tokio::io::AsyncWriteExt as _;
 
 use super::cli::{command, err, json_of, out, quorun, write};
-use crate::files::{content, has, sha256};
+use crate::cluster::files::{content, has, sha256};
 
 async fn cluster() -> Cluster {
     Cluster::start(Plan::new(Executor::Process).nodes(1)).await

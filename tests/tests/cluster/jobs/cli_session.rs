@@ -7,22 +7,19 @@ use std::process::{Output, Stdio};
 
 use quorun_tests::SharedCluster;
 use serde_json::json;
-use tokio::io::{
-    AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader,
-};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWriteExt as _, BufReader};
 use tokio::process::Child;
 
 use super::cli::{command, err, json_of, out, write};
 
 /// A user of the command line, with a folder and a token.
-struct User {
+pub(crate) struct User {
     cluster: SharedCluster,
     home: tempfile::TempDir,
 }
 
 impl User {
-    fn of(cluster: SharedCluster) -> Self {
+    pub(crate) fn of(cluster: SharedCluster) -> Self {
         let home = tempfile::tempdir().expect("a folder");
         Self { cluster, home }
     }
@@ -31,7 +28,7 @@ impl User {
         self.home.path().join(name)
     }
 
-    fn spawn(&self, args: &[&str]) -> Child {
+    pub(crate) fn spawn(&self, args: &[&str]) -> Child {
         let token = self.cluster.any().authorization().expect("a token");
         let mut command = command(self.home.path(), &[&["session"], args].concat());
         command.env("QUORUN_URL", self.cluster.any().url());
@@ -49,7 +46,7 @@ impl User {
     }
 
     /// Returns the output of a command that must succeed without a message.
-    async fn ok(&self, args: &[&str]) -> String {
+    pub(crate) async fn ok(&self, args: &[&str]) -> String {
         let ran = self.run(args, "").await;
         assert_eq!(
             (ran.status.code(), err(&ran).as_str()),
@@ -59,7 +56,7 @@ impl User {
         out(&ran).trim_end().to_owned()
     }
 
-    async fn fails(&self, args: &[&str], code: i32, message: &str) {
+    pub(crate) async fn fails(&self, args: &[&str], code: i32, message: &str) {
         let ran = self.run(args, "").await;
         assert!(
             ran.status.code() == Some(code) && err(&ran).contains(message),
@@ -68,7 +65,7 @@ impl User {
     }
 }
 
-async fn first_line(pipe: Option<impl AsyncRead + Unpin>) -> String {
+pub(crate) async fn first_line(pipe: Option<impl AsyncRead + Unpin>) -> String {
     let mut lines = BufReader::new(pipe.expect("a pipe")).lines();
     lines.next_line().await.expect("read").expect("a line")
 }
@@ -340,38 +337,4 @@ async fn cp_writes_only_within_its_destination() {
             .count(),
         0
     );
-}
-
-#[test]
-async fn port_forward_carries_both_directions_to_their_ends() {
-    /// Accepts one connection, and answers after the end of its input.
-    const SERVER: &str = "import socket
-with socket.create_server(('127.0.0.1', 7000)) as server:
-    print('ready', flush=True)
-    peer, _ = server.accept()
-peer.sendall(peer.makefile('rb').read()[::-1])";
-    let user = User::of(SharedCluster::with_containers().await);
-    let id = user.ok(&["create"]).await;
-    let mut server = user.spawn(&["exec", &id, "python3", "-c", SERVER]);
-    assert_eq!(first_line(server.stdout.as_mut()).await, "ready");
-    let mut forward = user.spawn(&["port-forward", &id, "0:7000"]);
-    let line = first_line(forward.stdout.as_mut()).await;
-    let address = line.strip_suffix(" -> 7000").expect("an address");
-    let (sent, mut received) = (Vec::from_iter((0..=250).cycle().take(1 << 20)), Vec::new());
-    let mut stream = TcpStream::connect(address).await.expect("connect");
-    stream.write_all(&sent).await.expect("write");
-    stream.shutdown().await.expect("end the input");
-    stream.read_to_end(&mut received).await.expect("read");
-    assert!(received.iter().rev().eq(&sent));
-
-    let refused = async { TcpStream::connect(address).await?.read(&mut [0]).await };
-    assert_eq!(
-        refused.await.expect_err("no server").kind(),
-        std::io::ErrorKind::ConnectionReset
-    );
-    let message = first_line(forward.stderr.as_mut()).await;
-    assert!(message.contains("listens"), "{message}");
-    user.fails(&["port-forward", &id, "80:0"], 2, "from 1 to 65535")
-        .await;
-    user.ok(&["rm", &id]).await;
 }

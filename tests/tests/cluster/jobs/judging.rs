@@ -431,7 +431,7 @@ async fn contest_is_judged_correctly() {
 #[test]
 async fn checker_runs_on_node_with_its_language() {
     let mut cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
-    let standard = include_str!("../../../sandbox/image/languages.toml");
+    let standard = include_str!("../../../../sandbox/image/languages.toml");
     let more = format!(
         "{standard}\n[[language]]\nname = \"judge\"\nsource = \"judge.sh\"\nrun = [\"bash\", \"{{source}}\"]\nexample = \"true\"\n"
     );

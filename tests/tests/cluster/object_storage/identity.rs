@@ -7,17 +7,17 @@ use quorun_tests::{Cluster, Node, Plan, eventually, program};
 use tempfile::TempDir;
 
 use super::plan;
-use crate::files::{content, has, path, put, sha256};
+use crate::cluster::files::{content, has, path, put, sha256};
 
 /// An object storage in a folder.
-struct Folder(TempDir);
+pub(crate) struct Folder(TempDir);
 
 impl Folder {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self(tempfile::tempdir().expect("a folder"))
     }
 
-    fn used_by(&self, plan: Plan) -> Plan {
+    pub(crate) fn used_by(&self, plan: Plan) -> Plan {
         let store = format!("--file-store=file://{}", self.0.path().display());
         plan.arg(store).arg("--file-sweep-s=2")
     }
@@ -26,11 +26,11 @@ impl Folder {
         self.0.path().join("quorun-cluster")
     }
 
-    fn has(&self, file: &[u8]) -> bool {
+    pub(crate) fn has(&self, file: &[u8]) -> bool {
         self.0.path().join(sha256(file)).exists()
     }
 
-    async fn loses(&self, file: &[u8]) {
+    pub(crate) async fn loses(&self, file: &[u8]) {
         eventually("the object is removed", async || {
             (!self.has(file)).then_some(()).ok_or("it is there")
         })
@@ -38,7 +38,7 @@ impl Folder {
     }
 
     /// Waits until the storage has the identity of a cluster, and returns it.
-    async fn knows(&self, cluster: &Cluster) -> String {
+    pub(crate) async fn knows(&self, cluster: &Cluster) -> String {
         eventually("the storage has the identity", async || {
             let status = cluster.any().cluster().await;
             let claim = fs::read_to_string(self.claim()).unwrap_or_default();
@@ -153,32 +153,5 @@ async fn nodes_join_a_cluster_with_an_identity() {
         let id = cluster.start_joining(settings).await;
         has(cluster.client(id), &file).await;
         assert_eq!(cluster.client(id).cluster().await["identity"], identity);
-    }
-}
-
-#[test(needs = program::last_release())]
-async fn rolling_upgrade_keeps_the_storage() {
-    let old = program::last_release().expect("the last release");
-    let storage = Folder::new();
-    let mut cluster = Cluster::start(storage.used_by(plan().program(old))).await;
-    let files = [1, 2, 3].map(|seed| content(seed, 1_000));
-    for (id, file) in (1..).zip(&files) {
-        put(cluster.client(id), file).await.expect(201);
-        // The older program still accepts the storage. Once its last node is lost, newer rules begin.
-        if id != 3 {
-            cluster.node(3).stop().await;
-            cluster.node(3).restart().await;
-        }
-        cluster.node(id).stop().await;
-        cluster.node(id).settings().program = None;
-        cluster.node(id).restart().await;
-        cluster.settle().await;
-    }
-    storage.knows(&cluster).await;
-    assert_eq!(cluster.any().delete(&path(&files[0])).await.status, 204);
-    storage.loses(&files[0]).await;
-    for file in &files[1..] {
-        assert!(storage.has(file));
-        has(cluster.any(), file).await;
     }
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::server::{Fault, S3};
 use super::{forget, objects, plan};
-use crate::files::{content, has, put, sha256};
+use crate::cluster::files::{content, has, put, sha256};
 
 /// Waits until a job in this state says that it waits for the storage.
 async fn waits(client: &Client, id: &str, state: &str) {

@@ -4,7 +4,7 @@ use quorun_tests::{Cluster, eventually};
 
 use super::server::{Fault, S3};
 use super::{objects, plan};
-use crate::files::{content, path, put};
+use crate::cluster::files::{content, path, put};
 
 #[test]
 async fn server_without_conditions_and_bulk_requests_works() {

@@ -10,23 +10,22 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use quorun_harness::by_profile;
-use quorun_tests::engine_proxy::{EngineProxy, EngineState};
 use quorun_tests::node::Settings;
-use quorun_tests::{Ca, Client, Cluster, Engine, Executor, LONG, Plan, eventually, say, within};
+use quorun_tests::{Ca, Client, Cluster, Executor, LONG, Plan, eventually, say, within};
 use reqwest::Method;
 use rustix::process::{Pid, Resource as Limit, Rlimit, getrlimit, prlimit};
 use serde_json::{Value, json};
 
 use self::small_disks::{SmallDisks, can_mount};
 use self::switch::Switch;
-use crate::files::{content, has, path, put, sha256};
-use crate::objects::server::S3;
+use crate::cluster::files::{content, has, path, put, sha256};
+use crate::cluster::object_storage::server::S3;
 
 /// Time for which a request may wait during a fault.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// Something that a node needs.
-trait Resource {
+pub(crate) trait Resource {
     async fn take(&mut self, cluster: &mut Cluster, node: u64);
 
     /// Returns whether the node has run into the fault.
@@ -39,7 +38,7 @@ trait Resource {
     fn give_back(&mut self, cluster: &mut Cluster, node: u64);
 }
 
-fn plan(executor: Executor) -> Plan {
+pub(crate) fn plan(executor: Executor) -> Plan {
     // Snapshots make the nodes write their ledgers during the faults.
     Plan::new(executor).slots(1).arg("--snapshot-after=10")
 }
@@ -88,7 +87,7 @@ async fn all_serve(cluster: &mut Cluster) {
     .await;
 }
 
-async fn fault_ends_with_its_cause(mut cluster: Cluster, mut resource: impl Resource) {
+pub(crate) async fn fault_ends_with_its_cause(mut cluster: Cluster, mut resource: impl Resource) {
     let mut accepted = Vec::new();
     for victims in [vec![cluster.leader().await], cluster.ids()] {
         for node in &victims {
@@ -187,7 +186,7 @@ impl Resource for Directories {
 }
 
 /// Starts a cluster whose nodes each have further settings.
-async fn start_with(plan: Plan, mut change: impl AsyncFnMut(&mut Settings)) -> Cluster {
+pub(crate) async fn start_with(plan: Plan, mut change: impl AsyncFnMut(&mut Settings)) -> Cluster {
     let mut cluster = Cluster::start_unready(plan).await;
     cluster.kill_all();
     for node in cluster.nodes() {
@@ -259,33 +258,6 @@ async fn descriptors_return() {
     fault_ends_with_its_cause(cluster, Descriptors).await;
 }
 
-/// Each node's socket of the engine.
-struct Engines(Vec<EngineProxy>);
-
-impl Resource for Engines {
-    async fn take(&mut self, _: &mut Cluster, node: u64) {
-        self.0[node as usize - 1].set(EngineState::Refuses);
-    }
-
-    fn give_back(&mut self, _: &mut Cluster, node: u64) {
-        self.0[node as usize - 1].set(EngineState::Works);
-    }
-}
-
-#[test]
-async fn engine_returns() {
-    Engine::find().await;
-    let folder = tempfile::tempdir().unwrap();
-    let mut sockets = Vec::new();
-    let cluster = start_with(plan(Executor::Docker), async |settings| {
-        let socket = EngineProxy::new(&folder.path().join(format!("{}.sock", settings.id)));
-        settings.env.push(socket.env());
-        sockets.push(socket);
-    });
-    let cluster = cluster.await;
-    fault_ends_with_its_cause(cluster, Engines(sockets)).await;
-}
-
 /// Each node's way to the object storage.
 struct ObjectStorage(Vec<Switch>);
 
@@ -304,7 +276,7 @@ impl Resource for ObjectStorage {
     }
 }
 
-#[test]
+#[test(long)]
 async fn object_storage_returns() {
     let s3 = S3::start().await;
     let mut switches = Vec::new();
@@ -364,7 +336,7 @@ impl Resource for PeerNames {
     }
 }
 
-#[test]
+#[test(long)]
 async fn names_of_peers_return() {
     let (names, cluster) = PeerNames::start(plan(Executor::Process)).await;
     fault_ends_with_its_cause(cluster, names).await;
@@ -377,7 +349,7 @@ async fn old_copy_is_refused_when_its_network_comes_late() {
     let node = cluster.node(id);
     let data = node.data().to_owned();
     node.stop().await;
-    crate::membership::copy(&data, &data.with_extension("old"));
+    crate::cluster::membership::copy(&data, &data.with_extension("old"));
     node.restart().await;
     cluster.settle().await;
 
@@ -429,7 +401,7 @@ impl Resource for Certificates {
     }
 }
 
-#[test]
+#[test(long)]
 async fn certificates_return() {
     let ca = Ca::new();
     let cluster = start_with(plan(Executor::Process), async |settings| {

@@ -10,7 +10,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::small_disks::{SmallDisks, can_mount};
-use crate::files::content;
+use crate::cluster::files::content;
 
 const SOURCE_BYTES: usize = 400_000;
 

@@ -7,7 +7,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::{path, single};
-use crate::files::put;
+use crate::cluster::files::put;
 
 const DAY_MS: i64 = 86_400_000;
 

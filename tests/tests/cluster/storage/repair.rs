@@ -10,7 +10,7 @@ use quorun_tests::{Client, Cluster, Executor, Plan, eventually};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::files::{content, copies, put, sha256};
+use crate::cluster::files::{content, copies, put, sha256};
 
 const SCRUB_OFTEN: &str = "--scrub-pause-s=1";
 

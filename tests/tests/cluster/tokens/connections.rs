@@ -11,7 +11,7 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 
 use super::{bash, create, mint, secret, start, text, with};
-use crate::sessions::ports::{open, serve};
+use crate::sandbox::sessions::ports::{open, serve};
 
 type Socket = WebSocketStream<TcpStream>;
 

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 
 use super::connections::{attach, close_code};
 use super::{at, becomes, create, mint, secret, start, text, with};
-use crate::backup::restore;
-use crate::chaos::long_run;
+use crate::cluster::backup::restore;
+use crate::cluster::chaos::long_run;
 
 async fn join_executor(cluster: &mut Cluster) -> u64 {
     let mut settings = cluster.joining();

@@ -5,7 +5,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::{bash, becomes, create, mint, start, text, with};
-use crate::files::{put, sha256};
+use crate::cluster::files::{put, sha256};
 
 const HIDDEN: &str = "not-for-end-users";
 

@@ -40,3 +40,8 @@ mod spoil;
 mod warden;
 
 mod waiting;
+
+// The short form keeps the attacks on the waiting interpreter and on the previous job's secrets.
+quorun_harness::long_modules!(
+    compilers, endless, ends, exhaustion, files, kernel, leftovers, network, outputs, spoil, warden
+);

@@ -27,7 +27,7 @@ use quorun_tests::{Client, Cluster, SharedCluster};
 use serde_json::{Map, Value, json};
 
 use super::limits;
-use crate::native::plan_with;
+use crate::sandbox::native::plan_with;
 
 const FORGERS: &str = include_str!("apart/forgers.toml");
 const HONEST: &str = include_str!("apart/honest.toml");

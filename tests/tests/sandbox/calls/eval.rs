@@ -133,7 +133,7 @@ async fn shared_examples_get_their_results() {
     check_examples(cluster.any(), "examples").await;
 }
 
-#[test]
+#[test(long)]
 async fn shared_examples_in_the_image_get_their_results() {
     let cluster = SharedCluster::with_containers().await;
     check_examples(cluster.any(), "in_image").await;

@@ -22,7 +22,7 @@ use quorun_tests::{Client, Cluster, Executor, Plan, SharedCluster, eventually};
 use serde_json::{Map, Value, json};
 
 use super::limits;
-use crate::languages::extra::is_built;
+use crate::sandbox::languages::extra::is_built;
 
 fn problems() -> Map<String, Value> {
     let text = include_str!("signatures/problems.json")
@@ -148,9 +148,9 @@ async fn check(client: &Client, language: &str, programs: &str) {
 }
 
 macro_rules! each_language {
-    ($($name:ident),+) => {
+    ($($name:ident $(: $mark:ident)?),+) => {
         $(
-            #[test]
+            #[test($($mark)?)]
             async fn $name() {
                 let programs = include_str!(concat!("signatures/", stringify!($name), ".toml"));
                 let cluster = SharedCluster::with_containers().await;
@@ -161,10 +161,10 @@ macro_rules! each_language {
 }
 
 each_language!(
-    python, javascript, typescript, ruby, php, java, c, cpp, go, rust
+    python, javascript, typescript, ruby: long, php, java, c, cpp: long, go, rust: long
 );
 
-#[test]
+#[test(long)]
 async fn pypy() {
     let cluster = SharedCluster::with_containers().await;
     check(

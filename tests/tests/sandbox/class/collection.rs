@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::language_cluster::LanguageCluster;
-use crate::languages::extra::is_built;
+use crate::sandbox::languages::extra::is_built;
 
 fn files(table: &Value) -> Value {
     let entries = table.as_object().unwrap().iter();

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::language_cluster::LanguageCluster;
-use crate::languages::extra::is_built;
+use crate::sandbox::languages::extra::is_built;
 
 fn file(pair: &Value, body: &str) -> Value {
     json!({ "name": pair[0], "content": pair[1].as_str().unwrap().replace("BODY", body) })
@@ -132,17 +132,17 @@ async fn mocha_agrees() {
     compare("mocha", &[false], &[]).await;
 }
 
-#[test]
+#[test(long)]
 async fn googletest_agrees() {
     compare("googletest", &[false], &[]).await;
 }
 
-#[test]
+#[test(long)]
 async fn catch2_agrees() {
     compare("catch2", &[false, true], &[]).await;
 }
 
-#[test]
+#[test(long)]
 async fn doctest_agrees() {
     compare("doctest", &[false, true], &[]).await;
 }

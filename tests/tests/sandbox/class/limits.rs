@@ -74,7 +74,7 @@ async fn slow_test_behind_one_that_hangs_has_its_whole_time() {
     assert_eq!(verdicts(&job), ["time_limit", "accepted"], "{job:#}");
 }
 
-#[test]
+#[test(long)]
 async fn right_test_behind_many_that_hang_passes() {
     let mut bodies = vec!["while True: pass"; 16];
     bodies.push("pass");

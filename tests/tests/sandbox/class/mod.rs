@@ -1,9 +1,9 @@
 //! A class: shared problems, unit tests, and the files that teachers have.
 
 mod collection;
+mod directories;
 mod evidence;
 mod exports;
-mod folders;
 mod frameworks;
 mod handins;
 mod intruders;
@@ -12,10 +12,10 @@ mod limits;
 mod litter;
 mod modes;
 pub(crate) mod oracle;
-mod records;
+pub(crate) mod records;
+mod same_tests;
 mod secrecy;
 mod shadows;
 mod sharing;
-mod trial;
 mod unit_tests;
-mod yardstick;
+mod validation;

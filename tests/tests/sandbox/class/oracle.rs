@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::frameworks::unity as unity_sources;
 use super::language_cluster::LanguageCluster;
-use crate::languages::extra::is_built;
+use crate::sandbox::languages::extra::is_built;
 
 const TOTAL: f64 = 8.0;
 /// Lines of each format and of the frameworks, which say that `two` has passed and another has not.
@@ -316,23 +316,24 @@ pub(crate) fn right_jobs(language: &str) -> Vec<(String, Value)> {
 }
 
 macro_rules! testers {
-    ($($name:ident)+) => {$(
-        #[test]
+    ($($name:ident $(: $mark:ident)?),+) => {$(
+        #[test($($mark)?)]
         async fn $name() {
             check(stringify!($name), Vec::new()).await;
         }
     )+};
 }
 
-testers! { pytest unittest node mocha minitest junit go cargo googletest catch2 doctest }
-testers! { xml_of_pytest xml_of_node tap_of_node tap_of_perl gradescope }
+testers! { unittest, pytest: long, node: long, mocha: long, minitest: long, junit: long }
+testers! { go: long, cargo: long, googletest: long, catch2: long, doctest: long }
+testers! { xml_of_node, tap_of_perl, gradescope, xml_of_pytest: long, tap_of_node: long }
 
-#[test(needs = unity_sources().map(drop))]
+#[test(long, needs = unity_sources().map(drop))]
 async fn unity() {
     check("unity", unity_sources().unwrap()).await;
 }
 
-#[test(needs = is_built("jest"))]
+#[test(long, needs = is_built("jest"))]
 async fn jest() {
     check("jest", Vec::new()).await;
 }

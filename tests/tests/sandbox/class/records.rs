@@ -1,24 +1,21 @@
-//! Grades after the end of their jobs, a backup and an upgrade.
+//! Grades after the end of their jobs, and after a backup.
 
 use quorun_tests::{Client, Cluster, Plan, SharedCluster, Tokens, eventually, program};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::backup::restore;
-
-/// Time for which jobs are kept, in seconds. It must be enough for an upgrade.
-const RETENTION_S: u64 = 15;
+use crate::cluster::backup::restore;
 
 /// A cluster with a teacher who is its admin, and a student who has solved a problem.
-struct Class {
-    cluster: Cluster,
-    teacher: Client,
-    job: String,
+pub(crate) struct Class {
+    pub(crate) cluster: Cluster,
+    pub(crate) teacher: Client,
+    pub(crate) job: String,
     _tokens: Tokens,
 }
 
 impl Class {
-    async fn begin(start: impl AsyncFnOnce(Plan) -> Cluster, retention_s: u64) -> Self {
+    pub(crate) async fn begin(start: impl AsyncFnOnce(Plan) -> Cluster, retention_s: u64) -> Self {
         let tokens = Tokens::new();
         let teacher = tokens.draw("teacher", "admin", &[]);
         let student = tokens.draw("student", "submit", &[]);
@@ -50,7 +47,7 @@ impl Class {
     }
 
     /// Returns the teacher's table once the job is gone.
-    async fn grades_without_job(&self) -> Value {
+    pub(crate) async fn grades_without_job(&self) -> Value {
         eventually("the job expires", async || {
             let status = self.teacher.get(&self.job).await.status;
             (status == 404).then_some(()).ok_or(status)
@@ -62,7 +59,7 @@ impl Class {
     }
 }
 
-#[test]
+#[test(long)]
 async fn grades_survive_a_backup() {
     let mut class = Class::begin(async |plan| Cluster::start(plan.nodes(1)).await, 2).await;
     let before = class.grades_without_job().await;
@@ -83,41 +80,6 @@ async fn grades_survive_a_backup() {
         .await;
     assert!(saved.expect("quorun").status.success());
     restore(&mut class.cluster, &backup, folder.path()).await;
-    assert_eq!(class.grades_without_job().await, before);
-}
-
-#[test(needs = program::last_release())]
-async fn rolling_upgrade_keeps_the_grades() {
-    let old = program::last_release().expect("the last release");
-    // Without its third node, the last release keeps to the rules that it begins with.
-    let start = async |plan: Plan| Cluster::start_without_third(plan.program(old)).await;
-    let mut class = Class::begin(start, RETENTION_S).await;
-    let before = class.teacher.get("/v1/results").await.expect(200);
-    let figures = class.teacher.figures().await;
-    assert!(figures.sum("quorun_ledger_rules", &[]) < figures.sum("quorun_known_rules", &[]));
-
-    // The new node begins the rules, although node 2 stays as it is.
-    let node = class.cluster.node(1);
-    node.settings().program = None;
-    node.stop().await;
-    node.restart().await;
-    assert_eq!(class.teacher.get("/v1/results").await.expect(200), before);
-    assert_eq!(class.grades_without_job().await, before);
-
-    // Both versions agree on what judges a problem.
-    let teacher = &class.teacher;
-    let problem =
-        json!({ "shared_with": ["*"], "tests": [{ "expected": "" }], "statement": "new" });
-    let put = teacher.request(Method::PUT, "/v1/problems/p");
-    teacher.send(put.json(&problem)).await.expect(200);
-    let record = teacher
-        .get(&class.job.replace("jobs", "submissions"))
-        .await
-        .expect(200);
-    assert!(
-        record["score"] == 1.0 && record["outdated"] == false,
-        "{record}"
-    );
     assert_eq!(class.grades_without_job().await, before);
 }
 

@@ -82,7 +82,8 @@ impl Site {
 
     /// Builds a Dockerfile of the corpus in both ways.
     async fn compare(&self, name: &str) {
-        let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/environments/dockerfiles");
+        let corpus =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/sandbox/environments/dockerfiles");
         let file = PathBuf::from(name).with_extension("dockerfile");
         let file = corpus.join(file).display().to_string();
         let base = format!("--build-arg=BASE={}", self.base);
@@ -258,7 +259,9 @@ with tarfile.open("deep.tar", "w") as archive:
 END"#;
     shell(site.folder.path(), pack, &[]).await;
     let archive = std::fs::read(site.folder.path().join("deep.tar")).unwrap();
-    let stored = crate::files::put(site.client(), &archive).await.expect(201);
+    let stored = crate::cluster::files::put(site.client(), &archive)
+        .await
+        .expect(201);
 
     let refused = site
         .build("COPY . .", json!({ "context": stored["sha256"] }))

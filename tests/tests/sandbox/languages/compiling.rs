@@ -47,7 +47,7 @@ const LISTING: &str = r#"
             System.out.println(path + " " + java.util.Arrays.hashCode(java.nio.file.Files.readAllBytes(path)));
     }"#;
 
-#[test]
+#[test(long)]
 async fn running_javac_equals_a_new_one() {
     let plan = super::with_containers()
         .await
@@ -136,7 +136,7 @@ async fn running_javac_equals_a_new_one() {
     }
 }
 
-#[test]
+#[test(long)]
 async fn benchmark_compares_with_the_plain_toolchain() {
     let cluster = Cluster::start(super::with_containers().await.nodes(1)).await;
     let mut command = tokio::process::Command::from(quorun_tests::program::command());
@@ -160,7 +160,7 @@ async fn benchmark_compares_with_the_plain_toolchain() {
     assert!(table.contains("for a job in turns"), "{output:?}");
 }
 
-#[test]
+#[test(long)]
 async fn busy_benchmark_reports_and_cleans_up() {
     let cluster = Cluster::start(super::with_containers().await.nodes(1)).await;
     let client = cluster.any();
@@ -188,7 +188,7 @@ async fn busy_benchmark_reports_and_cleans_up() {
     assert_eq!(list["files"].as_array().map(Vec::len), Some(1), "{list}");
 }
 
-#[test]
+#[test(long)]
 async fn practice_benchmark_compares_four_ways() {
     let cluster = Cluster::start(super::with_containers().await.nodes(1)).await;
     let mut command = tokio::process::Command::from(quorun_tests::program::command());

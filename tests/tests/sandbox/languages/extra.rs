@@ -7,13 +7,13 @@ use std::process::Command;
 use quorun_tests::{Client, Cluster, Executor, Plan, eventually};
 use serde_json::json;
 
-use crate::drop_in::table;
+use crate::clients::other_apis::table;
 
 /// Input of the programs that add two numbers, unless theirs says otherwise.
 const NUMBERS: &str = "3 4\n";
 
 fn file_of_languages() -> toml::Table {
-    let text = include_str!("../../../sandbox/extra/languages.toml");
+    let text = include_str!("../../../../sandbox/extra/languages.toml");
     toml::from_str(text).expect("the file of languages")
 }
 
@@ -97,7 +97,10 @@ async fn of(name: &str) {
         .await;
         wrong.extend(check(client, language).await);
     }
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/drop_in/images");
+    let folder = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/tests/clients/other_apis/images"
+    );
     if let Ok(table) = std::fs::read_to_string(format!("{folder}/{name}.txt")) {
         table::check(client, &table, &[]).await;
     }

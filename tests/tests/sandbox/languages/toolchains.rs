@@ -29,7 +29,7 @@ async fn check(group: &str) {
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
 }
 
-#[test]
+#[test(long)]
 async fn current_features_work() {
     check("current").await;
 }
@@ -39,12 +39,12 @@ async fn typescript_checks_types_and_names_lines() {
     check("typescript").await;
 }
 
-#[test]
+#[test(long)]
 async fn shortcuts_apply_and_change_no_result() {
     check("shortcuts").await;
 }
 
-#[test]
+#[test(long)]
 async fn dialects_have_function_and_unit_tests() {
     check("dialects").await;
 }

@@ -95,7 +95,7 @@ async fn pip_installs_into_the_home_of_a_session() {
     check_pip(&of_conda(&OLDEST), folder.path(), "auto").await;
 }
 
-#[test(needs = landlock())]
+#[test(long, needs = landlock())]
 async fn pip_of_a_virtual_environment_does_so_too() {
     let folder = tempfile::tempdir().unwrap();
     let venv = empty_venv(&of_conda(&OLDEST).join("python3"), folder.path());
@@ -122,7 +122,7 @@ async fn python_has_localhost_turtle_and_the_threads_of_the_node() {
     assert_eq!(done["files"][0]["name"], "turtle.svg", "{done}");
 }
 
-#[test(needs = landlock())]
+#[test(long, needs = landlock())]
 async fn matplotlib_writes_figures_and_finds_its_fonts() {
     let folder = tempfile::tempdir().unwrap();
     let bin = of_conda(&["python=3.9", "matplotlib-base"]);
@@ -137,7 +137,7 @@ async fn matplotlib_writes_figures_and_finds_its_fonts() {
     assert_eq!(done["stderr"], "", "{done}");
 }
 
-#[test(needs = landlock())]
+#[test(long, needs = landlock())]
 async fn go_compiles_only_the_program() {
     let folder = tempfile::tempdir().unwrap();
     let cluster = Cluster::start(plan_with(

@@ -296,12 +296,12 @@ const FEATURES: usize = 54;
 const FAMILIES: usize = 13;
 
 fn standard_languages() -> toml::Table {
-    include_str!("../../../sandbox/image/languages.toml")
+    include_str!("../../../../sandbox/image/languages.toml")
         .parse()
         .unwrap()
 }
 
-#[test(needs = landlock())]
+#[test(long, needs = landlock())]
 async fn each_trial_passes_with_a_complete_toolchain() {
     let mut lines = examine_in_the_image(&standard_languages()).await;
     // The image is complete without gods if its download has failed.

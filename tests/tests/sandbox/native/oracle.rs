@@ -13,7 +13,7 @@ use quorun_tests::{Client, Cluster, Plan};
 use serde_json::{Value, json};
 
 use super::{new_session, plan_with, run_in};
-use crate::{calls, class};
+use crate::sandbox::{calls, class};
 
 /// Each pair of cells runs in one session, which is restored between the two.
 const CELLS: [(&str, &str, &str); 4] = [
@@ -293,7 +293,7 @@ async fn oldest_python_and_node() {
     check_packages(&OLDEST, &SCRIPTS, expected).await;
 }
 
-#[test(needs = landlock())]
+#[test(long, needs = landlock())]
 async fn newest_python_and_node() {
     let expected = Expected {
         without_score: &[],
@@ -302,7 +302,7 @@ async fn newest_python_and_node() {
     check_packages(&["python", "nodejs", "typescript"], &SCRIPTS, expected).await;
 }
 
-#[test(needs = landlock())]
+#[test(long, needs = landlock())]
 async fn python_3_10_and_java_17() {
     let expected = Expected {
         without_score: &["java: framework junit"],
@@ -316,7 +316,7 @@ async fn python_3_10_and_java_17() {
     .await;
 }
 
-#[test(needs = landlock())]
+#[test(long, needs = landlock())]
 async fn lowered_hard_limits() {
     let folder = tempfile::tempdir().unwrap();
     let venv = empty_venv(Path::new("python3"), folder.path());

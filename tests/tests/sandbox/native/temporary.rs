@@ -7,7 +7,7 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use serde_json::json;
 
 use super::{new_session, plan_with, run_in};
-use crate::resources::small_disks::can_mount;
+use crate::cluster::resource_faults::small_disks::can_mount;
 
 /// Waits until `/readyz` has this status, and returns its text.
 async fn readiness(client: &Client, status: u16) -> String {

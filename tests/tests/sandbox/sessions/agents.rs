@@ -4,9 +4,9 @@ use quorun_tests::{Cluster, Executor, Plan, SharedCluster};
 use reqwest::Method;
 use serde_json::json;
 
+use super::at_most_once::tool;
 use super::create;
 use super::disk::printed;
-use super::once::tool;
 
 #[test]
 async fn only_jobs_have_the_maxima_of_time() {

@@ -62,7 +62,7 @@ async fn check_writer(cluster: SharedCluster, kind: &str) {
     check_forks(cluster.any(), &session, kind).await;
 }
 
-#[test]
+#[test(long)]
 async fn database_with_rollback_journal_is_whole() {
     check_writer(SharedCluster::with_containers().await, "delete").await;
 }

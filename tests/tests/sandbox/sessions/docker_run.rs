@@ -76,7 +76,7 @@ async fn run(client: &Client, session: &str, request: Value) -> String {
 
 #[test]
 async fn only_the_listed_differences_exist() {
-    let page = include_str!("../../../docs/reference/docker-run.md");
+    let page = include_str!("../../../../docs/reference/docker-run.md");
     for name in DIFFERENCES {
         assert!(
             page.contains(&format!("`{name}`")),

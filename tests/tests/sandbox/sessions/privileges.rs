@@ -28,7 +28,7 @@ async fn system_calls_are_those_of_docker_run() {
     if is_gvisor() {
         return;
     }
-    let page = include_str!("../../../docs/reference/docker-run.md");
+    let page = include_str!("../../../../docs/reference/docker-run.md");
     let source = include_str!("programs/calls.c");
     let script = format!("gcc -x c -o /tmp/calls - <<'END' && /tmp/calls\n{source}END");
     let cluster = SharedCluster::with_root().await;

@@ -6,9 +6,9 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::in_docker;
-use crate::sessions::create;
-use crate::sessions::disk::{command, printed};
-use crate::sessions::restores::fork;
+use crate::sandbox::sessions::create;
+use crate::sandbox::sessions::disk::{command, printed};
+use crate::sandbox::sessions::restores::fork;
 
 const SEED: &str = "echo seeded >> /tmp/log";
 const WORK: &str = "until [ -s /tmp/log ]; do sleep 0.02; done; echo repaired >> /tmp/log";

@@ -4,7 +4,7 @@ use quorun_tests::{Client, SharedCluster};
 use serde_json::json;
 
 use super::{create, fork, in_docker, printed, run};
-use crate::sessions::unsaved::nested;
+use crate::sandbox::sessions::unsaved::nested;
 
 async fn create_plain(client: &Client) -> String {
     create(
