@@ -209,7 +209,9 @@ def headline(figures: Figures) -> str:
     text += f" A judge without any sandbox manages {rates['plain']}"
     if "isolate" in rates:
         text += f", and with isolate, the sandbox of Judge0 and Piston, {rates['isolate']}"
-    return paragraph(f"{text}. Each submission is new, and is compiled and run against all of its test cases.")
+    text += ". Each submission is new, and is compiled and run against all of its test cases."
+    text += " Quorun saves time by forking Python from a waiting interpreter, keeping `javac` running, and precompiling C++ headers."
+    return paragraph(text)
 
 
 def throughputs(figures: Figures) -> str:
@@ -231,7 +233,7 @@ def throughputs(figures: Figures) -> str:
         ranked = sorted(results["rows"].items(), key=lambda item: item[1]["plain"]["wall_ratio"])
         for rank, (workload, measured) in ("best", ranked[0]), ("worst", ranked[-1]):
             language, problem = workload.split("/")
-            rows.append(row(f"… Quorun's {rank}: {LANGUAGES[language]}, {WORKLOADS[problem]}", measured))
+            rows.append(row(f"… {rank} ratio to no sandbox: {LANGUAGES[language]}, {WORKLOADS[problem]}", measured))
     return table(["submissions per minute and core", *systems.values()], rows)
 
 

@@ -22,11 +22,11 @@ use crate::usage::of_clap;
 /// Isolation of native sandboxes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum NativeIsolation {
-    /// The first of the other two whose guards hold.
+    /// Namespaces if they work on this host, and otherwise Landlock.
     Auto,
-    /// Namespaces, with a loopback, terminals and true paths.
+    /// User namespaces. Programs get their own file system, a loopback and terminals.
     Namespaces,
-    /// Landlock and translated paths. It needs no user namespaces.
+    /// Needs no user namespaces, but gives no loopback or terminals, and opens files more slowly.
     Landlock,
 }
 

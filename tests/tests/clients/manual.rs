@@ -18,11 +18,11 @@ use serde_json::{Value, json};
 /// Reference pages with examples, in the order in which these are run.
 const PAGES: [&str; 18] = [
     "docs/reference/api.md",
-    "docs/reference/following.md",
+    "docs/reference/streaming-and-webhooks.md",
     "docs/reference/custom-languages.md",
     "docs/reference/cluster.md",
     "docs/reference/sessions.md",
-    "docs/reference/machines.md",
+    "docs/reference/commands-files-ports.md",
     "docs/reference/judging.md",
     "docs/reference/checkers.md",
     "docs/reference/problems.md",

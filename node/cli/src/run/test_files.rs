@@ -109,7 +109,8 @@ pub struct TestArgs {
     /// top]
     #[arg(long, value_name = "DIR", conflicts_with = "command")]
     start_in: Vec<String>,
-    /// Framework of the unit tests, such as pytest for a program in C [default: the language's]
+    /// Framework of the unit tests, such as pytest for a program in C. Without this option, it is
+    /// detected from the test files, and tests of no known framework are refused
     #[arg(long, value_name = "NAME")]
     framework: Option<String>,
     /// Bash command that runs the unit tests instead of a framework. It must print TAP or JUnit

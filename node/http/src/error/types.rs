@@ -283,7 +283,7 @@ error_types! {
 
     NotAWebSocket "not-a-websocket" BAD_REQUEST "This endpoint requires a WebSocket"
         means "The request is not a WebSocket handshake, or a handshake for `/attach` does not offer the subprotocol `quorun.attach.v1`."
-        remedy "Use a client that speaks WebSocket, such as `quorun run --interactive`; see [interactive jobs](following.md#interactive-jobs-get-v1jobsidattach)."
+        remedy "Use a client that speaks WebSocket, such as `quorun run --interactive`; see [interactive jobs](streaming-and-webhooks.md#interactive-jobs-get-v1jobsidattach)."
         example r#"{"detail": "the request does not open a WebSocket with the subprotocol quorun.attach.v1: Connection header did not include 'upgrade'"}"#
 
     WebSocketVersion "websocket-version" UPGRADE_REQUIRED "Unsupported WebSocket version"
@@ -464,7 +464,7 @@ error_types! {
         example r#"{"detail": "there is no problem summ", "field": "problem", "problem": "summ"}"#
 
     NotTried "not-tried" SERVICE_UNAVAILABLE "The problem could not be validated"
-        means "A job of the problem's [trial](problems.md#the-trial) has failed in the cluster, was cancelled, or has not finished in time. The problem is not stored."
+        means "A job of the problem's [validation](problems.md#validation) has failed in the cluster, was cancelled, or has not finished in time. The problem is not stored."
         remedy "Try again when the cluster is less busy. `detail` names the job and the cause."
         retry true
         example r#"{"detail": "the cluster could not try the problem: job 01a2c715-74a1-7606-81d2-495836815d07 has not finished within 600 s"}"#

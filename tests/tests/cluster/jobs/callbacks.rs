@@ -234,7 +234,7 @@ async fn settled(client: &Client, id: &str) -> Value {
 fn verifies(secret: &str, received: &Received) -> bool {
     let page = concat!(
         env!("CARGO_MANIFEST_DIR"),
-        "/../docs/reference/following.md"
+        "/../docs/reference/streaming-and-webhooks.md"
     );
     let page = std::fs::read_to_string(page).expect("the page");
     let (_, rest) = page
