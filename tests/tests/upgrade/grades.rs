@@ -1,4 +1,4 @@
-//! Grades outlast an upgrade, and the jobs that the last release has judged.
+//! Grades of the last release outlast an upgrade and the end of their jobs.
 
 use quorun_tests::{Cluster, Plan, program};
 use reqwest::Method;
