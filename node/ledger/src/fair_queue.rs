@@ -16,7 +16,7 @@
 //! Jobs that return to the queue are served before all rounds. So are the jobs that were already
 //! queued when rounds began. Their queue keys are unique and lower than those of the rounds.
 //!
-//! The end users of an owner share its turns by the same method, see `rules::turns`.
+//! The end users of an owner share its turns by the same method, see `rules::jobs::assign::turns`.
 
 use serde::{Deserialize, Serialize};
 

@@ -145,7 +145,7 @@ pub struct Job {
     pub state: JobState,
     /// Number of the current or last attempt; 0 before the first.
     pub attempt: u32,
-    /// Number of failures after which the job is given up. `rules/attempts.rs` says which count.
+    /// Number of failures after which the job is given up. `rules::jobs::attempts` says which count.
     pub max_attempts: u32,
     /// Node of the current or last attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]

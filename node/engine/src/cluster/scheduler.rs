@@ -30,7 +30,7 @@ const RULES_EVERY: Duration = Duration::from_millis(20);
 /// Maximum number of commands proposed in one pass to switch to later rules.
 const RULES_AT_ONCE: usize = 20;
 
-/// The loop that chooses the eligible nodes. The ledger's `rules::placement` gives them their jobs.
+/// The loop that chooses the eligible nodes. The ledger's `rules::jobs::assign` gives them their jobs.
 pub struct Scheduler {
     /// Handle of the consensus.
     pub consensus: Handle,

@@ -1,47 +1,26 @@
 //! Implementation of the commands, with one file for each kind. `jobs` contains the steps that
 //! several of them share.
 
-mod assign;
-mod attempts;
-mod begin;
-mod callback;
-mod cancel;
-mod chains;
-mod checkpoints;
-mod complete;
-mod end_users;
-mod environments;
-mod expire;
-mod file_shares;
+mod cluster;
 mod files;
-mod grades;
-mod history;
-mod holdings;
-mod identity;
 mod jobs;
-mod languages;
-mod machines;
-mod nodes;
 mod owners;
-mod placement;
-mod preempt;
 mod problems;
-mod purge;
-mod rejudge;
-mod released;
-mod requirements;
-mod restore;
-mod runs;
-pub mod salvage;
+mod recovery;
+mod retention;
 mod sessions;
-mod storage_wait;
-mod submit;
-mod time;
-mod tokens;
-mod turns;
-mod usage;
+mod upgrade;
 
-use self::attempts::Ending;
+use self::cluster::{languages, nodes};
+use self::files::{file_shares, identity};
+use self::jobs::assign::{direct, placement, preempt};
+use self::jobs::attempts::Ending;
+use self::jobs::{accept, callback, cancel, complete, storage_wait};
+use self::owners::{end_users, tokens, usage};
+use self::problems::{grades, rejudge};
+use self::retention::{expire, purge};
+use self::sessions::{chains, checkpoints, environments, history, machines};
+use self::upgrade::begin;
 use crate::command::{Batch, Command, QueueBound, Rejection, Reply};
 use crate::event::Event;
 use crate::keys;
@@ -49,12 +28,13 @@ use crate::node::Admission;
 use crate::store::{Store, StoreError};
 use crate::transaction::{Applied, Transaction};
 
-pub use begin::{KNOWN_TO_ALL, first_commands, next_rules};
-pub use languages::MAX_ENTRIES as MAX_LANGUAGES;
+pub use cluster::languages::MAX_ENTRIES as MAX_LANGUAGES;
+pub use jobs::assign::requirements::MAX_DIFFERENT_NEEDS;
 pub use problems::MAX_PROBLEMS;
-pub use purge::PURGED_MS;
-pub use rejudge::{MAX_REJUDGINGS, MAX_REJUDGINGS_OF_OWNER};
-pub use requirements::MAX_DIFFERENT_NEEDS;
+pub use problems::rejudge::{MAX_REJUDGINGS, MAX_REJUDGINGS_OF_OWNER};
+pub use recovery::salvage;
+pub use retention::purge::PURGED_MS;
+pub use upgrade::begin::{KNOWN_TO_ALL, first_commands, next_rules};
 
 impl<S: Store> Transaction<S> {
     /// Applies one batch: its commands in order, then placement.
@@ -94,11 +74,11 @@ fn apply<S: Store>(
     queue: Option<QueueBound>,
 ) -> Result<Reply, StoreError> {
     match command {
-        Command::Submit { id, spec, key } => submit::submit(tx, id, &spec, key, queue),
+        Command::Submit { id, spec, key } => accept::submit(tx, id, &spec, key, queue),
         Command::SubmitAll { jobs } | Command::SubmitCompiled { jobs } => {
-            submit::submit_all(tx, jobs, queue)
+            accept::submit_all(tx, jobs, queue)
         }
-        Command::Assign { job, node } => assign::assign(tx, job, node),
+        Command::Assign { job, node } => direct::assign(tx, job, node),
         Command::Complete {
             job,
             attempt,

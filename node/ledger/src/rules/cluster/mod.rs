@@ -1,0 +1,3 @@
+pub(super) mod languages;
+pub(super) mod nodes;
+mod time;

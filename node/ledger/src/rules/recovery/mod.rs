@@ -1,0 +1,2 @@
+mod restore;
+pub mod salvage;

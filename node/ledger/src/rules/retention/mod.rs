@@ -1,0 +1,3 @@
+pub(super) mod expire;
+pub(super) mod holdings;
+pub(super) mod purge;

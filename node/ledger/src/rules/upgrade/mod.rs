@@ -1,0 +1,2 @@
+pub(super) mod begin;
+pub(super) mod released;
