@@ -38,8 +38,9 @@
 //! - [`priority`] and [`fair_queue`] define the order of the queue. [`counters`] holds their state.
 //! - [`command`] defines the commands and their replies, [`event`] the events that applying them
 //!   emits.
-//! - `rules` applies batches. It implements the commands, one file for each kind. `versions` numbers
-//!   their changes, and `gate` says which rules each command and each field needs.
+//! - `rules` applies batches. It implements the commands by subject, and the life of a job is in
+//!   `rules/jobs`. `versions` numbers their changes, and `gate` says which rules each command and each
+//!   field needs.
 //! - [`keys`] defines the layout of the records, [`codec`] their encoding, `records` the list of
 //!   their types, [`hash`] the hash over them.
 //! - [`store`] is the trait through which records are read. [`transaction`] collects the writes on

@@ -1,5 +1,30 @@
-//! Implementation of the commands, with one file for each kind. `jobs` contains the steps that
-//! several of them share.
+//! The rules: what each command does to the ledger. [`Transaction::apply`] applies a batch.
+//!
+//! # Life of a job
+//!
+//! | a job is | by | in |
+//! | --- | --- | --- |
+//! | accepted | [`Command::Submit`] | `jobs/accept.rs` |
+//! | assigned to a node | placement, which ends every batch | `jobs/assign/placement.rs` |
+//! | completed | [`Command::Complete`] | `jobs/complete.rs` |
+//!
+//! [`jobs`] also has the other ways of a job: failed attempts, cancellation and callbacks.
+//!
+//! # Other subjects
+//!
+//! | directory | content |
+//! | --- | --- |
+//! | [`retention`] | removal of finished jobs |
+//! | [`sessions`] | sessions, their runs and checkpoints, and environments |
+//! | [`problems`] | problems, the grades of submissions, and rejudgings |
+//! | [`files`] | stored files and their quotas |
+//! | [`owners`] | owners, their end users, their usage and their tokens |
+//! | [`cluster`] | nodes, languages and time |
+//! | [`upgrade`] | activation of feature versions, and the rules of old ones |
+//! | [`recovery`] | restore of a backup, and salvage of a damaged ledger |
+//!
+//! The subjects call each other directly. One entry of the log thus commits a job's result together
+//! with its grade, its checkpoint and its callback, and none of them can be lost alone.
 
 mod cluster;
 mod files;

@@ -2,8 +2,8 @@
 //!
 //! A file is *charged* to the end user whose job, session or upload has created it. An end user may hold
 //! as much as it leaves free. So one gets half of the quota, a second one half of the rest, and there is
-//! always room for somebody who holds less. The [history](crate::rules::sessions::history) of sessions gives way to any
-//! file, so it is charged to nobody and counts as free.
+//! always room for somebody who holds less. The [history](crate::rules::sessions::history) of sessions
+//! gives way to any file, so it is charged to nobody and counts as free.
 
 use crate::checkpoint::Checkpoint;
 use crate::command::{Rejection, Reply};

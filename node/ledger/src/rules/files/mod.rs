@@ -1,4 +1,7 @@
 //! Records of stored files: who has uploaded which content, and for how long it is kept.
+//!
+//! [`file_shares`] divides an owner's quota among its end users. [`identity`] marks the objects that
+//! the cluster may remove from an object storage.
 
 pub(super) mod file_shares;
 pub(super) mod identity;

@@ -1,4 +1,7 @@
 //! Records of owners: an index of their jobs, and the load of their unfinished jobs.
+//!
+//! [`end_users`] has the same for their end users. [`usage`] sums what both have used, and [`tokens`]
+//! says who may act for an owner.
 
 pub(super) mod end_users;
 pub(super) mod tokens;

@@ -1,4 +1,6 @@
 //! Records of problems, and of their use of stored files.
+//!
+//! [`grades`] records the results of their submissions, and [`rejudge`] judges these again.
 
 pub(super) mod grades;
 pub(super) mod rejudge;

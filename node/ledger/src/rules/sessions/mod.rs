@@ -1,4 +1,8 @@
 //! Records of sessions: creation within the owner's quotas, changes, and removal.
+//!
+//! [`runs`] decides which job may follow in a session, and [`machines`] where it executes.
+//! [`checkpoints`] keeps the state after it, and [`history`] drops earlier states when the quota is
+//! full. [`environments`] are starting points. [`chains`] converts sessions that have no record.
 
 pub(super) mod chains;
 pub(super) mod checkpoints;
