@@ -4,8 +4,8 @@ use quorun_ledger::environment::{Build, BuildState, Environment};
 use quorun_ledger::rejudging::{NewJob, Selection};
 use quorun_ledger::salvage::{Remains, Salvaged};
 use quorun_ledger::{
-    Batch, Command, JobProblem, JobSpec, ProblemContent, Reply, Settings, StoredContent,
-    Submission, View, keys,
+    Batch, Command, JobProblem, JobSpec, ProblemContent, Reply, Settings, StoreError,
+    StoredContent, Submission, View, keys,
 };
 use uuid::Uuid;
 
@@ -406,5 +406,11 @@ fn failing_removal_fails_salvage() {
         records: ledger.store,
         ..Remains::default()
     };
-    assert!(quorun_ledger::salvage::salvage(remains, &log).is_err());
+
+    let error = quorun_ledger::salvage::salvage(remains, &log).unwrap_err();
+    let counter = keys::LANGUAGE_CHANGES.escape_ascii().to_string();
+    assert!(
+        matches!(&error, StoreError::Decode { key, .. } if *key == counter),
+        "{error}"
+    );
 }
