@@ -19,6 +19,7 @@ use quorun_ledger::{
 };
 
 pub use self::list::ProblemFilter;
+use crate::caller::Principal;
 use crate::files::{Error, Files};
 use crate::ledger;
 
@@ -61,6 +62,14 @@ impl Base {
             },
         }
     }
+}
+
+/// What a caller finds under the name of the problem that it is about to store.
+pub struct Current {
+    /// The problem, which can be inherited.
+    pub problem: Option<Problem>,
+    /// State of the caller's own record. An inherited problem has none yet.
+    pub base: Base,
 }
 
 /// Manifests that were used last, the latest first. They never change.
@@ -229,6 +238,30 @@ impl Problems {
             found
                 .await?
                 .ok_or_else(|| Error::NoProblem(name.to_owned()))
+        })
+    }
+
+    /// Returns what a change by this caller would replace.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster cannot be reached.
+    pub fn current<'a>(
+        &'a self,
+        caller: &'a Principal,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<Current, Error>> {
+        Box::pin(async move {
+            match self.visible_to(caller, name).await {
+                Ok((owner, problem)) => Ok(Current {
+                    base: Base::Stamp((owner == caller.owner_name()).then(|| problem.stamp())),
+                    problem: Some(problem),
+                }),
+                Err(Error::NoProblem(_)) => Ok(Current {
+                    problem: None,
+                    base: Base::Stamp(None),
+                }),
+                Err(error) => Err(error),
+            }
         })
     }
 

@@ -69,6 +69,7 @@ mod checker_trial;
 mod containers;
 mod custom_tests;
 mod draft;
+mod editing;
 mod end_user;
 mod environment;
 mod error;
@@ -105,6 +106,7 @@ pub use draft::{
     Data, Draft, DraftCalls, DraftChecker, DraftFile, DraftJudge, DraftJudging, DraftTest,
     DraftUnitTests, EditedCases, ProblemDraft,
 };
+pub use editing::{EditedProblem, ProblemEdit};
 pub use end_user::{MAX_END_USER, check_end_user, end_user_of};
 pub use error::{Error, Invalid, InvalidKind};
 pub use interactive::{MAX_TERMINAL_SIZE, terminal_size};

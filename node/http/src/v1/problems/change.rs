@@ -11,17 +11,18 @@ use axum::body::Body;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
+use futures::future::BoxFuture;
 use http::{HeaderMap, StatusCode, header};
 use quorun_api::problems::{self as api, ProblemRequest};
-use quorun_engine::admission::Resource;
+use quorun_engine::admission::{Permit, Resource};
 use quorun_engine::caller::Principal;
 use quorun_engine::files::Error;
 use quorun_engine::jobs::SubmissionPermit;
 use quorun_engine::problems::{Base, Problems};
 use quorun_engine::submission::{
-    self, Change, CheckedProblem, EditedCases, StoredProblem, Submissions,
+    Change, CheckedProblem, EditedCases, ProblemDraft, ProblemEdit, StoredProblem, Submissions,
 };
-use quorun_ledger::Problem;
+use quorun_ledger::{Manifest, Problem, ProblemContent};
 
 use super::merge_patch::Patch;
 use super::tags::{self, Expectation};
@@ -34,9 +35,6 @@ use crate::request::path_parameters::path;
 use crate::request::query::{Parameters, RawQuery};
 use crate::request::values::MOST_WITH_TESTS;
 use crate::request::{Requester, body, draft};
-
-/// Number of times that a patch without a precondition is applied, if others get in first.
-const PATCH_TRIES: usize = 5;
 
 /// Store a problem
 #[utoipa::path(
@@ -78,7 +76,7 @@ pub async fn put(
     drop(bytes);
 
     let caller = requester.principal();
-    let old = Current::read(&problems, &caller, &name).await?;
+    let old = problems.current(&caller, &name).await?;
     expectation.check(&name, old.problem.as_ref())?;
     let base = if expectation.is_conditional() {
         old.base
@@ -124,7 +122,6 @@ pub async fn put(
 )]
 pub async fn patch(
     State(submissions): State<Submissions>,
-    State(problems): State<Problems>,
     requester: Requester,
     name: Result<Path<String>, PathRejection>,
     headers: HeaderMap,
@@ -137,49 +134,16 @@ pub async fn patch(
     drop(bytes);
 
     let caller = requester.principal();
-    let mut tries = 0;
-    loop {
-        let old = Current::read(&problems, &caller, &name).await?;
-        expectation.check(&name, old.problem.as_ref())?;
-        let Some(Problem { content, .. }) = old.problem else {
-            return Err(Error::NoProblem(name).into());
-        };
-        let _memory = requester.acquire(Resource::BodyBytes, content.manifest.size)?;
-        let manifest = problems.manifest(content.manifest).await?;
-        let mut draft = draft::problem(patch.apply(parts::request(&content, &manifest))?)?;
-        draft.edited_cases = patch.unmarked_cases().map(|unmarked| EditedCases {
-            stored: Arc::clone(&manifest),
-            unmarked,
-        });
-        let mut old_parts = parts::names(&content, &manifest);
-        old_parts.retain(|part| part == parts::YARDSTICK);
+    let edit = PatchRequest {
+        name: &name,
+        patch,
+        expectation,
+        requester,
+    };
+    let edited = submissions.edit_problem(&caller, &name, &edit).await?;
 
-        let change = if patch.has_only_texts() {
-            Change::Texts(manifest)
-        } else if patch.has_solution() {
-            Change::Whole
-        } else {
-            Change::Settings(manifest)
-        };
-        let checked = submissions
-            .check_problem(&caller, &name, draft, change, old.base)
-            .await?;
-
-        let permits = admit_trial(&requester, &checked).await?;
-        let stored = submissions.store_problem(&caller, &name, checked, permits);
-
-        tries += 1;
-        match stored.await {
-            // The next round fails by itself if the request has named the version.
-            Err(submission::Error::Files(Error::ProblemChanged { .. })) if tries < PATCH_TRIES => {}
-            Err(error) => return Err(error.into()),
-            Ok(mut stored) => {
-                // The copy of an inherited problem is new only to the ledger.
-                stored.is_new = false;
-                return Ok(respond(&caller, name, stored, &old_parts));
-            }
-        }
-    }
+    let old_parts = parts::measured(&edited.previous);
+    Ok(respond(&caller, name, edited.stored, &old_parts))
 }
 
 /// Remove a problem
@@ -217,26 +181,52 @@ pub async fn remove(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// What a caller finds under the name of the problem that it is about to store.
-struct Current {
-    problem: Option<Problem>,
-    /// State of the caller's own record. An inherited problem has none yet.
-    base: Base,
+/// A `PATCH`, as the engine applies it.
+struct PatchRequest<'a> {
+    name: &'a str,
+    patch: Patch,
+    expectation: Expectation,
+    requester: Requester,
 }
 
-impl Current {
-    async fn read(problems: &Problems, caller: &Principal, name: &str) -> Result<Self, Error> {
-        match problems.visible_to(caller, name).await {
-            Ok((owner, problem)) => Ok(Self {
-                base: Base::Stamp((owner == caller.owner_name()).then(|| problem.stamp())),
-                problem: Some(problem),
-            }),
-            Err(Error::NoProblem(_)) => Ok(Self {
-                problem: None,
-                base: Base::Stamp(None),
-            }),
-            Err(error) => Err(error),
-        }
+impl ProblemEdit for PatchRequest<'_> {
+    type Error = ApiError;
+
+    fn check_precondition(&self, current: Option<&Problem>) -> Result<(), ApiError> {
+        Ok(self.expectation.check(self.name, current)?)
+    }
+
+    fn reserve_memory(&self, bytes: u64) -> Result<Permit, ApiError> {
+        Ok(self.requester.acquire(Resource::BodyBytes, bytes)?)
+    }
+
+    fn apply(
+        &self,
+        content: &ProblemContent,
+        manifest: &Arc<Manifest>,
+    ) -> Result<(ProblemDraft, Change), ApiError> {
+        let patch = &self.patch;
+        let mut draft = draft::problem(patch.apply(parts::request(content, manifest))?)?;
+        draft.edited_cases = patch.unmarked_cases().map(|unmarked| EditedCases {
+            stored: Arc::clone(manifest),
+            unmarked,
+        });
+
+        let change = if patch.has_only_texts() {
+            Change::Texts(Arc::clone(manifest))
+        } else if patch.has_solution() {
+            Change::Whole
+        } else {
+            Change::Settings(Arc::clone(manifest))
+        };
+        Ok((draft, change))
+    }
+
+    fn admit<'a>(
+        &'a self,
+        checked: &'a CheckedProblem,
+    ) -> BoxFuture<'a, Result<Vec<SubmissionPermit>, ApiError>> {
+        Box::pin(admit_trial(&self.requester, checked))
     }
 }
 

@@ -74,15 +74,22 @@ pub fn names(stored: &ProblemContent, manifest: &Manifest) -> BTreeSet<String> {
             _ => {}
         }
     }
-    let tests = manifest.judging.checker.unit_tests();
-    if tests.is_some_and(|tests| tests.yardstick.is_some()) {
-        names.insert(YARDSTICK.to_owned());
-    }
+    names.extend(measured(manifest));
     names
 }
 
-/// The only part that an edit can lose without naming it.
-pub const YARDSTICK: &str = "unit_tests.yardstick";
+/// Returns the names of the parts that a problem has from its solution. An edit can lose only these
+/// without naming them.
+pub fn measured(manifest: &Manifest) -> BTreeSet<String> {
+    let tests = manifest.judging.checker.unit_tests();
+    if tests.is_some_and(|tests| tests.yardstick.is_some()) {
+        BTreeSet::from([YARDSTICK.to_owned()])
+    } else {
+        BTreeSet::new()
+    }
+}
+
+const YARDSTICK: &str = "unit_tests.yardstick";
 
 /// Returns a warning that names what the earlier version had, and the new one lacks.
 pub fn warn_of_dropped(old: &BTreeSet<String>, new: &BTreeSet<String>) -> Option<String> {
