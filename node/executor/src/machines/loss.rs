@@ -5,9 +5,7 @@
 use quorun_warden::checkpoint::MAX_PATH;
 use serde::{Deserialize, Serialize};
 
-/// Reason in [`Checkpoint::stopped`](quorun_ledger::checkpoint::Checkpoint::stopped) if a machine has
-/// ended without a last checkpoint. The ledger stores only this text.
-pub const MACHINE_ENDED: &str = "its machine has ended";
+use super::end_reason::EndReason;
 
 /// A part of a session's state that is gone or not saved.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -72,7 +70,7 @@ impl LossKind {
 impl Loss {
     /// Returns the loss of a restore from a checkpoint that lacks files for this reason.
     pub(super) fn of_stopped_checkpoint(reason: &str) -> Self {
-        let kind = if reason == MACHINE_ENDED {
+        let kind = if EndReason::from_stored(reason) == EndReason::Unexpected {
             LossKind::ContainerEnded
         } else {
             LossKind::FilesMissing
@@ -99,7 +97,7 @@ mod tests {
 
     #[test]
     fn stopped_checkpoint_has_the_kind_of_its_reason() {
-        let ended = Loss::of_stopped_checkpoint(MACHINE_ENDED);
+        let ended = Loss::of_stopped_checkpoint(&EndReason::Unexpected.to_string());
         assert_eq!(ended.kind, LossKind::ContainerEnded);
 
         let missing = Loss::of_stopped_checkpoint(&Loss::of_long_paths("/a").text);

@@ -18,6 +18,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::cells::WaitingKernel;
+use super::end_reason::EndReason;
 use super::entrypoint::EntrypointState;
 use super::layers::Layer;
 use super::notice::Notice;
@@ -103,7 +104,7 @@ pub(super) struct State {
     /// Highest number of a run that has begun here.
     pub(super) last_run: Option<u32>,
     /// Reason why the node has ended it.
-    pub(super) ended: Option<String>,
+    pub(super) ended: Option<EndReason>,
     network: Option<Network>,
     hosts: Vec<String>,
     /// Variables that name the proxy, as the warden has reported them.
@@ -351,9 +352,9 @@ impl Machine {
     }
 
     /// Removes the container. Runs that are under way end with this reason.
-    pub fn end(&self, reason: &str) {
+    pub fn end(&self, reason: EndReason) {
         if !self.container.end.is_cancelled() {
-            self.state().ended = Some(reason.to_owned());
+            self.state().ended = Some(reason);
         }
         self.container.end.cancel();
     }

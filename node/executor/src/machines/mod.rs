@@ -9,10 +9,12 @@
 //! in the kernel, a process that stays (`cells`).
 //!
 //! Each run has a `report` with each `loss`, such as those in the `notice` of a restore. The caller
-//! decides which session has a machine, when it has to `stop`, and commits the checkpoints.
+//! decides which session has a machine, when it has to `stop` and with which `end_reason`, and commits
+//! the checkpoints.
 
 mod cells;
 mod clock;
+mod end_reason;
 mod entrypoint;
 mod image_cache;
 mod layers;
@@ -35,8 +37,9 @@ pub use quorun_warden::checkpoint;
 pub use quorun_warden::protocol::machine as protocol;
 pub use quorun_warden::protocol::{Decoder, build, channels};
 
+pub use self::end_reason::EndReason;
 pub use self::layers::for_jobs::{JobLayer, JobLayerSpec};
-pub use self::loss::{Loss, LossKind, MACHINE_ENDED};
+pub use self::loss::{Loss, LossKind};
 pub use self::machine::Machine;
 pub use self::printed::{MAX_KEPT, WHOLE_OUTPUT};
 pub use self::report::{CodeError, Completeness, Restored, RunReport};

@@ -13,8 +13,8 @@ use futures::future::BoxFuture;
 use quorun_engine::jobs::DEADLINE;
 use quorun_engine::ledger;
 use quorun_engine::network::JobNetwork;
+use quorun_executor::machines::EndReason;
 use quorun_executor::machines::protocol::Status;
-use quorun_executor::machines::{MACHINE_ENDED, Machine};
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::Session;
 use quorun_ledger::{Command, Reply, View};
@@ -34,7 +34,6 @@ const DRAIN_GRACE: Duration = Duration::from_secs(8);
 pub(super) const STOP_GRACE: Duration = Duration::from_secs(3);
 /// Time for which the segments of a checkpoint are offered to a storage that fails.
 const STORE_TIMEOUT: Duration = Duration::from_secs(30);
-pub(super) const GIVEN_UP: &str = "the session was removed, rewound, paused or moved";
 
 /// State of a machine's keeper between two checks.
 #[derive(Default)]
@@ -109,7 +108,7 @@ impl Host {
         if is_committed && hosted.activity().loses == Losses::default() {
             Ok(last)
         } else {
-            Err(MACHINE_ENDED.to_owned())
+            Err(EndReason::Unexpected.to_string())
         }
     }
 
@@ -136,7 +135,7 @@ impl Host {
     pub(super) async fn follow_ledger(&self, hosted: &Hosted) -> Result<Option<Session>> {
         let session = self.record(hosted).await?;
         match &session {
-            None => hosted.machine.end(GIVEN_UP),
+            None => hosted.machine.end(EndReason::GivenUp),
             Some(Session {
                 settings, owner, ..
             }) if !hosted.machine.reaches(&settings.network) => {
@@ -245,7 +244,7 @@ impl Host {
         session: &Session,
         status: &Status,
         state: &KeeperState,
-    ) -> Option<&'static str> {
+    ) -> Option<EndReason> {
         let node = &self.0.node;
         let now_ms = node.consensus.steady_ms();
         let is_quiet = session.active.is_empty();
@@ -256,7 +255,7 @@ impl Host {
             .saturating_add(session.settings.retention_ms);
 
         if session.settings.until_ms.is_some_and(|end| end <= now_ms) {
-            Some("the session's time is over")
+            Some(EndReason::TimeOver)
         } else if is_awaited(session) {
             // A node that ends gives such runs back, and another one repeats them from the last
             // checkpoint. That would lose the writes of other processes, and of runs that are not repeated.
@@ -265,11 +264,12 @@ impl Host {
                 || !activity.only_once.is_empty()
                 || !session.partly_saved.is_empty()
                 || activity.loses.processes && !status.processes.is_empty();
-            (is_overdue && loses_work && node.membership.draining()).then_some(Machine::NODE_LEAVES)
+            (is_overdue && loses_work && node.membership.draining())
+                .then_some(EndReason::NodeLeaves)
         } else if is_overdue {
-            Some(Machine::NODE_LEAVES)
+            Some(EndReason::NodeLeaves)
         } else if !is_quiet && now_ms > expires_ms {
-            Some("the session was not used for its ttl_s")
+            Some(EndReason::Expired)
         } else {
             None
         }
@@ -337,7 +337,10 @@ impl Host {
 
         if self.propose(command).await? != (Reply::Session { more: true }) {
             info!(session = %hosted.id, reason, "session parked");
-            hosted.machine.end(reason.as_deref().unwrap_or(GIVEN_UP));
+            let end_reason = reason
+                .clone()
+                .map_or(EndReason::GivenUp, EndReason::NotSaved);
+            hosted.machine.end(end_reason);
             anyhow::ensure!(
                 parks,
                 reason.unwrap_or_else(|| {
@@ -359,7 +362,12 @@ impl Host {
     }
 
     /// Ends the processes of a session in order, saves it, and ends its machine with all runs.
-    pub(super) async fn evict(&self, hosted: &Hosted, reason: &str, grace: Duration) -> Result<()> {
+    pub(super) async fn evict(
+        &self,
+        hosted: &Hosted,
+        reason: EndReason,
+        grace: Duration,
+    ) -> Result<()> {
         // If the machine does not answer, the checkpoint says so.
         let _ = hosted.machine.stop_processes(grace).await;
         let parked = self.park(hosted).await;

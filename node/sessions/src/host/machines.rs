@@ -12,7 +12,7 @@ use quorun_engine::ledger;
 use quorun_engine::worker::NotRun;
 use quorun_executor::Ability;
 use quorun_executor::machines::protocol::USER;
-use quorun_executor::machines::{Machine, MachineSpec};
+use quorun_executor::machines::{EndReason, Machine, MachineSpec};
 use quorun_executor::{JobFiles, Task, own_images};
 use quorun_ledger::FileHash;
 use quorun_ledger::checkpoint::Checkpoint;
@@ -22,7 +22,6 @@ use tokio::sync::{Notify, RwLock, Semaphore};
 use tokio::time::Instant;
 
 use super::hosted::{Activity, Hosted, InUse, Losses};
-use super::keeper::GIVEN_UP;
 use super::requests::MAX_CALLS;
 use super::{Host, HostParts, not_run};
 
@@ -118,7 +117,7 @@ impl Host {
                     return Ok(InUse::new(hosted));
                 }
             }
-            hosted.machine.end(GIVEN_UP);
+            hosted.machine.end(EndReason::GivenUp);
         }
 
         let saved = ledger::read_few(&self.0.node.consensus, move |view| view.checkpoint(id));
@@ -256,9 +255,7 @@ impl Host {
         let committed = self.commit(hosted, saved.clone(), false).await;
         committed.map_err(not_run)?;
 
-        hosted
-            .machine
-            .end("the session has moved to the standard image");
+        hosted.machine.end(EndReason::ImageReplaced);
         saved.map_err(not_run)
     }
 }

@@ -17,6 +17,7 @@ use futures::future::join_all;
 use quorun_engine::worker::NotRun;
 use quorun_executor::Task;
 use quorun_executor::deadline::Step;
+use quorun_executor::machines::EndReason;
 use quorun_ledger::{Command, Resource};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -33,8 +34,6 @@ const ROOM_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Time in which the processes of a session that gives way must end.
 const GRACE: Duration = Duration::from_secs(1);
-const NO_MEMORY: &str = "the node's memory for sessions is used up (--session-memory-mb)";
-const NO_MACHINE: &str = "the node has too many live sessions (--live-sessions)";
 
 /// The resource of which the node has too little.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,10 +45,10 @@ enum Shortage {
 }
 
 impl Shortage {
-    const fn reason(self) -> &'static str {
+    const fn reason(self) -> EndReason {
         match self {
-            Self::Memory => NO_MEMORY,
-            Self::Machines => NO_MACHINE,
+            Self::Memory => EndReason::NoMemory,
+            Self::Machines => EndReason::TooManySessions,
         }
     }
 }
@@ -338,7 +337,7 @@ impl Host {
         if is_announced {
             self.announce_wait(task, None).await;
         }
-        waited.map_err(|_| NotRun::Node(NO_MEMORY.to_owned()))
+        waited.map_err(|_| NotRun::Node(EndReason::NoMemory.to_string()))
     }
 
     /// Records in the ledger what a run waits for, or that it waits no longer.

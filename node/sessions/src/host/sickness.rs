@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorun_engine::ledger;
 use quorun_engine::worker::NotRun;
-use quorun_executor::machines::Machine;
+use quorun_executor::machines::EndReason;
 use quorun_ledger::Node;
 use quorun_ledger::session::Session;
 use tokio::time::{sleep, timeout};
@@ -102,7 +102,7 @@ impl Host {
         if is_in_use || activity.loses != Losses::default() && !self.must_leave(&hosted).await {
             return Ok(());
         }
-        if let Err(error) = self.evict(&hosted, Machine::NODE_LEAVES, STOP_GRACE).await {
+        if let Err(error) = self.evict(&hosted, EndReason::NodeLeaves, STOP_GRACE).await {
             warn!(session = %hosted.id, %error, "a session leaves with its previous checkpoint");
         }
         Err(not_run(reason))

@@ -19,6 +19,7 @@ use quorun_ledger::session::SessionSettings;
 use tokio_util::sync::CancellationToken;
 
 use self::input::Typing;
+use super::end_reason::EndReason;
 use super::loss::Loss;
 use super::machine::{DISK_TIMEOUT, Machine, cause};
 use super::notice::Notice;
@@ -120,9 +121,6 @@ impl Machine {
         })
     }
 
-    /// Reason for the [end](Self::end) of a machine after which runs that clients wait for are given back.
-    pub const NODE_LEAVES: &str = "the session's node is drained or stops, or is sick";
-
     /// Returns whether its processes were told to end. If so, waits until it has ended.
     pub async fn has_stopped(&self) -> bool {
         if !self.state().is_stopping {
@@ -208,17 +206,19 @@ impl<'a> Run<'a> {
             // The node has not ended the machine, so it has broken.
             return Err(cause(error, &machine.container.closing));
         };
-        if spec.mode() == Mode::Foreground && reason == Machine::NODE_LEAVES {
-            return Err(io::Error::other(reason));
+        if spec.mode() == Mode::Foreground && reason == EndReason::NodeLeaves {
+            return Err(io::Error::other(reason.to_string()));
         }
 
         let last_checkpoint = machine.saved_at_stop();
         if last_checkpoint.is_some() && matches!(spec.action, Action::Code(_)) {
             self.report.replace_unsaved(Loss::of_ended_kernel());
         }
+
+        let message = reason.to_string();
         Ok(Conclusion {
-            outcome: Outcome::without_run(Verdict::Cancelled, &reason),
-            checkpoint: last_checkpoint.ok_or(reason),
+            outcome: Outcome::without_run(Verdict::Cancelled, &message),
+            checkpoint: last_checkpoint.ok_or(message),
         })
     }
 
