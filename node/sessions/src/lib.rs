@@ -30,7 +30,7 @@
 //!   [`SessionHost`](quorun_engine::session_host::SessionHost).
 //! - `released` reads the forms of released versions.
 //! - `archive` reads the files in a checkpoint.
-//! - `dockerfile`, `policy`, `step` and `error` need no I/O.
+//! - `dockerfile`, `policy`, `run_plan` and `error` need no I/O.
 //!
 //! The tests in `tests/simulation` run the engine and the host on a simulated network.
 
@@ -42,8 +42,8 @@ mod host;
 mod image_holds;
 mod policy;
 mod released;
+mod run_plan;
 mod service;
-mod step;
 
 pub use archive::{Archive, Entry, PIECE};
 pub use dockerfile::Dockerfile;
@@ -52,9 +52,9 @@ pub use host::{Host, HostParts};
 pub use policy::{Policy, Sizes};
 pub use quorun_executor::machines::protocol::{FileInfo, HOME, Process, Status, USER};
 pub use quorun_executor::machines::{Completeness, Loss, LossKind, Restored, RunReport};
+pub use run_plan::{LANGUAGES, Step, check_language, session_limits};
 pub use service::changes::{Change, Diff, Difference};
 pub use service::live::RunningCommand;
 pub use service::reading::{FileStream, Place};
 pub use service::run::{Run, Source};
 pub use service::{BUSY_TIMEOUT, Parts, Sessions, User, deadline};
-pub use step::{LANGUAGES, Step, check_language, session_limits};

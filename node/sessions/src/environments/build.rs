@@ -18,8 +18,8 @@ use super::starting_point::StartingPoint;
 use super::store::Environments;
 use super::{stages, steps};
 use crate::error::Error;
+use crate::run_plan::Step;
 use crate::service::{User, deadline};
-use crate::step::Step;
 
 /// Label by which clients find the sessions of builds.
 const BUILD_LABEL: &str = "build";

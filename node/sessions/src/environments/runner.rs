@@ -26,8 +26,8 @@ use super::recipe::{STEP_MS, writing};
 use super::starting_point::StartingPoint;
 use crate::archive::Entry;
 use crate::error::Error;
+use crate::run_plan::{LANGUAGES, Step};
 use crate::service::{BUSY_TIMEOUT, deadline};
-use crate::step::{LANGUAGES, Step};
 
 /// Number of times that a step is begun if its nodes fail.
 const ATTEMPTS: usize = 3;

@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 use super::records::{BuildId, Target, build_of, split_tag};
 use super::store::Environments;
 use crate::error::Error;
+use crate::run_plan::Step;
 use crate::service::User;
-use crate::step::Step;
 
 /// Initial state and settings of the sessions of an environment. Jobs read the same file as a
 /// [`BuildResult`](quorun_engine::environments::BuildResult).

@@ -13,7 +13,7 @@ use super::{Sessions, User, deadline};
 use crate::archive::Entry;
 use crate::error::Error;
 use crate::host::requests::HostRequest;
-use crate::step::Step;
+use crate::run_plan::Step;
 
 /// How a path differs between two checkpoints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

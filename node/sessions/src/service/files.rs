@@ -12,7 +12,7 @@ use quorun_ledger::{Content, StoredContent};
 use super::{Sessions, User, deadline};
 use crate::archive::{Archive, Entry};
 use crate::error::Error;
-use crate::step::Step;
+use crate::run_plan::Step;
 
 impl Sessions {
     /// Returns what a session has written into its home folder up to its last checkpoint, with the

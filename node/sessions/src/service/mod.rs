@@ -36,7 +36,7 @@ use uuid::Uuid;
 use crate::error::Error;
 use crate::host::Host;
 use crate::policy::Policy;
-use crate::step::LANGUAGES;
+use crate::run_plan::LANGUAGES;
 
 /// Label of all jobs of sessions.
 const LABEL: &str = "session";

@@ -17,7 +17,7 @@ use super::run::Run;
 use super::{Sessions, User, deadline, owners};
 use crate::error::Error;
 use crate::host::requests::HostRequest;
-use crate::step::Step;
+use crate::run_plan::Step;
 
 impl Sessions {
     /// Creates a session, and waits for its run 0, which writes the files of `first`. A request that is

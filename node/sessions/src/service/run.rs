@@ -24,7 +24,7 @@ use super::{Sessions, User, deadline};
 use crate::error::Error;
 use crate::host::requests::HostRequest;
 use crate::released::request;
-use crate::step::Step;
+use crate::run_plan::Step;
 
 /// Signal that interrupts a run, and the time that the run then has to end.
 const SIGINT: i32 = 2;

@@ -15,7 +15,7 @@ use super::native::check_container;
 use super::{LABEL, Sessions, User};
 use crate::error::Error;
 use crate::policy::{MAX_TEXTS, Policy};
-use crate::step::{LANGUAGES, Step, check_language};
+use crate::run_plan::{LANGUAGES, Step, check_language};
 
 /// Time for which a machine without processes can stay, in seconds.
 const MAX_IDLE_S: u32 = 3600;
