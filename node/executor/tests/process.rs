@@ -1,6 +1,6 @@
 //! Runs jobs as child processes without isolation.
 
-use quorun_executor::machines::{MachineSpec, Work};
+use quorun_executor::machines::{AssignedRun, MachineSpec};
 use quorun_executor::{Executor, Kind, OutputLog};
 use quorun_ledger::action::{Action, Command, RunSpec};
 use quorun_ledger::checkpoint::Checkpoint;
@@ -66,7 +66,7 @@ fn run_of_a_session_names_the_shutdown_that_ends_it() {
             .start(machine_spec)
             .await
             .expect("a machine");
-        let work = Work {
+        let assigned = AssignedRun {
             task: &task,
             spec: &RunSpec::from(Action::Command(Command::shell("sleep 600".to_owned()))),
             settings: &SessionSettings::default(),
@@ -75,7 +75,7 @@ fn run_of_a_session_names_the_shutdown_that_ends_it() {
             is_partly_saved: false,
         };
         let cancel = CancellationToken::new();
-        let running = machine.run(work, (OutputLog::default(), None), &cancel);
+        let running = machine.run(assigned, (OutputLog::default(), None), &cancel);
         let stopping = async {
             let mut pids = machine.pids();
             let started = pids.wait_for(|pids| !pids.is_empty());

@@ -52,7 +52,7 @@ pub use host::{Host, HostParts};
 pub use policy::{Policy, Sizes};
 pub use quorun_executor::machines::protocol::{FileInfo, HOME, Process, Status, USER};
 pub use quorun_executor::machines::{Completeness, Loss, LossKind, Restored, RunReport};
-pub use run_plan::{LANGUAGES, Step, check_language, session_limits};
+pub use run_plan::{LANGUAGES, RunPlan, check_language, session_limits};
 pub use service::changes::{Change, Diff, Difference};
 pub use service::live::RunningCommand;
 pub use service::reading::{FileStream, Place};

@@ -1,4 +1,4 @@
-//! Steps: what a client wants a run to do.
+//! Plans of runs: what a client wants a run to do.
 
 use quorun_api::submission::LimitsRequest;
 use quorun_engine::submission::Invalid;
@@ -12,7 +12,7 @@ pub const LANGUAGES: [&str; 4] = ["python", "javascript", "bash", "typescript"];
 
 /// A request for a run. The default changes nothing.
 #[derive(Clone, Default)]
-pub struct Step {
+pub struct RunPlan {
     /// What the run does.
     pub run: RunSpec,
     /// Limits that replace those of the session.
@@ -25,7 +25,7 @@ pub struct Step {
     pub key: Option<IdempotencyKey>,
 }
 
-impl From<RunSpec> for Step {
+impl From<RunSpec> for RunPlan {
     fn from(run: RunSpec) -> Self {
         Self {
             run,
@@ -34,14 +34,14 @@ impl From<RunSpec> for Step {
     }
 }
 
-impl From<Action> for Step {
+impl From<Action> for RunPlan {
     fn from(action: Action) -> Self {
         RunSpec::from(action).into()
     }
 }
 
-impl Step {
-    /// Returns a step that only changes files, as a user other than the session's if one is named.
+impl RunPlan {
+    /// Returns a plan that only changes files, as a user other than the session's if one is named.
     #[must_use]
     pub fn of_calls(calls: Vec<FileCall>, user: Option<String>) -> Self {
         Self::from(RunSpec {

@@ -16,7 +16,7 @@ use quorun_executor::Stream as Std;
 use quorun_ledger::Verdict;
 use quorun_ledger::action::{self, Action, Code, RunSpec};
 use quorun_ledger::session::SessionSettings;
-use quorun_sessions::{LANGUAGES, Sessions, Step};
+use quorun_sessions::{LANGUAGES, RunPlan, Sessions};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -85,8 +85,8 @@ impl Context {
         }
     }
 
-    /// Returns the step that removes them.
-    fn reset(&self) -> Step {
+    /// Returns the plan that removes them.
+    fn reset(&self) -> RunPlan {
         Action::Reset(self.variables()).into()
     }
 }
@@ -125,7 +125,7 @@ pub async fn execute(
         is_initial_cwd: true,
         ..Code::default()
     };
-    let mut step = Step::from(RunSpec {
+    let mut plan = RunPlan::from(RunSpec {
         env: cell.env_vars.unwrap_or_default(),
         cwd: Some(absolute(&context.cwd)).filter(|cwd| cwd != HOME),
         truncates_output: true,
@@ -137,13 +137,13 @@ pub async fn execute(
         .sandbox
         .end_ms
         .saturating_sub(client.sessions.steady_ms());
-    step.limits.wall_ms = Some(life_ms.clamp(LEAST_CELL_MS, LONGEST_RUN_MS));
-    step.limits.cpu_ms = Some(LONGEST_RUN_MS);
+    plan.limits.wall_ms = Some(life_ms.clamp(LEAST_CELL_MS, LONGEST_RUN_MS));
+    plan.limits.cpu_ms = Some(LONGEST_RUN_MS);
 
     let waits = client.requester.waiting_slot()?;
     let run = client
         .sessions
-        .run(&client.user, &found.id(), step, quorun_sessions::deadline())
+        .run(&client.user, &found.id(), plan, quorun_sessions::deadline())
         .await?;
     let running = Running {
         followed: Followed::new(&runs, client, run, Kind::Code, waits)

@@ -10,7 +10,7 @@ use http::StatusCode;
 use quorun_http::v1::sessions::SessionClient;
 use quorun_ledger::action::{Action, Command, FileAction, FileCall};
 use quorun_ledger::session::Session;
-use quorun_sessions::{Error, FileInfo, FileStream, Place, Step, USER};
+use quorun_sessions::{Error, FileInfo, FileStream, Place, RunPlan, USER};
 
 use super::Failure;
 use super::account::Account;
@@ -102,16 +102,16 @@ impl<'a> Disk<'a> {
         let id = self.session.id.to_string();
         let is_plain_write = |call: &FileCall| matches!(&call.action, FileAction::Write { attributes: Some(new), .. } if new.is_empty());
         let only_writes = calls.iter().all(is_plain_write);
-        let mut step = Step::of_calls(calls, self.account.clone());
-        match sessions.apply(user, &id, step.clone()).await {
+        let mut plan = RunPlan::of_calls(calls, self.account.clone());
+        match sessions.apply(user, &id, plan.clone()).await {
             Err(error) if self.needs_root(&error) => {}
             // Without root, the owner can still write a read-only file, but not change its metadata.
             Err(error) if kind(&error) == Some(ErrorKind::PermissionDenied) && only_writes => {
-                for call in &mut step.run.calls {
+                for call in &mut plan.run.calls {
                     call.action = FileAction::Replace;
                 }
                 return sessions
-                    .apply(user, &id, step)
+                    .apply(user, &id, plan)
                     .await
                     .map(drop)
                     .map_err(refused);
@@ -119,10 +119,10 @@ impl<'a> Disk<'a> {
             result => return result.map(drop).map_err(refused),
         }
         let mut created = Vec::new();
-        for call in &step.run.calls {
+        for call in &plan.run.calls {
             created.extend(self.created_by(call).await?);
         }
-        let owner = step
+        let owner = plan
             .run
             .user
             .replace(ROOT.to_owned())
@@ -137,10 +137,10 @@ impl<'a> Disk<'a> {
             };
             let chown = ["chown", "-h", "--", &format!("{owner}{colon}")].map(str::to_owned);
             let words = Vec::from_iter(chown.into_iter().chain(created));
-            step.run.action = Action::Command(Command::argv(&words));
+            plan.run.action = Action::Command(Command::argv(&words));
         }
         sessions
-            .apply(user, &id, step)
+            .apply(user, &id, plan)
             .await
             .map(drop)
             .map_err(refused)

@@ -17,7 +17,7 @@ use quorun_engine::streams::input_channel::InputEvent;
 use quorun_ledger::Terminal;
 use quorun_ledger::action::{self, Action, Command, Mode, Program, RunSpec};
 use quorun_ledger::session::Session;
-use quorun_sessions::{Place, RunningCommand, Sessions, Source, Step};
+use quorun_sessions::{Place, RunPlan, RunningCommand, Sessions, Source};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -116,8 +116,8 @@ pub async fn call(
     let sessions = &runs.sessions;
     let event = match call.as_str() {
         "Start" => {
-            let step = step(request, account, connect::timeout_ms(&headers))?;
-            return Box::pin(start(&runs, client, &found, step)).await;
+            let plan = plan(request, account, connect::timeout_ms(&headers))?;
+            return Box::pin(start(&runs, client, &found, plan)).await;
         }
         "Connect" => {
             let RunningCommand { run, pid } = match running(sessions, session, &request.process)
@@ -221,7 +221,7 @@ async fn recent(
     Err(ended())
 }
 
-fn step(request: Request, account: Account, timeout_ms: Option<u64>) -> Result<Step, ApiError> {
+fn plan(request: Request, account: Account, timeout_ms: Option<u64>) -> Result<RunPlan, ApiError> {
     let Process {
         cmd,
         args,
@@ -246,7 +246,7 @@ fn step(request: Request, account: Account, timeout_ms: Option<u64>) -> Result<S
         tag: request.tag,
         ..Command::argv(&argv)
     };
-    Ok(Step {
+    Ok(RunPlan {
         run: RunSpec {
             user: account.name(),
             env: envs,
@@ -259,22 +259,22 @@ fn step(request: Request, account: Account, timeout_ms: Option<u64>) -> Result<S
                 .map(|asked| asked.max(LEAST.wall_ms)),
             ..LimitsRequest::default()
         },
-        ..Step::default()
+        ..RunPlan::default()
     })
 }
 
-async fn start(runs: &Runs, client: SessionClient, found: &Found, step: Step) -> Answer {
+async fn start(runs: &Runs, client: SessionClient, found: &Found, plan: RunPlan) -> Answer {
     let session = &found.session;
     let sessions = &runs.sessions;
     let waits = client.requester.waiting_slot()?;
-    let cwd = step.run.cwd.clone();
-    let account = step.run.user.clone();
-    let is_terminal = matches!(step.run.input(), action::Input::Terminal(_));
+    let cwd = plan.run.cwd.clone();
+    let account = plan.run.user.clone();
+    let is_terminal = matches!(plan.run.input(), action::Input::Terminal(_));
     let run = sessions
         .run(
             &client.user,
             &session.id.to_string(),
-            step,
+            plan,
             quorun_sessions::deadline(),
         )
         .await?;

@@ -10,7 +10,7 @@ use futures::{StreamExt as _, stream};
 use http::{HeaderMap, StatusCode};
 use quorun_ledger::IdempotencyKey;
 use quorun_ledger::session::{Session, SessionLimits, SessionSettings};
-use quorun_sessions::Step;
+use quorun_sessions::RunPlan;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -182,9 +182,9 @@ pub async fn create(client: SessionClient, headers: HeaderMap, body: Body, defau
         ..sessions.default_settings()
     };
     Sandbox::live(&client, &mut settings, seconds);
-    let mut first = Step {
+    let mut first = RunPlan {
         key,
-        ..Step::default()
+        ..RunPlan::default()
     };
     let session = match point {
         Some(point) => {

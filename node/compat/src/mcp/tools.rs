@@ -15,7 +15,7 @@ use quorun_engine::submission::{Data, Draft, DraftFile, Submissions};
 use quorun_ledger::action::{Action, Code, Command, Context, Mode, RunSpec};
 use quorun_ledger::session::SessionSettings;
 use quorun_ledger::{IdempotencyKey, JobId, Limits};
-use quorun_sessions::{LANGUAGES, Sessions, Step};
+use quorun_sessions::{LANGUAGES, RunPlan, Sessions};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
@@ -432,12 +432,12 @@ impl Call {
                     mode: Mode::Background,
                     ..Command::shell(arguments.command)
                 };
-                let step = Step {
+                let plan = RunPlan {
                     key: self.key.clone(),
                     ..Action::Command(command).into()
                 };
                 let run = sessions
-                    .run(user, id, step, Instant::now() + TIMEOUT)
+                    .run(user, id, plan, Instant::now() + TIMEOUT)
                     .await?;
                 self.start(run.job);
                 processes.started(run).await
@@ -484,7 +484,7 @@ impl Call {
                 settings.network.clone_from(&sessions.policy().network);
                 settings.labels = vec!["mcp".to_owned()];
                 let id = sessions
-                    .create(user, settings, Step::default())
+                    .create(user, settings, RunPlan::default())
                     .await?
                     .id
                     .to_string();
@@ -509,13 +509,13 @@ impl Call {
                     ..action.into()
                 };
                 let session = sessions.get(&user.principal, id).await?;
-                let step = Step {
+                let plan = RunPlan {
                     limits: timeouts::limits_of_run(arguments.timeout_ms, &session.settings.limits),
                     key: self.key.clone(),
                     ..run.into()
                 };
                 let deadline = Instant::now() + TIMEOUT;
-                let run = sessions.run(user, id, step, deadline).await?;
+                let run = sessions.run(user, id, plan, deadline).await?;
                 self.start(run.job);
                 let details = sessions.wait(run, deadline).await?;
                 Ok(of_run(&sessions.report(&details).await?, &details))

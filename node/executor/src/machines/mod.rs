@@ -43,5 +43,5 @@ pub use self::loss::{Loss, LossKind};
 pub use self::machine::Machine;
 pub use self::printed::{MAX_KEPT, WHOLE_OUTPUT};
 pub use self::report::{CodeError, Completeness, Restored, RunReport};
-pub use self::run::{RunOutcome, Work};
+pub use self::run::{AssignedRun, RunOutcome};
 pub use self::supply::{CacheSizes, MachineSpec, MachineSupply};

@@ -6,7 +6,7 @@ use quorun_ledger::checkpoint::Checkpoint;
 
 use super::loss::{Loss, LossKind};
 use super::report::{Completeness, RunReport};
-use super::run::Work;
+use super::run::AssignedRun;
 
 /// What the restore of a machine has lost or changed.
 #[derive(Clone, Debug)]
@@ -40,7 +40,7 @@ impl Notice {
     pub(super) fn add_to_report(
         self,
         report: &mut RunReport,
-        work: &Work<'_>,
+        assigned: &AssignedRun<'_>,
         image: &str,
         is_entrypoint_repeated: bool,
     ) {
@@ -61,7 +61,7 @@ impl Notice {
                 "folders in a layer, whose rename can fail with EXDEV although `mv` works: {folders}"
             )));
         }
-        if work.is_partly_saved && work.number <= base.run {
+        if assigned.is_partly_saved && assigned.number <= base.run {
             let text = "what an earlier attempt of this run has done, which was saved beside it";
             losses.push(LossKind::EarlierAttempt.with_text(text));
         }

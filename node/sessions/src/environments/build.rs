@@ -18,7 +18,7 @@ use super::starting_point::StartingPoint;
 use super::store::Environments;
 use super::{stages, steps};
 use crate::error::Error;
-use crate::run_plan::Step;
+use crate::run_plan::RunPlan;
 use crate::service::{User, deadline};
 
 /// Label by which clients find the sessions of builds.
@@ -137,13 +137,13 @@ impl Environments {
             );
             return Err(Invalid::new("dockerfile", detail).into());
         }
-        sessions.job_of(user, Uuid::nil(), &settings, &Step::default())?;
+        sessions.job_of(user, Uuid::nil(), &settings, &RunPlan::default())?;
         for image in images {
             let settings = SessionSettings {
                 image: Some(image.to_owned()),
                 ..settings.clone()
             };
-            sessions.job_of(user, Uuid::nil(), &settings, &Step::default())?;
+            sessions.job_of(user, Uuid::nil(), &settings, &RunPlan::default())?;
         }
         Ok((point, settings))
     }
@@ -210,7 +210,8 @@ impl Builder {
                 image: None,
                 ..self.settings.clone()
             };
-            let trial = environments.create_session(&self.user, point, settings, Step::default());
+            let trial =
+                environments.create_session(&self.user, point, settings, RunPlan::default());
             let id = trial.await?.id.to_string();
             environments
                 .sessions

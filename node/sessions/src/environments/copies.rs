@@ -6,7 +6,7 @@ use quorun_executor::machines::build::{
 use quorun_ledger::action::{Action, Command, RunSpec};
 
 use super::builder::failed;
-use super::runner::{Import, Work};
+use super::runner::{CachedRun, Import};
 use super::stages::Stages;
 use super::starting_point::StartingPoint;
 use crate::dockerfile::instructions::{Copying, Mount, Source};
@@ -43,20 +43,20 @@ impl Stages<'_> {
             ));
         }
 
-        let mut works = Vec::new();
+        let mut cached_runs = Vec::new();
         if !sources.is_empty() {
             let selection = Selection {
                 sources,
                 excluded: self.expand_all(copy.excluded)?,
                 keeps_parents: copy.keeps_parents,
             };
-            works.push(
+            cached_runs.push(
                 self.copying(copy.from.as_ref(), selection, copy.is_add, to.clone())
                     .await?,
             );
         }
         for url in urls {
-            works.push(self.download(url, checksum.clone(), to.clone()).await?);
+            cached_runs.push(self.download(url, checksum.clone(), to.clone()).await?);
         }
         for document in copy.documents {
             let text = if document.has_variables() {
@@ -65,12 +65,14 @@ impl Stages<'_> {
                 document.text()
             };
             let operation = Operation::Copy(Origin::Document(document.name, text), to.clone());
-            works.push(self.tool(&operation).into());
+            cached_runs.push(self.tool(&operation).into());
         }
 
-        for (number, mut work) in works.into_iter().enumerate() {
-            work.is_logged = number == 0;
-            self.builder.apply(&mut self.state.point, work).await?;
+        for (number, mut cached_run) in cached_runs.into_iter().enumerate() {
+            cached_run.is_logged = number == 0;
+            self.builder
+                .apply(&mut self.state.point, cached_run)
+                .await?;
         }
         Ok(())
     }
@@ -126,11 +128,13 @@ impl Stages<'_> {
                 path,
                 ..Destination::default()
             };
-            let mut work = self
+            let mut cached_run = self
                 .copying(mount.from.as_ref(), selection, false, to)
                 .await?;
-            work.is_logged = false;
-            self.builder.apply(&mut self.state.point, work).await?;
+            cached_run.is_logged = false;
+            self.builder
+                .apply(&mut self.state.point, cached_run)
+                .await?;
         }
         Ok(mounted)
     }
@@ -148,7 +152,7 @@ impl Stages<'_> {
         selection: Selection,
         unpacks: bool,
         to: Destination,
-    ) -> Result<Work, Error> {
+    ) -> Result<CachedRun, Error> {
         if let Some(source) = from {
             let point = self.state_of(source).await?.point;
             return Ok(self.importing(point, selection, to));
@@ -157,15 +161,15 @@ impl Stages<'_> {
         sources.push(".dockerignore".to_owned());
         let calls = self.builder.recipe.context_calls(INPUT, None, &sources);
         let operation = Operation::Copy(Origin::Context { selection, unpacks }, to);
-        Ok(Work::from(RunSpec {
+        Ok(CachedRun::from(RunSpec {
             calls,
             ..self.tool(&operation)
         }))
     }
 
-    fn importing(&self, from: StartingPoint, selection: Selection, to: Destination) -> Work {
+    fn importing(&self, from: StartingPoint, selection: Selection, to: Destination) -> CachedRun {
         let export = self.tool(&Operation::Export(selection));
-        Work {
+        CachedRun {
             import: Some(Import { from, export }),
             ..self.tool(&Operation::Copy(Origin::Exported, to)).into()
         }
@@ -177,7 +181,7 @@ impl Stages<'_> {
         url: String,
         checksum: Option<String>,
         mut to: Destination,
-    ) -> Result<Work, Error> {
+    ) -> Result<CachedRun, Error> {
         let address = url::Url::parse(&url).ok();
         let address = address
             .filter(|it| ["http", "https"].contains(&it.scheme()) && !it.path().ends_with(".git"));
@@ -208,7 +212,9 @@ impl Stages<'_> {
 
         let mut point = StartingPoint::default();
         self.builder.open(&mut point, Command::shell(":")).await?;
-        self.builder.apply(&mut point, Work::hidden(run)).await?;
+        self.builder
+            .apply(&mut point, CachedRun::hidden(run))
+            .await?;
         let selection = Selection {
             sources: vec![format!("{DOWNLOADS}/*")],
             ..Selection::default()

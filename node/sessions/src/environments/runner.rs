@@ -26,7 +26,7 @@ use super::recipe::{STEP_MS, writing};
 use super::starting_point::StartingPoint;
 use crate::archive::Entry;
 use crate::error::Error;
-use crate::run_plan::{LANGUAGES, Step};
+use crate::run_plan::{LANGUAGES, RunPlan};
 use crate::service::{BUSY_TIMEOUT, deadline};
 
 /// Number of times that a step is begun if its nodes fail.
@@ -45,7 +45,7 @@ enum StepOutcome {
 }
 
 /// A run whose result is cached.
-pub(super) struct Work {
+pub(super) struct CachedRun {
     pub(super) run: RunSpec,
     /// True if the log shows it as the current step.
     pub(super) is_logged: bool,
@@ -59,7 +59,7 @@ pub(super) struct Import {
     pub(super) export: RunSpec,
 }
 
-impl From<RunSpec> for Work {
+impl From<RunSpec> for CachedRun {
     fn from(run: RunSpec) -> Self {
         Self {
             run,
@@ -69,7 +69,7 @@ impl From<RunSpec> for Work {
     }
 }
 
-impl Work {
+impl CachedRun {
     pub(super) fn hidden(run: RunSpec) -> Self {
         Self {
             is_logged: false,
@@ -148,26 +148,26 @@ impl Builder {
     pub(super) async fn apply(
         &mut self,
         point: &mut StartingPoint,
-        mut work: Work,
+        mut cached_run: CachedRun,
     ) -> Result<(), Error> {
-        let name = work.cache_name(&point.checkpoint);
+        let name = cached_run.cache_name(&point.checkpoint);
         let is_fresh = self
             .recipe
             .fresh_from
             .is_some_and(|index| self.begun as usize > index);
         let (hash, checkpoint) = if !is_fresh && let Some(cached) = self.cached(&name).await {
-            if work.is_logged {
+            if cached_run.is_logged {
                 self.note(LogKind::Cached, self.title.clone());
             }
             cached
         } else {
-            if work.is_logged {
+            if cached_run.is_logged {
                 self.note_step();
             }
-            if let Some(import) = work.import {
-                Box::pin(self.export(import, &mut work.run)).await?;
+            if let Some(import) = cached_run.import {
+                Box::pin(self.export(import, &mut cached_run.run)).await?;
             }
-            let checkpoint = Box::pin(self.execute(point, work.run)).await?;
+            let checkpoint = Box::pin(self.execute(point, cached_run.run)).await?;
             let stored = self
                 .environments
                 .store(&self.place.owner, &checkpoint, Some(name));
@@ -235,12 +235,12 @@ impl Builder {
         }
 
         let wall_ms = self.recipe.limits.wall_ms.unwrap_or(STEP_MS);
-        let mut step = Step::from(run);
-        step.limits.wall_ms = Some(wall_ms);
-        step.limits.cpu_ms = self.recipe.limits.cpu_ms;
-        // A lost step is repeated here, from the checkpoint before it.
-        step.run.repeat = Repeat::Never;
-        if let Action::Command(command) = &mut step.run.action {
+        let mut plan = RunPlan::from(run);
+        plan.limits.wall_ms = Some(wall_ms);
+        plan.limits.cpu_ms = self.recipe.limits.cpu_ms;
+        // A lost plan is repeated here, from the checkpoint before it.
+        plan.run.repeat = Repeat::Never;
+        if let Action::Command(command) = &mut plan.run.action {
             command.mode = Mode::Background;
         }
 
@@ -255,10 +255,10 @@ impl Builder {
                 .machine
                 .as_mut()
                 .and_then(|machine| machine.state.take());
-            step.from =
+            plan.from =
                 (state.as_ref() != Some(&point.checkpoint)).then(|| point.checkpoint.clone());
             let run = sessions
-                .run(&self.user, &id.to_string(), step.clone(), deadline())
+                .run(&self.user, &id.to_string(), plan.clone(), deadline())
                 .await?;
             self.record(self.building(Some(run.job))).await?;
             let until = Instant::now() + Duration::from_millis(wall_ms) + BUSY_TIMEOUT;
@@ -269,7 +269,7 @@ impl Builder {
                 StepOutcome::Saved(checkpoint) => return Ok(self.without_processes(checkpoint)),
                 StepOutcome::Lost(lost) => reason = lost,
             }
-            self.warn(format!("the step was lost and is undone: {reason}"));
+            self.warn(format!("the plan was lost and is undone: {reason}"));
         }
         Err(failed(format!("it was lost {ATTEMPTS} times: {reason}")))
     }

@@ -10,7 +10,7 @@ use quorun_ledger::action::{Action, Command, RunSpec};
 use serde::Deserialize;
 
 use super::builder::{Builder, failed};
-use super::runner::Work;
+use super::runner::CachedRun;
 use super::starting_point::StartingPoint;
 use crate::dockerfile::instructions::{CommandLine, Instruction, Mount, Source};
 use crate::dockerfile::words::Variables;
@@ -186,7 +186,7 @@ impl Stages<'_> {
         settings
             .env
             .retain(|name, _| REPLACED.contains(&name.as_str()));
-        let begin = Work::hidden(self.tool(&Operation::Begin(folder)));
+        let begin = CachedRun::hidden(self.tool(&Operation::Begin(folder)));
         self.builder.apply(&mut state.point, begin).await?;
         Ok(state)
     }
@@ -204,8 +204,8 @@ impl Stages<'_> {
                     owner: settings.user.clone(),
                     mode: None,
                 };
-                let work = Work::from(self.tool(&Operation::Folder(folder)));
-                return self.builder.apply(&mut self.state.point, work).await;
+                let cached_run = CachedRun::from(self.tool(&Operation::Folder(folder)));
+                return self.builder.apply(&mut self.state.point, cached_run).await;
             }
             Instruction::Arg(arguments) => self.set_arguments(arguments)?,
             Instruction::Env(pairs) => {
@@ -334,8 +334,8 @@ impl Stages<'_> {
 
     /// Carries out an operation that the log does not show.
     pub(super) async fn operate(&mut self, operation: &Operation) -> Result<(), Error> {
-        let work = Work::hidden(self.tool(operation));
-        self.builder.apply(&mut self.state.point, work).await
+        let cached_run = CachedRun::hidden(self.tool(operation));
+        self.builder.apply(&mut self.state.point, cached_run).await
     }
 
     pub(super) fn expand(&mut self, word: &str) -> Result<String, Error> {

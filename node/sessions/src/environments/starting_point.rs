@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::records::{BuildId, Target, build_of, split_tag};
 use super::store::Environments;
 use crate::error::Error;
-use crate::run_plan::Step;
+use crate::run_plan::RunPlan;
 use crate::service::User;
 
 /// Initial state and settings of the sessions of an environment. Jobs read the same file as a
@@ -84,7 +84,7 @@ impl Environments {
         user: &'a User,
         point: StartingPoint,
         mut settings: SessionSettings,
-        mut first: Step,
+        mut first: RunPlan,
     ) -> BoxFuture<'a, Result<Session, Error>> {
         Box::pin(async move {
             if settings.image.is_some() {

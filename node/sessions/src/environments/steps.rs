@@ -9,7 +9,7 @@ use quorun_ledger::action::{Action, Command, RunSpec};
 
 use super::builder::{Builder, failed};
 use super::recipe::{CopyFiles, Instruction};
-use super::runner::Work;
+use super::runner::CachedRun;
 use super::starting_point::StartingPoint;
 use super::variables;
 use crate::error::Error;
@@ -47,7 +47,10 @@ pub(super) async fn build(builder: &mut Builder, point: &mut StartingPoint) -> R
         }
         if let Some(run) = steps.translate(&instruction)? {
             steps.point.plain = None;
-            steps.builder.apply(steps.point, Work::from(run)).await?;
+            steps
+                .builder
+                .apply(steps.point, CachedRun::from(run))
+                .await?;
         }
     }
     steps.builder.end_step();

@@ -10,7 +10,7 @@ use quorun_engine::worker::NotRun;
 use quorun_engine::{files, ledger};
 use quorun_executor::deadline::{self, Step};
 use quorun_executor::kernel::RESULT;
-use quorun_executor::machines::{JobLayer, RunOutcome, RunReport, Work};
+use quorun_executor::machines::{AssignedRun, JobLayer, RunOutcome, RunReport};
 use quorun_executor::{JobStreams, Task};
 use quorun_ledger::action::{Action, Mode, RunSpec};
 use quorun_ledger::checkpoint::Checkpoint;
@@ -35,7 +35,7 @@ const PROBABLY_AWAITED: Duration = Duration::from_secs(60);
 struct Assignment {
     session: Session,
     number: u32,
-    /// See [`Work::is_partly_saved`].
+    /// See [`AssignedRun::is_partly_saved`].
     is_partly_saved: bool,
 }
 
@@ -199,7 +199,7 @@ impl Host {
             hosted.activity().may_be_awaited = Some((task.job, until));
         }
 
-        let work = Work {
+        let assigned = AssignedRun {
             task: &task,
             spec,
             settings,
@@ -208,7 +208,7 @@ impl Host {
             is_partly_saved: assignment.is_partly_saved,
         };
         let outcome = machine
-            .run(work, (streams.output, streams.interaction), cancel)
+            .run(assigned, (streams.output, streams.interaction), cancel)
             .await;
         hosted.activity().only_once.remove(&task.job);
         let RunOutcome {
@@ -223,7 +223,7 @@ impl Host {
             result.output.network = network.connections();
         }
 
-        let parks = self.note_end_of_run(hosted, &work, &report, &checkpoint);
+        let parks = self.note_end_of_run(hosted, &assigned, &report, &checkpoint);
         let (saved, new_files) = self
             .to_commit(hosted, checkpoint, parks)
             .await
@@ -241,7 +241,7 @@ impl Host {
     fn note_end_of_run(
         &self,
         hosted: &Hosted,
-        work: &Work<'_>,
+        assigned: &AssignedRun<'_>,
         report: &RunReport,
         checkpoint: &Result<Checkpoint, String>,
     ) -> bool {
@@ -251,13 +251,13 @@ impl Host {
             return true;
         }
 
-        let is_unwanted = work.settings.idle_s == 0 || self.0.node.max_machines == 0;
+        let is_unwanted = assigned.settings.idle_s == 0 || self.0.node.max_machines == 0;
         // The keeper then tries to save them again, and parks the session.
         let lacks_files = report.not_saved.is_some()
             && checkpoint
                 .as_ref()
                 .is_ok_and(|saved| saved.stopped.is_some());
-        is_unwanted && !lacks_files && !loses.processes && work.spec.action != Action::Wake
+        is_unwanted && !lacks_files && !loses.processes && assigned.spec.action != Action::Wake
     }
 
     async fn assignment_of(&self, task: &Task) -> Result<Assignment, NotRun> {

@@ -13,7 +13,7 @@ use super::{Sessions, User, deadline};
 use crate::archive::Entry;
 use crate::error::Error;
 use crate::host::requests::HostRequest;
-use crate::run_plan::Step;
+use crate::run_plan::RunPlan;
 
 /// How a path differs between two checkpoints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -238,7 +238,7 @@ impl Sessions {
     /// Like [`apply`](Self::apply).
     pub async fn mark(&self, user: &User, session: &Session) -> Result<u32, Error> {
         Ok(self
-            .apply(user, &session.id.to_string(), Step::default())
+            .apply(user, &session.id.to_string(), RunPlan::default())
             .await?
             .id
             .number)

@@ -12,7 +12,7 @@ use quorun_ledger::{Content, StoredContent};
 use super::{Sessions, User, deadline};
 use crate::archive::{Archive, Entry};
 use crate::error::Error;
-use crate::run_plan::Step;
+use crate::run_plan::RunPlan;
 
 impl Sessions {
     /// Returns what a session has written into its home folder up to its last checkpoint, with the
@@ -74,8 +74,8 @@ impl Sessions {
         content: Bytes,
     ) -> BoxFuture<'a, Result<(), Error>> {
         Box::pin(async move {
-            let step = self.writing(user, path, content).await?;
-            self.apply(user, id, step).await.map(drop)
+            let plan = self.writing(user, path, content).await?;
+            self.apply(user, id, plan).await.map(drop)
         })
     }
 
@@ -113,19 +113,19 @@ impl Sessions {
             }
             let (content, result) = edited?;
 
-            let step = Step {
+            let plan = RunPlan {
                 ordered: true,
                 ..self.writing(user, path, content).await?
             };
-            if let Some(run) = Box::pin(self.next_run(user, &before, &step, deadline)).await? {
+            if let Some(run) = Box::pin(self.next_run(user, &before, &plan, deadline)).await? {
                 self.applied(run).await?;
                 return Ok(result);
             }
         }
     }
 
-    /// Stores a file, and returns the step that puts it into a session.
-    async fn writing(&self, user: &User, path: &str, content: Bytes) -> Result<Step, Error> {
+    /// Stores a file, and returns the plan that puts it into a session.
+    async fn writing(&self, user: &User, path: &str, content: Bytes) -> Result<RunPlan, Error> {
         let size = content.len() as u64;
         let hash = self
             .node
@@ -136,6 +136,6 @@ impl Sessions {
             content: Content::Stored(StoredContent { hash, size }),
             ..FileCall::new(path, FileAction::Replace)
         };
-        Ok(Step::of_calls(vec![call], None))
+        Ok(RunPlan::of_calls(vec![call], None))
     }
 }

@@ -91,9 +91,9 @@ pub struct Parts {
 #[derive(Clone)]
 pub struct Sessions {
     pub(crate) node: OpaqueArc<Parts>,
-    /// Queues of the steps that have found no place, by their session and whether they are ordered.
+    /// Queues of the plans that have found no place, by their session and whether they are ordered.
     turns: Arc<KeyedSemaphore<(Uuid, bool)>>,
-    /// Places of the steps that change files, by their session.
+    /// Places of the plans that change files, by their session.
     writers: Arc<KeyedSemaphore<Uuid>>,
 }
 

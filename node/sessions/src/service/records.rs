@@ -17,7 +17,7 @@ use super::run::Run;
 use super::{Sessions, User, deadline, owners};
 use crate::error::Error;
 use crate::host::requests::HostRequest;
-use crate::run_plan::Step;
+use crate::run_plan::RunPlan;
 
 impl Sessions {
     /// Creates a session, and waits for its run 0, which writes the files of `first`. A request that is
@@ -30,7 +30,7 @@ impl Sessions {
         &'a self,
         user: &'a User,
         settings: SessionSettings,
-        mut first: Step,
+        mut first: RunPlan,
     ) -> BoxFuture<'a, Result<Session, Error>> {
         Box::pin(async move {
             let mut settings = SessionSettings {
@@ -113,10 +113,10 @@ impl Sessions {
             // The size is that of the original, which a larger node may have accepted.
             self.check_changeable(&original.settings, before)?;
 
-            let first = Step {
+            let first = RunPlan {
                 from,
                 key,
-                ..Step::default()
+                ..RunPlan::default()
             };
             let run = self.first_run(user, &original.settings, &first).await?;
             self.created(principal, run).await
@@ -144,10 +144,10 @@ impl Sessions {
                     self.apply(
                         user,
                         id,
-                        Step {
+                        RunPlan {
                             from,
                             key,
-                            ..Step::default()
+                            ..RunPlan::default()
                         },
                     )
                     .await?
@@ -291,7 +291,8 @@ impl Sessions {
                 let pauses = session.settings.paused && !before.paused;
                 let has_new_hosts = session.settings.network != before.network;
                 if has_new_hosts {
-                    let job = self.job_of(user, session.id, &session.settings, &Step::default())?;
+                    let job =
+                        self.job_of(user, session.id, &session.settings, &RunPlan::default())?;
                     session.settings.network = job.network;
                 }
                 if pauses {
@@ -417,7 +418,7 @@ impl Sessions {
             }
 
             if let Some(run) = last.and_then(|last| last.run_id()) {
-                self.apply(user, &run.session.to_string(), Step::default())
+                self.apply(user, &run.session.to_string(), RunPlan::default())
                     .await?;
             }
             Ok(self.node.jobs.purge(job).await?)

@@ -24,7 +24,7 @@ use super::{Sessions, User, deadline};
 use crate::error::Error;
 use crate::host::requests::HostRequest;
 use crate::released::request;
-use crate::run_plan::Step;
+use crate::run_plan::RunPlan;
 
 /// Signal that interrupts a run, and the time that the run then has to end.
 const SIGINT: i32 = 2;
@@ -72,16 +72,16 @@ pub struct Source {
 }
 
 impl Sessions {
-    /// Submits a run of a session. Code waits for the code before it, and any step waits while the
+    /// Submits a run of a session. Code waits for the code before it, and any run waits while the
     /// session has [`MAX_ACTIVE`] runs. A request that is repeated with its key joins its run.
     ///
     /// # Errors
-    /// Returns an error if the step is invalid or refused, or the session is still busy at `deadline`.
+    /// Returns an error if the plan is invalid or refused, or the session is still busy at `deadline`.
     pub fn run<'a>(
         &'a self,
         user: &'a User,
         id: &'a str,
-        step: Step,
+        plan: RunPlan,
         deadline: Instant,
     ) -> BoxFuture<'a, Result<Run, Error>> {
         Box::pin(async move {
@@ -90,18 +90,18 @@ impl Sessions {
             loop {
                 let session = self.find(&user.principal, id).await?;
                 // A run with this key that the ledger here lacks has the next number, which is then taken.
-                if let Some(first) = self.repeated_run(&session, step.key.as_ref()).await? {
+                if let Some(first) = self.repeated_run(&session, plan.key.as_ref()).await? {
                     return Ok(first);
                 }
                 let is_full = session.active.len() >= MAX_ACTIVE;
                 if (!is_full || turn.is_some())
-                    && let Some(run) = self.next_run(user, &session, &step, deadline).await?
+                    && let Some(run) = self.next_run(user, &session, &plan, deadline).await?
                 {
                     return Ok(run);
                 }
-                // Otherwise all steps that wait would propose themselves for each free place.
+                // Otherwise all requests that wait would propose themselves for each free place.
                 if turn.is_none() {
-                    let queued = self.turns.acquire((session.id, step.is_ordered()), 1);
+                    let queued = self.turns.acquire((session.id, plan.is_ordered()), 1);
                     turn = Some(timeout_at(deadline.into(), queued).await);
                 }
                 self.node.jobs.linearize().await?;
@@ -112,7 +112,7 @@ impl Sessions {
         })
     }
 
-    /// Carries out a step that only changes files or variables.
+    /// Carries out a plan that only changes files or variables.
     ///
     /// # Errors
     /// Like [`run`](Self::run). Also returns an error if the run fails.
@@ -120,18 +120,18 @@ impl Sessions {
         &'a self,
         user: &'a User,
         id: &'a str,
-        step: Step,
+        plan: RunPlan,
     ) -> BoxFuture<'a, Result<Run, Error>> {
         Box::pin(async move {
             let deadline = deadline();
-            let _place = if step.run.calls.is_empty() {
+            let _place = if plan.run.calls.is_empty() {
                 None
             } else {
                 let session = self.find(&user.principal, id).await?;
                 let place = timeout_at(deadline.into(), self.writers.acquire(session.id, 1)).await;
                 place.map_err(|_| Error::Busy(session.last_job))?
             };
-            self.applied(self.run(user, id, step, deadline).await?)
+            self.applied(self.run(user, id, plan, deadline).await?)
                 .await
         })
     }
@@ -354,16 +354,16 @@ impl Sessions {
             .map(|id| Run { id, job }))
     }
 
-    /// Creates a session with its run 0, or returns the run that the step's key has created.
+    /// Creates a session with its run 0, or returns the run that the plan's key has created.
     pub(super) async fn first_run(
         &self,
         user: &User,
         settings: &SessionSettings,
-        step: &Step,
+        plan: &RunPlan,
     ) -> Result<Run, Error> {
         /// After a conflict, the second try finds the request that was accepted meanwhile.
         const TRIES: usize = 2;
-        let key = step.key.as_ref();
+        let key = plan.key.as_ref();
         if key.is_some() {
             // This node may still have a session that was removed.
             self.node.jobs.linearize().await?;
@@ -380,9 +380,9 @@ impl Sessions {
                 },
                 session: None,
                 settings,
-                from: Some(step.from.clone().unwrap_or_default()),
+                from: Some(plan.from.clone().unwrap_or_default()),
             };
-            if let Some(run) = self.submit(user, position, step).await? {
+            if let Some(run) = self.submit(user, position, plan).await? {
                 return Ok(run);
             }
             self.node.jobs.linearize().await?;
@@ -390,13 +390,13 @@ impl Sessions {
         Err(jobs::Error::NoLeader.into())
     }
 
-    /// Waits for the run that a step must follow, and submits it. Returns `None` if the session
+    /// Waits for the run that a plan must follow, and submits it. Returns `None` if the session
     /// has moved on meanwhile.
     pub(super) async fn next_run(
         &self,
         user: &User,
         session: &Session,
-        step: &Step,
+        plan: &RunPlan,
         deadline: Instant,
     ) -> Result<Option<Run>, Error> {
         let id = session.id;
@@ -405,7 +405,7 @@ impl Sessions {
             return Ok(None);
         }
 
-        let mut from = step.from.clone();
+        let mut from = plan.from.clone();
         // Otherwise an older version has run it last.
         let has_checkpoint =
             session.epoch > 0 || self.read(move |view| view.checkpoint(id)).await?.is_some();
@@ -416,12 +416,12 @@ impl Sessions {
             }
         } else if let Some(before) = session
             .last_ordered
-            .filter(|job| step.is_ordered() && session.active.contains_key(job))
+            .filter(|job| plan.is_ordered() && session.active.contains_key(job))
         {
             self.finished(before, deadline).await?;
         }
 
-        if step.run.repeat == Repeat::Never || step.run.input() != Input::Closed {
+        if plan.run.repeat == Repeat::Never || plan.run.input() != Input::Closed {
             // Its only attempt must not go to a node that has just died.
             self.send_request(session, &HostRequest::Pids(None)).await?;
         }
@@ -431,7 +431,7 @@ impl Sessions {
             settings: &session.settings,
             from,
         };
-        self.submit(user, position, step).await
+        self.submit(user, position, plan).await
     }
 
     /// Waits until one of the runs of a session may have ended.
@@ -459,7 +459,7 @@ impl Sessions {
         &self,
         user: &User,
         position: Position<'_>,
-        step: &Step,
+        plan: &RunPlan,
     ) -> Result<Option<Run>, Error> {
         let node = &self.node;
         let Position { id, settings, .. } = position;
@@ -475,7 +475,7 @@ impl Sessions {
         let name = owner.as_ref().map_or("", |owner| &owner.name);
         let max_bytes = self.check_quota(name, after).await?;
 
-        let mut spec = self.job_of(user, id.session, settings, step)?;
+        let mut spec = self.job_of(user, id.session, settings, plan)?;
         // A session keeps the requirements of its creator, whoever wakes it.
         let mut requires = settings.requires.clone();
         requirement::add(&mut requires, user.principal.requires());
@@ -496,9 +496,9 @@ impl Sessions {
             .await?;
 
         let ordered_after = position.session.and_then(|session| session.last_ordered);
-        let machine = self.in_machine(name, position, step, &spec).await?;
+        let machine = self.in_machine(name, position, plan, &spec).await?;
         // The client's files, or the checkpoint of the original, may be those of another owner.
-        if step.from.is_some() || name != user.principal.owner_name() {
+        if plan.from.is_some() || name != user.principal.owner_name() {
             let from = machine.from.iter().flat_map(Checkpoint::stored_files);
             let files = spec.stored_files().chain(from).map(|stored| stored.hash);
             node.files.share_with(name, files.collect()).await?;
@@ -521,7 +521,7 @@ impl Sessions {
             },
             max_sessions: node.policy.per_owner,
         });
-        let key = step.key.as_ref().map(|key| match after {
+        let key = plan.key.as_ref().map(|key| match after {
             Some(_) => scoped(id.session, key),
             None => of_creation(&user.principal, key),
         });
@@ -547,7 +547,7 @@ impl Sessions {
         &self,
         owner: &str,
         position: Position<'_>,
-        step: &Step,
+        plan: &RunPlan,
         spec: &JobSpec,
     ) -> Result<InMachine, Error> {
         let settings = position.settings;
@@ -555,26 +555,26 @@ impl Sessions {
             Some(from) => Some(self.stored_checkpoint(owner, from).await?),
             None => None,
         };
-        if let (Some(from), Some(_)) = (&mut from, &step.from) {
+        if let (Some(from), Some(_)) = (&mut from, &plan.from) {
             from.run = position.id.number;
         }
 
         // The first machine of a session shows that its image and its user exist.
         let is_untried = position.session.is_none()
-            && step.from.is_none()
+            && plan.from.is_none()
             && (settings.image.is_some() || settings.user.is_some() || settings.cwd.is_some());
         let mut longest_ms = spec.limits.wall_ms.min(self.longest_retention_s() * 1000);
         if settings.ready.is_some() {
             longest_ms += settings.ready_timeout().as_secs() * 1000;
         }
         // The `start` commands begin with a session, and again after a rewind.
-        let starts = step.from.is_some() || position.session.is_none();
+        let starts = plan.from.is_some() || position.session.is_none();
         Ok(InMachine {
-            ordered: step.is_ordered(),
-            awaited_ms: (step.run.mode() == Mode::Foreground).then_some(longest_ms),
+            ordered: plan.is_ordered(),
+            awaited_ms: (plan.run.mode() == Mode::Foreground).then_some(longest_ms),
             from,
-            rewinds: step.from.is_some(),
-            instant: step.is_empty()
+            rewinds: plan.from.is_some(),
+            instant: plan.is_empty()
                 && !is_untried
                 && (!starts || settings.start.is_empty() || settings.paused),
         })

@@ -1,4 +1,4 @@
-//! Validation of settings and steps against the operator's policy.
+//! Validation of settings and plans against the operator's policy.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use super::native::check_container;
 use super::{LABEL, Sessions, User};
 use crate::error::Error;
 use crate::policy::{MAX_TEXTS, Policy};
-use crate::run_plan::{LANGUAGES, Step, check_language};
+use crate::run_plan::{LANGUAGES, RunPlan, check_language};
 
 /// Time for which a machine without processes can stay, in seconds.
 const MAX_IDLE_S: u32 = 3600;
@@ -129,15 +129,15 @@ impl Sessions {
         Ok(())
     }
 
-    /// Validates a step, and returns its job, which has no place in its session yet.
+    /// Validates a plan, and returns its job, which has no place in its session yet.
     pub(crate) fn job_of(
         &self,
         user: &User,
         session: Uuid,
         settings: &SessionSettings,
-        step: &Step,
+        plan: &RunPlan,
     ) -> Result<JobSpec, Error> {
-        let mut run = step.run.clone();
+        let mut run = plan.run.clone();
         self.check_account(user, settings, run.user.as_deref())?;
 
         match &mut run.action {
@@ -166,7 +166,7 @@ impl Sessions {
         labels.extend(settings.labels.iter().cloned());
         let mut spec = self.node.submissions.rules().run(RunDraft {
             run,
-            limits: &step.limits,
+            limits: &plan.limits,
             labels,
             settings,
             max_memory_kb: self.node.policy.sizes.max_memory_kb,

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::input::ProcessInput;
-use super::{Run, Work};
+use super::{AssignedRun, Run};
 use crate::machines::cells::{Kernel, Variables, WaitingKernel, changed_variables};
 use crate::machines::loss::{Loss, LossKind};
 use crate::machines::process::Start;
@@ -37,7 +37,7 @@ impl Run<'_> {
         code: Option<&Code>,
     ) -> io::Result<Outcome> {
         let machine = self.machine;
-        let Work { spec, number, .. } = self.work;
+        let AssignedRun { spec, number, .. } = self.assigned;
         let source = match code {
             Some(code) => Some(self.read_text(&code.source).await?),
             None => None,

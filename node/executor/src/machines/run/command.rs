@@ -10,7 +10,7 @@ use quorun_warden::protocol::build::DESCRIBE_IMAGE;
 use quorun_warden::protocol::machine::{FileAction, FileCall, Launch, Program, USER};
 
 use super::input::ProcessInput;
-use super::{Run, Work};
+use super::{AssignedRun, Run};
 use crate::attempt::input::window_size;
 use crate::attempt::output_log::Stream;
 use crate::machines::machine::{DISK_TIMEOUT, Machine};
@@ -36,7 +36,7 @@ impl Run<'_> {
             Start::Refused(reason) => return Ok(self.refuse(&reason)),
         };
         self.report.pid = Some(process.pid);
-        let _entry = PidEntry::add(self.machine, self.work.task.job, process.pid);
+        let _entry = PidEntry::add(self.machine, self.assigned.task.job, process.pid);
 
         let input = ProcessInput::stdin(command.stdin.clone(), self.typing.take());
         Ok(self.feed_and_follow(&mut process, input).await?.outcome)
@@ -51,7 +51,7 @@ impl Run<'_> {
 
     /// Describes a process with the settings of the session, and over them those of the run.
     fn describe_command(&self, program: Program, command: &Command) -> Launch {
-        let spec = self.work.spec;
+        let spec = self.assigned.spec;
         let mut launch = self.describe_launch(program);
 
         // The variables that cells have set must not reach another user.
@@ -75,7 +75,7 @@ impl Run<'_> {
 
     /// Carries out a file call as the run's user. The exit code of its process is an `errno`.
     pub(super) async fn call_file(&mut self, call: &action::FileCall) -> io::Result<Outcome> {
-        let Work { spec, settings, .. } = self.work;
+        let AssignedRun { spec, settings, .. } = self.assigned;
         let user = spec.user.as_ref().or(settings.user.as_ref());
         let program = Program::File(FileCall {
             path: call.path.clone(),

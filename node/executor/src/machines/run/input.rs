@@ -101,7 +101,7 @@ impl Run<'_> {
         let before = process.used;
         let followed = tokio::select! {
             followed = process.follow(&mut self.supervision) => followed?,
-            Err(error) = input.send(&self.work.task.files, &sender) => return Err(error),
+            Err(error) = input.send(&self.assigned.task.files, &sender) => return Err(error),
         };
 
         // These counts can explain a failure; see `act`.
@@ -109,14 +109,14 @@ impl Run<'_> {
         if after.refused_sockets > before.refused_sockets {
             self.machine.state().refused_sockets += 1;
         }
-        if after.unreached > before.unreached && self.work.settings.network.is_empty() {
+        if after.unreached > before.unreached && self.assigned.settings.network.is_empty() {
             self.machine.state().refused_connections += 1;
         }
         Ok(followed)
     }
 
     pub(super) async fn read_text(&self, content: &Content) -> io::Result<String> {
-        let bytes = self.work.task.files.read(content).await;
+        let bytes = self.assigned.task.files.read(content).await;
         let bytes = bytes.map_err(io::Error::other)?;
         String::from_utf8(bytes.into()).map_err(io::Error::other)
     }

@@ -5,7 +5,7 @@ use std::io;
 use quorun_ledger::job::{Outcome, Party, Reason};
 use quorun_warden::protocol::machine::{Launch, ProcessLimits, Program, USER};
 
-use super::{Run, Work};
+use super::{AssignedRun, Run};
 use crate::attempt::output_log::Stream;
 use crate::machines::process::{Process, Start};
 
@@ -20,12 +20,12 @@ const INSTALLER_VARIABLES: [(&str, &str); 2] = [
 impl Run<'_> {
     /// Describes a process with the settings of the session.
     pub(super) fn describe_launch(&self, program: Program) -> Launch {
-        let Work {
+        let AssignedRun {
             task,
             spec,
             settings,
             ..
-        } = self.work;
+        } = self.assigned;
         let limits = &task.spec.limits;
         let user = settings.user.as_deref().unwrap_or(USER);
 
@@ -54,7 +54,7 @@ impl Run<'_> {
 
     /// Returns the variables of a process. Later ones replace earlier ones.
     fn list_variables(&self, adds_variables: bool) -> Vec<(String, String)> {
-        let Work { task, settings, .. } = self.work;
+        let AssignedRun { task, settings, .. } = self.assigned;
         let to_owned = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
 
         let mut variables = Vec::new();
@@ -89,7 +89,7 @@ impl Run<'_> {
     /// Starts the session's `start` commands, and adds to `refusals` why some cannot start.
     pub(super) async fn start_servers(&self, refusals: &mut Vec<String>) -> io::Result<()> {
         let machine = self.machine;
-        let settings = self.work.settings;
+        let settings = self.assigned.settings;
         let shell = self.describe_launch(Program::Shell(String::new()));
         machine.readiness.begin(settings, shell);
 

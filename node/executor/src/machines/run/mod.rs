@@ -42,7 +42,7 @@ const NO_NETWORK: &str =
 
 /// A run with its place in the session.
 #[derive(Clone, Copy, Debug)]
-pub struct Work<'a> {
+pub struct AssignedRun<'a> {
     /// Its job. Processes get the variables of the task's language as they are.
     pub task: &'a Task,
     /// Its file calls, and its command or code.
@@ -76,7 +76,7 @@ struct Conclusion {
 
 struct Run<'a> {
     machine: &'a Arc<Machine>,
-    work: Work<'a>,
+    assigned: AssignedRun<'a>,
     supervision: Supervision<'a>,
     /// Set if the run is interactive, until its command takes it.
     typing: Option<Typing>,
@@ -91,7 +91,7 @@ impl Machine {
     /// The ledger then decides whether another machine repeats the run.
     pub fn run<'a>(
         self: &'a Arc<Self>,
-        work: Work<'a>,
+        assigned: AssignedRun<'a>,
         (log, interaction): (OutputLog, Option<Interaction>),
         cancel: &'a CancellationToken,
     ) -> BoxFuture<'a, io::Result<RunOutcome>> {
@@ -100,7 +100,7 @@ impl Machine {
                 return Err(io::Error::other("the session's machine was being stopped"));
             }
 
-            let mut run = Run::new(self, work, log, interaction, cancel);
+            let mut run = Run::new(self, assigned, log, interaction, cancel);
             let Conclusion {
                 outcome,
                 checkpoint,
@@ -109,7 +109,7 @@ impl Machine {
                 Err(error) => run.conclude_without_machine(error)?,
             };
 
-            let (output, gaps) = run.supervision.printed.finish(&work.task.files).await;
+            let (output, gaps) = run.supervision.printed.finish(&assigned.task.files).await;
             if gaps != [0; 2] {
                 run.report.gaps = Some(gaps);
             }
@@ -135,15 +135,15 @@ impl Machine {
 impl<'a> Run<'a> {
     fn new(
         machine: &'a Arc<Machine>,
-        work: Work<'a>,
+        assigned: AssignedRun<'a>,
         log: OutputLog,
         interaction: Option<Interaction>,
         cancel: &'a CancellationToken,
     ) -> Self {
-        let limits = work.task.spec.limits;
-        let excess = if work.spec.truncates_output {
+        let limits = assigned.task.spec.limits;
+        let excess = if assigned.spec.truncates_output {
             Excess::Truncate
-        } else if work.spec.mode() == Mode::Foreground {
+        } else if assigned.spec.mode() == Mode::Foreground {
             Excess::Kill
         } else {
             Excess::Keep(&machine.output_room)
@@ -153,7 +153,7 @@ impl<'a> Run<'a> {
         let mut typing = None;
         if let Some(interaction) = interaction {
             signals = Some(interaction.signals);
-            if work.spec.input() != action::Input::Closed {
+            if assigned.spec.input() != action::Input::Closed {
                 typing = Some(Typing {
                     stdin: interaction.stdin,
                     sizes: interaction.sizes,
@@ -163,10 +163,10 @@ impl<'a> Run<'a> {
 
         Self {
             machine,
-            work,
+            assigned,
             supervision: Supervision {
                 limits,
-                millicpus: work.settings.limits.given_millicpus(),
+                millicpus: assigned.settings.limits.given_millicpus(),
                 printed: Printed::new(log, limits.output_kb, excess),
                 signals,
                 cancel,
@@ -201,7 +201,7 @@ impl<'a> Run<'a> {
     /// Concludes a run whose machine is gone. An error gives the run back to the ledger.
     fn conclude_without_machine(&mut self, error: io::Error) -> io::Result<Conclusion> {
         let machine = self.machine;
-        let spec = self.work.spec;
+        let spec = self.assigned.spec;
         let Some(reason) = machine.state().ended.clone() else {
             // The node has not ended the machine, so it has broken.
             return Err(cause(error, &machine.container.closing));
@@ -224,13 +224,13 @@ impl<'a> Run<'a> {
 
     async fn execute(&mut self) -> io::Result<Outcome> {
         let machine = self.machine;
-        let Work {
+        let AssignedRun {
             spec,
             settings,
             version,
             number,
             ..
-        } = self.work;
+        } = self.assigned;
         let is_creation = number == 0;
 
         machine.configure(version, settings).await?;
@@ -286,10 +286,10 @@ impl<'a> Run<'a> {
     /// machine's restore, if the run must report that.
     fn note_beginning(&self) -> Option<Notice> {
         let mut state = self.machine.state();
-        state.last_run = state.last_run.max(Some(self.work.number));
+        state.last_run = state.last_run.max(Some(self.assigned.number));
 
         let notice = state.notice.as_ref()?;
-        let was_under_way = self.work.task.attempt > 1;
+        let was_under_way = self.assigned.task.attempt > 1;
         if notice.is_shown && !was_under_way {
             return None;
         }
@@ -307,7 +307,7 @@ impl<'a> Run<'a> {
         };
 
         // A session whose creation fails is removed.
-        let advice = if self.work.number == 0 {
+        let advice = if self.assigned.number == 0 {
             ""
         } else {
             NOT_READY_ADVICE
@@ -320,14 +320,14 @@ impl<'a> Run<'a> {
     /// Runs the command or the code.
     async fn act(&mut self) -> io::Result<Outcome> {
         let machine = self.machine;
-        let size = MachineSize::of(&self.work.task.spec.limits, self.supervision.millicpus);
+        let size = MachineSize::of(&self.assigned.task.spec.limits, self.supervision.millicpus);
         if let Err(error) = machine.resize(size).await {
             return Ok(self.refuse(&error.to_string()));
         }
 
         let connections_before = machine.state().refused_connections;
         let sockets_before = machine.state().refused_sockets;
-        let mut outcome = match &self.work.spec.action {
+        let mut outcome = match &self.assigned.spec.action {
             Action::Command(command) => self.run_command(command).await?,
             Action::Code(code) => self.run_in_kernel(&code.context, Some(code)).await?,
             Action::Reset(context) => self.run_in_kernel(context, None).await?,
@@ -349,11 +349,11 @@ impl<'a> Run<'a> {
     /// Adds the notice of a restore to the report. Once a client has got it, later runs leave it out.
     fn report_restore(&mut self, notice: Notice) {
         let machine = self.machine;
-        let Work { spec, number, .. } = self.work;
+        let AssignedRun { spec, number, .. } = self.assigned;
         let is_entrypoint_repeated = machine.state().entrypoint.is_repeated();
         notice.add_to_report(
             &mut self.report,
-            &self.work,
+            &self.assigned,
             machine.image(),
             is_entrypoint_repeated,
         );
@@ -376,7 +376,10 @@ impl<'a> Run<'a> {
     /// ends without one.
     fn report_omission(&mut self, snapshot: Snapshot) -> Checkpoint {
         // An upload with `not_saved` fails, which the long paths of a program must not cause.
-        let is_program = matches!(self.work.spec.action, Action::Command(_) | Action::Code(_));
+        let is_program = matches!(
+            self.assigned.spec.action,
+            Action::Command(_) | Action::Code(_)
+        );
         match snapshot.omission {
             Some(Omission::AllChanges(loss)) => self.report.replace_unsaved(loss),
             Some(Omission::LongPaths(loss)) if is_program => self.report.add_unsaved(loss),

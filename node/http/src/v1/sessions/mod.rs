@@ -24,7 +24,7 @@ use quorun_api::session::{
 };
 use quorun_engine::limits::MIN_RETENTION;
 use quorun_ledger::session::{self as record, SessionSettings};
-use quorun_sessions::{Sessions, Step, session_limits};
+use quorun_sessions::{RunPlan, Sessions, session_limits};
 use serde_json::json;
 use uuid::uuid;
 
@@ -170,9 +170,9 @@ pub async fn create(
     if request.sudo == Some(true) {
         client.sessions.check_sudo(&client.user, None)?;
     }
-    let first = Step {
+    let first = RunPlan {
         key,
-        ..Step::of_calls(draft::added_files(request.files)?, None)
+        ..RunPlan::of_calls(draft::added_files(request.files)?, None)
     };
     let session = match &request.environment {
         None if request.entrypoint == Some(true) => {

@@ -12,7 +12,7 @@ use quorun_engine::jobs::session_use::OpenUse;
 use quorun_ledger::Content;
 use quorun_ledger::action::{FileAction, FileCall};
 use quorun_ledger::session::Session;
-use quorun_sessions::{Error, FileInfo, Place, Step};
+use quorun_sessions::{Error, FileInfo, Place, RunPlan};
 
 use super::{SessionClient, content};
 use crate::app::App;
@@ -188,9 +188,9 @@ impl PathCall {
             content,
             ..FileCall::new(&path, action)
         };
-        let step = Step::of_calls(vec![call], self.account.clone());
+        let plan = RunPlan::of_calls(vec![call], self.account.clone());
         let (kind, reason) = match sessions
-            .apply(user, &self.session.id.to_string(), step)
+            .apply(user, &self.session.id.to_string(), plan)
             .await
         {
             Ok(_) => return Ok(StatusCode::NO_CONTENT),

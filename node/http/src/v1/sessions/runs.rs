@@ -14,7 +14,7 @@ use quorun_ledger::JobState;
 use quorun_ledger::action::{
     Action, Code, Command, Context, Input, Mode, Program, Repeat, RunSpec,
 };
-use quorun_sessions::{Run, Sessions, Source, Step};
+use quorun_sessions::{Run, RunPlan, Sessions, Source};
 use serde_json::json;
 use uuid::uuid;
 
@@ -196,13 +196,13 @@ pub async fn run_code(
     super::restricted::check_run(&client.user.principal, &request)?;
 
     let is_background = request.background;
-    let step = Step {
+    let plan = RunPlan {
         limits: request.limits.clone(),
         key,
         ..translate(request)?.into()
     };
     let mut deadline = wait.map_or_else(quorun_sessions::deadline, |wait| Instant::now() + wait);
-    let run = sessions.run(&client.user, &id, step, deadline).await?;
+    let run = sessions.run(&client.user, &id, plan, deadline).await?;
 
     // A run in the background is answered as soon as it has a process, unless the client waits.
     let mut pid = None;
