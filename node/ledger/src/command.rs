@@ -528,7 +528,7 @@ pub enum Command {
         limit: u32,
     },
     /// Commits what a session's machine has saved between runs, which can park the session. The reply
-    /// has `more` if the machine stays.
+    /// is [`Reply::session_saved`].
     SaveSession {
         /// The session.
         id: Uuid,

@@ -140,6 +140,42 @@ impl Session {
             })
     }
 
+    /// Returns the runs under way that clients wait for.
+    pub fn awaited_runs(&self) -> impl Iterator<Item = JobId> {
+        let runs = self.active.keys().copied();
+        runs.filter(|job| self.is_awaited(*job))
+    }
+
+    /// Returns whether a client waits for one of its runs.
+    #[must_use]
+    pub fn has_awaited_run(&self) -> bool {
+        self.active.values().any(Option::is_some)
+    }
+
+    /// Returns whether one of its runs is under way in the background.
+    #[must_use]
+    pub fn has_background_run(&self) -> bool {
+        self.active.values().any(Option::is_none)
+    }
+
+    /// Returns whether a run is under way, and a client waits for it.
+    #[must_use]
+    pub fn is_awaited(&self, job: JobId) -> bool {
+        self.active.get(&job).is_some_and(Option::is_some)
+    }
+
+    /// Returns whether a run is under way in the background.
+    #[must_use]
+    pub fn is_in_background(&self, job: JobId) -> bool {
+        self.active.get(&job).is_some_and(Option::is_none)
+    }
+
+    /// Returns the [steady time](crate::time) by which all runs end that clients wait for.
+    #[must_use]
+    pub fn awaited_until_ms(&self) -> Option<u64> {
+        self.active.values().flatten().max().copied()
+    }
+
     /// Returns the time at which the session was created, in Unix milliseconds.
     #[must_use]
     pub fn created_ms(&self) -> u64 {

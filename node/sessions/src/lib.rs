@@ -53,7 +53,7 @@ pub use policy::{Policy, Sizes};
 pub use quorun_executor::machines::protocol::{FileInfo, HOME, Process, Status, USER};
 pub use quorun_executor::machines::{Completeness, Loss, LossKind, Restored, RunReport};
 pub use run_plan::{LANGUAGES, RunPlan, check_language, session_limits};
-pub use service::changes::{Change, Diff, Difference};
+pub use service::changes::{Change, Diff, Difference, RunState};
 pub use service::live::RunningCommand;
 pub use service::reading::{FileStream, Place};
 pub use service::run::{Run, Source};

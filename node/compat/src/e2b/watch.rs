@@ -153,13 +153,15 @@ pub async fn create(
 pub async fn events(client: &SessionClient, found: &Found, id: &str) -> Result<Value, Failure> {
     let (watcher, sessions, session) = (known(found, id)?, &client.sessions, &found.session);
     sessions.save_background(session).await?;
-    let old = sessions.marked(session, watcher.seen).await?;
+    let old = sessions.state_of_run(session, watcher.seen).await?;
     // Without events nothing is written, until the run needs a successor.
-    if let Some((old, false)) = &old {
+    if let Some(old) = &old
+        && !old.expires_soon
+    {
         let events = watcher
             .events(
                 client,
-                old.clone(),
+                old.checkpoint.clone(),
                 sessions.committed_state(session).await?,
             )
             .await;
@@ -169,11 +171,11 @@ pub async fn events(client: &SessionClient, found: &Found, id: &str) -> Result<V
     }
     let seen = sessions.mark(&client.user, session).await?;
     let events = match old {
-        Some((old, _)) => {
+        Some(old) => {
             watcher
                 .events(
                     client,
-                    old,
+                    old.checkpoint,
                     sessions.state_after(session, "run", seen).await?,
                 )
                 .await

@@ -105,7 +105,8 @@ pub enum Reply {
     RejudgingChanged,
     /// The command was rejected and changed nothing.
     Rejected(Rejection),
-    /// The session was changed, removed or adopted.
+    /// The session was changed, removed or adopted. [`session_saved`](Self::session_saved) has the same
+    /// encoding.
     Session {
         /// True if the command has not dealt with all runs yet, and should be repeated.
         more: bool,
@@ -114,6 +115,23 @@ pub enum Reply {
     TokensChanged,
     /// The environment is as the command wants it.
     EnvironmentSet,
+}
+
+impl Reply {
+    /// Returns the reply to [`SaveSession`](crate::Command::SaveSession). It has no variant of its own,
+    /// because nodes of all versions must read it.
+    #[must_use]
+    pub const fn session_saved(keeps_container: bool) -> Self {
+        Self::Session {
+            more: keeps_container,
+        }
+    }
+
+    /// Returns whether a session still has the container whose checkpoint got this reply.
+    #[must_use]
+    pub fn keeps_container(&self) -> bool {
+        *self == Self::session_saved(true)
+    }
 }
 
 /// Result of a report about an attempt.
@@ -144,6 +162,7 @@ pub enum Rejection {
     #[error("the job's callback is still to be delivered")]
     Undelivered,
     /// The idempotency key belongs to a job with a different request.
+    /// [`no_place_in_session`](Self::no_place_in_session) has the same encoding.
     #[error("the idempotency key was used for job {job} with a different request")]
     KeyConflict {
         /// The job that has the key.
@@ -330,6 +349,17 @@ pub enum Rejection {
         /// Maximum number of environments.
         limit: u64,
     },
+}
+
+impl Rejection {
+    /// Returns the rejection of a run whose session is full, or is no longer as its node has read it. That
+    /// node reads the session again. `job` is the run, or the one that is in its way.
+    ///
+    /// It has no variant of its own, because nodes of all versions must read it.
+    #[must_use]
+    pub const fn no_place_in_session(job: JobId) -> Self {
+        Self::KeyConflict { job }
+    }
 }
 
 /// Result of one of several submissions.

@@ -43,11 +43,6 @@ struct KeeperState {
     draining_since: Option<Instant>,
 }
 
-/// Returns whether a client waits for a run of a session. Only such runs have a time in `active`.
-fn is_awaited(session: &Session) -> bool {
-    session.active.values().any(Option::is_some)
-}
-
 impl Host {
     /// Looks after a machine until it ends.
     pub(super) async fn keep(self, hosted: Arc<Hosted>) {
@@ -204,7 +199,7 @@ impl Host {
             let is_alone = session.active.keys().eq([&job]);
             is_alone && !session.partly_saved.contains(&job) && Instant::now() < until
         });
-        if is_awaited(&session) || may_be_awaited {
+        if session.has_awaited_run() || may_be_awaited {
             return Ok(());
         }
 
@@ -256,11 +251,11 @@ impl Host {
 
         if session.settings.until_ms.is_some_and(|end| end <= now_ms) {
             Some(EndReason::TimeOver)
-        } else if is_awaited(session) {
+        } else if session.has_awaited_run() {
             // A node that ends gives such runs back, and another one repeats them from the last
             // checkpoint. That would lose the writes of other processes, and of runs that are not repeated.
             let activity = hosted.activity();
-            let loses_work = session.active.values().any(Option::is_none)
+            let loses_work = session.has_background_run()
                 || !activity.only_once.is_empty()
                 || !session.partly_saved.is_empty()
                 || activity.loses.processes && !status.processes.is_empty();
@@ -288,7 +283,7 @@ impl Host {
         let now = self.record(hosted).await?;
         let is_overtaken = |now: &Session| {
             let may_be_awaited = hosted.activity().may_be_awaited;
-            is_awaited(now)
+            now.has_awaited_run()
                 || may_be_awaited.is_some_and(|(job, _)| {
                     now.active.keys().eq([&job]) && !session.active.contains_key(&job)
                 })
@@ -335,7 +330,7 @@ impl Host {
             max_bytes: node.files.limits().owner_bytes,
         };
 
-        if self.propose(command).await? != (Reply::Session { more: true }) {
+        if !self.propose(command).await?.keeps_container() {
             info!(session = %hosted.id, reason, "session parked");
             let end_reason = reason
                 .clone()

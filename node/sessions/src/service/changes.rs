@@ -31,6 +31,15 @@ pub enum Difference {
     },
 }
 
+/// State of a session after one of its runs.
+#[derive(Debug)]
+pub struct RunState {
+    /// Its checkpoint.
+    pub checkpoint: Checkpoint,
+    /// True if half of the run's retention is over.
+    pub expires_soon: bool,
+}
+
 /// A path that differs. One that has changed its type is removed and added.
 #[derive(Debug)]
 pub struct Change {
@@ -219,7 +228,7 @@ impl Sessions {
             let is_quiet =
                 last.processes.is_empty() && last.stopped.is_none() && session.active.is_empty();
             if !is_quiet
-                && session.active.values().all(Option::is_none)
+                && !session.has_awaited_run()
                 && self
                     .query_host::<()>(session, &HostRequest::Save)
                     .await?
@@ -244,15 +253,15 @@ impl Sessions {
             .number)
     }
 
-    /// Returns the state after a run and whether half of its retention is over, or `None` if it is gone.
+    /// Returns the state after a run, or `None` if it is gone.
     ///
     /// # Errors
     /// Returns an error if it cannot be read.
-    pub fn marked<'a>(
+    pub fn state_of_run<'a>(
         &'a self,
         session: &'a Session,
         run: u32,
-    ) -> BoxFuture<'a, Result<Option<(Checkpoint, bool)>, Error>> {
+    ) -> BoxFuture<'a, Result<Option<RunState>, Error>> {
         Box::pin(async move {
             let details = match self.run_of(session, "run", run).await {
                 Err(Error::Invalid(_)) => return Ok(None),
@@ -261,8 +270,12 @@ impl Sessions {
             if details.job.has_lost_checkpoint() {
                 return Ok(None);
             }
-            let is_old = self.steady_ms() > details.job.since_ms() + details.job.retention_ms / 2;
-            Ok(Some((self.state_of(&details).await?, is_old)))
+
+            let halfway_ms = details.job.since_ms() + details.job.retention_ms / 2;
+            Ok(Some(RunState {
+                expires_soon: self.steady_ms() > halfway_ms,
+                checkpoint: self.state_of(&details).await?,
+            }))
         })
     }
 }

@@ -129,7 +129,7 @@ impl Sessions {
         run: u32,
     ) -> Result<Details, Error> {
         let job = self.run_of(session, field, run).await?.job;
-        if session.active.get(&job) == Some(&None) {
+        if session.is_in_background(job) {
             return Err(Error::Busy(job));
         }
 
@@ -157,9 +157,9 @@ impl Sessions {
             Some(run) => Some(self.run_of(session, "run", run).await?.job),
             None => None,
         };
-        for (job, until) in &session.active {
-            if until.is_some() && only.is_none_or(|only| only == *job) {
-                self.finished(*job, deadline).await?;
+        for job in session.awaited_runs() {
+            if only.is_none_or(|only| only == job) {
+                self.finished(job, deadline).await?;
             }
         }
         Ok(())
@@ -176,7 +176,7 @@ impl Sessions {
         // A checkpoint with `stopped` may have been postponed, and lack the latest changes.
         let is_changing = !committed.processes.is_empty()
             || committed.stopped.is_some()
-            || session.active.values().any(Option::is_none);
+            || session.has_background_run();
         if !is_changing
             || self
                 .query_host::<()>(session, &HostRequest::Save)

@@ -219,10 +219,9 @@ impl Sessions {
     /// Like [`interrupt_run`](Self::interrupt_run).
     pub async fn interrupt(&self, session: &Session) -> Result<Details, Error> {
         let awaited = session
-            .active
-            .iter()
-            .filter(|(job, until)| until.is_some() && **job != session.last_job);
-        let others = try_join_all(awaited.map(|(job, _)| self.interrupt_run(*job)));
+            .awaited_runs()
+            .filter(|job| *job != session.last_job);
+        let others = try_join_all(awaited.map(|job| self.interrupt_run(job)));
         Ok(tokio::try_join!(self.interrupt_run(session.last_job), others)?.0)
     }
 
@@ -537,6 +536,8 @@ impl Sessions {
         match node.jobs.submit_with(permit, spec, key, creates).await {
             Ok(accepted) if accepted.joined() => Ok(None),
             Ok(accepted) => self.numbered(accepted.job).await.map(Some),
+            // This is also `Rejection::no_place_in_session`. The caller reads the session again, and
+            // so finds out whether the key really belongs to another request.
             Err(jobs::Error::KeyConflict { .. }) => Ok(None),
             Err(error) => Err(node.submissions.explain(error).await.into()),
         }

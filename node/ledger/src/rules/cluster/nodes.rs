@@ -143,10 +143,10 @@ fn is_held<S: Store>(tx: &Transaction<S>, node: NodeId, job: JobId) -> Result<bo
     let Some(session) = checkpoints::session_of(tx, &job)? else {
         return Ok(false);
     };
-    for (id, awaited) in &session.active {
+    for id in session.active.keys() {
         let runs_once = session.partly_saved.contains(id)
             || tx.view().job(*id)?.is_some_and(|run| run.max_attempts == 1);
-        if awaited.is_some() || !runs_once {
+        if session.is_awaited(*id) || !runs_once {
             return Ok(false);
         }
     }

@@ -26,7 +26,7 @@ pub(crate) fn refuses<S: Store>(
     session: &InSession,
 ) -> Result<Option<Rejection>, StoreError> {
     if tx.counters.rules >= RULES_KEEPING {
-        return Ok(Some(Rejection::KeyConflict { job: id }));
+        return Ok(Some(Rejection::no_place_in_session(id)));
     }
     let Some(key) = &session.key else {
         return Ok(None);

@@ -269,7 +269,8 @@ pub(crate) fn finish<S: Store>(
     let Some(mut session) = session_of(tx, job)? else {
         return Ok(());
     };
-    let is_awaited = session.active.remove(&job.id).flatten().is_some();
+    let is_awaited = session.is_awaited(job.id);
+    session.active.remove(&job.id);
     let was_saved = session.partly_saved.remove(&job.id);
 
     let mut saved = match reported {
@@ -378,9 +379,7 @@ pub(crate) fn save<S: Store>(
     }
 
     tx.put(keys::session(id), &session)?;
-    Ok(Reply::Session {
-        more: has_machine(tx, &session, epoch),
-    })
+    Ok(Reply::session_saved(has_machine(tx, &session, epoch)))
 }
 
 /// Records the `new` segments of a checkpoint as files of the session's owner, as far as the quota

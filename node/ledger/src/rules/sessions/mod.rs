@@ -41,9 +41,9 @@ pub(crate) fn create<S: Store>(
     let owner = spec.owner_name();
     if accept::find_existing(tx, id, &spec, key.as_ref())? == accept::Lookup::New {
         if let Some(other) = tx.view().session(recorded.id.session)? {
-            return Ok(Reply::Rejected(Rejection::KeyConflict {
-                job: other.last_job,
-            }));
+            return Ok(Reply::Rejected(Rejection::no_place_in_session(
+                other.last_job,
+            )));
         }
         if tx.view().sessions(owner)? >= max_sessions {
             return Ok(Reply::Rejected(Rejection::TooManySessions {
@@ -115,7 +115,7 @@ pub(crate) fn append<S: Store>(
     job.retention_ms = job.retention_ms.max(session.settings.retention_ms);
     if let Some(machine) = machine {
         // The session expires with this run, which may end before those that clients wait for.
-        let busy_until = session.active.values().flatten().max();
+        let busy_until = session.awaited_until_ms();
         job.retention_ms +=
             busy_until.map_or(0, |until| until.saturating_sub(tx.counters.steady_ms()));
         checkpoints::begin(tx, &mut session, job.id, machine)?;

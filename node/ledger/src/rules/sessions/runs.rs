@@ -51,7 +51,7 @@ pub(crate) fn refuses<S: Store>(
             None => recorded.id.number == 0,
         };
         if !has_place {
-            return Ok(Some(Rejection::KeyConflict { job: id }));
+            return Ok(Some(Rejection::no_place_in_session(id)));
         }
         if let Some(from) = &run.from
             && !checkpoints::is_stored(tx, spec.owner_name(), from)?
@@ -66,7 +66,7 @@ pub(crate) fn refuses<S: Store>(
         Some(previous_id) => match tx.view().job(previous_id)? {
             Some(previous) if previous.is_last_run() => Some(previous),
             // The session has been removed, or has continued with another run.
-            _ => return Ok(Some(Rejection::KeyConflict { job: previous_id })),
+            _ => return Ok(Some(Rejection::no_place_in_session(previous_id))),
         },
         None => None,
     };
