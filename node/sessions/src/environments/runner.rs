@@ -238,7 +238,7 @@ impl Builder {
         let mut plan = RunPlan::from(run);
         plan.limits.wall_ms = Some(wall_ms);
         plan.limits.cpu_ms = self.recipe.limits.cpu_ms;
-        // A lost plan is repeated here, from the checkpoint before it.
+        // A lost step is repeated here, from the checkpoint before it.
         plan.run.repeat = Repeat::Never;
         if let Action::Command(command) = &mut plan.run.action {
             command.mode = Mode::Background;
@@ -269,7 +269,7 @@ impl Builder {
                 StepOutcome::Saved(checkpoint) => return Ok(self.without_processes(checkpoint)),
                 StepOutcome::Lost(lost) => reason = lost,
             }
-            self.warn(format!("the plan was lost and is undone: {reason}"));
+            self.warn(format!("the step was lost and is undone: {reason}"));
         }
         Err(failed(format!("it was lost {ATTEMPTS} times: {reason}")))
     }
