@@ -3,6 +3,12 @@
 //! A machine is removed only after the ledger has parked its session. A run that is assigned meanwhile
 //! therefore either keeps the machine, or gets a new one with the last checkpoint. If the processes have
 //! been told to end, it waits for that checkpoint.
+//!
+//! This file observes and acts. [`decisions`] says what follows from an observation.
+
+mod decisions;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError};
@@ -14,34 +20,24 @@ use quorun_engine::jobs::DEADLINE;
 use quorun_engine::ledger;
 use quorun_engine::network::JobNetwork;
 use quorun_executor::machines::EndReason;
-use quorun_executor::machines::protocol::Status;
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::Session;
 use quorun_ledger::{Command, Reply, View};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
+use self::decisions::{Decision, KeeperState, Observation, is_final_state, is_overtaken};
 use super::Host;
-use super::hosted::{Hosted, Losses};
+use super::hosted::Hosted;
 
 /// Interval at which a machine is compared with the ledger, and saved if processes run in it.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 /// Interval at which the memory of a machine with processes is measured, and the node's bounds are checked.
 const MEASURE_EVERY: Duration = Duration::from_millis(500);
-/// Time that runs have to end by themselves on a node that is drained.
-const DRAIN_GRACE: Duration = Duration::from_secs(8);
 /// Time that processes have to end after SIGTERM.
 pub(super) const STOP_GRACE: Duration = Duration::from_secs(3);
 /// Time for which the segments of a checkpoint are offered to a storage that fails.
 const STORE_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// State of a machine's keeper between two checks.
-#[derive(Default)]
-struct KeeperState {
-    /// Start of the last checkpoint that is known to be committed.
-    saved: Option<Instant>,
-    draining_since: Option<Instant>,
-}
 
 impl Host {
     /// Looks after a machine until it ends.
@@ -99,8 +95,7 @@ impl Host {
         let id = hosted.id;
         let committed = ledger::read_few(&self.0.node.consensus, move |view| view.checkpoint(id));
         let committed = committed.await.ok().flatten();
-        let is_committed = committed.is_some_and(|committed| committed.segments == last.segments);
-        if is_committed && hosted.activity().loses == Losses::default() {
+        if is_final_state(&last, committed.as_ref(), hosted.activity().loses) {
             Ok(last)
         } else {
             Err(EndReason::Unexpected.to_string())
@@ -170,104 +165,49 @@ impl Host {
         }
     }
 
+    /// Looks at a container once, and saves, parks or evicts it.
     async fn check(&self, hosted: &Hosted, state: &mut KeeperState) -> Result<()> {
+        let Some(seen) = self.observe(hosted).await? else {
+            return Ok(());
+        };
+
+        match state.decide(&seen) {
+            Decision::Wait => Ok(()),
+            Decision::Save => {
+                let began = Instant::now();
+                state.saved = None;
+                self.save_between_runs(hosted, &seen.session).await?;
+                state.saved = Some(began);
+                Ok(())
+            }
+            Decision::Park => self.park_unless_postponed(hosted).await,
+            Decision::Evict(reason) => self.evict(hosted, reason, STOP_GRACE).await,
+        }
+    }
+
+    /// Collects the facts for a decision. Returns `None` if the ledger has given the container up.
+    async fn observe(&self, hosted: &Hosted) -> Result<Option<Observation>> {
+        let node = &self.0.node;
         // This comes first, because it can wait.
         let must_leave = self.must_leave(hosted).await;
         let status = hosted.status().await;
         let status = status.inspect_err(|_| hosted.machine.ended().cancel())?;
         let Some(session) = self.follow_ledger(hosted).await? else {
-            return Ok(());
+            return Ok(None);
         };
-        let activity = {
-            let mut activity = hosted.activity();
-            activity.idle = Duration::from_secs(session.settings.idle_s.into());
-            activity.clone()
-        };
+        hosted.activity().idle = Duration::from_secs(session.settings.idle_s.into());
 
         let is_draining = must_leave || self.is_draining().await;
-        if is_draining {
-            state.draining_since.get_or_insert_with(Instant::now);
-        } else {
-            state.draining_since = None;
-        }
-        if let Some(reason) = self.reason_to_stop(hosted, &session, &status, state) {
-            return self.evict(hosted, reason, STOP_GRACE).await;
-        }
-
-        // A run that is repeated must begin with the files that it had the first time.
-        let may_be_awaited = activity.may_be_awaited.is_some_and(|(job, until)| {
-            let is_alone = session.active.keys().eq([&job]);
-            is_alone && !session.partly_saved.contains(&job) && Instant::now() < until
-        });
-        if session.has_awaited_run() || may_be_awaited {
-            return Ok(());
-        }
-
-        // The ledger has the requests that other nodes have answered.
-        let unasked_ms = self
-            .0
-            .node
-            .consensus
-            .steady_ms()
-            .saturating_sub(session.used_ms);
-        let unused_for = activity
-            .used
-            .elapsed()
-            .min(Duration::from_millis(unasked_ms));
-        let is_unused = activity.users == 0 && unused_for >= activity.idle;
-        if is_unused && status.processes.is_empty() {
-            return self.park_unless_postponed(hosted).await;
-        }
-
-        // Threads of the kernel count among the variables that a restore loses.
-        if !status.processes.is_empty()
-            || activity.loses != Losses::default()
-            || state.saved < Some(activity.used)
-        {
-            let began = Instant::now();
-            state.saved = None;
-            self.save_between_runs(hosted, &session).await?;
-            state.saved = Some(began);
-        }
-        Ok(())
-    }
-
-    /// Returns why the processes of a session must end now, if they must.
-    fn reason_to_stop(
-        &self,
-        hosted: &Hosted,
-        session: &Session,
-        status: &Status,
-        state: &KeeperState,
-    ) -> Option<EndReason> {
-        let node = &self.0.node;
-        let now_ms = node.consensus.steady_ms();
-        let is_quiet = session.active.is_empty();
-        let drained_for = state.draining_since.map(|since| since.elapsed());
-        let is_overdue = drained_for.is_some_and(|time| is_quiet || time >= DRAIN_GRACE);
-        let expires_ms = session
-            .used_ms
-            .saturating_add(session.settings.retention_ms);
-
-        if session.settings.until_ms.is_some_and(|end| end <= now_ms) {
-            Some(EndReason::TimeOver)
-        } else if session.has_awaited_run() {
-            // A node that ends gives such runs back, and another one repeats them from the last
-            // checkpoint. That would lose the writes of other processes, and of runs that are not repeated.
-            let activity = hosted.activity();
-            let loses_work = session.has_background_run()
-                || !activity.only_once.is_empty()
-                || !session.partly_saved.is_empty()
-                || activity.loses.processes && !status.processes.is_empty();
-            (is_overdue && loses_work && node.membership.draining())
-                .then_some(EndReason::NodeLeaves)
-        } else if is_overdue {
-            Some(EndReason::NodeLeaves)
-        } else if !is_quiet && now_ms > expires_ms {
-            Some(EndReason::Expired)
-        } else {
-            None
-        }
+        let activity = hosted.activity().clone();
+        Ok(Some(Observation {
+            session,
+            activity,
+            has_processes: !status.processes.is_empty(),
+            is_draining,
+            node_ends: node.membership.draining(),
+            now: Instant::now(),
+            steady_ms: node.consensus.steady_ms(),
+        }))
     }
 
     /// Commits a checkpoint if something has changed, unless a run has begun since `session` was read.
@@ -281,14 +221,7 @@ impl Host {
         let is_new = checkpoint.as_ref().ok().map(|new| new.version) != current;
 
         let now = self.record(hosted).await?;
-        let is_overtaken = |now: &Session| {
-            let may_be_awaited = hosted.activity().may_be_awaited;
-            now.has_awaited_run()
-                || may_be_awaited.is_some_and(|(job, _)| {
-                    now.active.keys().eq([&job]) && !session.active.contains_key(&job)
-                })
-        };
-        if is_new && now.is_some_and(|now| !is_overtaken(&now)) {
+        if is_new && now.is_some_and(|now| !is_overtaken(session, &now, &hosted.activity())) {
             self.commit(hosted, checkpoint, false).await?;
         }
         Ok(())
