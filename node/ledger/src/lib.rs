@@ -36,8 +36,8 @@
 //! - [`fair_queue`] defines the turns of owners in the queue. [`counters`] holds their state.
 //! - [`command`] defines the commands and their replies, [`event`] the events that applying them
 //!   emits.
-//! - `rules` applies batches, and begins with the life of a job. `gate` says which version of the
-//!   rules each command and each field needs.
+//! - `rules` applies batches. It implements the commands by subject, and the life of a job is in
+//!   `rules/jobs`. `gate` says which version of the rules each command and each field needs.
 //! - [`keys`] defines the layout of the records, `records` the list of their types, [`hash`] the hash
 //!   over them.
 //! - [`store`] is the trait through which records are read. [`transaction`] collects the writes on

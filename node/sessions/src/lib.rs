@@ -31,7 +31,7 @@
 //! - `containers` carries out runs in one container, and makes its checkpoints.
 //! - `released` reads the forms of released versions.
 //! - `archive` reads the files in a checkpoint.
-//! - `dockerfile`, `policy`, `step` and `error` need no I/O.
+//! - `dockerfile`, `policy`, `run_plan` and `error` need no I/O.
 //!
 //! The tests in `tests/simulation` run the engine and the host on a simulated network.
 
@@ -44,8 +44,8 @@ mod host;
 mod image_holds;
 mod policy;
 mod released;
+mod run_plan;
 mod service;
-mod step;
 
 pub use archive::{Archive, Entry, PIECE};
 pub use containers::WHOLE_OUTPUT;
@@ -53,13 +53,12 @@ pub use dockerfile::Dockerfile;
 pub use error::Error;
 pub use host::{Host, HostParts};
 pub use policy::{Policy, Sizes};
-pub use quorun_warden::checkpoint;
 pub use quorun_warden::protocol::machine::{FileInfo, HOME, Process, Status, USER};
-pub use service::changes::{Change, Diff, Difference};
+pub use run_plan::{LANGUAGES, RunPlan, check_language, session_limits};
+pub use service::changes::{Change, Diff, Difference, RunState};
 pub use service::live::RunningCommand;
 pub use service::reading::{FileStream, Place};
 pub use service::run::{Run, Source};
 pub use service::{BUSY_TIMEOUT, Parts, Sessions, User, deadline};
-pub use step::{LANGUAGES, Step, check_language, session_limits};
 
 pub use crate::containers::{Completeness, Loss, LossKind, Restored, RunReport};

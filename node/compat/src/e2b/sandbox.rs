@@ -15,7 +15,7 @@ use quorun_http::request::idempotency::idempotency;
 use quorun_http::v1::sessions::SessionClient;
 use quorun_ledger::session::{Session, SessionLimits, SessionSettings};
 use quorun_model::IdempotencyKey;
-use quorun_sessions::Step;
+use quorun_sessions::RunPlan;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -182,9 +182,9 @@ pub async fn create(client: SessionClient, headers: HeaderMap, body: Body, defau
         ..sessions.default_settings()
     };
     Sandbox::live(&client, &mut settings, seconds);
-    let mut first = Step {
+    let mut first = RunPlan {
         key,
-        ..Step::default()
+        ..RunPlan::default()
     };
     let session = match point {
         Some(point) => {

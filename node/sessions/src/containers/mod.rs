@@ -9,10 +9,12 @@
 //! in the kernel, a process that stays (`cells`).
 //!
 //! Each run has a `report` with each `loss`, such as those in the `notice` of a restore. The caller
-//! decides which session has a machine, when it has to `stop`, and commits the checkpoints.
+//! decides which session has a machine, when it has to `stop` and with which `end_reason`, and commits
+//! the checkpoints.
 
 mod cells;
 mod clock;
+mod end_reason;
 mod entrypoint;
 mod loss;
 mod machine;
@@ -28,8 +30,9 @@ mod stop;
 mod supervision;
 mod verdict;
 
-pub use self::loss::{Loss, LossKind, MACHINE_ENDED};
+pub use self::end_reason::EndReason;
+pub use self::loss::{Loss, LossKind};
 pub use self::machine::Machine;
 pub use self::printed::WHOLE_OUTPUT;
 pub use self::report::{Completeness, Restored, RunReport};
-pub use self::run::{RunOutcome, Work};
+pub use self::run::{AssignedRun, RunOutcome};

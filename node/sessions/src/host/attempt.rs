@@ -26,7 +26,7 @@ use uuid::Uuid;
 use super::hosted::{Hosted, InUse, Losses};
 use super::requests::{incoming, outgoing};
 use super::{Host, MACHINE_LIMIT, not_run};
-use crate::containers::{RunOutcome, RunReport, Work};
+use crate::containers::{AssignedRun, RunOutcome, RunReport};
 use crate::released::request;
 
 /// Time for which a client is taken to wait for a command, if its API does not say. That is how long
@@ -37,7 +37,7 @@ const PROBABLY_AWAITED: Duration = Duration::from_secs(60);
 struct Assignment {
     session: Session,
     number: u32,
-    /// See [`Work::is_partly_saved`].
+    /// See [`AssignedRun::is_partly_saved`].
     is_partly_saved: bool,
 }
 
@@ -201,7 +201,7 @@ impl Host {
             hosted.activity().may_be_awaited = Some((task.job, until));
         }
 
-        let work = Work {
+        let assigned = AssignedRun {
             task: &task,
             spec,
             settings,
@@ -210,7 +210,7 @@ impl Host {
             is_partly_saved: assignment.is_partly_saved,
         };
         let outcome = machine
-            .run(work, (streams.output, streams.interaction), cancel)
+            .run(assigned, (streams.output, streams.interaction), cancel)
             .await;
         hosted.activity().only_once.remove(&task.job);
         let RunOutcome {
@@ -225,7 +225,7 @@ impl Host {
             result.output.network = network.connections();
         }
 
-        let parks = self.note_end_of_run(hosted, &work, &report, &checkpoint);
+        let parks = self.note_end_of_run(hosted, &assigned, &report, &checkpoint);
         let (saved, new_files) = self
             .to_commit(hosted, checkpoint, parks)
             .await
@@ -243,7 +243,7 @@ impl Host {
     fn note_end_of_run(
         &self,
         hosted: &Hosted,
-        work: &Work<'_>,
+        assigned: &AssignedRun<'_>,
         report: &RunReport,
         checkpoint: &Result<Checkpoint, String>,
     ) -> bool {
@@ -253,13 +253,13 @@ impl Host {
             return true;
         }
 
-        let is_unwanted = work.settings.idle_s == 0 || self.0.node.max_machines == 0;
+        let is_unwanted = assigned.settings.idle_s == 0 || self.0.node.max_machines == 0;
         // The keeper then tries to save them again, and parks the session.
         let lacks_files = report.not_saved.is_some()
             && checkpoint
                 .as_ref()
                 .is_ok_and(|saved| saved.stopped.is_some());
-        is_unwanted && !lacks_files && !loses.processes && work.spec.action != Action::Wake
+        is_unwanted && !lacks_files && !loses.processes && assigned.spec.action != Action::Wake
     }
 
     async fn assignment_of(&self, task: &Task) -> Result<Assignment, NotRun> {

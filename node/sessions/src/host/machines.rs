@@ -22,10 +22,9 @@ use tokio::sync::{Notify, RwLock, Semaphore};
 use tokio::time::Instant;
 
 use super::hosted::{Activity, Hosted, InUse, Losses};
-use super::keeper::GIVEN_UP;
 use super::requests::MAX_CALLS;
 use super::{Host, HostParts, not_run};
-use crate::containers::Machine;
+use crate::containers::{EndReason, Machine};
 
 /// Number of images and environments that the node tells the ledger of.
 const CACHED: usize = 48;
@@ -118,7 +117,7 @@ impl Host {
                     return Ok(InUse::new(hosted));
                 }
             }
-            hosted.machine.end(GIVEN_UP);
+            hosted.machine.end(EndReason::GivenUp);
         }
 
         let saved = ledger::read_few(&self.0.node.consensus, move |view| view.checkpoint(id));
@@ -256,9 +255,7 @@ impl Host {
         let committed = self.commit(hosted, saved.clone(), false).await;
         committed.map_err(not_run)?;
 
-        hosted
-            .machine
-            .end("the session has moved to the standard image");
+        hosted.machine.end(EndReason::ImageReplaced);
         saved.map_err(not_run)
     }
 }

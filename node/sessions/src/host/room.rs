@@ -26,6 +26,7 @@ use uuid::Uuid;
 
 use super::Host;
 use super::hosted::{Hosted, Losses};
+use crate::containers::EndReason;
 
 /// Memory that a container takes outside its own limit, in bytes.
 const OVERHEAD: u64 = 12 << 20;
@@ -34,8 +35,6 @@ const ROOM_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Time in which the processes of a session that gives way must end.
 const GRACE: Duration = Duration::from_secs(1);
-const NO_MEMORY: &str = "the node's memory for sessions is used up (--session-memory-mb)";
-const NO_MACHINE: &str = "the node has too many live sessions (--live-sessions)";
 
 /// The resource of which the node has too little.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,10 +46,10 @@ enum Shortage {
 }
 
 impl Shortage {
-    const fn reason(self) -> &'static str {
+    const fn reason(self) -> EndReason {
         match self {
-            Self::Memory => NO_MEMORY,
-            Self::Machines => NO_MACHINE,
+            Self::Memory => EndReason::NoMemory,
+            Self::Machines => EndReason::TooManySessions,
         }
     }
 }
@@ -339,7 +338,7 @@ impl Host {
         if is_announced {
             self.announce_wait(task, None).await;
         }
-        waited.map_err(|_| NotRun::Node(NO_MEMORY.to_owned()))
+        waited.map_err(|_| NotRun::Node(EndReason::NoMemory.to_string()))
     }
 
     /// Records in the ledger what a run waits for, or that it waits no longer.

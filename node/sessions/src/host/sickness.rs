@@ -16,7 +16,7 @@ use tracing::warn;
 use super::hosted::{Hosted, Losses};
 use super::keeper::STOP_GRACE;
 use super::{Host, not_run};
-use crate::containers::Machine;
+use crate::containers::EndReason;
 
 /// Time in which a machine must answer while the container engine fails.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -102,7 +102,7 @@ impl Host {
         if is_in_use || activity.loses != Losses::default() && !self.must_leave(&hosted).await {
             return Ok(());
         }
-        if let Err(error) = self.evict(&hosted, Machine::NODE_LEAVES, STOP_GRACE).await {
+        if let Err(error) = self.evict(&hosted, EndReason::NodeLeaves, STOP_GRACE).await {
             warn!(session = %hosted.id, %error, "a session leaves with its previous checkpoint");
         }
         Err(not_run(reason))
