@@ -129,7 +129,7 @@ select_tests() { # WORD...
         TEST_TARGETS=(--workspace "${programs[@]}")
     elif ((${#crates[@]} > 0 && ${#programs[@]} == 0)); then
         TEST_TARGETS=(--package=quorun-features "${crates[@]}" --tests)
-        [[ " $* " != *" quorun-executor "* ]] || TEST_TARGETS=(--package=quorun-features "${crates[@]}" --lib --bins --test='*')
+        [[ " $* " != *" quorun-judge "* ]] || TEST_TARGETS=(--package=quorun-features "${crates[@]}" --lib --bins --test='*')
     fi
 }
 

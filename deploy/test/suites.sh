@@ -3,8 +3,8 @@
 readonly SUITES=(lint cluster sandbox clients deploy containerd upgrade)
 
 # The test programs that `cargo test` leaves out, and the options with which cargo builds them.
-readonly SUITE_PROGRAMS=(quorun-executor::integration quorun-tests quorun-tests::cluster)
-readonly SUITE_TARGETS=(--package=quorun-{features,executor,tests} --lib --test={cluster,integration})
+readonly SUITE_PROGRAMS=(quorun-judge::integration quorun-tests quorun-tests::cluster)
+readonly SUITE_TARGETS=(--package=quorun-{features,judge,tests} --lib --test={cluster,integration})
 
 # The suites that have a directory in tests/tests. It is the first part of their tests' paths.
 readonly RUST_SUITES=(cluster sandbox clients upgrade)
@@ -27,7 +27,7 @@ filter_of() { # SUITE|quick
     case $1 in
         quick) echo "not ($(printf 'binary_id(=%s) | ' "${SUITE_PROGRAMS[@]}") none())" ;;
         cluster) echo "$directory | binary_id(=quorun-tests)" ;;
-        sandbox) echo "$directory | binary_id(=quorun-executor::integration)" ;;
+        sandbox) echo "$directory | binary_id(=quorun-judge::integration)" ;;
         *) echo "$directory" ;;
     esac
 }

@@ -15,7 +15,18 @@ ROOT = Path(__file__).resolve().parents[2]
 NOT_MODULES = {"lib", "main", "simulation", "fuzz", "tests"}
 # From the lowest floor up. A module may import only from lower ones.
 FLOORS = {
-    "executor": [{"attempt", "options"}, {"abilities"}, {"backends"}, {"sandboxes"}, {"running"}, {"judging", "machines"}, {"executor"}],
+    "judge": [{"running"}, {"judging"}, {"judge"}],
+    "sandbox": [
+        {"attempt", "directories", "health", "kernel", "options", "own_images"},
+        {"warden", "warden_client"},
+        {"types"},
+        {"image_store"},
+        {"backend"},
+        {"backends"},
+        {"failure", "pool"},
+        {"containers", "probe"},
+        {"sandboxes"},
+    ],
 }
 
 

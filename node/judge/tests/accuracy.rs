@@ -1,7 +1,7 @@
 //! Compares the memory and CPU time that Quorun reports for a program with the figures of GNU time.
 //! They must agree within 10%.
 //!
-//! `cargo test -p quorun-executor --release --test integration accuracy:: -- --nocapture --test-threads 1`
+//! `cargo test -p quorun-judge --release --test integration accuracy:: -- --nocapture --test-threads 1`
 //! prints the figures.
 //!
 //! The image does not contain GNU time, so a few lines of C (`bare`: fork, exec, wait4) replace it.

@@ -57,6 +57,7 @@ pub mod keys;
 pub mod node;
 pub mod owner;
 pub mod problem;
+mod record;
 mod records;
 pub mod rejudging;
 mod rules;
@@ -81,7 +82,7 @@ pub use hash::StateHash;
 pub use node::{Admission, Node};
 pub use owner::OwnerLoad;
 pub use problem::{Manifest, Problem, ProblemContent, ProblemLimits};
-pub use records::Record;
+pub use record::Record;
 pub use rules::{
     KNOWN_TO_ALL, MAX_DIFFERENT_NEEDS, MAX_LANGUAGES, MAX_PROBLEMS, MAX_REJUDGINGS,
     MAX_REJUDGINGS_OF_OWNER, PURGED_MS, first_commands, next_rules, salvage,

@@ -18,26 +18,13 @@ use crate::grades::{Grade, GradeTotals, Migration, Report};
 use crate::node::{Admission, Node};
 use crate::owner::{EndUserLoad, FileCharge, OwnerLoad};
 use crate::problem::{Manifest, Problem};
+use crate::record::Record;
 use crate::rejudging::{RejudgedJob, Rejudging};
 use crate::session::Session;
 use crate::settings::Settings;
 use crate::token::{StoredToken, TokenKey, TokenTotals};
 use crate::usage::{Meter, OwnerUsage, Usage};
 use crate::view::KeyRecord;
-
-/// A type whose encoding is compiled once, in this crate. The generic functions of the codec are compiled
-/// again in every crate that calls them.
-pub trait Record: Sized {
-    /// Encodes the value, as [`encode`] does.
-    #[must_use]
-    fn to_record(&self) -> Vec<u8>;
-
-    /// Decodes a value, as [`decode`] does.
-    ///
-    /// # Errors
-    /// Returns an error if the bytes are not a value of this type in a known version.
-    fn from_record(bytes: &[u8]) -> Result<Self, DecodeError>;
-}
 
 macro_rules! records {
     ($($type:ty),+ $(,)?) => {$(

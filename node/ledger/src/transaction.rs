@@ -13,7 +13,7 @@ use crate::counters::Counters;
 use crate::event::Event;
 use crate::keys;
 use crate::node::Node;
-use crate::records::Record;
+use crate::record::Record;
 use crate::store::{Pair, Store, StoreError, Writes};
 use crate::tombstone_cache::TombstoneCache;
 use crate::view::View;

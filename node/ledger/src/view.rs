@@ -40,7 +40,7 @@ use crate::counters::Counters;
 use crate::keys;
 use crate::node::{Admission, Node};
 use crate::owner::OwnerLoad;
-use crate::records::Record;
+use crate::record::Record;
 use crate::settings::Settings;
 use crate::store::{Store, StoreError};
 

@@ -463,7 +463,7 @@ pub struct Settings {
     /// Other addresses for peers, HOST:PORT=HOST:PORT,... (only for tests)
     #[arg(long, hide = true, value_name = "LIST")]
     pub dial_override: Option<String>,
-    /// Log level: error, warn, info, debug, trace; or a filter such as info,quorun_executor=debug
+    /// Log level: error, warn, info, debug, trace; or a filter such as info,quorun_sandbox=debug
     #[arg(long, value_name = "FILTER", default_value = "info")]
     pub log: String,
     /// Write the log as JSON, one object per line

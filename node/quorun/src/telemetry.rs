@@ -24,7 +24,7 @@ pub fn init(text: &str, json: bool) -> anyhow::Result<()> {
         text.to_owned()
     };
     let filter = EnvFilter::try_new(full).with_context(|| {
-        format!("--log \"{text}\" is not a filter; for example info, or info,quorun_executor=debug")
+        format!("--log \"{text}\" is not a filter; for example info, or info,quorun_sandbox=debug")
     })?;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)

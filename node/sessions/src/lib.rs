@@ -53,6 +53,7 @@ pub use dockerfile::Dockerfile;
 pub use error::Error;
 pub use host::{Host, HostParts};
 pub use policy::{Policy, Sizes};
+pub use quorun_warden::checkpoint;
 pub use quorun_warden::protocol::machine::{FileInfo, HOME, Process, Status, USER};
 pub use run_plan::{LANGUAGES, RunPlan, check_language, session_limits};
 pub use service::changes::{Change, Diff, Difference, RunState};

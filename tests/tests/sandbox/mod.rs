@@ -3,6 +3,7 @@
 mod attacks;
 mod attacks_zygotes;
 mod calls;
+mod capabilities;
 mod chaos;
 pub(crate) mod class;
 mod docker;

@@ -35,7 +35,7 @@
 //!    the queue and the owner have room. It assigns an attempt to a node with a free slot, now or
 //!    when another job ends. The client has its answer, or waits for the job's end.
 //!
-//! 6. **Execution** ([`crate::worker`], `quorun_executor`, the warden). The worker of that node
+//! 6. **Execution** ([`crate::worker`], `quorun_judge`, the warden). The worker of that node
 //!    finds the attempt in its copy of the ledger. [`crate::job_executor`] adds the test cases of the
 //!    problem and fetches stored files. The executor compiles the program, runs it in a sandbox
 //!    once or for each test case, and judges the output. Live output goes to the clients that

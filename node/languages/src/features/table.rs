@@ -57,7 +57,7 @@ pub(super) enum Trial {
 const PYTHON_39: &str = "Python 3.9 or newer";
 const NODE_18: &str = "Node 18 or newer";
 const JAVA_17: &str = "Java 17 or newer";
-const GCC: &str = "a newer GCC with its standard library";
+const GCC: &str = "GCC and its standard library, new enough for the language's dialect";
 pub(super) const NEWER: &str = "a newer or more complete toolchain";
 const NODE_LIBRARIES: &str = "lodash and datastructures-js (npm install -g lodash @datastructures-js/{deque,heap,linked-list,priority-queue,queue,set,stack} priority-queue-5@npm:@datastructures-js/priority-queue@5)";
 

@@ -1,3 +1,5 @@
+use std::collections::BTreeSet;
+
 use super::table::NEWER;
 use super::*;
 use crate::frameworks;
@@ -89,15 +91,45 @@ fn job_with_its_own_framework_needs_none() {
     assert!(Feature::of_job(&cpp, &spec.checker, &other).is_some());
 }
 
+/// Returns the language, feature and needs that each row of the manual's table stands for.
+fn rows_of_manual() -> BTreeSet<(String, String, String)> {
+    let manual = include_str!("../../../../docs/reference/features.md");
+    let (_, table) = manual
+        .split_once("| language | feature | needs |\n")
+        .unwrap();
+
+    let mut rows = BTreeSet::new();
+    let mut languages = "";
+    for line in table.lines().skip(1).take_while(|line| !line.is_empty()) {
+        let cells = Vec::from_iter(line.split('|').map(str::trim));
+        if !cells[1].is_empty() {
+            languages = cells[1];
+        }
+        for language in languages.split(", ") {
+            for feature in cells[2].split(", ") {
+                let feature = feature.trim_matches('`');
+                rows.insert((language.to_owned(), feature.to_owned(), cells[3].to_owned()));
+            }
+        }
+    }
+    rows
+}
+
 #[test]
 fn manual_has_the_table() {
-    let manual = include_str!("../../../../docs/reference/features.md");
+    let mut rows = BTreeSet::new();
     for row in TABLE.iter().filter(|row| row.needs != NEWER) {
-        let has_row = manual
-            .lines()
-            .any(|line| line.contains(&format!("`{}`", row.feature)) && line.contains(row.needs));
-        assert!(has_row, "{}: {}", row.feature, row.needs);
+        let language = match row.family {
+            Some(Family::Cpp) => "C++".to_owned(),
+            Some(family) => format!("{family:?}"),
+            None => "SQL".to_owned(),
+        };
+        rows.insert((language, row.feature.to_string(), row.needs.to_owned()));
     }
+
+    let manual = rows_of_manual();
+    let differences = Vec::from_iter(manual.symmetric_difference(&rows));
+    assert!(differences.is_empty(), "{differences:#?}");
 }
 
 #[test]

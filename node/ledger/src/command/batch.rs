@@ -7,7 +7,7 @@ use quorun_model::time::Stopwatch;
 use serde::{Deserialize, Serialize};
 
 use super::{Command, QueueBound};
-use crate::records::Record as _;
+use crate::record::Record as _;
 
 /// One entry of the Raft log: a sequence of commands that the leader's proposer has packed
 /// together.

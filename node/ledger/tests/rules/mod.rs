@@ -2,6 +2,7 @@
 
 mod attempts;
 mod callbacks;
+mod capabilities;
 mod declines;
 mod end_users;
 mod gate;

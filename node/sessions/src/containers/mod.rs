@@ -28,6 +28,8 @@ mod saving;
 mod size;
 mod stop;
 mod supervision;
+#[cfg(test)]
+mod tests;
 mod verdict;
 
 pub use self::end_reason::EndReason;

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use quorun_model::job::{
     Job, JobId, JobResult, JobSpec, JobState, MACHINE, Outcome, Output, Verdict,
 };
-use quorun_model::{NodeId, RULES_RECORDS};
+use quorun_model::{Capability, NodeId, RULES_RECORDS, RULES_SAFE_DEFAULTS};
 use uuid::Uuid;
 
 use super::checkpoints;
@@ -199,6 +199,8 @@ struct Rank {
     has_declined_run: bool,
     has_failed_run: bool,
     has_failed_session: bool,
+    /// Clients expect ports without asking for them.
+    lacks_loopback: bool,
     /// Reserved parts of its memory and its processors, in thousandths, plus [`CACHED_BONUS`] for
     /// each key that it has not cached.
     load: u64,
@@ -267,8 +269,8 @@ fn read_demand<S: Store>(
     })
 }
 
-/// Prefers a node that is large enough, and has given the least parts of its memory and its
-/// processors to sessions.
+/// Prefers a node that is large enough, has a loopback, and has given the least parts of its memory and
+/// its processors to sessions.
 fn choose_node<S>(
     tx: &Transaction<S>,
     session: &Session,
@@ -300,6 +302,8 @@ fn choose_node<S>(
             has_declined_run: job.declined_by.contains(&node.id),
             has_failed_run: job.failed_on.contains(&node.id),
             has_failed_session: session.failed_on.contains(&node.id),
+            lacks_loopback: tx.counters.rules >= RULES_SAFE_DEFAULTS
+                && !node.has(Capability::Loopback),
             load: memory_part + processor_part + uncached.count() as u64 * CACHED_BONUS,
             has_had_turn: node.id <= tx.counters.turn,
             id: node.id,

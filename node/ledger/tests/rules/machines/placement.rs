@@ -3,10 +3,11 @@
 use quorun_ledger::session::SessionSettings;
 use quorun_ledger::{Command, Transaction};
 use quorun_model::checkpoint::Checkpoint;
-use quorun_model::{JobState, NodeId};
+use quorun_model::{Capabilities, JobState, NodeId};
 
 use super::fixture::{Cluster, saved};
 use crate::common::{id, node_up, submit};
+use crate::rules::capabilities::node_with;
 use crate::rules::session_records::settings;
 
 /// Wakes `count` new sessions of 256 MiB, and returns their nodes.
@@ -24,6 +25,16 @@ fn sessions_are_spread_by_memory() {
     cluster.offer(1, 1024, &[]);
     cluster.offer(2, 3072, &[]);
     assert_eq!(wake(&mut cluster, &settings(), 8), [1, 2, 2, 2, 1, 2, 2, 2]);
+}
+
+#[test]
+fn sessions_go_to_nodes_with_a_loopback_while_there_is_one() {
+    let mut cluster = Cluster::new();
+    cluster.apply(node_with(1, 2, Capabilities::NONE));
+    assert_eq!(wake(&mut cluster, &settings(), 3), [2, 2, 2]);
+
+    cluster.ledger.eligible = [1].into();
+    assert_eq!(wake(&mut cluster, &settings(), 1), [1]);
 }
 
 #[test]

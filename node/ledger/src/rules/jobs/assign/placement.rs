@@ -1,7 +1,7 @@
 //! Placement: assigns queued jobs to free slots at the end of every batch.
 //!
-//! The level scheduler chooses the level of the queue ([`quorun_model::priority`]). Within the level, the
-//! first job that any free node can run is next. If two owners have jobs with the same queue key in
+//! The level scheduler chooses the level of the queue ([`quorun_model::priority`]). Within the level,
+//! the first job that any free node can run is next. If two owners have jobs with the same queue key in
 //! a round, the job with the smaller ID wins. So a job, or a whole level of jobs, that no free node
 //! can run does not delay the others. The job may leave its place to another one of its owner, see
 //! [`turns`].
@@ -11,7 +11,8 @@
 //! go back to their node, see [`machines`](crate::rules::sessions::machines) and [`runs::home`].
 //!
 //! A job does not return to a node that has failed it while another eligible node can run it.
-//! It waits for that node, and the jobs behind it pass.
+//! It waits for that node, and the jobs behind it pass. If the node that has failed it had no loopback,
+//! the job goes to one that has.
 //!
 //! Placement does not read the whole queue, but the first job of each distinct
 //! [`Job::needs`](quorun_model::Job::needs) in each level, and one more for each assignment. The number of
@@ -20,9 +21,9 @@
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
-use quorun_model::NodeId;
 use quorun_model::job::{Job, JobId};
 use quorun_model::priority::Priority;
+use quorun_model::{Capability, NodeId, RULES_SAFE_DEFAULTS};
 
 use super::turns;
 use crate::node::Node;
@@ -79,7 +80,7 @@ pub(crate) fn place<S: Store>(
         // call for another.
         let runners = &heads[head].runners;
         let home = runs::home(tx, &job)?.filter(|home| runners.contains(home));
-        let node = if job.avoids(node) {
+        let node = if job.avoids(node) || wants_loopback(tx, &job) {
             least_busy(
                 &free,
                 &preferred_runners(tx, &job, runners),
@@ -127,11 +128,29 @@ fn preferred_runners<S>(tx: &Transaction<S>, job: &Job, runners: &[NodeId]) -> V
     if preferred.iter().any(|id| !job.avoids(*id)) {
         preferred.retain(|id| !job.avoids(*id));
     }
+
+    let has_loopback = |id: &NodeId| {
+        tx.nodes
+            .get(id)
+            .is_some_and(|node| node.has(Capability::Loopback))
+    };
+    if wants_loopback(tx, job) && preferred.iter().any(has_loopback) {
+        preferred.retain(has_loopback);
+    }
+
     if preferred.is_empty() {
         runners.to_vec()
     } else {
         preferred
     }
+}
+
+/// Returns whether a job has failed on a node without a loopback. Only a run shows that a program needs
+/// one, and its worker then gives the job back.
+fn wants_loopback<S>(tx: &Transaction<S>, job: &Job) -> bool {
+    let mut failed_on = job.failed_on.iter().filter_map(|id| tx.nodes.get(id));
+    tx.counters.rules >= RULES_SAFE_DEFAULTS
+        && failed_on.any(|node| !node.has(Capability::Loopback))
 }
 
 /// The first of the queued jobs that have the same needs and level.

@@ -13,7 +13,7 @@ use crate::counters::{AgeIndex, Counters, SizeMethod};
 use crate::environment::Environment;
 use crate::keys;
 use crate::problem::Problem;
-use crate::records::Record;
+use crate::record::Record;
 use crate::rejudging::{Phase, RejudgedJob};
 use crate::rules::files::{self, file_shares};
 use crate::rules::owners::tokens;

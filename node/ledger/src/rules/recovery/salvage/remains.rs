@@ -5,7 +5,7 @@ use std::fmt;
 use bytes::Bytes;
 
 use crate::keys;
-use crate::records::Record;
+use crate::record::Record;
 use crate::store::{MemoryStore, Pair, Store, StoreError};
 use crate::view::{self, View};
 
