@@ -35,6 +35,7 @@ mod stream;
 pub mod submissions;
 mod system;
 mod table;
+pub mod text_files;
 pub mod token;
 mod uploads;
 mod websocket;

@@ -3,6 +3,7 @@
 //! Only names and sizes are read when a package is opened. Nothing is unpacked: content is streamed
 //! to whoever needs it.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -10,8 +11,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 use parking_lot::Mutex;
+use quorun_text::encoding::{declares_code_page, searchable};
 use quorun_text::statement::is_picture;
-use quorun_text::unix;
+use quorun_text::{Encoding, decode, unix};
 use zip::ZipArchive;
 
 use crate::ReadOptions;
@@ -22,7 +24,6 @@ use crate::layout::{
 };
 use crate::lines::UnixLines;
 use crate::naming::{is_sample, is_secret, is_word_for_samples};
-use crate::utf8::Utf8;
 
 /// Maximum number of files in a package.
 const MAX_FILES: usize = 100_000;
@@ -30,6 +31,8 @@ const MAX_FILES: usize = 100_000;
 const MAX_TOTAL: u64 = 16 << 30;
 /// Maximum size of a file that is read into memory: settings and sources.
 pub const MAX_TEXT: u64 = 4 << 20;
+/// Maximum size of an input or an answer that is converted to UTF-8, which happens in memory.
+const MAX_CONVERTED: u64 = 256 << 20;
 /// Maximum length of a path, and of the target of a link, in bytes.
 const MAX_PATH: usize = 1024;
 /// Maximum number of folders in a path.
@@ -61,6 +64,10 @@ pub struct Files {
     pub(crate) unused: BTreeSet<String>,
     /// Arrangement of the files.
     pub layout: Layout,
+    /// Encoding of the texts that are not UTF-8.
+    pub encoding: Option<&'static Encoding>,
+    /// Paths of the inputs and answers.
+    pub(crate) cases: BTreeSet<String>,
 }
 
 #[derive(Clone)]
@@ -128,6 +135,8 @@ impl Files {
             warnings: Vec::new(),
             unused: BTreeSet::new(),
             layout,
+            encoding: options.encoding,
+            cases: BTreeSet::new(),
         };
         files.add(&root, found)?;
         Ok(files)
@@ -295,33 +304,76 @@ impl Files {
     }
 
     /// Writes the content of a file to `to`, piece by piece. Text with Windows line ends gets those
-    /// that the format requires, and loses its byte-order mark. UTF-16 in a plain folder becomes UTF-8.
-    /// Returns the number of bytes written.
+    /// that the format requires, and loses its byte-order mark. Returns the number of bytes written.
     ///
     /// # Errors
     /// Returns an error that names the file if it cannot be read, or is longer than it was.
     pub fn copy(&self, file: &PackageFile, to: &mut dyn Write) -> anyhow::Result<u64> {
         let mut lines = UnixLines::new(to);
-        // Other formats prescribe UTF-8.
-        let mut narrow = Utf8::new(&mut lines, self.layout == Layout::Plain);
-        let copied = self
-            .raw(&file.path, &mut narrow)
-            .and_then(|()| narrow.finish());
+        let copied = match self.converted(file) {
+            Ok(Some(text)) => lines.write_all(text.as_bytes()),
+            Ok(None) => self.raw(&file.path, &mut lines),
+            Err(error) => Err(error),
+        };
         let written = copied.and_then(|()| lines.finish());
         written.with_context(|| file.path.clone())
     }
 
-    fn raw(&self, path: &str, to: &mut dyn Write) -> io::Result<()> {
+    /// Returns the text of a file that is converted to UTF-8, or nothing if it keeps its bytes.
+    fn converted(&self, file: &PackageFile) -> io::Result<Option<String>> {
+        let named = self.encoding.filter(|_| self.cases.contains(&file.path));
+        // Other formats prescribe UTF-8, so all else in them is data, unless the user says otherwise.
+        if self.layout != Layout::Plain && named.is_none() {
+            return Ok(None);
+        }
+
+        let mut content = Vec::new();
+        self.beginning(&file.path, 2, &mut content)?;
+        let is_utf_16 = Encoding::for_bom(&content).is_some();
+        if is_utf_16 && file.size > MAX_CONVERTED {
+            let most = MAX_CONVERTED >> 20;
+            return Err(io::Error::other(format!(
+                "is UTF-16 and larger than {most} MiB; save it as UTF-8"
+            )));
+        }
+        if !is_utf_16 && (named.is_none() || file.size > MAX_CONVERTED) {
+            return Ok(None);
+        }
+
+        content.clear();
+        self.raw(&file.path, &mut content)?;
+        if is_utf_16 {
+            let text = decode(&content, None).map_err(io::Error::other)?;
+            return Ok(Some(text.into_owned()));
+        }
+        // A case can be binary, and a code page would accept any bytes.
+        let is_binary = |byte: &u8| byte.is_ascii_control() && !byte.is_ascii_whitespace();
+        if content.iter().any(is_binary) {
+            return Ok(None);
+        }
+        match decode(&content, named) {
+            Ok(Cow::Owned(text)) => Ok(Some(text)),
+            Ok(Cow::Borrowed(_)) | Err(_) => Ok(None),
+        }
+    }
+
+    /// Writes up to `length` bytes of a file to `to`, and returns their number.
+    fn beginning(&self, path: &str, length: u64, to: &mut dyn Write) -> io::Result<u64> {
         let entry = self.entries.get(path).ok_or(io::ErrorKind::NotFound)?;
-        let copied = match (&entry.place, &self.archive) {
+        match (&entry.place, &self.archive) {
             (Place::Member(index), Some(archive)) => {
                 let mut archive = archive.lock();
                 let mut member = archive.by_index(*index)?;
-                io::copy(&mut (&mut member).take(entry.size + 1), to)?
+                io::copy(&mut (&mut member).take(length), to)
             }
-            (Place::Path(path), _) => io::copy(&mut File::open(path)?.take(entry.size + 1), to)?,
-            (Place::Member(_), None) => return Err(io::ErrorKind::NotFound.into()),
-        };
+            (Place::Path(path), _) => io::copy(&mut File::open(path)?.take(length), to),
+            (Place::Member(_), None) => Err(io::ErrorKind::NotFound.into()),
+        }
+    }
+
+    fn raw(&self, path: &str, to: &mut dyn Write) -> io::Result<()> {
+        let entry = self.entries.get(path).ok_or(io::ErrorKind::NotFound)?;
+        let copied = self.beginning(path, entry.size + 1, to)?;
         if copied == entry.size {
             return Ok(());
         }
@@ -336,28 +388,30 @@ impl Files {
     /// # Errors
     /// Returns an error that names the file if it is not text, or too long for a text.
     pub fn text(&self, path: &str) -> anyhow::Result<String> {
-        self.text_or_reason(path)?
-            .map_err(|reason| anyhow::anyhow!("{path} {reason}"))
-    }
-
-    /// Returns the content of a file as text with Unix line ends, or the reason why it is none.
-    pub(crate) fn text_or_reason(&self, path: &str) -> anyhow::Result<Result<String, String>> {
         let Some(bytes) = self.bytes(path)? else {
             let most = MAX_TEXT >> 20;
-            return Ok(Err(format!(
-                "is larger than {most} MiB, too much for a text"
-            )));
+            bail!("{path} is larger than {most} MiB, too much for a text");
         };
-        let text = quorun_text::decode(&bytes, None).map_err(|error| error.to_string());
+        match decode(&bytes, self.encoding) {
+            Ok(text) => Ok(unix(text.into_owned())),
+            Err(error) => bail!("{path} {}", error.with_option()),
+        }
+    }
+
+    /// Returns a file of a program as text with Unix line ends, or nothing if it keeps its bytes.
+    pub(crate) fn source(&self, path: &str, is_source: bool) -> anyhow::Result<Option<String>> {
+        let Some(bytes) = self.bytes(path)? else {
+            return Ok(None);
+        };
+        let may_convert = || is_source && !declares_code_page(Path::new(path), &bytes);
+        let text = decode(&bytes, self.encoding.filter(|_| may_convert())).ok();
         Ok(text.map(|text| unix(text.into_owned())))
     }
 
     /// Returns a source in any encoding for a search of ASCII words, or nothing if it is too long.
     pub(crate) fn lossy_text(&self, path: &str) -> anyhow::Result<String> {
         let bytes = self.bytes(path)?.unwrap_or_default();
-        let text =
-            quorun_text::decode(&bytes, None).unwrap_or_else(|_| String::from_utf8_lossy(&bytes));
-        Ok(unix(text.into_owned()))
+        Ok(unix(searchable(&bytes).into_owned()))
     }
 
     pub(crate) fn bytes(&self, path: &str) -> anyhow::Result<Option<Vec<u8>>> {

@@ -33,7 +33,6 @@ mod settings;
 mod solutions;
 mod statement;
 mod timing;
-mod utf8;
 mod xml;
 mod yaml;
 
@@ -41,13 +40,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
+use quorun_text::Encoding;
 
 pub use files::{Files, PackageFile};
 pub use grader::GradingPlan;
 pub use grading::Scoring;
 pub use group::{Aggregation, Group, Test};
 pub use layout::{FUNCTION_FILE, Layout};
-pub use programs::PackageProgram;
+pub use programs::{PackageProgram, is_header, is_source};
 pub use rule::{Outcome, Rule, TestOutcome};
 pub use settings::{Limits, ProblemSettings};
 pub use solutions::Solution;
@@ -63,6 +63,8 @@ pub struct ReadOptions {
     pub links_within: Option<PathBuf>,
     /// Reading of the scores. By default it is DOMjudge's if a solution states a score in its way.
     pub scoring: Option<Scoring>,
+    /// Encoding of the settings, statements, sources and cases that are not UTF-8.
+    pub encoding: Option<&'static Encoding>,
 }
 
 /// A problem package.
@@ -110,7 +112,13 @@ impl Package {
     /// # Errors
     /// Returns the errors of [`read`](Self::read).
     pub fn read_with(path: &Path, options: &ReadOptions) -> anyhow::Result<Self> {
-        let files = Files::open(path, options)?;
+        let mut package = Self::read_files(Files::open(path, options)?, options)?;
+        let cases = package.tests().flat_map(|test| [&test.input, &test.answer]);
+        package.files.cases = cases.map(|file| file.path.clone()).collect();
+        Ok(package)
+    }
+
+    fn read_files(files: Files, options: &ReadOptions) -> anyhow::Result<Self> {
         let layout = files.layout;
         if layout == Layout::Polygon {
             return polygon::read(files);
@@ -372,7 +380,7 @@ impl Package {
     /// # Errors
     /// Returns an error that names the file if it cannot be read, or exceeds a limit.
     pub fn source(&self, file: &PackageFile) -> anyhow::Result<Option<String>> {
-        let mut text = self.files.text_or_reason(&file.path)?.ok();
+        let mut text = self.files.source(&file.path, is_source(&file.path))?;
         if file.path.ends_with("/testlib.h") {
             // Older versions count on a header that GCC 14 does not include by itself.
             text = text.map(|text| format!("#include <stdint.h>\n#line 1\n{text}"));

@@ -92,10 +92,17 @@ const LANGUAGES: [(&str, &str); 62] = [
 const SCRIPTS: [&str; 2] = ["build", "run"];
 
 /// Returns whether a file is a header of C or C++.
+#[must_use]
 pub fn is_header(name: &str) -> bool {
     [".h", ".hh", ".hpp", ".hxx", ".inc"]
         .iter()
         .any(|end| name.ends_with(end))
+}
+
+/// Returns whether a file is a source or a header, and not data.
+#[must_use]
+pub fn is_source(name: &str) -> bool {
+    is_header(name) || language(name).is_some()
 }
 
 /// Returns the language of a source by its extension. `.C` is C++, unlike `.c`.

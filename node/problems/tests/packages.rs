@@ -521,7 +521,7 @@ fn errors_name_the_file() {
         ),
         (
             new().with("problem.yaml", b"\xe9\xe8 = 1"),
-            "problem.yaml is not UTF-8: byte 0 is wrong, and it looks like windows-1252; save it as UTF-8",
+            "problem.yaml is not UTF-8: byte 0 is wrong; save it as UTF-8, or name its encoding, as in --encoding windows-1252",
         ),
         (
             new().with("domjudge-problem.ini", "\nspecial_compare='any'"),

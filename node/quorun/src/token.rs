@@ -12,6 +12,7 @@ use std::process::ExitCode;
 use anyhow::{Context, ensure};
 use clap::{Args, Subcommand};
 use quorun_api::words::TokenRole;
+use quorun_cli::text_files::TextArgs;
 use quorun_cli::token::{self as remote, IssueCommand, NewToken, TokenOptions};
 use quorun_cli::{print, println};
 use quorun_client::error::usage;
@@ -92,6 +93,8 @@ pub struct ImportArgs {
     /// Lifetime of tokens in the cluster, such as 120d [default: unlimited]
     #[arg(long, value_name = "TIME", value_parser = remote::seconds)]
     expires_in: Option<u64>,
+    #[command(flatten)]
+    text: TextArgs,
     #[command(flatten)]
     options: TokenOptions,
     #[command(flatten)]
@@ -263,8 +266,7 @@ fn append(path: &Path, entries: &[String]) -> anyhow::Result<()> {
 /// Reads the list, and finds the owners of its rows.
 fn read_list(args: &ImportArgs, existing: &[Existing]) -> anyhow::Result<Handout> {
     let list = || args.list.display().to_string();
-    let mut roster =
-        Roster::parse(&quorun_cli::run::test_files::text_of(&args.list)?).with_context(list)?;
+    let mut roster = Roster::parse(&args.text.read(&args.list)?).with_context(list)?;
     roster.group_by(args.owner.as_deref()).with_context(list)?;
     Handout::new(roster, existing, args.namesakes)
 }

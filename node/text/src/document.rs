@@ -1,4 +1,4 @@
-//! JSON and TOML files that people have written, in any Unicode encoding.
+//! JSON and TOML files that people have written, in UTF-8 or with a byte-order mark.
 
 use std::path::Path;
 
@@ -24,7 +24,12 @@ pub fn read_json(path: &Path) -> anyhow::Result<Value> {
 
 /// Reads a file as TOML, with the same conversion as [`read_json`].
 pub fn read_toml(path: &Path) -> anyhow::Result<Value> {
-    let value = toml::from_str(&text_of(path)?);
+    parse_toml(path, &text_of(path)?)
+}
+
+/// Like [`read_toml`], for a file whose text is read already.
+pub fn parse_toml(path: &Path, text: &str) -> anyhow::Result<Value> {
+    let value = toml::from_str(text);
     Ok(lower(value.with_context(|| {
         format!("{} is not TOML", path.display())
     })?))

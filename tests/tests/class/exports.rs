@@ -35,7 +35,7 @@ pub(super) async fn graded_by(cluster: SharedCluster, script: &str) -> String {
 #[test]
 async fn export_of_moodle_is_graded() {
     let script = r#"s=assignsubmission_file
-        put "x/=1_1_$s/week/src/twice.py" "\n# caf\xe9\n$right"; put "x/=1_1_$s/report.pdf" x
+        put "x/=1_1_$s/week/src/twice.py" "\n# café\n$right"; put "x/=1_1_$s/report.pdf" x
         put "x/b_2_$s/run.py" 'import helper'; put "x/b_2_$s/helper.py" "$right"; put x/b_2_assignsubmission_onlinetext/text.html x
         put a.py "$right"; python3 -m zipfile -c "x/b_3_${s}_work.zip" a.py
         put "x/c_4_$s/work.zip" broken; mkdir "x/d_5_$s"; put "x/e_6_$s/a.py" "$right"; put "x/e_6_$s/b.py" 'print(0)'

@@ -1,6 +1,7 @@
 //! A class: shared problems, unit tests, and the files that teachers have.
 
 mod collection;
+mod encodings;
 mod evidence;
 mod exports;
 mod folders;

@@ -46,12 +46,18 @@ async fn errors_name_the_file_of_the_student() {
     // Under its own name, this program would import itself.
     let done = run("random.py", "import random\nprint(random.choice('a'))").await;
     assert_eq!(out(&done), "a\n", "{done:?}");
-    // A source in a legacy encoding is read with a note, unless the program
-    // declares it.
+    // A source in a legacy encoding needs --encoding, unless the program declares it.
     let latin = |first: &str| [first.as_bytes(), b"print('\xe9t\xe9')\n"].concat();
     let program = home.join("latin.py").display().to_string();
     std::fs::write(&program, latin("")).expect("write");
     let done = quorun(home, &["run", &program, "--url", url]).await;
+    assert_eq!(done.status.code(), Some(2), "{done:?}");
+    assert!(err(&done).contains("latin.py is not UTF-8"), "{done:?}");
+    let done = quorun(
+        home,
+        &["run", &program, "--encoding", "latin1", "--url", url],
+    )
+    .await;
     assert!(err(&done).contains("windows-1252"), "{done:?}");
     assert_eq!(out(&done), "été\n", "{done:?}");
     std::fs::write(&program, latin("# coding: latin-1\n")).expect("write");

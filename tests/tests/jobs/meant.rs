@@ -13,20 +13,20 @@ async fn one_node() -> Cluster {
     Cluster::start(Plan::new(Executor::Process).nodes(1)).await
 }
 
-/// Returns a text as various editors save it: with and without a byte-order mark, in UTF-8 and
+/// Returns a text as various editors save it: in UTF-8 with and without a byte-order mark, and in
 /// UTF-16, with all line ends.
 fn saved(text: &str) -> Vec<Vec<u8>> {
     let mut all = Vec::new();
     for end in ["\n", "\r\n", "\r"] {
-        for mark in ["", "\u{feff}"] {
-            let text = format!("{mark}{}", text.replace('\n', end));
-            let wide = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect();
-            all.extend([
-                wide(u16::to_le_bytes),
-                wide(u16::to_be_bytes),
-                text.into_bytes(),
-            ]);
-        }
+        let text = text.replace('\n', end);
+        let marked = format!("\u{feff}{text}");
+        let wide = |bytes: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(bytes).collect();
+        all.extend([
+            wide(u16::to_le_bytes),
+            wide(u16::to_be_bytes),
+            marked.into_bytes(),
+            text.into_bytes(),
+        ]);
     }
     all
 }
@@ -67,7 +67,14 @@ async fn programs_are_read_as_editors_save_them() {
         .post("/lang/python", &b"print('\xe9t\xe9')"[..])
         .await;
     let problem = latin.problem(400, "not-utf8");
-    assert!(problem.to_string().contains("windows-1252"), "{problem}");
+    assert!(
+        problem.to_string().contains("save it as UTF-8"),
+        "{problem}"
+    );
+    let unmarked = Vec::from_iter("echo 1".encode_utf16().flat_map(u16::to_le_bytes));
+    let unmarked = client.post("/lang/bash", unmarked).await;
+    let problem = unmarked.problem(400, "not-utf8");
+    assert!(problem.to_string().contains("byte-order mark"), "{problem}");
     let request = client.request(Method::POST, "/lang/python");
     let declared = request.header("Content-Type", "text/plain; charset=Shift_JIS");
     let problem = client.send(declared.body(&b"# \x82\xb1"[..])).await;

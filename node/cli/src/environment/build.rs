@@ -10,9 +10,10 @@ use quorun_client::error::usage;
 use quorun_client::target::Target;
 use serde_json::{Map, json};
 
-use super::context::{Archive, read_text};
+use super::context::Archive;
 use super::{follow, path};
 use crate::run::job;
+use crate::text_files::TextArgs;
 use crate::uploads::Uploads;
 
 /// An environment to build.
@@ -51,6 +52,8 @@ pub struct BuildArgs {
     #[arg(long, value_name = "SECONDS")]
     ready_timeout_s: Option<u32>,
     #[command(flatten)]
+    text: TextArgs,
+    #[command(flatten)]
     target: Target,
 }
 
@@ -61,14 +64,14 @@ pub async fn build(args: &BuildArgs) -> anyhow::Result<ExitCode> {
         .file
         .clone()
         .unwrap_or_else(|| args.folder.join("Dockerfile"));
-    let text = read_text(&file).map_err(|error| usage(&error))?;
+    let text = args.text.read(&file).map_err(|error| usage(&error))?;
     let mut values = Map::new();
     for option in &args.build_arg {
         let (name, value) = job::pair("--build-arg", option)?;
         values.insert(name.to_owned(), value.into());
     }
     let limits = job::limits(&args.limit)?;
-    let archive = Archive::of(&args.folder, &file).map_err(|error| usage(&error))?;
+    let archive = Archive::of(&args.folder, &file, args.text).map_err(|error| usage(&error))?;
     let label = format!("the files of {}", args.folder.display());
     let context = Uploads::new(&client)
         .file_as(&archive.path, label)

@@ -10,6 +10,7 @@ use quorun_patterns::IgnoreRules;
 use tar::{EntryType, Header};
 
 use crate::system;
+use crate::text_files::TextArgs;
 
 const IGNORE_FILE: &str = ".dockerignore";
 
@@ -28,7 +29,7 @@ struct Packer<'a> {
 
 impl Archive {
     /// Packs a folder, without what the `.dockerignore` of a Dockerfile or else of the folder excludes.
-    pub fn of(root: &Path, dockerfile: &Path) -> anyhow::Result<Self> {
+    pub fn of(root: &Path, dockerfile: &Path, text: TextArgs) -> anyhow::Result<Self> {
         let mut own = dockerfile.as_os_str().to_owned();
         own.push(IGNORE_FILE);
         let has_own_rules = Path::new(&own).exists();
@@ -37,7 +38,7 @@ impl Archive {
         } else {
             root.join(IGNORE_FILE)
         };
-        let text = file.exists().then(|| read_text(&file)).transpose()?;
+        let text = file.exists().then(|| text.read(&file)).transpose()?;
         let rules = IgnoreRules::read(&text.unwrap_or_default())
             .map_err(|why| anyhow!("{}: {why}", file.display()))?;
         let name = format!("quorun-context-{}.tar", uuid::Uuid::now_v7());
@@ -62,18 +63,6 @@ impl Drop for Archive {
     fn drop(&mut self) {
         let _ = fs::remove_file(&self.path);
     }
-}
-
-/// Returns the text of a file, however it was saved.
-pub fn read_text(file: &Path) -> anyhow::Result<String> {
-    let read = || {
-        anyhow::Ok(
-            quorun_text::decode_or_guess(&fs::read(file)?)?
-                .0
-                .into_owned(),
-        )
-    };
-    read().with_context(|| file.display().to_string())
 }
 
 impl Packer<'_> {

@@ -30,6 +30,7 @@ use tokio::sync::Semaphore;
 use self::recognition::Recognized;
 use self::records::Record;
 use self::results::{Counts, Results, Scored};
+use crate::text_files::TextArgs;
 use crate::{progress, run};
 
 /// Minimum number of requests among which `--concurrency` is divided. A slow sample holds up only those
@@ -79,6 +80,8 @@ pub struct EvalArgs {
     /// Maximum number of samples in progress at once
     #[arg(long, value_name = "N", default_value = "32")]
     concurrency: NonZeroUsize,
+    #[command(flatten)]
+    text: TextArgs,
     /// Cluster to talk to.
     #[command(flatten)]
     target: Target,
@@ -130,8 +133,8 @@ pub fn eval(args: EvalArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>>
     Box::pin(async move {
         let client = args.target.client()?;
         let limits = run::job::limits(&args.limit)?;
-        let samples = records::read(&args.samples).map_err(|error| usage(&error))?;
-        let problems = records::read(args.problems()).map_err(|error| usage(&error))?;
+        let samples = records::read(&args.samples, args.text).map_err(|error| usage(&error))?;
+        let problems = records::read(args.problems(), args.text).map_err(|error| usage(&error))?;
         let path = args
             .results
             .clone()

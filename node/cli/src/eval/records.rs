@@ -8,9 +8,11 @@ use std::path::Path;
 use anyhow::Context as _;
 use flate2::bufread::MultiGzDecoder;
 use quorun_api::words::AnswerKind;
-use quorun_text::python_json;
+use quorun_text::{Encoding, decode, python_json};
 use regex_lite::{Captures, Regex};
 use serde_json::Value;
+
+use crate::text_files::TextArgs;
 
 /// An object of a file.
 pub struct Record {
@@ -21,13 +23,25 @@ pub struct Record {
 }
 
 /// Reads a file record by record, because files of problems can take gigabytes.
-pub fn read(path: &Path) -> anyhow::Result<Box<dyn Iterator<Item = anyhow::Result<Record>>>> {
+pub fn read(
+    path: &Path,
+    text: TextArgs,
+) -> anyhow::Result<Box<dyn Iterator<Item = anyhow::Result<Record>>>> {
     let context = format!("read {}", path.display());
     let mut reader = open(path).context(context.clone())?;
+
+    // Lines of UTF-16 do not end at a byte, and a single line of a code page can be valid UTF-8.
+    if Encoding::for_bom(reader.fill_buf()?).is_some() || text.encoding.is_some() {
+        let mut content = Vec::new();
+        reader.read_to_end(&mut content).context(context.clone())?;
+        reader = Box::new(Cursor::new(text.decode(path, &content)?.into_owned()));
+    }
+
     if reader.fill_buf()?.trim_ascii_start().starts_with(b"[") {
-        let mut text = Vec::new();
-        reader.read_to_end(&mut text).context(context.clone())?;
-        let values = parse(&text).and_then(serde_json::from_value::<Vec<Value>>);
+        let mut content = Vec::new();
+        reader.read_to_end(&mut content).context(context.clone())?;
+        let values =
+            parse(&text.decode(path, &content)?).and_then(serde_json::from_value::<Vec<Value>>);
         let values = values.context(context)?;
         return Ok(Box::new((1..).zip(values).map(|(line, value)| {
             Ok(Record {
@@ -39,22 +53,26 @@ pub fn read(path: &Path) -> anyhow::Result<Box<dyn Iterator<Item = anyhow::Resul
     Ok(Box::new((1..).zip(reader.split(b'\n')).filter_map(
         move |(line, text)| match text {
             Ok(text) if text.trim_ascii().is_empty() => None,
-            Ok(text) => {
-                let value = parse(&text).map_err(|error| {
-                    format!("not JSON: {error}").replace(" at line 1 column ", " at column ")
-                });
-                Some(Ok(Record { line, value }))
-            }
+            Ok(text) => Some(Ok(Record {
+                line,
+                value: parse_line(&text),
+            })),
             Err(error) => Some(Err(error).context(context.clone())),
         },
     )))
 }
 
+fn parse_line(line: &[u8]) -> Result<Value, String> {
+    let text = decode(line, None).map_err(|error| format!("the line {}", error.with_option()))?;
+    parse(&text)
+        .map_err(|error| format!("not JSON: {error}").replace(" at line 1 column ", " at column "))
+}
+
 /// Parses JSON as Python writes it. Half of a surrogate pair is no character, and becomes U+FFFD.
-fn parse(text: &[u8]) -> serde_json::Result<Value> {
-    python_json::parse(text).or_else(|error| {
+fn parse(text: &str) -> serde_json::Result<Value> {
+    python_json::parse(text.as_bytes()).or_else(|error| {
         let escapes = r"(?i)\\ud[89ab]..\\ud[c-f]..|(\\ud[89a-f]..)|\\.";
-        let (Ok(escapes), Ok(text)) = (Regex::new(escapes), std::str::from_utf8(text)) else {
+        let Ok(escapes) = Regex::new(escapes) else {
             return Err(error);
         };
         let mended = escapes.replace_all(text, |found: &Captures<'_>| match found.get(1) {
@@ -65,17 +83,11 @@ fn parse(text: &[u8]) -> serde_json::Result<Value> {
     })
 }
 
-/// Returns a reader of the file's text in UTF-8.
+/// Returns a reader of the file's content, without its compression.
 fn open(path: &Path) -> anyhow::Result<Box<dyn BufRead>> {
     let mut reader: Box<dyn BufRead> = Box::new(BufReader::new(File::open(path)?));
     if reader.fill_buf()?.starts_with(b"\x1f\x8b") {
         reader = Box::new(BufReader::new(MultiGzDecoder::new(reader)));
-    }
-    // A byte-order mark, or UTF-16.
-    if matches!(reader.fill_buf()?, [0 | 0x80.., ..] | [_, 0, ..]) {
-        let mut bytes = Vec::new();
-        reader.read_to_end(&mut bytes)?;
-        reader = Box::new(Cursor::new(quorun_text::decode(&bytes, None)?.into_owned()));
     }
     Ok(reader)
 }

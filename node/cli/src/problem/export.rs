@@ -295,11 +295,15 @@ fn read_request(args: &PackageArgs, options: &PushOptions) -> anyhow::Result<(St
         links_within,
         scoring,
         language,
+        text,
     } = args;
     let path = folder.join(REQUEST);
     let label = path.display();
-    let reads_package =
-        *plain || links_within.is_some() || scoring.is_some() || !language.is_empty();
+    let reads_package = *plain
+        || links_within.is_some()
+        || scoring.is_some()
+        || !language.is_empty()
+        || text.encoding.is_some();
     ensure!(
         !reads_package && !options.converts_package(),
         "an export takes only --name, --label, --no-labels, --share, --replace, --starter-may-pass, --environment and --require; \

@@ -17,6 +17,7 @@ use crate::run::test_files::{Purpose, TestArgs};
 use crate::run::trial::Destination;
 use crate::run::visibility::{contents, list, name};
 use crate::run::{job, trial};
+use crate::text_files::TextArgs;
 
 /// Fields of a problem.
 #[derive(Debug, clap::Args)]
@@ -68,6 +69,8 @@ pub struct FieldArgs {
     /// Share the problem with these owners (comma-separated), or '*' for everyone
     #[arg(long, value_name = "OWNERS", value_delimiter = ',')]
     share: Vec<String>,
+    #[command(flatten)]
+    text: TextArgs,
 }
 
 fn language_and_word(text: &str) -> Result<(String, String), &'static str> {
@@ -89,7 +92,9 @@ impl FieldArgs {
                 "--visible needs the tests: give --tests or --unit-tests"
             ))
         );
-        let mut problem = self.tests.read(Purpose::Problem, earlier.kept())?;
+        let mut problem = self
+            .tests
+            .read(Purpose::Problem, earlier.kept(), self.text)?;
         if problem.is_null() {
             problem = json!({});
         }
@@ -99,7 +104,7 @@ impl FieldArgs {
         }
 
         if let Some(path) = &self.statement {
-            let (path, text) = task::read_statement(path)?;
+            let (path, text) = task::read_statement(path, self.text)?;
             task::add_statement(&mut problem, &path, &text, &task::local_file);
         }
         if !self.starter.is_empty() {
@@ -112,7 +117,7 @@ impl FieldArgs {
                 &self.starter,
                 tests.chain(&self.solution).map(PathBuf::as_path),
             )?;
-            problem["starter"] = task::read_starter(&self.starter)?.into();
+            problem["starter"] = task::read_starter(&self.starter, self.text)?.into();
         }
         if !self.limit.is_empty() {
             problem["limits"] = job::limits(&self.limit)?.into();
@@ -167,9 +172,15 @@ impl FieldArgs {
         target: &Target,
     ) -> anyhow::Result<()> {
         let client = target.client()?;
-        let stored =
-            trial::store_problem(&client, destination, request, &self.tests, &self.solution)
-                .await?;
+        let stored = trial::store_problem(
+            &client,
+            destination,
+            request,
+            &self.tests,
+            self.text,
+            &self.solution,
+        )
+        .await?;
         let Problem {
             name,
             version,

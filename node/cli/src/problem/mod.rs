@@ -38,6 +38,7 @@ use self::removal::delete;
 use self::verify::VerifyOptions;
 use super::pages::{all_pages, escaped};
 use super::table::{cell, table};
+use super::text_files::TextArgs;
 
 /// Languages of packages, further dialects of them, and whether problemtools uses that dialect.
 const DIALECTS: [(&str, &str, bool); 4] = [
@@ -129,6 +130,8 @@ pub struct PackageArgs {
     /// repeatable
     #[arg(long, value_name = "CODE=LANGUAGE")]
     language: Vec<String>,
+    #[command(flatten)]
+    text: TextArgs,
 }
 
 impl PackageArgs {
@@ -136,6 +139,7 @@ impl PackageArgs {
     async fn read(&self, target: &Target) -> anyhow::Result<(Arc<Package>, String)> {
         let options = ReadOptions {
             plain: self.plain,
+            encoding: self.text.encoding,
             links_within: self.links_within.clone(),
             scoring: self.scoring.as_deref().map(|judge| match judge {
                 "domjudge" => Scoring::Domjudge,

@@ -28,6 +28,7 @@ use crate::run::package::request::request;
 use crate::run::package::validators;
 use crate::run::trial::Destination;
 use crate::run::visibility::Visible;
+use crate::text_files::TextArgs;
 
 /// CPU time with which the reference solutions run while the problem has no limit.
 const TIMING_MS: u64 = 10_000;
@@ -139,12 +140,15 @@ pub async fn push(
     let client = target.client()?;
     let earlier = Earlier::find(&client, path(name)?, options.replace).await?;
     let mut warnings = Vec::new();
+    let text = TextArgs {
+        encoding: package.files.encoding,
+    };
     let statement = match &options.statement {
-        Some(path) => Some(task::read_statement(path)?),
+        Some(path) => Some(task::read_statement(path, text)?),
         None => package.statement(&mut warnings),
     };
     let kept = statement.as_ref().map(|(path, _)| path.clone());
-    let mut starter = task::read_starter(&options.starter)?;
+    let mut starter = task::read_starter(&options.starter, text)?;
     if options.starter.is_empty() {
         for (name, text) in package.starter(&mut warnings) {
             eprintln!("starter file: {name}");

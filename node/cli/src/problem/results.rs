@@ -13,8 +13,8 @@ use quorun_client::target::Target;
 use serde_json::Value;
 
 use crate::pages::escaped;
-use crate::run::test_files::text_of;
 use crate::table::table;
+use crate::text_files::TextArgs;
 
 /// Selection of results.
 #[derive(Debug, clap::Args)]
@@ -36,6 +36,8 @@ pub struct ResultsArgs {
     /// Print CSV for a spreadsheet, with the times of the submissions
     #[arg(long, conflicts_with = "json")]
     csv: bool,
+    #[command(flatten)]
+    text: TextArgs,
     #[command(flatten)]
     target: Target,
 }
@@ -67,7 +69,9 @@ pub async fn results(args: &ResultsArgs) -> anyhow::Result<ExitCode> {
         .await?;
     let results: Results = parse(&body)?;
     let rows = match &args.list {
-        Some(path) => text_of(path)
+        Some(path) => args
+            .text
+            .read(path)
             .and_then(|list| with_list(results, &list, args.csv))
             .map_err(|error| usage(&error.context("--list")))?,
         None => results.rows(args.csv),

@@ -21,7 +21,7 @@ use serde_json::Value;
 use crate::pages::problem_path;
 use crate::printable;
 use crate::run::job;
-use crate::run::test_files::text_of;
+use crate::text_files::TextArgs;
 
 /// Reads a file by the path of a statement and the path from its folder. Returns nothing if there is none.
 pub type Beside<'a> = &'a dyn Fn(&str, &str) -> anyhow::Result<Option<Vec<u8>>>;
@@ -93,8 +93,8 @@ pub fn local_file(statement: &str, path: &str) -> anyhow::Result<Option<Vec<u8>>
 }
 
 /// Returns the path and the text of a statement.
-pub fn read_statement(path: &Path) -> anyhow::Result<(String, String)> {
-    let text = text_of(path).map_err(|error| usage(&error))?;
+pub fn read_statement(path: &Path, text: TextArgs) -> anyhow::Result<(String, String)> {
+    let text = text.read(path).map_err(|error| usage(&error))?;
     Ok((path.to_string_lossy().into_owned(), text))
 }
 
@@ -124,16 +124,13 @@ pub fn check_starter<'a>(
 }
 
 /// Returns the starter files at these paths.
-pub fn read_starter(paths: &[PathBuf]) -> anyhow::Result<Vec<Value>> {
-    let files = job::beside(paths)?;
-    let files = files.iter().map(|(name, content)| {
-        job::file(
-            name,
-            content,
-            quorun_text::decode(content, None).ok().as_deref(),
-        )
-    });
-    Ok(files.collect())
+pub fn read_starter(paths: &[PathBuf], text: TextArgs) -> anyhow::Result<Vec<Value>> {
+    let mut files = Vec::new();
+    for (name, content) in job::beside(paths)? {
+        let text = text.source_or_data(&name, &content)?;
+        files.push(job::file(&name, &content, text.as_deref()));
+    }
+    Ok(files)
 }
 
 /// A problem to begin with.

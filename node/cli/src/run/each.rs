@@ -12,6 +12,7 @@ use quorun_api::words::NoticeKind;
 use quorun_client::error as errors;
 use quorun_client::{Client, IDEMPOTENCY_KEY, error::problem, parse};
 use quorun_problems::handins::{Export, HandIn, Reader};
+use quorun_text::encoding::searchable;
 use quorun_text::report::is_named;
 use serde_json::{Value, json};
 
@@ -140,7 +141,7 @@ impl Batch<'_> {
         let args = self.args;
         let mut task = format!("{} {:?}", self.judging, args.entrypoint);
         for (_, content) in job::beside(&args.with)? {
-            task += &String::from_utf8_lossy(&content);
+            task += &searchable(&content);
         }
         let export = EXPORTS
             .into_iter()

@@ -6,6 +6,8 @@ use anyhow::bail;
 use quorun_api::language::Language;
 use quorun_api::submission::MAX_FILES;
 use quorun_problems::handins::{Content, Tree};
+use quorun_text::decode;
+use quorun_text::encoding::{declares_code_page, searchable};
 use quorun_text::pattern::fixed;
 use quorun_text::report::{is_copy_of, is_test_file};
 
@@ -52,10 +54,7 @@ pub fn restore_names(
         };
         let (folder, stem) = rest.split_at(rest.rfind('/').map_or(0, |at| at + 1));
         let names_it = |(other, content): (&String, &Content)| {
-            *other != path
-                && content
-                    .iter()
-                    .any(|own| String::from_utf8_lossy(own).contains(stem))
+            *other != path && content.iter().any(|own| searchable(own).contains(stem))
         };
         let meant = copy.replace(stem, "");
         let meant = imported
@@ -144,14 +143,12 @@ pub fn program(
         // Tests can also read headers, queries or notebooks.
         None => is_alone || args.is_library && args.lang.is_some(),
     };
-    let sources = Vec::from_iter(files.iter().filter(|(path, _)| is_source(path)).map(
-        |(path, content)| {
-            (
-                path.as_path(),
-                String::from_utf8_lossy(content).into_owned(),
-            )
-        },
-    ));
+    let sources = Vec::from_iter(
+        files
+            .iter()
+            .filter(|(path, _)| is_source(path))
+            .map(|(path, content)| (path.as_path(), searchable(content).into_owned())),
+    );
     let Some((first, _)) = sources.first() else {
         causes.insert(
             0,
@@ -205,7 +202,28 @@ pub fn program(
         });
         project.doubt = languages.or(versions);
     }
+
+    // A source is sent byte for byte if it looks binary, or if only a command can know that it is one.
+    let may_run = |path: &Path| match language_of(path) {
+        Some(own) => Some(own) == language || args.tests.has_command(),
+        None => path == start || is_header(path),
+    };
+    let unreadable = project
+        .files
+        .iter()
+        .filter(|(path, _)| may_run(path))
+        .find_map(|(path, content)| why_unreadable(path, content, args));
+    project.doubt = unreadable.or(project.doubt);
     Ok(project)
+}
+
+/// Says why a source is no text, if it is none.
+fn why_unreadable(path: &Path, content: &[u8], args: &RunArgs) -> Option<String> {
+    let error = decode(content, args.text.encoding).err()?;
+    if declares_code_page(path, content) {
+        return None;
+    }
+    Some(format!("{} {}", path.display(), error.with_option()))
 }
 
 /// Says which two sources look like versions of one, if any do.

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use quorun_api::language::Language;
-use quorun_languages::Family;
 
 use super::RunArgs;
 use super::job::find;
+use crate::text_files::tested_family;
 
 /// What the teacher's files say about a hand-in.
 #[derive(Default)]
@@ -41,15 +41,6 @@ struct Evidence {
 
 pub fn language_of<'a>(languages: &'a [Language], path: &Path) -> Option<&'a String> {
     Some(&find(languages, None, path).ok()??.name)
-}
-
-/// Returns the family whose tests can have a source with this name.
-fn tested_family(name: &str) -> Option<Family> {
-    Some(match Family::of_file(name)? {
-        Family::TypeScript => Family::JavaScript,
-        Family::C => Family::Cpp,
-        family => family,
-    })
 }
 
 /// Chooses by the evidence. Among equals, it takes the solution's language, and else the one with the

@@ -7,7 +7,6 @@
 //! `--interactive`.
 
 use std::collections::VecDeque;
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
@@ -18,9 +17,8 @@ use tokio::sync::mpsc;
 
 use super::RunArgs;
 use crate::system;
+pub(crate) use crate::text_files::is_stdin;
 
-/// Path that stands for the stdin of this process.
-const STDIN: &str = "-";
 /// Maximum size of one read, in bytes.
 const CHUNK: usize = 16 << 10;
 /// Time to wait for the end of a pipe before the job starts without it.
@@ -104,11 +102,6 @@ pub enum Input {
     Whole(Vec<u8>),
     /// Input that is streamed while the program runs.
     Streamed(StdinReader),
-}
-
-/// Returns whether a path stands for the stdin of this process.
-pub fn is_stdin(path: &Path) -> bool {
-    path.as_os_str() == STDIN
 }
 
 /// Rejects options that conflict over stdin, and a program on stdin without `--lang`.

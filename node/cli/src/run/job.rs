@@ -11,16 +11,14 @@ use quorun_api::language::{Language, LanguageList};
 use quorun_client::Client;
 use quorun_client::error::usage;
 use quorun_problems::handins;
-use quorun_text::{self as text, NotText};
+use quorun_text::document;
+use quorun_text::encoding::searchable;
 use serde_json::{Map, Value, json};
 use tokio::sync::OnceCell;
 
 use super::{RunArgs, file_name, input, outputs};
+use crate::text_files::family_of;
 use crate::uploads::{LARGE, Uploads};
-
-/// Name of a program on stdin in error messages. A submission needs a file name for anything but
-/// text.
-const UNNAMED: &str = "the program on stdin (-)";
 
 /// API path that lists the languages of a cluster.
 pub const LANGUAGES: &str = "/v1/languages";
@@ -38,12 +36,13 @@ pub enum FileContent {
 /// Files of a program, the one that is run first.
 pub type ProgramFiles = Vec<(PathBuf, FileContent)>;
 
-/// Returns whether the node reads a file as a part of the program `first`, and not as data.
+/// Returns whether a file is a source of the program `first`, and not data.
 fn is_program(path: &Path, first: &Path) -> bool {
-    path == first
-        || path
-            .extension()
-            .is_some_and(|own| Some(own) == first.extension())
+    let has_same_extension = path
+        .extension()
+        .is_some_and(|own| Some(own) == first.extension());
+    let has_same_family = family_of(path).is_some_and(|own| Some(own) == family_of(first));
+    path == first || has_same_extension || has_same_family
 }
 
 /// Reads the files that the command line names.
@@ -106,7 +105,7 @@ pub async fn request(
     let name = language.map(|language| language.name.as_str());
     request["language"] = args.lang.as_deref().or(name).into();
     if let [(path, FileContent::Read(content))] = &files[..] {
-        let text = program(path, content, notes)?;
+        let text = args.text.source(path, content, notes)?;
         let mut own_name = language.and_then(|own| file_name::of(path, text.as_deref()?, own));
         if args.is_library && !from_stdin {
             // Unit tests find the program by its path.
@@ -121,11 +120,6 @@ pub async fn request(
                 }
                 _ => request["source"] = text.into(),
             },
-            (None, None) if from_stdin => {
-                return Err(usage(&anyhow!(
-                    "{UNNAMED} is not UTF-8 text; put it into a file"
-                )));
-            }
             (name, text) => {
                 let name = name.map_or_else(|| name_of(path), Ok)?;
                 request["files"] = json!([file(&name, content, text.as_deref())]);
@@ -140,7 +134,7 @@ pub async fn request(
                 }
             };
             let text = if is_program(path, first) {
-                program(path, content, notes)?
+                args.text.source(path, content, notes)?
             } else {
                 std::str::from_utf8(content).ok().map(Cow::Borrowed)
             };
@@ -168,13 +162,12 @@ pub async fn request(
 
 /// Rejects sources in Go that are a library or its tests. The compiler would make no program of them.
 fn check_go_program(files: &ProgramFiles) -> anyhow::Result<()> {
-    let Some((path, FileContent::Read(content))) = files
-        .first()
-        .filter(|(path, _)| text::document::is(path, "go"))
+    let Some((path, FileContent::Read(content))) =
+        files.first().filter(|(path, _)| document::is(path, "go"))
     else {
         return Ok(());
     };
-    let source = String::from_utf8_lossy(content);
+    let source = searchable(content);
     let is_test = path.to_string_lossy().ends_with("_test.go");
     if is_test && source.contains("\"testing\"")
         || source.contains("package ") && !source.contains("main")
@@ -185,37 +178,6 @@ fn check_go_program(files: &ProgramFiles) -> anyhow::Result<()> {
         )));
     }
     Ok(())
-}
-
-/// Decodes the text of a program from any encoding. Returns `None` for a file that must be
-/// sent unchanged: binary data, or a source that declares its own encoding.
-pub fn program<'a>(
-    path: &Path,
-    content: &'a [u8],
-    notes: &mut Vec<String>,
-) -> anyhow::Result<Option<Cow<'a, str>>> {
-    let mut beginning = content.split(|byte| *byte == b'\n').take(2);
-    let mut says_encoding = || beginning.any(|line| line.windows(6).any(|part| part == b"coding"));
-    let mut has_declaration = || {
-        ["py", "rb"]
-            .iter()
-            .any(|extension| text::document::is(path, extension))
-            && says_encoding()
-    };
-    match text::decode_or_guess(content) {
-        Ok((text, None)) => Ok(Some(text)),
-        _ if has_declaration() => Ok(None),
-        Ok((text, Some(encoding))) => {
-            notes.push(format!(
-                "{} is not UTF-8, and is read as {encoding}",
-                path.display()
-            ));
-            Ok(Some(text))
-        }
-        Err(NotText::Binary { .. }) => Ok(None),
-        Err(error) if input::is_stdin(path) => Err(usage(&anyhow!("{UNNAMED} {error}"))),
-        Err(error) => Err(usage(&anyhow!("{} {error}", path.display()))),
-    }
 }
 
 /// Returns the members of a submission that the options define.

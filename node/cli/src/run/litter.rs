@@ -100,7 +100,7 @@ pub fn trim(
     let is_code = |path: &Path| is_code(path) || is_build_file(path);
     let mut texts = texts.clone();
     for (_, content) in files.iter().filter(|(path, _)| is_code(path)) {
-        texts += &String::from_utf8_lossy(content);
+        texts += &quorun_text::encoding::searchable(content);
     }
     let is_named = |path: &Path| {
         let name = path.file_name().and_then(|name| name.to_str());

@@ -19,7 +19,7 @@ mod litter;
 pub(crate) mod outputs;
 pub(crate) mod package;
 mod shared_failure;
-pub mod test_files;
+pub(crate) mod test_files;
 mod totals;
 pub(crate) mod trial;
 mod unchecked;
@@ -50,6 +50,7 @@ use super::outcome::{self, SIGNALLED, narrow};
 use super::pages::problem_path;
 use super::stream::{Event, Events};
 use super::system::{self, Signal, Signals};
+use super::text_files::TextArgs;
 use super::uploads::Uploads;
 use super::{NOT_RUN, out, printable};
 use attach::AttachOptions;
@@ -168,6 +169,8 @@ pub struct RunArgs {
     #[arg(long)]
     watch: bool,
     #[command(flatten)]
+    text: TextArgs,
+    #[command(flatten)]
     target: Target,
     /// Arguments of the program
     #[arg(last = true)]
@@ -238,8 +241,10 @@ impl RunArgs {
             }
             Some(name) if self.samples => Ok(json!({ "problem": name, "samples_only": true })),
             Some(name) => Ok(json!({ "problem": name })),
-            None if self.each => self.tests.read(Purpose::Class, &Value::Null),
-            None => self.tests.read(Purpose::OwnProgram, &Value::Null),
+            None if self.each => self.tests.read(Purpose::Class, &Value::Null, self.text),
+            None => self
+                .tests
+                .read(Purpose::OwnProgram, &Value::Null, self.text),
         }
     }
 }

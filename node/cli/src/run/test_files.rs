@@ -2,17 +2,18 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, anyhow, bail, ensure};
+use anyhow::{Context, bail, ensure};
 use clap::builder::NonEmptyStringValueParser;
 use quorun_client::error::usage;
 use quorun_problems::naming::is_secret;
 use quorun_problems::{yaml_as_json, yaml_as_json_text};
-use quorun_text::{decode, document, sheet};
+use quorun_text::{document, sheet};
 use serde_json::{Map, Value, json};
 
 use super::visibility::{self, Visible};
 use super::{function_tests, job, unit_files};
 use crate::run::package::read_cases;
+use crate::text_files::TextArgs;
 
 /// Members of a submission that a file of test cases can have, besides those of function tests.
 const JUDGING: [&str; 8] = [
@@ -171,21 +172,28 @@ impl TestArgs {
 
     /// Returns the members of a submission or a problem, or null without tests. `stored` is the
     /// content of the problem that they edit, or null.
-    pub fn read(&self, purpose: Purpose, stored: &Value) -> anyhow::Result<Value> {
-        self.members(purpose, stored).map_err(|error| usage(&error))
+    pub fn read(&self, purpose: Purpose, stored: &Value, text: TextArgs) -> anyhow::Result<Value> {
+        self.members(purpose, stored, text)
+            .map_err(|error| usage(&error))
     }
 
-    fn cases(&self, path: &Path, purpose: Purpose, stored: &Value) -> anyhow::Result<Value> {
+    fn cases(
+        &self,
+        path: &Path,
+        purpose: Purpose,
+        stored: &Value,
+        text: TextArgs,
+    ) -> anyhow::Result<Value> {
         let visible = self.visible.unwrap_or(match purpose {
             Purpose::OwnProgram | Purpose::Class => Visible::Unmarked,
             Purpose::Problem => Visible::Samples,
         });
         if path.is_dir() || document::is(path, "zip") {
-            return read_cases(path, self.plain, visible, purpose)
+            return read_cases(path, self.plain, visible, purpose, text)
                 .with_context(|| path.display().to_string());
         }
 
-        let mut members = read(path, stored)?;
+        let mut members = read(path, stored, text)?;
         if let Some(Value::Array(cases)) = members.get_mut("tests") {
             visibility::hide_cases(cases, visible);
         }
@@ -193,12 +201,12 @@ impl TestArgs {
     }
 
     /// Returns the files of unit tests at a path.
-    fn files_at(&self, path: &PathBuf) -> anyhow::Result<Vec<Value>> {
+    fn files_at(&self, path: &PathBuf, text: TextArgs) -> anyhow::Result<Vec<Value>> {
         let mut files = Vec::new();
         for (name, content) in
             unit_files::read(std::slice::from_ref(path), self.command.as_deref())?
         {
-            let mut text = decode(&content, None).ok();
+            let mut text = text.source_or_data(&name, &content)?;
             if self.run_skipped {
                 text = text.map(|text| unit_files::without_skips(&name, &text).into());
             }
@@ -208,7 +216,12 @@ impl TestArgs {
     }
 
     /// Adds the visible and the hidden files of unit tests.
-    fn add_files(&self, members: &mut Value, purpose: Purpose) -> anyhow::Result<()> {
+    fn add_files(
+        &self,
+        members: &mut Value,
+        purpose: Purpose,
+        text: TextArgs,
+    ) -> anyhow::Result<()> {
         let hides = match self.visible {
             Some(visible) => visible != Visible::All,
             None => purpose != Purpose::OwnProgram,
@@ -216,13 +229,13 @@ impl TestArgs {
         let mut visible = visibility::list(&members["unit_tests"]["files"]).to_vec();
         let mut hidden = visibility::list(&members["unit_tests"]["hidden_files"]).to_vec();
         for path in &self.hidden_tests {
-            hidden.extend(self.files_at(path)?);
+            hidden.extend(self.files_at(path, text)?);
         }
 
         let mut secret = Vec::new();
         for path in &self.unit_tests {
             let given = path.file_name().unwrap_or_default().to_string_lossy();
-            for file in self.files_at(path)? {
+            for file in self.files_at(path, text)? {
                 if !hides || !is_secret(&format!("{given}/{}", visibility::name(&file))) {
                     visible.push(file);
                 } else if !hidden.contains(&file) {
@@ -251,9 +264,9 @@ impl TestArgs {
         Ok(())
     }
 
-    fn members(&self, purpose: Purpose, stored: &Value) -> anyhow::Result<Value> {
+    fn members(&self, purpose: Purpose, stored: &Value, text: TextArgs) -> anyhow::Result<Value> {
         let mut members = match &self.tests {
-            Some(path) => self.cases(path, purpose, stored)?,
+            Some(path) => self.cases(path, purpose, stored, text)?,
             None => Value::Null,
         };
         if let Some(checker) = &self.checker {
@@ -262,7 +275,7 @@ impl TestArgs {
         if self.accept_any_output && (purpose == Purpose::Problem || self.tests.is_some()) {
             members["accept_any_output"] = true.into();
         }
-        self.add_files(&mut members, purpose)?;
+        self.add_files(&mut members, purpose, text)?;
         for (member, value) in [
             ("test_ms", json!(self.test_ms)),
             ("subtests", json!(self.subtests.then_some(true))),
@@ -304,22 +317,8 @@ impl TestArgs {
     }
 }
 
-/// Reads a text in any encoding, and says so if that is a guess.
-pub fn text_of(path: &Path) -> anyhow::Result<String> {
-    let (bytes, label) = (job::read(path)?, path.display());
-    ensure!(
-        !bytes.starts_with(b"PK\x03\x04"),
-        "{label} is a workbook or an archive; save it as CSV or text"
-    );
-    let (text, guess) =
-        quorun_text::decode_or_guess(&bytes).map_err(|error| anyhow!("{label} {error}"))?;
-    if let Some(encoding) = guess {
-        eprintln!("quorun: {label} is not UTF-8, and is read as {encoding}");
-    }
-    Ok(quorun_text::unix(text.into_owned()))
-}
-
-fn read(path: &Path, stored: &Value) -> anyhow::Result<Value> {
+fn read(path: &Path, stored: &Value, text: TextArgs) -> anyhow::Result<Value> {
+    let text = text.read(path)?;
     let is = |extensions: &[&str]| {
         extensions
             .iter()
@@ -327,22 +326,20 @@ fn read(path: &Path, stored: &Value) -> anyhow::Result<Value> {
     };
     let label = || path.display().to_string();
     if is(&["csv", "tsv"]) {
-        return table(&text_of(path)?).and_then(members).with_context(label);
+        return table(&text).and_then(members).with_context(label);
     }
 
     let (value, json) = if is(&["yaml", "yml"]) {
-        let text = text_of(path)?;
         let value = typed(yaml_as_json(&text).with_context(label)?);
         (value, yaml_as_json_text(&text).with_context(label)?)
     } else if is(&["toml"]) {
-        let value = document::read_toml(path)?;
+        let value = document::parse_toml(path, &text)?;
         let json = value.to_string();
         (value, json)
     } else {
-        let json = document::text_of(path)?;
         let value =
-            serde_json::from_str(&json).with_context(|| format!("{} is not JSON", label()))?;
-        (value, json)
+            serde_json::from_str(&text).with_context(|| format!("{} is not JSON", label()))?;
+        (value, text)
     };
 
     let mut members = members(document::lower(value)).with_context(label)?;
@@ -639,7 +636,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join(name);
         std::fs::write(&path, text).unwrap();
-        super::read(&path, &Value::Null)
+        super::read(&path, &Value::Null, TextArgs::default())
     }
 
     #[test]

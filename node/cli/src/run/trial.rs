@@ -21,6 +21,7 @@ use super::test_files::TestArgs;
 use super::visibility::list;
 use super::{RunArgs, UnfinishedJobs, cases, job, submit_and_wait};
 use crate::table::{cell, score, table};
+use crate::text_files::{TextArgs, family_of};
 use crate::{outcome, printable};
 
 /// The path of a problem in the API, and how a request changes it.
@@ -63,6 +64,7 @@ pub async fn store_problem(
     destination: &Destination<'_>,
     request: &Value,
     tests: &TestArgs,
+    text: TextArgs,
     solution: &[PathBuf],
 ) -> anyhow::Result<Value> {
     // These decide how the solution is read, also if an edit does not send them again.
@@ -79,6 +81,7 @@ pub async fn store_problem(
 
     let mut args = RunArgs {
         tests: tests.clone(),
+        text,
         solution: solution.to_vec(),
         is_library: !problem["unit_tests"].is_null(),
         ..RunArgs::default()
@@ -180,11 +183,21 @@ pub async fn before_class(
     if !args.compile_arg.is_empty() {
         problem["compile_args"] = json!(args.compile_arg);
     }
-    let with = job::beside(&args.with)?;
-    problem["included"]["default"] = with
-        .iter()
-        .map(|(name, content)| job::file(name, content, None))
-        .collect();
+    let mut included = Vec::new();
+    for (name, content) in job::beside(&args.with)? {
+        let path = Path::new(&name);
+        let text = match family_of(path) {
+            // A source in another language than the hand-ins' is data, so it is not refused here.
+            Some(_) => args
+                .text
+                .source(path, &content, &mut Vec::new())
+                .ok()
+                .flatten(),
+            None => None,
+        };
+        included.push(job::file(&name, &content, text.as_deref()));
+    }
+    problem["included"]["default"] = included.into();
 
     if args.solution.is_empty() {
         let Some(language) = language_of_class(grader, class) else {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use quorun_languages::frameworks::inline_tests;
+use quorun_text::encoding::searchable;
 use quorun_text::pattern::fixed;
 use quorun_text::report::is_test_file;
 
@@ -134,8 +135,7 @@ fn has_folder(files: &[(String, Vec<u8>)], folder: &str) -> bool {
 fn place<'a>(folder: &'a str, files: &[(String, Vec<u8>)]) -> Option<&'a str> {
     let top = || files.iter().filter(|(name, _)| !name.contains('/'));
     let has = |name: &str| top().any(|(own, _)| own == name);
-    let mentions =
-        |text: String| top().any(|(_, content)| String::from_utf8_lossy(content).contains(&text));
+    let mentions = |text: String| top().any(|(_, content)| searchable(content).contains(&text));
     let is_of_cargo =
         |name: &str| name.ends_with(".rs") && !matches!(name, "build.rs" | "lib.rs" | "main.rs");
     let is_apart =
@@ -162,7 +162,7 @@ fn place<'a>(folder: &'a str, files: &[(String, Vec<u8>)]) -> Option<&'a str> {
     let looks_up = top()
         .filter(|(name, _)| is_script(name))
         .any(|(_, content)| {
-            let text = String::from_utf8_lossy(content);
+            let text = searchable(content);
             text.contains("\"../") || text.contains("'../")
         });
     let needs_name = looks_up || is_library || is_test_file(folder) && names_itself();

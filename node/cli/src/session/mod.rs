@@ -10,7 +10,7 @@ mod update;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::{Context, anyhow};
+use anyhow::anyhow;
 use clap::{Args, Subcommand};
 use futures::future::LocalBoxFuture;
 use http::Method;
@@ -28,6 +28,7 @@ use super::out;
 use super::outcome::{self, SIGNALLED, narrow};
 use super::run::{input, job, outputs, watch_from_queue};
 use super::table::{cell, table};
+use super::text_files::TextArgs;
 
 use crate::retry::post_once;
 
@@ -134,6 +135,8 @@ pub struct RunArgs {
     /// Save the images that the code displays, such as plots, in this directory
     #[arg(long, value_name = "DIR")]
     images: Option<PathBuf>,
+    #[command(flatten)]
+    text: TextArgs,
     #[command(flatten)]
     target: Target,
 }
@@ -289,11 +292,7 @@ async fn code(args: &RunArgs) -> anyhow::Result<String> {
     } else {
         job::read(file)?
     };
-    let mut notes = Vec::new();
-    let text = job::program(file, &content, &mut notes)?;
-    notes.iter().for_each(|note| eprintln!("quorun: {note}"));
-    let text = text.with_context(|| format!("{} is not UTF-8 text", file.display()));
-    Ok(text.map_err(|error| usage(&error))?.into_owned())
+    Ok(args.text.decode(file, &content)?.into_owned())
 }
 
 /// Begins a run, after the one that is under way.

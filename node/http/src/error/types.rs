@@ -99,11 +99,11 @@ error_types! {
         example r#"{"detail": "the body cannot be parsed as JSON in UTF-8: expected value at line 1 column 1", "field": "body"}"#
 
     NotUtf8 "not-utf8" BAD_REQUEST "The source is not UTF-8"
-        means "The body of `/lang` is neither UTF-8 nor UTF-16. Quorun does not guess a legacy code page."
+        means "The body of `/lang` is neither UTF-8 nor UTF-16 with a byte-order mark, or it has a zero byte. Quorun guesses no encoding."
         remedy "Save the program as UTF-8. Send binary data as `files[].content_base64` to `/v1/jobs`."
         member "field" "`source`"
         member "value" "the offset of the first invalid byte, if there is one"
-        example r#"{"detail": "the source is not UTF-8: byte 7 is wrong, and it looks like windows-1252; save it as UTF-8; send binary data as files[].content_base64 to /v1/jobs", "field": "source", "value": 7}"#
+        example r#"{"detail": "the source is not UTF-8: byte 7 is wrong; save it as UTF-8; send binary data as files[].content_base64 to /v1/jobs", "field": "source", "value": 7}"#
 
     EmptySource "empty-source" BAD_REQUEST "The source code is empty"
         means "The source, or all of the files together, are empty."

@@ -43,17 +43,15 @@ pub async fn read(headers: &HeaderMap, body: Body, limit: usize) -> Result<Bytes
     Ok(bytes)
 }
 
-/// Reads a JSON body and converts it to UTF-8 from any Unicode encoding.
+/// Reads a JSON body and converts it to UTF-8, as its byte-order mark says.
 pub(super) async fn as_utf8(
     headers: &HeaderMap,
     body: Body,
     limit: usize,
 ) -> Result<Bytes, ApiError> {
     let bytes = raw(headers, body, limit).await?;
-    // RFC 8259 gives `charset` no meaning for JSON. It only improves the error message.
     let decoded = text::decode(&bytes, None).map_err(|error| {
-        let declared = text::decode(&bytes, charset(headers)).err();
-        let error = declared.unwrap_or(error);
+        let error = why_not_text(headers, &error);
         ApiError::new(ErrorType::NotJson, format!("the body {error}")).with("field", "body")
     })?;
     Ok(match decoded {
@@ -62,8 +60,19 @@ pub(super) async fn as_utf8(
     })
 }
 
+/// Says why a body is no text. The declared `charset` only improves this message, because clients
+/// often declare one by default.
+pub fn why_not_text(headers: &HeaderMap, error: &text::NotText) -> String {
+    match charset(headers) {
+        Some(name) if !name.eq_ignore_ascii_case("utf-8") => {
+            format!("is declared as {name}; save it as UTF-8")
+        }
+        _ => error.to_string(),
+    }
+}
+
 /// Returns the `charset` that the client declares for its body.
-pub fn charset(headers: &HeaderMap) -> Option<&str> {
+fn charset(headers: &HeaderMap) -> Option<&str> {
     let content_type = headers.get(header::CONTENT_TYPE)?.to_str().ok()?;
     let mut parameters = content_type.split(';').skip(1);
     let value = parameters.find_map(|parameter| {
@@ -525,10 +534,11 @@ mod tests {
     #[tokio::test]
     async fn json_accepts_every_unicode_encoding() {
         let text = r#"{"a": "é"}"#;
-        let wide = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect();
+        let marked = format!("\u{feff}{text}");
+        let wide = |bytes: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(bytes).collect();
         let saved: [Vec<u8>; 4] = [
             text.into(),
-            format!("\u{feff}{text}").into(),
+            marked.as_str().into(),
             wide(u16::to_le_bytes),
             wide(u16::to_be_bytes),
         ];

@@ -77,10 +77,10 @@ mod tests {
     #[test]
     fn no_encoding_hides_values() {
         let text = format!(r#"["\"",{}0]"#, "{},".repeat(100));
-        let wide: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        let marked = format!("\u{feff}{text}").into_bytes();
+        let marked = format!("\u{feff}{text}");
+        let wide: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
         let broken = [text.as_bytes(), b"\xff"].concat();
-        for body in [wide, marked, broken] {
+        for body in [wide, marked.into_bytes(), broken] {
             assert!(count(&body) > 100 * OBJECT, "{body:?}");
         }
     }

@@ -171,7 +171,7 @@ impl Reader<'_> {
             .files
             .values()
             .flatten()
-            .map(|bytes| String::from_utf8_lossy(bytes));
+            .map(|bytes| quorun_text::encoding::searchable(bytes));
         let texts = Vec::from_iter(texts.chain([self.task.into()])).concat();
         let is_named = |name: &str| {
             let stem = name.rsplit_once('.').map_or(name, |(stem, _)| stem);

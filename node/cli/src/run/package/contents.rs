@@ -5,9 +5,11 @@ use std::io;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use quorun_problems::{Package, PackageFile};
+use quorun_problems::{Package, PackageFile, is_source};
 use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
+
+use crate::printable;
 
 /// Maximum size of a content that is sent with the problem, in bytes.
 const SMALL: u64 = 4 << 10;
@@ -56,10 +58,7 @@ impl<'a> Contents<'a> {
             match String::from_utf8(bytes) {
                 Ok(content) => object.insert(text.to_owned(), content.into()),
                 Err(error) => {
-                    eprintln!(
-                        "quorun: {} is not UTF-8, and is used byte for byte",
-                        file.path
-                    );
+                    warn_of_bytes(file);
                     object.insert(
                         format!("{text}_base64"),
                         BASE64.encode(error.as_bytes()).into(),
@@ -71,7 +70,7 @@ impl<'a> Contents<'a> {
 
         let (name, value) = match self.small(file)? {
             Some(content) => (text, content),
-            None => (hash, self.store(file)?),
+            None => (hash, self.store(file, true)?),
         };
         object.insert(name.to_owned(), value.into());
         Ok(())
@@ -102,7 +101,7 @@ impl<'a> Contents<'a> {
             Some(content) => Ok(json!({ "name": name, "content": content })),
             // A program may read data that is not text.
             None if self.is_inline => self.file(name, file),
-            None => Ok(json!({ "name": name, "sha256": self.store(file)? })),
+            None => Ok(json!({ "name": name, "sha256": self.store(file, is_source(name))? })),
         }
     }
 
@@ -118,24 +117,77 @@ impl<'a> Contents<'a> {
         Ok(text)
     }
 
-    fn store(&mut self, file: &PackageFile) -> anyhow::Result<String> {
-        let mut hash = Hasher(Sha256::new());
-        let length = self.package.files.copy(file, &mut hash)?;
-        let hash = format!("{:x}", hash.0.finalize());
+    /// Notes a file that will be stored, and returns its hash.
+    fn store(&mut self, file: &PackageFile, is_usually_text: bool) -> anyhow::Result<String> {
+        let mut scan = Scan::default();
+        let length = self.package.files.copy(file, &mut scan)?;
+        if is_usually_text && !scan.is_utf8() {
+            warn_of_bytes(file);
+        }
+
+        let hash = format!("{:x}", scan.hash.finalize());
         self.stored.insert(hash.clone(), (file.clone(), length));
         Ok(hash)
     }
 }
 
-struct Hasher(Sha256);
+/// Says that a file is not UTF-8. It is not refused, because cases and programs can have binary data.
+fn warn_of_bytes(file: &PackageFile) {
+    eprintln!(
+        "quorun: {} is not UTF-8, and is used byte for byte; if it is text, save it as UTF-8, or name its encoding, as in --encoding windows-1252",
+        printable::line(&file.path)
+    );
+}
 
-impl io::Write for Hasher {
+/// Writer that hashes a content, and checks whether it is UTF-8.
+#[derive(Default)]
+struct Scan {
+    hash: Sha256,
+    /// Beginning of a character that the next piece must complete.
+    unfinished: Vec<u8>,
+    has_invalid_byte: bool,
+}
+
+impl Scan {
+    const fn is_utf8(&self) -> bool {
+        !self.has_invalid_byte && self.unfinished.is_empty()
+    }
+}
+
+impl io::Write for Scan {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.update(bytes);
+        self.hash.update(bytes);
+        if !self.has_invalid_byte {
+            self.unfinished.extend_from_slice(bytes);
+            match str::from_utf8(&self.unfinished) {
+                Ok(_) => self.unfinished.clear(),
+                Err(error) if error.error_len().is_some() => self.has_invalid_byte = true,
+                Err(error) => drop(self.unfinished.drain(..error.valid_up_to())),
+            }
+        }
         Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+
+    use super::*;
+
+    #[test]
+    fn characters_may_span_pieces() {
+        let text = "4 é😀".as_bytes();
+        for (content, is_utf8) in [(text, true), (&text[..6], false), (b"\xe9t\n", false)] {
+            let mut scan = Scan::default();
+            for piece in content.chunks(3) {
+                scan.write_all(piece).unwrap();
+            }
+            assert_eq!(scan.is_utf8(), is_utf8, "{content:?}");
+        }
     }
 }

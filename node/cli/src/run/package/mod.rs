@@ -16,6 +16,7 @@ use self::request::request;
 use crate::printable;
 use crate::run::test_files::Purpose;
 use crate::run::visibility::Visible;
+use crate::text_files::TextArgs;
 
 /// Fields that only a problem can have, and without which verdicts are wrong.
 const NEED_PUSH: [&str; 3] = ["grader", "included", "answers"];
@@ -31,9 +32,11 @@ pub fn read_cases(
     plain: bool,
     visible: Visible,
     purpose: Purpose,
+    text: TextArgs,
 ) -> anyhow::Result<Value> {
     let options = ReadOptions {
         plain,
+        encoding: text.encoding,
         ..ReadOptions::default()
     };
     let package = Package::read_with(path, &options)?;

@@ -79,7 +79,7 @@ pub fn read(query: RawQuery) -> Result<Params, ApiError> {
 /// Run a program
 #[utoipa::path(
     post, path = "/lang/{language}", operation_id = "run_program", tag = "run",
-    description = "Runs the request body as a program (UTF-8 or UTF-16 text) and returns its stdout, or its stderr if stdout is empty. If the program fails, the response has stdout, then stderr, then one line with the reason. The status is 200 in either case, and the response headers have the verdict.\n\nWith `stream=true`, output is streamed as it is printed, and all headers except `Quorun-Job-Id` arrive as trailers (send `TE: trailers`). A `Quorun-Error` trailer instead of `Quorun-Verdict` means that the output is incomplete, because the job was retried on another node.",
+    description = "Runs the request body as a program (UTF-8, or UTF-16 with a byte-order mark) and returns its stdout, or its stderr if stdout is empty. If the program fails, the response has stdout, then stderr, then one line with the reason. The status is 200 in either case, and the response headers have the verdict.\n\nWith `stream=true`, output is streamed as it is printed, and all headers except `Quorun-Job-Id` arrive as trailers (send `TE: trailers`). A `Quorun-Error` trailer instead of `Quorun-Verdict` means that the output is incomplete, because the job was retried on another node.",
     params(
         ("language" = String, Path, description = "Name or alias of the language"),
         ("stdin" = Option<String>, Query, description = "Standard input of the program"),
@@ -130,9 +130,10 @@ pub async fn run(
     if bytes.is_empty() {
         return Err(empty_source().into());
     }
-    let source = text::decode(&bytes, body::charset(&headers)).map_err(|error| {
+    let source = text::decode(&bytes, None).map_err(|error| {
+        let reason = body::why_not_text(&headers, &error);
         let detail =
-            format!("the source {error}; send binary data as files[].content_base64 to /v1/jobs");
+            format!("the source {reason}; send binary data as files[].content_base64 to /v1/jobs");
         let problem = ApiError::new(ErrorType::NotUtf8, detail);
         let problem = problem.with("field", "source");
         match error.place() {
