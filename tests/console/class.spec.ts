@@ -219,9 +219,13 @@ test("a task is read, begun, corrected and rejudged", async ({ ui, request }) =>
   await ui.click("Done");
   await page.getByRole("link", { name: "Results" }).click();
   const list = "Name,owner,token\nAl,submiter,quorun_1\nBo,absent,quorun_2";
-  await page
-    .getByLabel("Class roster")
-    .setInputFiles({ name: "list.csv", mimeType: "", buffer: Buffer.from(list) });
+  const roster = (name: string, buffer: Buffer): Promise<void> =>
+    page.getByLabel("Class roster").setInputFiles({ name, mimeType: "", buffer });
+  await roster("ansi.csv", Buffer.from(list.replace("Bo", "Zoë"), "latin1"));
+  await expect(page.getByRole("main")).toContainText("in UTF-8");
+  await roster("unicode.txt", Buffer.from(`\ufeff${list.replace("Bo", "Zoë")}`, "utf16le"));
+  await expect(page.locator("tbody tr")).toHaveText([/submiterAl1100 %/, "absentZoë0–"]);
+  await roster("list.csv", Buffer.from(list));
   await expect(page.locator("tbody tr")).toHaveText([/submiterAl1100 %/, "absentBo0–"]);
   const saved = page.waitForEvent("download");
   await ui.click("Download CSV");

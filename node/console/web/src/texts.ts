@@ -540,7 +540,7 @@ export const texts = {
       list: "Class roster",
       addList: "Add names…",
       listHint: "Choose the CSV output of quorun token import. It stays in your browser.",
-      badList: "The file has no “owner” column. Choose the CSV output of quorun token import.",
+      badList: "Choose the CSV of quorun token import, in UTF-8 and with its “owner” column.",
       person: "Person",
       total: "Total",
       outdated: "Older version",

@@ -62,7 +62,7 @@ export function ResultsPage() {
   const picker = useRef<HTMLInputElement>(null);
   const choose = async (file: File | undefined): Promise<void> => {
     const { readList } = await load(() => import("./list"));
-    const found = file && readList(await file.text());
+    const found = file && (await readList(file));
     setList(found);
     setFailure(file && !found ? names.badList : "");
   };

@@ -6,12 +6,26 @@ export interface ClassList {
   people: { owner: string; cells: string[] }[];
 }
 
+/** Encodings by the two bytes of their marks. */
+const MARKS: Record<string, string> = { "255,254": "utf-16le", "254,255": "utf-16be" };
+
 const rowsOf = (text: string): string[][] =>
   Papa.parse<string[]>(text, { skipEmptyLines: "greedy" }).data;
 
-/** Reads a list without its tokens. Returns nothing if it has no column of owners. */
-export function readList(text: string): ClassList | undefined {
-  const [head = [], ...rows] = rowsOf(text);
+/** Decodes a file by its byte-order mark, and else as UTF-8. Returns "" for another encoding. */
+async function textOf(file: Blob): Promise<string> {
+  const bytes = new Uint8Array(await file.arrayBuffer());
+  const encoding = MARKS[`${bytes[0]},${bytes[1]}`] ?? "utf-8";
+  try {
+    return new TextDecoder(encoding, { fatal: true }).decode(bytes);
+  } catch {
+    return "";
+  }
+}
+
+/** Reads a list without its tokens. Returns nothing if it is no text or has no column of owners. */
+export async function readList(file: Blob): Promise<ClassList | undefined> {
+  const [head = [], ...rows] = rowsOf(await textOf(file));
   const owners = head.findLastIndex((name) => name.trim().toLowerCase() === "owner");
   const isShown = (_: string, at: number): boolean =>
     at !== owners && !rows.some((row) => row[at]?.trim().startsWith("quorun_"));
