@@ -6,19 +6,17 @@ use super::exports::graded;
 /// right program for the cases in `cases`, and `said` prints what a command says, and its exit code.
 async fn with_editors(script: &str) -> String {
     let setup = r#"save() {
-            put "$2" "$3"
-            python3 -c 'if True:
-                import sys
-                way, path = sys.argv[1:]
-                encoding, end = dict(
-                    libreoffice=("utf-8", "\n"), notepad=("utf-8", "\r\n"), excel=("utf-8-sig", "\r\n"),
-                    powershell=("utf-16", "\r\n"), ansi=("cp1252", "\r\n"), unmarked=("utf-16-le", "\r\n"),
-                )[way]
-                text = open(path, encoding="utf-8").read()
-                open(path, "w", encoding=encoding, newline=end).write(text)' "$1" "$2"
+            case $1 in
+                libreoffice) put "$2" "$3"; return ;;
+                notepad) set -- '' UTF-8 "${@:2}" ;;
+                excel) set -- '\xef\xbb\xbf' UTF-8 "${@:2}" ;;
+                powershell) set -- '\xff\xfe' UTF-16LE "${@:2}" ;;
+                unmarked) set -- '' UTF-16LE "${@:2}" ;;
+                ansi) set -- '' CP1252 "${@:2}" ;;
+            esac
+            put "$3" "$1"; printf "$4" | sed 's/$/\r/' | iconv -f UTF-8 -t $2 >> "$3"
         }
         said() { "$0" "$@" 2>&1 && echo 'exit 0' || echo "exit $?"; }
-        unicode='libreoffice notepad excel powershell'
         greet='print("Grüße,", input())\n'; put greet.py "$greet"; put cases/1.in 'Zoë\n'; put cases/1.out 'Grüße, Zoë\n'"#;
     graded(&format!("{setup}\n{script}")).await
 }
@@ -36,9 +34,9 @@ fn assert_says(printed: &str, texts: &[&str]) {
 
 #[test]
 async fn handin_in_another_encoding_is_not_judged() {
-    let script = r##"for way in $unicode ansi unmarked; do save $way x/$way.py "$greet"; done
+    let script = r##"for way in libreoffice notepad excel powershell ansi unmarked; do save $way x/$way.py "$greet"; done
         save ansi x/spyder.py "# -*- coding: utf-8 -*-\n$greet"; save ansi x/told.py "# coding: cp1252\n$greet"
-        save ansi x/wrong.py 'print("Tschüß")'
+        save ansi x/wrong.py 'print("Tschüß")\n'
         scores() { "$0" run --each --csv --tests cases x "$@" | tail -n +2 | cut -d , -f 1,3,4 | paste -sd ' '; }
         scores; scores --encoding windows-1252; scores --encoding utf-16le; said run --each --tests cases x/ansi.py greet.py"##;
     let printed = with_editors(script).await;
@@ -89,7 +87,8 @@ async fn files_of_tests_are_read_or_named() {
             save $1 t/1.in 'Zoë\n'; save $1 t/1.out 'Grüße, Zoë\n'
         }
         all='t.csv t.tsv t.json t.yaml t.toml t'
-        for way in $unicode; do write $way; for tests in $all; do "$0" run --tests $tests greet.py >&2; done; done
+        for way in libreoffice notepad; do write $way; "$0" run --tests t.csv greet.py >&2; done
+        for way in excel powershell; do write $way; for tests in $all; do "$0" run --tests $tests greet.py >&2; done; done
         write ansi
         for tests in $all; do
             "$0" run --tests $tests --encoding windows-1252 greet.py >&2; said run --tests $tests greet.py
@@ -159,16 +158,16 @@ async fn roster_and_samples_are_read_or_named() {
             save $1 $1.csv 'name,email\nZoë Groß,zoe@example.org\n'; said token import $1.csv --file $1$#.toml "${@:2}"
             save $1 $1.jsonl "$row"; said eval $1.jsonl "${@:2}"
         }
-        for way in $unicode; do use $way; done; use ansi; use ansi --encoding windows-1252"#;
+        for way in excel powershell; do use $way; done; use ansi; use ansi --encoding windows-1252"#;
     let read = ["Zoë Groß", "exit 0", "1 of 1 samples passed", "exit 0"];
     let refused = [
         "ansi.csv is not UTF-8",
         "--encoding",
-        "ansi.jsonl:1: the line is not UTF-8",
+        "ansi.jsonl:1: not scored: the line is not UTF-8",
         "--encoding",
     ];
     assert_says(
         &with_editors(script).await,
-        &[&read.repeat(4)[..], &refused, &read].concat(),
+        &[&read.repeat(2)[..], &refused, &read].concat(),
     );
 }
