@@ -2,6 +2,7 @@
 
 mod collection;
 mod directories;
+mod encodings;
 mod evidence;
 mod exports;
 mod frameworks;
