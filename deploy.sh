@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Three Quorun nodes on this machine, from nothing but this tree. See usage() below, or ./deploy.sh --help.
+# Three Quorun nodes on this host, from nothing but this tree. See usage() below, or ./deploy.sh --help.
 # The program carries a copy, which `quorun up`, `quorun down` and `quorun images` run.
 set -euo pipefail
 
@@ -10,7 +10,7 @@ Usage: ./deploy.sh [COMMAND] [OPTION]...
 Commands:
   up          (the default) start three nodes, run a first job, print the URLs, and wait until all standard languages work.
               Downloads missing parts from this version's release, or builds them if there is none.
-              Without a container engine, the nodes are native: they confine programs themselves, and use this machine's toolchains.
+              Without a container engine, the nodes are native: they confine programs themselves, and use this host's toolchains.
               They are restarted if a toolchain has changed
   rebuild     like up, but rebuild the program and all images; data is kept
   upgrade     update a running cluster to this version and these settings: drain and replace one node at a time,
@@ -19,7 +19,7 @@ Commands:
   images      only download or build the images; --extra adds more languages (docs/reference/languages.md)
   kill N      end node N (1, 2 or 3) at once, as a crash would
   start N     start a killed node again, with its data and settings
-  replace N   restart node N (1, 2 or 3) with an empty data folder, after it was removed from the cluster or lost its disk.
+  replace N   restart node N (1, 2 or 3) with an empty data directory, after it was removed from the cluster or lost its disk.
               The other two nodes must be running. Waits until the node is a voter
   test        run the quick tests, those of `cargo test`: units, the simulation, and real nodes that take jobs and are killed.
               They need Rust, gcc and Python. Where a Docker engine answers, a job also runs in a container
@@ -34,7 +34,7 @@ Options:
   --suite NAMES      with test: run these suites instead, separated by commas:
                      lint, cluster, sandbox, clients, deploy, containerd, upgrade; quick adds the quick tests
   --long             with test: all tests, or the named ones, at their full size; adds the extra images, packaging, publishing
-                     and a machine with cgroup v2
+                     and a virtual machine with cgroup v2
   --strict           with test: compile with Clippy, and fail on warnings even if Rust is newer than the version in Cargo.toml
   --upgrade          with test: the suite upgrade, a rolling upgrade from the last release, which it builds
   --volumes          with down: remove the nodes' data as well
@@ -49,7 +49,7 @@ Optional settings, from the environment or a .env file in this directory (defaul
   QUORUN_EXECUTOR              docker or native (the one that has this cluster's data; else docker, if an engine answers or is named)
   QUORUN_NATIVE_PATH           PATH on which native nodes find toolchains (the one that they last had; at first, this shell's)
   QUORUN_HTTP_PORT_1, _2, _3   ports of the nodes (8080, 8081, 8082)
-  QUORUN_PUBLISH               listen address: 127.0.0.1, or 0.0.0.0 to allow other machines, which requires tokens
+  QUORUN_PUBLISH               listen address: 127.0.0.1, or 0.0.0.0 to allow other hosts, which requires tokens
   QUORUN_CLUSTER               name of the cluster (quorun); must be unique on the container engine
   COMPOSE_PROJECT_NAME         prefix of the container names (this directory's name); must be unique too
   QUORUN_RELEASES              URL to download releases from (the releases of this checkout's repository)
@@ -176,7 +176,7 @@ native_up() {
     cat << END
 Data and logs are in $NATIVE.
 
-The nodes are native: the kernel confines programs, which use this machine's toolchains and get no network, images or root.
+The nodes are native: the kernel confines programs, which use this host's toolchains and get no network, images or root.
 For a new cluster in containers, with all languages: $TO_CONTAINERS
 END
     show_languages
@@ -212,9 +212,9 @@ Next, for example:
 Settings go into $PWD/.env.
 END
     local firewall=
-    [[ $EXECUTOR == native ]] || firewall=', past the firewall of this machine'
+    [[ $EXECUTOR == native ]] || firewall=', past the firewall of this host'
     [[ "$(nodes listen_address node1)" != 0.0.0.0:* ]] \
-        || printf '\nOther machines reach the nodes at %s instead of 127.0.0.1%s.\n' \
+        || printf '\nOther hosts reach the nodes at %s instead of 127.0.0.1%s.\n' \
             "$(hostname -I 2> /dev/null | cut -d ' ' -f 1 || hostname)" "$firewall"
 }
 
@@ -263,7 +263,7 @@ replace() { # SERVICE
         [[ $TOKEN || "$(http 10 GET "$(address_of "$other")" /v1/languages)" != 401* ]] \
             || die "the nodes require an admin token; set QUORUN_TOKEN or QUORUN_TOKEN_FILE"
     done
-    say "starting $1 with an empty data folder"
+    say "starting $1 with an empty data directory"
     nodes erase "$1"
     QUORUN_JOIN=$(IFS=, && printf '%s' "${urls[*]}") QUORUN_JOIN_TOKEN=$TOKEN recreate_node "$1"
     wait_for_vote "$1"

@@ -33,7 +33,7 @@ chmod 1777 "$WORK"
 unset "${!QUORUN_@}" "${!GIT_@}" PYTHONDONTWRITEBYTECODE
 export PIP_DISABLE_PIP_VERSION_CHECK=1 npm_config_{audit,fund,update_notifier}=false npm_config_prefer_offline=true
 
-install_both() { # FOLDER PYTHON_PACKAGE NPM_PACKAGE...
+install_both() { # DIRECTORY PYTHON_PACKAGE NPM_PACKAGE...
     logged "$1.log" pip install --no-deps --target "$1/python" "$2"
     echo '{"type": "module"}' > "$1/package.json"
     (cd "$1" && logged "$1.log" npm install "${@:3}")
@@ -63,8 +63,8 @@ wait "$!"
 
 export PROGRAM PORTS=${PORTS:-$(free_ports 9)} TMPDIR=$WORK
 
-# Runs the tests in a new folder, beside copies of the installed packages.
-run_tests() ( # FOLDER [OPTION]...
+# Runs the tests in a new directory, beside copies of the installed packages.
+run_tests() ( # DIRECTORY [OPTION]...
     local tests=$PWD/clients/python/tests
     mkdir "$1"
     cp -R "$WORK"/{git,release} "$1"

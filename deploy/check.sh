@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests the files of this folder with the real programs. The suite `deploy` runs it.
+# Tests the files of this directory with the real programs. The suite `deploy` runs it.
 set -euo pipefail
 
 usage() {
@@ -44,7 +44,7 @@ unpack() { # PROGRAM...
     done
 }
 
-# Starts three nodes whose timeouts suit a busy machine, and has each of them accept a job.
+# Starts three nodes whose timeouts suit a busy host, and has each of them accept a job.
 start_nodes() {
     local id address ports data end=$((SECONDS + 60))
     mapfile -t ports < <(free_ports 6)

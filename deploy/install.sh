@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs the program `quorun` of a release for this user, after checking it against the release's checksums.
-# QUORUN_INSTALL_DIR names another folder than ~/.local/bin, or for root /usr/local/bin.
+# QUORUN_INSTALL_DIR names another directory than ~/.local/bin, or for root /usr/local/bin.
 set -eu
 
 # deploy/release.sh fills these in.
@@ -34,10 +34,10 @@ build() { # REASON
 }
 
 main() {
-    [ "$(id -u)" = 0 ] && folder=/usr/local/bin || folder=$HOME/.local/bin
-    mkdir -p "${QUORUN_INSTALL_DIR:-$folder}"
-    folder=$(cd "${QUORUN_INSTALL_DIR:-$folder}" && pwd)
-    work=$(mktemp -d "$folder/.quorun.XXXXXX")
+    [ "$(id -u)" = 0 ] && directory=/usr/local/bin || directory=$HOME/.local/bin
+    mkdir -p "${QUORUN_INSTALL_DIR:-$directory}"
+    directory=$(cd "${QUORUN_INSTALL_DIR:-$directory}" && pwd)
+    work=$(mktemp -d "$directory/.quorun.XXXXXX")
     trap 'rm -rf "$work"' EXIT
     trap 'exit 130' INT TERM
     cd "$work"
@@ -52,12 +52,12 @@ main() {
     elif ! grep -qxF -e "$(checksum "$name.tar.gz")" SHA256SUMS; then
         build "$name.tar.gz does not match its checksum"
     elif ! tar -xzf "$name.tar.gz" "$program" || ! "./$program" --version > /dev/null; then
-        build "the program in $name.tar.gz does not run on this machine"
+        build "the program in $name.tar.gz does not run on this host"
     fi
-    mv "$program" "$folder/quorun"
+    mv "$program" "$directory/quorun"
     case :$PATH: in
-        *":$folder:"*) echo "Installed $folder/quorun. Start a cluster with: quorun up" ;;
-        *) echo "Installed $folder/quorun, which is not in your PATH. Start a cluster with: $folder/quorun up" ;;
+        *":$directory:"*) echo "Installed $directory/quorun. Start a cluster with: quorun up" ;;
+        *) echo "Installed $directory/quorun, which is not in your PATH. Start a cluster with: $directory/quorun up" ;;
     esac
 }
 

@@ -29,8 +29,8 @@ search.chapter."CHANGELOG.md".enable = false
 """
 
 
-def linked_pages(text: str, folder: Path) -> list[Path]:
-    return [(folder / file).resolve() for _, file in LINK.findall(text) if file.endswith(".md")]
+def linked_pages(text: str, directory: Path) -> list[Path]:
+    return [(directory / file).resolve() for _, file in LINK.findall(text) if file.endswith(".md")]
 
 
 def navigation() -> tuple[str, set[Path]]:
@@ -87,13 +87,13 @@ def main() -> None:
     if not shutil.which("mdbook"):
         sys.exit("mdBook is missing; install it with: cargo install --locked mdbook")
 
-    with tempfile.TemporaryDirectory() as folder:
-        source = Path(folder, "src")
+    with tempfile.TemporaryDirectory() as directory:
+        source = Path(directory, "src")
         for page in pages:
             stage(page, pages, source)
         (source / "SUMMARY.md").write_text(summary)
-        Path(folder, "book.toml").write_text(SETTINGS)
-        subprocess.run(["mdbook", "build", "--dest-dir", str(SITE), folder], check=True)
+        Path(directory, "book.toml").write_text(SETTINGS)
+        subprocess.run(["mdbook", "build", "--dest-dir", str(SITE), directory], check=True)
 
 
 if __name__ == "__main__":

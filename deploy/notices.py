@@ -36,7 +36,7 @@ system that built it. Published programs have version 2.31, whose source is the 
 (https://snapshot.debian.org/package/glibc/).
 
 You may modify that library, link the warden with your version, and reverse-engineer the warden to debug it. The warden's source
-is the folder sandbox/warden of Quorun. `cargo build --release -p quorun` links it with the C library of your machine, and
+is the directory sandbox/warden of Quorun. `cargo build --release -p quorun` links it with the C library of your host, and
 QUORUN_WARDEN=FILE makes that build embed a warden that you have linked yourself.
 """
 
@@ -48,8 +48,8 @@ class Work:
     texts: list[str]
 
 
-def run(*command: str, folder: Path = ROOT) -> str:
-    return subprocess.run(command, cwd=folder, check=True, stdout=subprocess.PIPE, encoding="utf-8").stdout
+def run(*command: str, directory: Path = ROOT) -> str:
+    return subprocess.run(command, cwd=directory, check=True, stdout=subprocess.PIPE, encoding="utf-8").stdout
 
 
 def read(file: Path) -> str:
@@ -60,11 +60,11 @@ def rust_document(name: str) -> str:
     return read(Path(run("rustc", "--print", "sysroot").strip(), "share/doc/rust", name))
 
 
-def licence_texts(folder: Path) -> list[str]:
+def licence_texts(directory: Path) -> list[str]:
     """Returns the notices of a package, also those of the code that it carries, such as jemalloc or BoringSSL."""
     texts = []
-    for file in sorted(folder.rglob("*")):
-        path = file.relative_to(folder)
+    for file in sorted(directory.rglob("*")):
+        path = file.relative_to(directory)
         if "node_modules" in path.parts or path.suffix in CODE_SUFFIXES:
             continue
         if LICENCE_NAME.search(path.as_posix()) and file.is_file():
@@ -72,9 +72,9 @@ def licence_texts(folder: Path) -> list[str]:
     return texts
 
 
-def describe(name: str, licence: str, authors: str, folder: Path) -> Work:
+def describe(name: str, licence: str, authors: str, directory: Path) -> Work:
     """Describes a package. One without a licence file gets the standard text of the licence that it declares."""
-    if texts := licence_texts(folder):
+    if texts := licence_texts(directory):
         return Work(name, licence, texts)
 
     choices = re.split(" OR |/", licence)
@@ -100,12 +100,12 @@ def crates(target: str) -> Iterator[Work]:
 
 def console_packages() -> Iterator[Work]:
     with tempfile.TemporaryDirectory() as temporary:
-        folder = Path(temporary)
+        directory = Path(temporary)
         for name in ["package.json", "package-lock.json"]:
-            shutil.copy(ROOT / "node/console/web" / name, folder)
-        run("npm", "ci", "--include=dev", "--ignore-scripts", "--prefer-offline", "--no-audit", "--loglevel=error", folder=folder)
+            shutil.copy(ROOT / "node/console/web" / name, directory)
+        run("npm", "ci", "--include=dev", "--ignore-scripts", "--prefer-offline", "--no-audit", "--loglevel=error", directory=directory)
 
-        for package in json.loads(run("npm", "query", f"{CONSOLE_LIBRARIES}, {CONSOLE_LIBRARIES} *", folder=folder)):
+        for package in json.loads(run("npm", "query", f"{CONSOLE_LIBRARIES}, {CONSOLE_LIBRARIES} *", directory=directory)):
             author = package.get("author", "")
             if isinstance(author, dict):
                 author = author["name"]
@@ -113,9 +113,9 @@ def console_packages() -> Iterator[Work]:
 
 
 def swagger_ui() -> Work:
-    folder = ROOT / "node/http/src/openapi/swagger-ui"
-    title = read(folder / "README.md").splitlines()[0].removeprefix("# ")
-    return Work(title, "Apache-2.0", licence_texts(folder))
+    directory = ROOT / "node/http/src/openapi/swagger-ui"
+    title = read(directory / "README.md").splitlines()[0].removeprefix("# ")
+    return Work(title, "Apache-2.0", licence_texts(directory))
 
 
 def standard_library() -> Work:
@@ -159,7 +159,7 @@ def render(parts: dict[str, list[Work]]) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--target", help="Rust's name of the program's platform (default: this machine's)")
+    parser.add_argument("--target", help="Rust's name of the program's platform (default: this host's)")
     target = parser.parse_args().target or run("rustc", "--print", "host-tuple").strip()
 
     parts = {"Runtime libraries": [standard_library()], "Crates": list(crates(target))}

@@ -22,9 +22,9 @@ On Linux of each architecture:
 On macOS and Windows:
   client                build the command line, and write its archive to target/assets
 
-Once, with the files of all machines in target/assets:
+Once, with the files of all hosts in target/assets:
   chart                 write the Helm chart
-  clients [FOLDER]      write the packages for Python and npm, there or to this folder
+  clients [DIRECTORY]      write the packages for Python and npm, there or to this directory
   installer             write install.sh
   manifests [ARCH]...   push VERSION as a list of these images (default: amd64 arm64), and write their digests to release.txt
   checksums             write SHA256SUMS
@@ -233,17 +233,17 @@ release_chart() {
     helm package --destination "$DIST" "$WORK/chart"
 }
 
-release_clients() { # [FOLDER]
-    local folder=${1:-$PWD/$DIST}
-    [[ $folder == /* ]] || folder=$CALLER/$folder
-    mkdir -p "$folder" "$WORK/npm"
-    python3 -m pip wheel -q --no-deps -w "$folder" clients/python
+release_clients() { # [DIRECTORY]
+    local directory=${1:-$PWD/$DIST}
+    [[ $directory == /* ]] || directory=$CALLER/$directory
+    mkdir -p "$directory" "$WORK/npm"
+    python3 -m pip wheel -q --no-deps -w "$directory" clients/python
     cp -R LICENSE clients/typescript/{README.md,package.json,tsconfig.json,src} "$WORK/npm"
     cd "$WORK/npm"
     logged "$WORK/npm.log" npm install --ignore-scripts
     logged "$WORK/npm.log" npm pack
     # npm's name for the file is that of the chart
-    mv "quorun-$VERSION.tgz" "$folder/quorun-npm-$VERSION.tgz"
+    mv "quorun-$VERSION.tgz" "$directory/quorun-npm-$VERSION.tgz"
 }
 
 release_checksums() {

@@ -9,7 +9,7 @@ ARG RUST=rust:1.95-slim-trixie
 FROM ${RUST} AS outline
 WORKDIR /src
 COPY . .
-# target/host has the certificates of the machine that builds
+# target/host has the certificates of the host that builds
 RUN set -eu; mkdir -p /outline target/host; \
     cargo metadata --format-version 1 --no-deps --offline | grep -o '"src_path":"/src/[^"]*' | cut -d / -f 3- | while read -r file; do \
         printf '#![allow(warnings)]\nfn main() {}\n' | install -D -m 644 /dev/stdin "$(realpath -m "/outline/$file")"; \

@@ -1,5 +1,5 @@
 # A node with the standard languages, for an unprivileged container without a socket. `./deploy.sh images --native` builds it, in a
-# folder that has the program.
+# directory that has the program.
 ARG BASE=quorun.invalid/sandbox:2.0.0
 FROM ${BASE}
 ARG DEBIAN_MIRROR

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# Makes a Debian package of a built program and prints its path. dpkg-deb is on every Debian machine, while cargo-deb would have to
+# Makes a Debian package of a built program and prints its path. dpkg-deb is on every Debian host, while cargo-deb would have to
 # be compiled first.
 set -euo pipefail
 
 usage() {
     cat << 'END'
-Usage: deploy/debian/build.sh [PROGRAM [FOLDER]]
+Usage: deploy/debian/build.sh [PROGRAM [DIRECTORY]]
 
-PROGRAM is target/release/quorun, and FOLDER target/assets, if they are not given. PACKAGE_VERSION sets another version than that of
+PROGRAM is target/release/quorun, and DIRECTORY target/assets, if they are not given. PACKAGE_VERSION sets another version than that of
 the program. The notices of third parties need cargo, npm and python3.
 END
 }
@@ -19,7 +19,7 @@ END
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . deploy/lib/common.sh
 program=${1:-target/release/quorun}
-folder=${2:-target/assets}
+directory=${2:-target/assets}
 parts=deploy/debian
 
 [[ -x $program ]] || die "$program is missing; build it first: cargo build --release --locked -p quorun"
@@ -42,7 +42,7 @@ install -d "$root/etc/default" "$root/etc/quorun" "$root/usr/share/quorun" "$roo
 install -m 644 "$parts/quorun.default" "$root/usr/share/quorun"
 cp -R sandbox/image "$root/usr/share/quorun/sandbox"
 install -D -m 644 LICENSE "$root/usr/share/doc/quorun/copyright"
-# in this file, because slim systems drop all others of its folder
+# in this file, because slim systems drop all others of its directory
 { echo && deploy/notices.py; } >> "$root/usr/share/doc/quorun/copyright"
 gzip -9n < CHANGELOG.md > "$root/usr/share/doc/quorun/changelog.gz"
 install -d "$root"/usr/share/{bash-completion/completions,zsh/vendor-completions,fish/vendor_completions.d}
@@ -67,7 +67,7 @@ Description: $(sed -n 's/^description = "\(.*\)"/\1/p' node/quorun/Cargo.toml)
  group: an accepted job is finished, and its result kept, even if a node dies.
  Programs run in sandboxes, which are containers without network access.
 END
-mkdir -p "$folder"
+mkdir -p "$directory"
 # xz would take a minute to save a quarter
-dpkg-deb --root-owner-group -Zgzip --build "$root" "$folder/quorun_${version}_$architecture.deb" > /dev/null
-echo "$folder/quorun_${version}_$architecture.deb"
+dpkg-deb --root-owner-group -Zgzip --build "$root" "$directory/quorun_${version}_$architecture.deb" > /dev/null
+echo "$directory/quorun_${version}_$architecture.deb"

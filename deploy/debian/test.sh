@@ -68,12 +68,12 @@ expect_remedy() { # WORDS COMMAND...
 }
 
 install "$OLD"
-expect_remedy 'quorun: no Docker engine on this machine; run again with --install-engine' env QUORUN_EXECUTOR=docker quorun up
+expect_remedy 'quorun: no Docker engine on this host; run again with --install-engine' env QUORUN_EXECUTOR=docker quorun up
 expect_remedy 'quorun up --install-engine' quorun doctor
 expect_remedy 'lower QUORUN_MIN_FREE_MB' quorun doctor -- --executor process --min-free-mb 999999999
-expect_remedy 'another folder with QUORUN_DATA' quorun doctor -- --executor process --data /etc/passwd
+expect_remedy 'another directory with QUORUN_DATA' quorun doctor -- --executor process --data /etc/passwd
 expect_remedy /none.toml quorun doctor -- --executor process --tokens /none.toml
-[[ "$(stat -c '%U %a' /var/lib/quorun /etc/quorun | paste -sd ' ')" == "quorun 700 quorun 750" ]] || die "the folders are open to others"
+[[ "$(stat -c '%U %a' /var/lib/quorun /etc/quorun | paste -sd ' ')" == "quorun 700 quorun 750" ]] || die "the directories are open to others"
 [[ "$(id -nG quorun)" == "quorun docker" ]] || die "the user may not use the engine"
 quorun serve --check --id 1 --peers 1=127.0.0.1:7000 --data /tmp/none > /dev/null
 sed -i 's/^QUORUN_EXECUTOR=docker$/QUORUN_EXECUTOR=process/' "$SETTINGS"

@@ -2,7 +2,7 @@
 """Validates the chart against the schemas of Kubernetes, and runs its pods as processes on loopback.
 
 Usage: check.py QUORUN HTTP_PORT PEER_PORT PROMETHEUS_PORT
-Each pod gets a loopback address in place of its name, and folders in place of its volumes. helm and prometheus are on the PATH.
+Each pod gets a loopback address in place of its name, and directories in place of its volumes. helm and prometheus are on the PATH.
 """
 
 import base64
@@ -135,20 +135,20 @@ def wait(what: str, condition: Callable[[], Any]) -> Any:
 
 
 class Release:
-    """The rendered chart, with this machine in the role of the kubelet."""
+    """The rendered chart, with this host in the role of the kubelet."""
 
-    def __init__(self, values: Values, program: Path, ports: list[str], folder: Path, cleanup: ExitStack) -> None:
+    def __init__(self, values: Values, program: Path, ports: list[str], directory: Path, cleanup: ExitStack) -> None:
         self.objects = render(values)
         self.http_port, self.peer_port, self.prometheus_port = ports
-        self.folder = folder
+        self.directory = directory
         self.cleanup = cleanup
-        (folder / "quorun").symlink_to(program)
+        (directory / "quorun").symlink_to(program)
         for key, value in self.objects["Secret/quorun"]["data"].items():
-            (folder / key).write_bytes(base64.b64decode(value))
+            (directory / key).write_bytes(base64.b64decode(value))
 
     def spawn(self, name: str, command: list[str], env: dict[str, str]) -> subprocess.Popen[bytes]:
-        with (self.folder / f"{name}.log").open("a") as log:
-            process = subprocess.Popen(command, env=env | {"PATH": f"{self.folder}:{os.environ['PATH']}"}, stdout=log, stderr=log)
+        with (self.directory / f"{name}.log").open("a") as log:
+            process = subprocess.Popen(command, env=env | {"PATH": f"{self.directory}:{os.environ['PATH']}"}, stdout=log, stderr=log)
         self.cleanup.enter_context(process)
         self.cleanup.callback(process.kill)
         return process
@@ -161,7 +161,7 @@ class Pod:
         self.address = self.localize("127.0.0.1:8080")
         self.container = pod_spec(release.objects, role)["containers"][0]
         fields = {"metadata.name": self.name, "metadata.labels['apps.kubernetes.io/pod-index']": str(index)}
-        self.env = {"TMPDIR": str(release.folder)}
+        self.env = {"TMPDIR": str(release.directory)}
         if "/native:" in self.container["image"]:
             self.env |= {name: self.localize(value) for name, value in re.findall(r"(QUORUN_\w+)=(\S+)", NATIVE_RECIPE)}
         for variable in self.container["env"]:
@@ -173,8 +173,8 @@ class Pod:
                 case _:
                     value = re.sub(r"\$\((\w+)\)", lambda found: self.env[found[1]], variable["value"])
             self.env[variable["name"]] = self.localize(value)
-        # The command of an executor removes this folder.
-        assert Path(self.env["QUORUN_DATA"]).is_relative_to(release.folder)
+        # The command of an executor removes this directory.
+        assert Path(self.env["QUORUN_DATA"]).is_relative_to(release.directory)
         self.process = self.execute(self.container["command"])
 
     def localize(self, text: str) -> str:
@@ -185,8 +185,8 @@ class Pod:
             r"quorun\.test\.svc": "127.0.10.1",
             r":8080\b": f":{self.release.http_port}",
             r":7000\b": f":{self.release.peer_port}",
-            r"^/data": str(self.release.folder / self.name),
-            r"^/etc/quorun": str(self.release.folder),
+            r"^/data": str(self.release.directory / self.name),
+            r"^/etc/quorun": str(self.release.directory),
         }.items():
             text = re.sub(pattern, replacement, text)
         return text
@@ -240,10 +240,10 @@ def start_prometheus(release: Release, pods: list[Pod]) -> Callable[[str], list[
         "authorization": {"credentials_file": endpoint["authorization"]["credentials"]["key"]},
         "static_configs": [{"targets": [pod.address for pod in pods], "labels": {"namespace": "test"}}],
     }
-    config = release.folder / "prometheus.yaml"
+    config = release.directory / "prometheus.yaml"
     config.write_text(json.dumps({"scrape_configs": [scrape]}))
     address = f"127.0.0.1:{release.prometheus_port}"
-    options = [f"--config.file={config}", f"--storage.tsdb.path={release.folder / 'series'}", f"--web.listen-address={address}"]
+    options = [f"--config.file={config}", f"--storage.tsdb.path={release.directory / 'series'}", f"--web.listen-address={address}"]
     release.spawn("prometheus", ["prometheus", *options], {})
 
     def evaluate(query: str) -> list[float]:
@@ -270,7 +270,7 @@ def scale(release: Release) -> None:
     assert voter.container["image"].endswith(f":{version}"), f"the appVersion of the chart is not {version}"
     wait("the metrics are 0", lambda: evaluate(unfinished_jobs) == evaluate(queue_wait) == [0])
 
-    gate = release.folder / "gate"
+    gate = release.directory / "gate"
     source = f"until [ -e {gate} ]; do sleep 0.2; done"
     job = {"language": "bash", "source": source, "requires": ["executor"], "limits": {"wall_ms": 60000}}
     first, *_ = [f"/v1/jobs/{executor.ask('/v1/jobs', job)['id']}" for _ in range(5)]
@@ -304,7 +304,7 @@ def restore(release: Release) -> None:
     """Restores a backup into empty volumes, with the manual's command."""
     manual = (HERE.parents[1] / "docs/operating/kubernetes.md").read_text()
     (command,) = re.findall(r"sh -c '(.*quorun restore.*)'", manual)
-    backup = release.folder / "quorun.backup"
+    backup = release.directory / "quorun.backup"
 
     def start(is_restored: bool) -> list[Pod]:
         name = "StatefulSet/quorun-voter"
@@ -334,11 +334,11 @@ def main() -> None:
     validate()
     validate_native()
     for values, scenario in ((RUNNING, scale), (NATIVE, run_native), (RUNNING, restore)):
-        with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder, ExitStack() as cleanup:
+        with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as directory, ExitStack() as cleanup:
             try:
-                scenario(Release(values, Path(sys.argv[1]).resolve(), sys.argv[2:], Path(folder), cleanup))
+                scenario(Release(values, Path(sys.argv[1]).resolve(), sys.argv[2:], Path(directory), cleanup))
             except Exception:
-                for log in sorted(Path(folder).glob("*.log")):
+                for log in sorted(Path(directory).glob("*.log")):
                     print(log.stem, *log.read_text().splitlines()[-6:], sep="\n  ", file=sys.stderr)
                 raise
     print("the chart is valid, its pods form a cluster and restore a backup, the autoscalers see the queue,")

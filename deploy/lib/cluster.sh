@@ -19,7 +19,7 @@ http() { # SECONDS METHOD HOST:PORT PATH [BODY]
     ' http "$2" "$3" "$4" "${5-}" 2> /dev/null
 }
 
-# Where this machine reaches a node.
+# Where this host reaches a node.
 address_of() { # SERVICE
     local address
     address=$(nodes listen_address "$1" 2> /dev/null) && [[ $address ]] || return 1

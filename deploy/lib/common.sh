@@ -1,6 +1,6 @@
 # shellcheck disable=SC2034 # not every script uses every constant
 # Messages, ports, root and Debian's packages. Scripts that source this file run at the top of the
-# tree, and set WORK to a temporary folder.
+# tree, and set WORK to a temporary directory.
 #
 # All but the tests and the release also run on macOS, with Bash 3.2 and BSD's tools.
 
@@ -120,7 +120,7 @@ lock_apt() {
 apt_update() (
     lock_apt
     [[ ! -e $WORK/apt-updated ]] || return 0
-    have apt-get || die "cannot install anything: this machine has no apt-get"
+    have apt-get || die "cannot install anything: this host has no apt-get"
     can_be_root || die "cannot install anything: run as root, or as a user who may use sudo"
     logged "$WORK/apt-update.log" as_root apt-get -o DPkg::Lock::Timeout=300 -o Acquire::Retries=3 update \
         || die "apt-get update failed; what it said is above"

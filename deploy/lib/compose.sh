@@ -58,7 +58,7 @@ docker_is_current() { # SERVICE
 # Has the new program check a node's settings.
 docker_check() { compose run --rm --no-deps -T "$1" serve --check < /dev/null; } # SERVICE
 
-# Prints the HOST:PORT on this machine of a node that runs.
+# Prints the HOST:PORT on this host of a node that runs.
 docker_listen_address() { compose port "$1" 8080; } # SERVICE
 
 # Prints the URL at which the other nodes reach a node.
@@ -76,7 +76,7 @@ docker_logs() { # SERVICE...
 docker_erase() { # SERVICE
     compose stop "$1" || die "compose could not stop $1"
     compose run --rm --no-deps -T --entrypoint find "$1" /data -mindepth 1 -delete < /dev/null \
-        || die "the data folder of $1 could not be emptied"
+        || die "the data directory of $1 could not be emptied"
 }
 
 docker_down() { # [--volumes]

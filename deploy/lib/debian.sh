@@ -30,7 +30,7 @@ make_base() {
     # an older debootstrap does not know the suite by name; all of Debian's later ones are made alike
     local script=/usr/share/debootstrap/scripts/$SUITE
     [[ -e $script ]] || script=/usr/share/debootstrap/scripts/sid
-    # the mirror that this machine's apt uses; debootstrap has a default
+    # the mirror that this host's apt uses; debootstrap has a default
     local mirror security root=$WORK/base
     mirror=$(find_archive "$SUITE" Debian) || mirror=
     # the package manager's proxy holds for what is fetched here too

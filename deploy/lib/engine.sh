@@ -79,9 +79,9 @@ provide_engine() {
     if ! have docker && [[ ${DOCKER_HOST-} || -S $SOCKET ]]; then
         die "the command docker is missing; install Docker's client (on Debian: docker-cli)"
     elif [[ ${DOCKER_HOST-} ]]; then
-        die "no Docker engine answers at DOCKER_HOST=$DOCKER_HOST; start it, or unset DOCKER_HOST to use one on this machine"
+        die "no Docker engine answers at DOCKER_HOST=$DOCKER_HOST; start it, or unset DOCKER_HOST to use one on this host"
     elif ! is_linux; then
-        die "no Docker engine answers; install and start Docker Desktop, Colima or another machine for containers"
+        die "no Docker engine answers; install and start Docker Desktop, Colima or another virtual machine for containers"
     elif [[ $context != default ]]; then
         die "the engine of the Docker context $context does not answer; start it, or run: docker context use default"
     elif [[ -S $SOCKET && ! -w $SOCKET ]]; then
@@ -92,7 +92,7 @@ provide_engine() {
     elif have docker && have dockerd; then
         die "the Docker engine is installed but does not answer; start it, or $(install_remedy images) to have it started"
     else
-        die "no Docker engine on this machine; $(install_remedy images) (Debian or Ubuntu), or install Docker"
+        die "no Docker engine on this host; $(install_remedy images) (Debian or Ubuntu), or install Docker"
     fi
 }
 
@@ -115,16 +115,16 @@ join_docker_group() {
 
 # Refuses an engine on which no node could run programs, before anything is built. Nodes check the same, and more.
 check_engine() {
-    local version system folder memory processes options
+    local version system directory memory processes options
     if is_podman; then
         version=$(docker version --format '{{.Server.Version}}' 2> /dev/null) || version=$(docker version --format '{{.Client.Version}}')
         at_most 5.1 "$version" || die "Podman $version cannot change the limits of a running container; install Podman 5.1 or newer, or Docker"
         return
     fi
-    IFS='|' read -r system folder memory processes options \
+    IFS='|' read -r system directory memory processes options \
         <<< "$(docker info --format '{{.OSType}}|{{.DockerRootDir}}|{{.MemoryLimit}}|{{.PidsLimit}}|{{.SecurityOptions}}')"
     [[ $system != windows ]] || die "the engine runs Windows containers; switch it to Linux containers"
-    [[ $folder != /var/snap/* ]] \
+    [[ $directory != /var/snap/* ]] \
         || die "Docker from the snap cannot start sandboxes; remove it (sudo snap remove docker), and $(install_remedy images)"
     [[ $memory == false || $processes == false ]] || return 0
     [[ $options != *rootless* ]] \
@@ -197,7 +197,7 @@ install_engine() {
         wait_for_engine 60 && return
         die "the Docker engine does not start; see: journalctl -u docker"
     fi
-    # its script wants a right that a container-like machine may not have; it mounts the control groups in any case
+    # its script wants a right that a container-like host may not have; it mounts the control groups in any case
     if [[ -x /etc/init.d/docker ]] && as_root /etc/init.d/docker start > "$WORK/engine-start.log" 2>&1 < /dev/null; then
         wait_for_engine 30 && return
     fi

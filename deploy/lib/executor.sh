@@ -7,11 +7,11 @@ EXECUTOR=docker
 # the reason for native nodes, and the way to containers
 WHY_NATIVE=
 TO_CONTAINERS=
-# the folder of the native nodes
+# the directory of the native nodes
 NATIVE=
 # a file that exists while an engine has data of this cluster, because a stopped engine cannot be asked
 ENGINE_MARK=
-# 1 if the machine has an engine that does not answer
+# 1 if the host has an engine that does not answer
 ENGINE_IS_SILENT=0
 
 # Calls the function docker_ACTION or native_ACTION.
@@ -67,7 +67,7 @@ choose_executor() {
         ENGINE_IS_SILENT=1
         WHY_NATIVE="The container engine does not answer this user, so any cluster in it is left alone"
     else
-        WHY_NATIVE="This machine has no container engine"
+        WHY_NATIVE="This host has no container engine"
     fi
     EXECUTOR=native
 }

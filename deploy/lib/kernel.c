@@ -14,7 +14,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-// The headers of a machine can be older than its kernel.
+// The headers of a host can be older than its kernel.
 enum { CREATE_RULESET = 444, ASK_VERSION = 1, NEW_LISTENER = 1 << 3 };
 
 static const char *check_landlock(void) {

@@ -1,6 +1,6 @@
 # Runs the nodes as processes of this user, with the native executor. compose.sh describes the actions.
 #
-# The folder NATIVE has the program, the list of peers and the cluster secret, and for each node:
+# The directory NATIVE has the program, the list of peers and the cluster secret, and for each node:
 #
 #   node1/          its data
 #   node1.env       the settings and toolchains that it was started with
@@ -15,7 +15,7 @@ NATIVE_PROGRAM=
 # Set until a new cluster is ready. One that never was must not keep the next start from using an engine.
 UNFORMED=
 
-# Ends the script on a machine that cannot have native nodes, and names what it can have.
+# Ends the script on a host that cannot have native nodes, and names what it can have.
 refuse_native() { # REASON
     local quorun='cargo run --release --' containers=$TO_CONTAINERS
     [[ ! -x $NATIVE_PROGRAM ]] || printf -v quorun %q "$NATIVE_PROGRAM"
@@ -74,7 +74,7 @@ provide_native_program() {
             place_program "$downloaded" "$NATIVE_PROGRAM"
             return
         fi
-        say "the release has no intact program for this machine, so it is built"
+        say "the release has no intact program for this host, so it is built"
     fi
 
     check_kernel
@@ -90,7 +90,7 @@ provide_native_program() {
 # The list of peers identifies a cluster, so its ports are chosen once.
 create_native_cluster() {
     local candidates
-    { mkdir -p "${NATIVE%/*}" && mkdir -m 700 "$NATIVE"; } || die "the nodes need the new folder $NATIVE for their data"
+    { mkdir -p "${NATIVE%/*}" && mkdir -m 700 "$NATIVE"; } || die "the nodes need the new directory $NATIVE for their data"
     UNFORMED=1
     native_open
     read -ra candidates < <(free_ports 6 | grep -vxF -e "$(http_port 1)" -e "$(http_port 2)" -e "$(http_port 3)" | xargs)
@@ -230,7 +230,7 @@ native_down() {
     # Like a start, the check removes the sandboxes that killed nodes have left.
     (exec_with "$NATIVE/node1.env" timeout "$STOP_SECONDS" "$NATIVE/quorun" serve --check) > /dev/null 2>&1 || true
     [[ ${1-} == --volumes ]] || return 0
-    # on NFS, a folder with an open file cannot be removed
+    # on NFS, a directory with an open file cannot be removed
     exec 7>&-
     rm -rf "$NATIVE"
 }

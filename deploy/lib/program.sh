@@ -50,10 +50,10 @@ why_not_on_host() {
 
 # Prints the path at which cargo leaves the program.
 program_path() {
-    local folder
-    folder=$(find_cargo && cargo metadata --format-version 1 --no-deps --locked 2> /dev/null \
+    local directory
+    directory=$(find_cargo && cargo metadata --format-version 1 --no-deps --locked 2> /dev/null \
         | sed -n 's/.*"target_directory":"\([^"]*\)".*/\1/p') || true
-    echo "${folder:-$PWD/target}/release/quorun"
+    echo "${directory:-$PWD/target}/release/quorun"
 }
 
 # Replaces a program, also while it runs.
@@ -61,13 +61,13 @@ place_program() { # FILE PATH
     mkdir -p "${2%/*}" && cp "$1" "$2.new" && chmod 755 "$2.new" && mv "$2.new" "$2"
 }
 
-# Refuses a machine on which the kernel would kill the compiler after many minutes.
+# Refuses a host on which the kernel would kill the compiler after many minutes.
 check_memory() { # MIB MACHINE REMEDY
     (($1 >= COMPILER_MIB)) || die "compiling needs 3 GiB of memory, and $2 has $1 MiB; $3, or use a published version"
 }
 
 check_host_memory() {
-    check_memory "$(awk '/^(Mem|Swap)Total:/ { all += $2 } END { print int(all / 1024) }' /proc/meminfo)" "this machine" "add memory or swap"
+    check_memory "$(awk '/^(Mem|Swap)Total:/ { all += $2 } END { print int(all / 1024) }' /proc/meminfo)" "this host" "add memory or swap"
 }
 
 check_engine_memory() {
@@ -78,7 +78,7 @@ check_engine_memory() {
     if is_linux && [[ $name == "$HOSTNAME" ]]; then
         check_host_memory
     else
-        check_memory $((bytes >> 20)) "the engine's machine" "give it more (colima start --memory 4; Docker Desktop: Settings, Resources)"
+        check_memory $((bytes >> 20)) "the engine's host" "give it more (colima start --memory 4; Docker Desktop: Settings, Resources)"
     fi
 }
 
@@ -198,5 +198,5 @@ provide_node_image() {
 # On macOS, the program of the nodes is of no use as the command line.
 provide_client() {
     ! is_linux && [[ -z ${INSTALLED_QUORUN-} ]] || return 0
-    get_released_program macos "$(program_path)" || say "for the command line on this machine, run: cargo build --release -p quorun"
+    get_released_program macos "$(program_path)" || say "for the command line on this host, run: cargo build --release -p quorun"
 }

@@ -82,7 +82,7 @@ pull_released() { # node|base|sandbox|native LOCAL_NAME
                 say "the registry gave none ($(tail -n 1 "$WORK/pull-$1.log")), so it is built"
                 return 1
             fi
-            say "the registry gave none, so the copy on this machine is used"
+            say "the registry gave none, so the copy on this host is used"
         fi
     fi
     docker tag "$image" "$2"

@@ -145,15 +145,15 @@ find_socket() {
     fi
 }
 
-# What the nodes are told to read has to be where they will find it; compose would make an empty folder, or a volume.
+# What the nodes are told to read has to be where they will find it; compose would make an empty directory, or a volume.
 check_files() {
-    local folder program
-    folder=$(setting QUORUN_FILES)
+    local directory program
+    directory=$(setting QUORUN_FILES)
     program=$(setting QUORUN_PROGRAM)
-    if [[ $folder ]]; then
-        [[ $folder == /* || $folder == ./* || $folder == ../* ]] \
-            || die "QUORUN_FILES is \"$folder\"; a folder of this machine begins with / or ./"
-        [[ -d $folder ]] || die "QUORUN_FILES is \"$folder\", and there is no such folder"
+    if [[ $directory ]]; then
+        [[ $directory == /* || $directory == ./* || $directory == ../* ]] \
+            || die "QUORUN_FILES is \"$directory\"; a directory of this host begins with / or ./"
+        [[ -d $directory ]] || die "QUORUN_FILES is \"$directory\", and there is no such directory"
     fi
     [[ -z $program || -f $program ]] || die "QUORUN_PROGRAM is \"$program\", and there is no such file"
 }
@@ -197,7 +197,7 @@ name_settings() { # FILE
     done < <(grep -oE -e '--[a-z][a-z0-9-]+' "$1" | sort -u)
 }
 
-# Has the new program check its settings, files and data folder, as each node will find them.
+# Has the new program check its settings, files and data directory, as each node will find them.
 check_nodes() {
     local node
     say "checking the settings"

@@ -1,4 +1,4 @@
-# What builds download from: this machine's proxies, mirrors and certificates, and a check of each source.
+# What builds download from: this host's proxies, mirrors and certificates, and a check of each source.
 
 # Seconds that a source may take to answer a probe.
 readonly PROBE_SECONDS=10
@@ -18,7 +18,7 @@ find_proxies() {
     fi
 }
 
-# Sets the mirrors that apt, pip, npm and conda use on this machine. Each is empty if there is none.
+# Sets the mirrors that apt, pip, npm and conda use on this host. Each is empty if there is none.
 find_mirrors() {
     [[ -z ${MIRRORS_FOUND-} ]] || return 0
     MIRRORS_FOUND=1
@@ -43,8 +43,8 @@ if_usable() { # URL PATH
     [[ -z $1 ]] || ! answers "${1%/}/$2" 2> /dev/null || echo "$1"
 }
 
-# Writes the files of sandbox/image/build/online. A proxy on the way may have a certificate that only this machine trusts.
-write_host_files() { # FOLDER
+# Writes the files of sandbox/image/build/online. A proxy on the way may have a certificate that only this host trusts.
+write_host_files() { # DIRECTORY
     local file setting plain=
     find_mirrors
     mkdir -p "$1"

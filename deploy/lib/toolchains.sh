@@ -2,7 +2,7 @@
 #
 # A node decides at its start what programs may read, so it needs a restart for a new toolchain.
 
-# This script adds temporary folders to its own PATH.
+# This script adds temporary directories to its own PATH.
 readonly SHELL_PATH=$PATH
 # Time limit of a tool that reports its version.
 readonly VERSION_SECONDS=10
@@ -57,7 +57,7 @@ name_unused_toolchains() {
     for name in $(toolchain_commands); do
         in_shell=$(PATH=$SHELL_PATH type -P "$name") || continue
         in_nodes=$(PATH=$TOOLCHAIN_PATH type -P "$name") || true
-        # the Python of a virtual environment is a link to another one, so only the folders tell them apart
+        # the Python of a virtual environment is a link to another one, so only the directories tell them apart
         [[ ${in_shell%/*} -ef ${in_nodes%/*} ]] || unused+=("$name")
     done
     ((${#unused[@]} > 0)) || return 0

@@ -35,9 +35,9 @@ def free_port() -> int:
         return port
 
 
-def configuration(folder: Path, nodes: list[str]) -> Path:
+def configuration(directory: Path, nodes: list[str]) -> Path:
     """Writes the shipped configuration with other addresses and shorter intervals."""
-    token = folder / "token"
+    token = directory / "token"
     token.write_text("unused")
     text = (HERE / "prometheus.yaml").read_text()
     for old, new in {
@@ -49,22 +49,22 @@ def configuration(folder: Path, nodes: list[str]) -> Path:
         if old not in text:
             sys.exit(f"prometheus.yaml has no {old}")
         text = text.replace(old, new)
-    path = folder / "prometheus.yaml"
+    path = directory / "prometheus.yaml"
     path.write_text(text)
     return path
 
 
 class Prometheus:
-    def __init__(self, program: str, folder: Path, nodes: list[str]) -> None:
+    def __init__(self, program: str, directory: Path, nodes: list[str]) -> None:
         port = free_port()
         self.base = f"http://127.0.0.1:{port}/api/v1"
-        self.log = folder / "log"
+        self.log = directory / "log"
         with self.log.open("w") as log:
             self.process = subprocess.Popen(
                 [
                     program,
-                    f"--config.file={configuration(folder, nodes)}",
-                    f"--storage.tsdb.path={folder / 'data'}",
+                    f"--config.file={configuration(directory, nodes)}",
+                    f"--storage.tsdb.path={directory / 'data'}",
                     f"--web.listen-address=127.0.0.1:{port}",
                 ],
                 stdout=log,
@@ -128,8 +128,8 @@ def main() -> None:
     if len(sys.argv) < 3:
         sys.exit(__doc__)
     program, nodes = sys.argv[1], sys.argv[2:]
-    with tempfile.TemporaryDirectory() as folder:
-        prometheus = Prometheus(program, Path(folder), nodes)
+    with tempfile.TemporaryDirectory() as directory:
+        prometheus = Prometheus(program, Path(directory), nodes)
         try:
             prometheus.wait(len(nodes))
             found = list(mistakes(prometheus))

@@ -49,7 +49,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The ledger of {{ $labels.instance }} differs from those of the other nodes"
-          description: The node serves no clients. Remove it and start it again with an empty data folder.
+          description: The node serves no clients. Remove it and start it again with an empty data directory.
 
       - alert: QuorunLedgerDamaged
         expr: quorun_damaged == 1
@@ -88,7 +88,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Syncs of {{ $labels.instance }} take {{ $value | humanizeDuration }}"
-          description: The disk of the data folder is overloaded or failing. Move other writers off it, or use a faster one.
+          description: The disk of the data directory is overloaded or failing. Move other writers off it, or use a faster one.
 
       - alert: QuorunCheckpointsFail
         expr: increase(quorun_session_checkpoints_failed_total[15m]) > 0
@@ -215,7 +215,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The clock of {{ $labels.instance }} is {{ $value }} ms off"
-          description: Check the time synchronization of the machine.
+          description: Check the time synchronization of the host.
 
       - alert: QuorunSandboxesFail
         expr: |
@@ -223,7 +223,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} discards sandboxes: {{ $labels.reason }}"
-          description: The container engine or the machine has a fault.
+          description: The container engine or the host has a fault.
 
       - alert: QuorunFewOpenFilesLeft
         expr: process_open_fds / process_max_fds > 0.8 and on (job, instance) quorun_node_id

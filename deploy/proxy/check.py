@@ -24,16 +24,16 @@ SITE = "quorun.example.org"
 NGINX = """
 daemon off;
 error_log stderr;
-pid {folder}/pid;
+pid {directory}/pid;
 events {{}}
 http {{
     access_log off;
-    client_body_temp_path {folder}/body;
-    proxy_temp_path {folder}/proxy;
-    fastcgi_temp_path {folder}/fastcgi;
-    uwsgi_temp_path {folder}/uwsgi;
-    scgi_temp_path {folder}/scgi;
-    include {folder}/site.conf;
+    client_body_temp_path {directory}/body;
+    proxy_temp_path {directory}/proxy;
+    fastcgi_temp_path {directory}/fastcgi;
+    uwsgi_temp_path {directory}/uwsgi;
+    scgi_temp_path {directory}/scgi;
+    include {directory}/site.conf;
 }}
 """
 # No certificates from elsewhere, no other ports.
@@ -58,16 +58,16 @@ def shipped(name: str, changes: dict[str, str]) -> str:
 
 
 class Proxy:
-    def __init__(self, name: str, command: list[str], port: int, folder: Path, quorun: str) -> None:
+    def __init__(self, name: str, command: list[str], port: int, directory: Path, quorun: str) -> None:
         self.name = name
         self.url = f"https://localhost:{port}"
         self.quorun = quorun
-        self.certificate = folder / "certificate.pem"
-        self.program = folder / "echo.sh"
+        self.certificate = directory / "certificate.pem"
+        self.program = directory / "echo.sh"
         self.context = ssl.create_default_context(cafile=str(self.certificate))
-        self.log = folder / f"{name}.log"
+        self.log = directory / f"{name}.log"
         with self.log.open("w") as log:
-            self.process = subprocess.Popen(command, text=True, stdout=log, stderr=log, env=os.environ | {"HOME": str(folder)})
+            self.process = subprocess.Popen(command, text=True, stdout=log, stderr=log, env=os.environ | {"HOME": str(directory)})
 
     def fails(self, what: str) -> None:
         sys.exit(f"{self.name}: {what}\n{self.log.read_text()[-2000:]}")
@@ -152,12 +152,12 @@ def has_other_leader(address: str) -> bool:
         return False
 
 
-def check(quorun: str, pid: int, nginx_port: int, caddy_port: int, addresses: list[str], folder: Path) -> None:
-    certificate, key = folder / "certificate.pem", folder / "key.pem"
+def check(quorun: str, pid: int, nginx_port: int, caddy_port: int, addresses: list[str], directory: Path) -> None:
+    certificate, key = directory / "certificate.pem", directory / "key.pem"
     names = ["-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost", "-addext", "basicConstraints=critical,CA:FALSE"]
     make = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "1", "-out", str(certificate), "-keyout", str(key)]
     subprocess.run([*make, *names], check=True, capture_output=True)
-    (folder / "echo.sh").write_text(ECHO)
+    (directory / "echo.sh").write_text(ECHO)
     nodes = {f"127.0.0.1:{8080 + n}": address for n, address in enumerate(addresses)}
     changes = nodes | {
         "listen 443 ssl": f"listen 127.0.0.1:{nginx_port} ssl",
@@ -165,25 +165,25 @@ def check(quorun: str, pid: int, nginx_port: int, caddy_port: int, addresses: li
         "/etc/ssl/quorun.pem": str(certificate),
         "/etc/ssl/private/quorun.key": str(key),
     }
-    (folder / "site.conf").write_text(shipped("nginx.conf", changes))
-    (folder / "nginx.conf").write_text(NGINX.format(folder=folder))
+    (directory / "site.conf").write_text(shipped("nginx.conf", changes))
+    (directory / "nginx.conf").write_text(NGINX.format(directory=directory))
     sites = f"https://localhost:{caddy_port}, https://{SITE}:{caddy_port}"
     changes = nodes | {"quorun.example.org {": f"{sites} {{\n\tbind 127.0.0.1\n\ttls {certificate} {key}"}
     # Requests have to meet the dead node, as they do until the next health check.
     changes["health_interval 2s"] = "health_interval 1h\nlb_policy round_robin"
     if subprocess.check_output(["caddy", "version"], text=True).lstrip("v").startswith("2.6."):
         changes["#buffer_requests"] = "buffer_requests"
-    (folder / "Caddyfile").write_text(CADDY + shipped("Caddyfile", changes))
+    (directory / "Caddyfile").write_text(CADDY + shipped("Caddyfile", changes))
 
-    nginx = ["nginx", "-e", "stderr", "-p", str(folder), "-c", str(folder / "nginx.conf")]
-    caddy = ["caddy", "run", "--config", str(folder / "Caddyfile"), "--adapter", "caddyfile"]
-    proxies = [Proxy("nginx", nginx, nginx_port, folder, quorun), Proxy("caddy", caddy, caddy_port, folder, quorun)]
+    nginx = ["nginx", "-e", "stderr", "-p", str(directory), "-c", str(directory / "nginx.conf")]
+    caddy = ["caddy", "run", "--config", str(directory / "Caddyfile"), "--adapter", "caddyfile"]
+    proxies = [Proxy("nginx", nginx, nginx_port, directory, quorun), Proxy("caddy", caddy, caddy_port, directory, quorun)]
     try:
         for proxy in proxies:
             proxy.wait()
             proxy.run("hello")
             proxy.passes_its_name()
-            proxy.passes_events(folder / f"{proxy.name}.gate")
+            proxy.passes_events(directory / f"{proxy.name}.gate")
             proxy.passes_input()
         kill(pid, addresses[1:])
         for n in range(6):
@@ -203,8 +203,8 @@ def main() -> None:
     if len(sys.argv) != 8:
         sys.exit(__doc__)
     quorun, pid, nginx_port, caddy_port, *addresses = sys.argv[1:]
-    with tempfile.TemporaryDirectory() as folder:
-        check(quorun, int(pid), int(nginx_port), int(caddy_port), addresses, Path(folder))
+    with tempfile.TemporaryDirectory() as directory:
+        check(quorun, int(pid), int(nginx_port), int(caddy_port), addresses, Path(directory))
     print("nginx and Caddy pass jobs, events and WebSockets, also when a node is lost")
 
 

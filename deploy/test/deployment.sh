@@ -1,4 +1,4 @@
-# Tests the deployments on one machine from start to end.
+# Tests the deployments on one host from start to end.
 
 . deploy/test/guards.sh
 . deploy/test/readme.sh

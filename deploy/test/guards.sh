@@ -13,10 +13,10 @@ expect_status() { # STATUS ADDRESS PATH HEADER...
 check_guards() {
     local node address path
     for node in node1 node2 node3; do
-        [[ "$(compose port "$node" 8080)" == 127.0.0.1:* ]] || die "$node has no tokens, and other machines reach it"
+        [[ "$(compose port "$node" 8080)" == 127.0.0.1:* ]] || die "$node has no tokens, and other hosts reach it"
         address=$(address_of "$node")
         for path in /v1/cluster /mcp; do
-            # a page whose name now leads to this machine, and a page that calls the address
+            # a page whose name now leads to this host, and a page that calls the address
             expect_status 403 "$address" "$path" 'Host: page.example'
             expect_status 403 "$address" "$path" 'Host: page.example' 'Origin: http://page.example' 'X-Forwarded-For: 127.0.0.1'
             expect_status 403 "$address" "$path" 'Origin: http://page.example'

@@ -7,7 +7,7 @@ readonly NO_LAST_RELEASE="the history of this tree lacks the last release, $LAST
 
 has_last_release() { git cat-file -e "$LAST_RELEASE^{commit}" 2> /dev/null; }
 
-unpack_last_release() { # FOLDER
+unpack_last_release() { # DIRECTORY
     mkdir -p "$1"
     git archive "$LAST_RELEASE" | tar -x -C "$1"
 }

@@ -10,7 +10,7 @@ reject_findings() { # WHAT
 
 check_formatting() { cargo fmt --all --check || reject_findings "differences in formatting"; }
 
-install_linters() { # FOLDER
+install_linters() { # DIRECTORY
     mkdir -p "$1"
     cp tests/lint/* "$1"
     python3 -m venv "$1"
@@ -20,7 +20,7 @@ install_linters() { # FOLDER
 }
 
 # Formatters, linters and type checkers for everything that is not Rust, and the links of the documentation.
-run_linters() { # FOLDER_OF_TOOLS
+run_linters() { # DIRECTORY_OF_TOOLS
     local tools=$1 shell python
     mapfile -t shell < <(find .ci .github clients deploy.sh deploy node/compat sandbox tests \( -name target -o -name node_modules \) -prune -o -type f -exec sed -nsE '1{/^#!.*sh$/F}' {} +)
     mapfile -t python < <(find deploy node/bench/src node/cli/src node/compat node/engine node/http sandbox tests \( -name target -o -name node_modules \) -prune -o -name '*.py' -print)

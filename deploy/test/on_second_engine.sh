@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The tests that depend on the engine's version and image store. tests/platforms/with_engine.sh runs this for `./deploy.sh test`,
-# whose folder has the program and the list of test programs: on_second_engine.sh FOLDER
+# whose directory has the program and the list of test programs: on_second_engine.sh DIRECTORY
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . ./deploy.sh

@@ -64,8 +64,8 @@ report() {
     RESULT="steps: $PASSED passed, $FAILED failed"
 }
 
-# A test that is killed leaves its folders here. The path is short because those of sockets are limited.
-create_test_folder() {
+# A test that is killed leaves its directories here. The path is short because those of sockets are limited.
+create_test_directory() {
     TEST_TMPDIR=$(mktemp -d /tmp/qt.XXXX)
     chmod 1777 "$TEST_TMPDIR"
 }
@@ -90,7 +90,7 @@ choose_suites() { # [NAME]...
 run_tests() {
     require_tools
     choose_compiler
-    create_test_folder
+    create_test_directory
     if ((${#TEST_FILTERS[@]} > 0)); then
         run_selected_tests
     elif ((${#TEST_SUITES[@]} > 0)); then
@@ -111,7 +111,7 @@ clean_up_tests() {
     remove_deployment
     remove_leftovers
     [[ $TEST_TMPDIR ]] || return 0
-    # programs of the tests leave folders that their owner may not write
+    # programs of the tests leave directories that their owner may not write
     find "$TEST_TMPDIR" -xdev -type d ! -perm -u=rwx -exec chmod u+rwx {} \; || true
     rm -rf --one-file-system "$TEST_TMPDIR"
 }

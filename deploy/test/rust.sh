@@ -43,14 +43,14 @@ provide_test_program() {
 
 # Builds the program of the last release without optimization, once. QUORUN_OLD_BIN names a finished one instead.
 build_last_release() {
-    local folder=${QUORUN_OLD_BIN%/*}
+    local directory=${QUORUN_OLD_BIN%/*}
     [[ ! -x $QUORUN_OLD_BIN ]] || return 0
-    [[ $folder == "$PWD/target/release-$LAST_RELEASE" ]] || die "QUORUN_OLD_BIN names $QUORUN_OLD_BIN, which is not a program"
+    [[ $directory == "$PWD/target/release-$LAST_RELEASE" ]] || die "QUORUN_OLD_BIN names $QUORUN_OLD_BIN, which is not a program"
     has_last_release || die "$NO_LAST_RELEASE, or name its program in QUORUN_OLD_BIN"
-    unpack_last_release "$folder/tree"
-    (cd "$folder/tree" && CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo build --locked -p quorun --target-dir target)
-    mv "$folder/tree/target/debug/quorun" "$QUORUN_OLD_BIN"
-    rm -rf "$folder/tree"
+    unpack_last_release "$directory/tree"
+    (cd "$directory/tree" && CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo build --locked -p quorun --target-dir target)
+    mv "$directory/tree/target/debug/quorun" "$QUORUN_OLD_BIN"
+    rm -rf "$directory/tree"
 }
 
 prepare_last_release() {

@@ -73,7 +73,7 @@ check_each_test_has_a_suite() {
 
 run_rust_suite() { # SUITE|quick
     local TEST_SELECTION=(-E "$(filter_of "$1")")
-    # a test that needs an engine must fail here even on a machine that has one
+    # a test that needs an engine must fail here even on a host that has one
     [[ $1 != cluster ]] || export DOCKER_HOST=unix://$WORK/no-engine
     list_long_tests "$1"
     run_nextest "$1"
@@ -109,7 +109,7 @@ prepare_nodes() {
 
 run_scripted_steps() { # PROGRAM
     ! wants clients || beside "clients: console" test_console
-    ! wants deploy || beside "deploy: one machine" try_deployment
+    ! wants deploy || beside "deploy: one host" try_deployment
     ! wants clients || step "clients: Python and TypeScript" env FORM="$TEST_PROFILE" clients/test.sh "$1"
     if wants clients && [[ $TEST_PROFILE == long ]] && ! has_last_release; then
         echo "Python and TypeScript of the last release's guides: $NO_LAST_RELEASE" >> "$WORK/skipped-tests"
@@ -118,7 +118,7 @@ run_scripted_steps() { # PROGRAM
         step "deploy: settings" tests/scripts/deploy_settings.sh
         step "deploy: refusals" tests/scripts/first_start.sh
         step "deploy: installed program" tests/scripts/installed.sh "$1"
-        finish "deploy: one machine"
+        finish "deploy: one host"
         step "deploy: monitoring and proxies" deploy/check.sh "$1" monitoring proxies
     fi
     ! wants clients || finish "clients: console"

@@ -10,7 +10,7 @@ readonly NODES_PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 MISSING=()
 PACKAGES=()
 
-# Notes something that the machine lacks. --install-engine provides it if it has packages.
+# Notes something that the host lacks. --install-engine provides it if it has packages.
 lacks() { # WHAT [PACKAGE]...
     if (($# == 1)); then
         MISSING+=("$1")
@@ -36,7 +36,7 @@ has_nextest() {
     [[ $version ]] && at_most "$NEXTEST_VERSION" "$version"
 }
 
-install_nextest() { # FOLDER
+install_nextest() { # DIRECTORY
     say "installing cargo-nextest $NEXTEST_VERSION"
     if have micromamba && logged "$WORK/nextest.log" micromamba create -y -p "$1" -c conda-forge "cargo-nextest=$NEXTEST_VERSION"; then
         return
@@ -45,7 +45,7 @@ install_nextest() { # FOLDER
         || die "cargo-nextest could not be installed; the reason is above"
 }
 
-# Prints the path of the browser in which the console is tested. A snap is of no use: it cannot read the tests' folders.
+# Prints the path of the browser in which the console is tested. A snap is of no use: it cannot read the tests' directories.
 find_browser() {
     local name path
     if [[ ${CHROMIUM-} ]]; then
@@ -63,7 +63,7 @@ find_browser() {
     return 1
 }
 
-# Installs what the lock file of the current folder names. With --silent, npm would hide its errors too.
+# Installs what the lock file of the current directory names. With --silent, npm would hide its errors too.
 install_npm_packages() { npm ci --loglevel error --ignore-scripts --no-audit --no-fund; }
 
 install_browser() {
@@ -161,10 +161,10 @@ note_missing_for_suites() {
 # The distributions' own Node.js is often too old.
 provide_node() {
     ! has_node || return 0
-    local folder=$PWD/target/nodejs
-    [[ -x $folder/bin/npm ]] || logged "$WORK/node.log" micromamba create -y -p "$folder" -c conda-forge nodejs=22 \
+    local directory=$PWD/target/nodejs
+    [[ -x $directory/bin/npm ]] || logged "$WORK/node.log" micromamba create -y -p "$directory" -c conda-forge nodejs=22 \
         || die "Node.js could not be installed; the reason is above"
-    PATH=$folder/bin:$PATH
+    PATH=$directory/bin:$PATH
 }
 
 require_test_engine() {
@@ -177,7 +177,7 @@ require_test_engine() {
     [[ -z $address || $address == "unix://$SOCKET" ]] || export DOCKER_HOST=$address
 }
 
-# Ends the script unless the machine has all that this run needs. Tools without a package go below target/.
+# Ends the script unless the host has all that this run needs. Tools without a package go below target/.
 require_tools() {
     local nextest=$PWD/target/nextest-$NEXTEST_VERSION
     PATH=$nextest/bin:$PATH

@@ -1,7 +1,7 @@
 //! Builds the warden as a static program, which is embedded in the node.
 //!
-//! A separate cargo process with its own target folder builds it. The outer cargo holds the lock of
-//! its target folder while this script runs, and may build for another purpose (clippy, dynamic
+//! A separate cargo process with its own target directory builds it. The outer cargo holds the lock of
+//! its target directory while this script runs, and may build for another purpose (clippy, dynamic
 //! linking). All optimized nodes get the published warden, and all others one without optimization.
 //! `QUORUN_WARDEN=/path` uses an existing program instead.
 
@@ -47,7 +47,7 @@ fn run() -> Result<(), String> {
 }
 
 fn build(workspace: &Path, out: &Path) -> Result<PathBuf, String> {
-    // The static program is built for the GNU target of the node's machine. Because of `--target`,
+    // The static program is built for the GNU target of the node's host. Because of `--target`,
     // the flags below apply only to the program, and not to build scripts and procedural macros,
     // which cannot be static.
     let triple = variable("TARGET")?;
@@ -72,7 +72,7 @@ fn build(workspace: &Path, out: &Path) -> Result<PathBuf, String> {
         .arg("--target-dir")
         .arg(&target_dir);
     // The settings of the outer build must not affect this one: flags (also in their encoded form),
-    // wrappers such as clippy's, the target folder, and profiles. The settings for cargo's folders,
+    // wrappers such as clippy's, the target directory, and profiles. The settings for cargo's directories,
     // registries and network are kept, and so are the linkers.
     for (name, _) in env::vars_os() {
         let Some(name) = name.to_str() else { continue };

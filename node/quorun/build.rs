@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::{env, fs};
 
-/// Files and folders, from the top of the tree. `.dockerignore` must admit them.
+/// Files and directories, from the top of the tree. `.dockerignore` must admit them.
 const CARRIED: [&str; 8] = [
     "Cargo.toml",
     "deploy.sh",

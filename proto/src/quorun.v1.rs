@@ -391,7 +391,7 @@ pub struct ClusterState {
     #[prost(message, repeated, tag = "5")]
     pub members: ::prost::alloc::vec::Vec<Member>,
     #[prost(message, repeated, tag = "6")]
-    pub executors: ::prost::alloc::vec::Vec<Member>,
+    pub worker_nodes: ::prost::alloc::vec::Vec<Member>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadRecordsRequest {
@@ -469,8 +469,8 @@ pub struct HelloReply {
 pub struct HeartbeatRequest {
     #[prost(message, optional, tag = "1")]
     pub report: ::core::option::Option<NodeReport>,
-    /// Leaves out the reports that the caller needs only on request: those of executor nodes, and for an
-    /// executor node all.
+    /// Leaves out the reports that the caller needs only on request: those of worker nodes, and for a
+    /// worker node all.
     #[prost(bool, tag = "2")]
     pub brief: bool,
 }
@@ -493,7 +493,7 @@ pub struct NodeReport {
     pub version: ::prost::alloc::string::String,
     #[prost(uint64, tag = "7")]
     pub applied_index: u64,
-    /// little free space in the data folder
+    /// little free space in the data directory
     #[prost(bool, tag = "8")]
     pub disk_low: bool,
     /// latest ledger rules that the program supports; 0: not reported
@@ -505,7 +505,7 @@ pub struct NodeReport {
     /// the node does not serve clients, because its ledger differs
     #[prost(bool, tag = "11")]
     pub diverged: bool,
-    /// free space in the data folder; 0: not reported
+    /// free space in the data directory; 0: not reported
     #[prost(uint64, tag = "12")]
     pub disk_free_mib: u64,
     /// files on its disk; absent: not reported
@@ -1174,7 +1174,7 @@ pub mod consensus_client {
                 .insert(GrpcMethod::new("quorun.v1.Consensus", "ReadIndex"));
             self.inner.unary(req, path, codec).await
         }
-        /// Streams the changes of the ledger that concern an executor node, which has no ledger.
+        /// Streams the changes of the ledger that concern a worker node, which has no ledger.
         pub async fn follow(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::FollowRequest>,
@@ -1199,7 +1199,7 @@ pub mod consensus_client {
                 .insert(GrpcMethod::new("quorun.v1.Consensus", "Follow"));
             self.inner.streaming(req, path, codec).await
         }
-        /// Returns records of the ledger to an executor node.
+        /// Returns records of the ledger to a worker node.
         pub async fn read_records(
             &mut self,
             request: impl tonic::IntoRequest<super::ReadRecordsRequest>,
@@ -1328,12 +1328,12 @@ pub mod consensus_server {
             >
             + std::marker::Send
             + 'static;
-        /// Streams the changes of the ledger that concern an executor node, which has no ledger.
+        /// Streams the changes of the ledger that concern a worker node, which has no ledger.
         async fn follow(
             &self,
             request: tonic::Request<tonic::Streaming<super::FollowRequest>>,
         ) -> std::result::Result<tonic::Response<Self::FollowStream>, tonic::Status>;
-        /// Returns records of the ledger to an executor node.
+        /// Returns records of the ledger to a worker node.
         async fn read_records(
             &self,
             request: tonic::Request<super::ReadRecordsRequest>,
@@ -2220,7 +2220,7 @@ pub mod peer_client {
             req.extensions_mut().insert(GrpcMethod::new("quorun.v1.Peer", "Languages"));
             self.inner.unary(req, path, codec).await
         }
-        /// Carries one call to the machine of a session on this node, and its answer. The bytes have a flow
+        /// Carries one call to the container of a session on this node, and its answer. The bytes have a flow
         /// control of their own, so a client that does not read holds up no other call.
         pub async fn machine(
             &mut self,
@@ -2303,7 +2303,7 @@ pub mod peer_server {
             >
             + std::marker::Send
             + 'static;
-        /// Carries one call to the machine of a session on this node, and its answer. The bytes have a flow
+        /// Carries one call to the container of a session on this node, and its answer. The bytes have a flow
         /// control of their own, so a client that does not read holds up no other call.
         async fn machine(
             &self,

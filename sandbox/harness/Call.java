@@ -113,9 +113,9 @@ public class Call extends Harness {
         throw new Mismatch("an argument does not fit the type " + type.getTypeName());
     }
 
-    /** Adds the top-level classes below a folder, with Solution first. */
-    static void findClasses(File folder, String prefix, List<Class<?>> found) throws ClassNotFoundException {
-        for (File file : new TreeSet<>(Arrays.asList(folder.listFiles()))) {
+    /** Adds the top-level classes below a directory, with Solution first. */
+    static void findClasses(File directory, String prefix, List<Class<?>> found) throws ClassNotFoundException {
+        for (File file : new TreeSet<>(Arrays.asList(directory.listFiles()))) {
             String name = prefix.concat(file.getName());
             if (file.isDirectory() && !name.equals("__quorun__")) findClasses(file, name.concat("."), found);
             if (name.endsWith(".class") && !name.contains("$")) {

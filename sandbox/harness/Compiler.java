@@ -6,14 +6,14 @@ import java.util.*;
 import java.util.stream.*;
 
 /**
- * Runs javac for one job after the other, each time with new state and in an empty folder.
+ * Runs javac for one job after the other, each time with new state and in an empty directory.
  *
  * <p>A part is a length (4 bytes) and that many bytes. A request has three lists, each a count and that many parts: the
  * arguments, names and contents of files in turn, and the same for a harness, which is independent of those files.
  *
  * <p>The answer is one part and a line feed. The part has the exit code (4 bytes), processor time in microseconds and
- * memory in KiB (8 bytes each), a part with the messages, and names and contents of all that is in the folder. The name of a
- * folder ends with a slash.
+ * memory in KiB (8 bytes each), a part with the messages, and names and contents of all that is in the directory. The name of a
+ * directory ends with a slash.
  */
 public class Compiler {
     private static final Path BOX = Paths.get("").toAbsolutePath();
@@ -59,7 +59,7 @@ public class Compiler {
         return bytes.toByteArray();
     }
 
-    /** Compiles a harness once. No file of a job is in the folder meanwhile. */
+    /** Compiles a harness once. No file of a job is in the directory meanwhile. */
     private static Map<String, byte[]> classesOf(Map<String, ByteBuffer> harness) throws IOException {
         if (harness.isEmpty()) return Map.of();
         Map<String, byte[]> classes = HARNESSES.get(harness);
@@ -78,7 +78,7 @@ public class Compiler {
             throws IOException {
         for (Map.Entry<String, ByteBuffer> source : sources.entrySet()) {
             Path file = BOX.resolve(source.getKey()).normalize();
-            if (!file.startsWith(BOX)) throw new IOException("outside of the folder: " + file);
+            if (!file.startsWith(BOX)) throw new IOException("outside of the directory: " + file);
             Files.createDirectories(file.getParent());
             Files.write(file, source.getValue().array());
         }

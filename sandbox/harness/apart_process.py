@@ -13,7 +13,7 @@ import sys
 from typing import Any, NoReturn
 
 from apart_program import ProgramSide
-from quorun_parts import FOLDER
+from quorun_parts import DIRECTORY
 
 GET_DUMPABLE = 3
 SET_DUMPABLE = 4
@@ -30,7 +30,7 @@ SPARE_DESCRIPTORS = 16
 
 
 class Unprotected(Exception):
-    """This machine cannot keep the program from the tests."""
+    """This host cannot keep the program from the tests."""
 
 
 @functools.cache
@@ -82,7 +82,7 @@ def needs_domains() -> bool:
     if control(GET_DUMPABLE) == 0 and os.geteuid() != 0:
         return False
     if c_function("syscall")(CREATE_RULESET, None, 0, 1) < 1 and control(GET_DUMPABLE) != 0:
-        raise Unprotected("this machine has neither Landlock nor processes that are not dumpable")
+        raise Unprotected("this host has neither Landlock nor processes that are not dumpable")
     return True
 
 
@@ -173,7 +173,7 @@ def become_program(reading: int, writing: int, output: int, is_memory_clean: boo
     if not is_memory_clean:
         os.set_inheritable(reading, True)
         os.set_inheritable(writing, True)
-        os.execv(sys.executable, [sys.executable, f"{FOLDER}apart_program.py", str(reading), str(writing)])
+        os.execv(sys.executable, [sys.executable, f"{DIRECTORY}apart_program.py", str(reading), str(writing)])
     ProgramSide(reading, writing).serve()
 
 

@@ -1,4 +1,4 @@
-//! Calls a function of a Rust program for each test case. `judging::calls` in the executor describes the protocol.
+//! Calls a function of a Rust program for each test case. `judging::calls` in the judge describes the protocol.
 #![allow(dead_code, unused)]
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};

@@ -22,7 +22,7 @@ from apart_program import compile_solution, load_solution
 from apart_side import flush
 from apart_tests import FRAMEWORKS, TestsSide, is_failed_check
 from check_code import IS_PLAIN_MODE, Code
-from quorun_parts import BUILT_INS, FOLDER, is_harness, load_part, read_parts, take
+from quorun_parts import BUILT_INS, DIRECTORY, is_harness, load_part, read_parts, take
 
 globals()["__builtins__"] = BUILT_INS
 EXIT = os._exit
@@ -65,7 +65,7 @@ class Tests:
     def __init__(self, text: str, codes: list[Code]) -> None:
         self.text = text
         self.names: dict[str, Any] = {}
-        self.folder = os.getcwd() + os.sep
+        self.directory = os.getcwd() + os.sep
         self.used: set[str] = set().union(*(code.used for code in codes))
         self.is_apart = False
         self.guards: Any = None
@@ -90,7 +90,7 @@ class Tests:
         return file == "setup" or file.startswith("assertion ")
 
     def is_library(self, file: str) -> bool:
-        return file.startswith(("/", "<frozen")) and not file.startswith(self.folder)
+        return file.startswith(("/", "<frozen")) and not file.startswith(self.directory)
 
     def is_program(self, file: str) -> bool:
         return not (self.is_own(file) or self.is_library(file) or is_harness(file))
@@ -277,7 +277,7 @@ class Run:
 
     def __init__(self) -> None:
         self.directory = os.path.dirname(os.path.abspath(sys.argv[0]))
-        self.records = os.open(f"{FOLDER}records", os.O_WRONLY | os.O_CREAT, 0o644)
+        self.records = os.open(f"{DIRECTORY}records", os.O_WRONLY | os.O_CREAT, 0o644)
         self.program: apart_process.Program | None = None
         self.has_finished = False
 
@@ -297,7 +297,7 @@ class Run:
     def start_program(self) -> str | None:
         """Starts the program's process, unless the node asks for a shared one. Returns why that is not possible."""
         try:
-            if os.path.getsize(f"{FOLDER}seal"):
+            if os.path.getsize(f"{DIRECTORY}seal"):
                 self.program = apart_process.start_program(1, is_memory_clean=True)
         except apart_process.Unprotected as error:
             return f"{error}, so they cannot run apart from the program; send isolate_tests: false"
@@ -345,7 +345,7 @@ class Run:
         self.has_finished = True
 
     def share(self, tests: Tests, codes: list[Code], imports: Imports) -> None:
-        os.remove(f"{FOLDER}seal")
+        os.remove(f"{DIRECTORY}seal")
         if self.program:
             self.program.discard()
             self.program = None

@@ -90,7 +90,7 @@ module QuorunHarness
 
     def initialize(assertions, program)
       @assertions = assertions
-      @folder = File.dirname(program)
+      @directory = File.dirname(program)
       @core = [BasicObject, Object, Kernel, Comparable, Numeric, Integer, Float, String, Symbol, Array, Hash, NilClass, TrueClass, FalseClass]
       operators = self
       Module.prepend(Module.new { private define_method(:method_added) { |name| operators.added(self, name) } })
@@ -123,7 +123,7 @@ module QuorunHarness
 
     private
 
-    def program?(path) = path&.start_with?(@folder, "(eval") && !path.include?("__quorun__/")
+    def program?(path) = path&.start_with?(@directory, "(eval") && !path.include?("__quorun__/")
 
     # Returns whether two classes descend from one class of the program.
     def related?(kind, other)
@@ -233,10 +233,10 @@ module QuorunHarness
     private
 
     # Notes what the tests use, together with their framework, before the program can change it.
-    def find_originals(text, libraries, folder)
+    def find_originals(text, libraries, directory)
       require "minitest" if libraries.any?(/\Aminitest/)
       require "test/unit/testcase" if libraries.any?(%r{\Atest[/-]unit})
-      Originals.new(text) { |path| path&.start_with?(folder, "(eval") && !path.start_with?(__dir__) }
+      Originals.new(text) { |path| path&.start_with?(directory, "(eval") && !path.start_with?(__dir__) }
     end
 
     # Returns the message of an error if the tests require a library that is missing, and raises it otherwise.

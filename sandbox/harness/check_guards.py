@@ -142,7 +142,7 @@ class Guards:
         self.sources = sources
         self.find_library = find_library
         self.fail = fail
-        self.folder = os.getcwd() + os.sep
+        self.directory = os.getcwd() + os.sep
         self.used: set[str] = set().union(*(source.words for source in sources.values()))
         self.operators: Any = None
 
@@ -212,7 +212,7 @@ class Guards:
         return file in self.sources
 
     def is_library(self, file: str) -> bool:
-        return file.startswith(("/", "<frozen")) and not file.startswith(self.folder)
+        return file.startswith(("/", "<frozen")) and not file.startswith(self.directory)
 
     def classes_named(self, name: str) -> list[object]:
         """Returns what the program and the tests have under a global name."""

@@ -7,7 +7,7 @@ import os
 import sys
 from typing import Any
 
-FOLDER = "__quorun__/"
+DIRECTORY = "__quorun__/"
 BUILT_INS = dict(vars(builtins))
 """A program that replaces a built-in function must not reach a harness with it."""
 sources: dict[str, bytes] = {}
@@ -16,7 +16,7 @@ loaded: dict[str, Any] = {}
 
 def read_parts(*names: str) -> None:
     for name in names:
-        with open(f"{FOLDER}{name}.py", "rb") as file:
+        with open(f"{DIRECTORY}{name}.py", "rb") as file:
             sources[name] = file.read()
 
 
@@ -26,17 +26,17 @@ def load_part(name: str) -> Any:
         vars(module)["__builtins__"] = BUILT_INS
         # Classes of `typing` look their module up while they are made.
         sys.modules[name] = module
-        BUILT_INS["exec"](BUILT_INS["compile"](sources[name], f"{FOLDER}{name}.py", "exec"), vars(module))
+        BUILT_INS["exec"](BUILT_INS["compile"](sources[name], f"{DIRECTORY}{name}.py", "exec"), vars(module))
         loaded[name] = module
     return loaded[name]
 
 
 def take(name: str) -> bytes:
     """Returns the content of a file that the program must not see, and removes the file."""
-    with open(FOLDER + name, "rb") as file:
+    with open(DIRECTORY + name, "rb") as file:
         os.remove(file.name)
         return file.read()
 
 
 def is_harness(file: str) -> bool:
-    return FOLDER in file
+    return DIRECTORY in file

@@ -14,9 +14,9 @@ Minitest.seed = 1
 $LOAD_PATH.push(Dir.pwd, File.expand_path("lib"))
 files = ARGV.slice!(0..).map { |file| File.expand_path(file) }
 sources = File.readlines("#{__dir__}/test_files", chomp: true).grep(/\.rb\z/).map { |file| File.expand_path(file) }
-folder = "#{Dir.pwd}/"
+directory = "#{Dir.pwd}/"
 originals = QuorunHarness::Originals.new(sources.map { |file| File.binread(file) }.join("\n")) do |path|
-  path&.start_with?(folder) && !path.start_with?(__dir__, *sources)
+  path&.start_with?(directory) && !path.start_with?(__dir__, *sources)
 end
 files.each { |file| require file }
 originals.restore

@@ -160,7 +160,7 @@ one_of_go() { cd "${1%/*}" && ./quorun.test -test.v -test.run "^$2\$"; }
 run_go() { # FILE...
     shopt -s globstar
     for program in ./**/quorun.test; do
-        # GOPATH has a link to this folder.
+        # GOPATH has a link to this directory.
         [[ $program != ./__quorun__/* ]] || continue
         # TestMain can print lines of its own.
         listed=$(cd "${program%/*}" && ./quorun.test -test.list . | grep -E '^(Test|Example|Fuzz)([^a-z[:space:][:punct:]]|_|$)([^[:space:][:punct:]]|_)*$') || stop

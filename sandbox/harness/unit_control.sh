@@ -128,9 +128,9 @@ check_ruby() {
 }
 
 check_c() {
-    while IFS= read -r -d '' folder; do flags+=("-iquote$folder"); done < <(find . -type d -print0)
+    while IFS= read -r -d '' directory; do flags+=("-iquote$directory"); done < <(find . -type d -print0)
 
-    # Without -I, the compiler looks for a <header> only in the system's folders.
+    # Without -I, the compiler looks for a <header> only in the system's directories.
     "${flags[@]}" -M -MG "${files[@]}" 2> /dev/null | tr ' ' '\n' | grep -E '^\w.*[^:]$' | sort -u | while read -r name; do
         if [[ -e $name ]]; then
             continue

@@ -10,7 +10,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
-# Before the submission's folder can hide them.
+# Before the submission's directory can hide them.
 import pytest
 import unit_python
 from _pytest.assertion.rewrite import rewrite_asserts
@@ -160,13 +160,13 @@ class Configuration:
         self.scripts = scripts
 
     def find(self) -> str:
-        """Searches as pytest does: from the folder that has all tests upwards, and then from each test."""
+        """Searches as pytest does: from the directory that has all tests upwards, and then from each test."""
         tests = [path for path in self.scripts if path.name != "conftest.py" and unit_python.runs_here(path)]
         common = Path(os.path.commonpath(tests or [Path.cwd()]))
-        for folder in [common, *(parent for path in [common, *tests] for parent in path.parents)]:
+        for directory in [common, *(parent for path in [common, *tests] for parent in path.parents)]:
             for name, sign in CONFIGURATIONS.items():
-                if str(folder / name) in unit_python.TEST_FILES and sign in (folder / name).read_bytes():
-                    return str(folder / name)
+                if str(directory / name) in unit_python.TEST_FILES and sign in (directory / name).read_bytes():
+                    return str(directory / name)
         return os.devnull
 
     def has_only_helpers(self) -> bool:
@@ -196,7 +196,7 @@ class Configuration:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_collection(self, session: Any) -> None:
-        """Chooses the files. pytest would run each one that is named, and find submitted ones in a folder."""
+        """Chooses the files. pytest would run each one that is named, and find submitted ones in a directory."""
         config = session.config
         patterns = config.getini("python_files") if "python_files" in config.inicfg else []
         sources = [Path(name) for name in sorted(unit_python.TEST_FILES) if name.endswith(".py")]

@@ -26,10 +26,10 @@ from unit_timer import MIN_FREE_DESCRIPTORS
 LISTS_SUBTESTS = os.path.exists("__quorun__/subtests")
 TEST_FILES = {os.path.abspath(name) for name in Path("__quorun__/test_files").read_text(encoding="utf-8").splitlines()}
 ROOT = os.getcwd() + os.sep
-# The working folder and the sources that run there, unless all run at the top.
+# The working directory and the sources that run there, unless all run at the top.
 START_FILE = Path("__quorun__/start")
-FOLDER, *SOURCES_HERE = START_FILE.read_text(encoding="utf-8").splitlines() if START_FILE.exists() else ["."]
-START = Path(ROOT, FOLDER)
+DIRECTORY, *SOURCES_HERE = START_FILE.read_text(encoding="utf-8").splitlines() if START_FILE.exists() else ["."]
+START = Path(ROOT, DIRECTORY)
 CONDITIONAL = {"skipif", "skipIf", "skipUnless", "xfail"}
 # Names whose values do not depend on the submission.
 PLATFORM = {"os", "platform", "shutil", "sys"}
@@ -299,7 +299,7 @@ def prepare() -> list[Path]:
     unit_gradescope.install()
     # Tests from the time of Python 2 import it under this name.
     sys.modules["subprocess32"] = subprocess
-    if FOLDER == ".":
+    if DIRECTORY == ".":
         sys.path += [os.getcwd(), os.path.abspath("src")]
     else:
         sys.path.insert(0, os.getcwd())

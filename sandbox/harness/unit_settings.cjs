@@ -28,7 +28,7 @@ exports.isPresent = (...names) => {
     return false;
 };
 
-/** Returns the test files that the configuration selects. Its patterns may be for other folders, and then the scripts run. */
+/** Returns the test files that the configuration selects. Its patterns may be for other directories, and then the scripts run. */
 exports.select = (scripts, isSelected, isIgnored) => {
     const usual = scripts.map((name) => resolve(name));
     const matching = testFiles.map((name) => resolve(name)).filter((path) => /\.[cm]?[jt]sx?$/.test(path) && isSelected(path));

@@ -37,14 +37,14 @@ compile() { # SOURCE
     local compiler=(g++ -std=gnu++20)
     [[ $1 != *.c ]] || compiler=(gcc -std=gnu17)
     object=$work/object${1//\//%}.o
-    [[ -e $object ]] || "${compiler[@]}" -g1 "${folders[@]}" "${flags[@]}" -c -o "$object" "$1"
+    [[ -e $object ]] || "${compiler[@]}" -g1 "${directories[@]}" "${flags[@]}" -c -o "$object" "$1"
 }
 
 has_main() { nm "$object" | grep -q ' T main$'; }
 
 run_native() { # TESTER
-    local folders=() linked=() optional=() linker=gcc ended
-    for folder in ./**/; do folders+=("-iquote$folder"); done
+    local directories=() linked=() optional=() linker=gcc ended
+    for directory in ./**/; do directories+=("-iquote$directory"); done
     [[ $1 == *.c ]] || linker=g++
     compile "$1" || return
     has_main || broken "$1 has no main"
@@ -75,7 +75,7 @@ run_native() { # TESTER
 }
 
 run_java() { # TESTER
-    local classes jars=(./**/*.jar) folders=(./**/) IFS=: compiler class
+    local classes jars=(./**/*.jar) directories=(./**/) IFS=: compiler class
     classes=$(mktemp -d "$work/classes.XXXXXX")
     local path=$classes:/usr/share/java/junit-platform-console-standalone.jar:${jars[*]}
     compiler=(javac -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC -proc:none -d "$classes" -cp "$path" "${flags[@]}")
@@ -83,7 +83,7 @@ run_java() { # TESTER
     # A source that this tester does not need may be unfinished.
     choose_parts ./**/*.java
     "${compiler[@]}" "$harnesses/UnitTester.java" "$1" "${parts[@]}" 2> /dev/null \
-        || "${compiler[@]}" -sourcepath "${folders[*]}" "$harnesses/UnitTester.java" "$1" || return
+        || "${compiler[@]}" -sourcepath "${directories[*]}" "$harnesses/UnitTester.java" "$1" || return
 
     class=$(sed -nE 's/^\s*package\s+([[:alnum:]_.]+)\s*;.*/\1./p' "$1" | head -1)$(basename "$1" .java)
     java -ea -XX:+UseSerialGC -cp "$path" __quorun__.UnitTester "$class" "$1"

@@ -29,12 +29,12 @@ MIN_FREE_DESCRIPTORS = 4
 TICK_MS = 1000 // os.sysconf("SC_CLK_TCK")
 
 
-def read_stats(folder: str) -> dict[int, list[bytes]]:
-    """Returns the fields of `stat` behind the name, for each process or thread in a folder of /proc. Any can end meanwhile."""
+def read_stats(directory: str) -> dict[int, list[bytes]]:
+    """Returns the fields of `stat` behind the name, for each process or thread in a directory of /proc. Any can end meanwhile."""
     stats = {}
     with contextlib.suppress(OSError):
-        for name in filter(str.isdigit, os.listdir(folder)):
-            with contextlib.suppress(OSError, IndexError), open(f"{folder}/{name}/stat", "rb") as file:
+        for name in filter(str.isdigit, os.listdir(directory)):
+            with contextlib.suppress(OSError, IndexError), open(f"{directory}/{name}/stat", "rb") as file:
                 stats[int(name)] = file.read().rsplit(b")", 1)[1].split()
     return stats
 
@@ -79,9 +79,9 @@ class Clock:
 
 def is_spent(pid: int) -> bool:
     """Returns whether the sandbox, or the harness with this id, has used up something that tests need."""
-    for folder in ".", os.environ.get("TMPDIR", "/tmp"):
+    for directory in ".", os.environ.get("TMPDIR", "/tmp"):
         with contextlib.suppress(OSError):
-            room = os.statvfs(folder)
+            room = os.statvfs(directory)
             if (room.f_blocks and room.f_bavail * room.f_frsize < MIN_FREE_BYTES) or (room.f_files and not room.f_favail):
                 return True
 

@@ -149,7 +149,7 @@ class Context(Notebook):  # type: ignore[misc]
                     writer.cut()
                 return pickler
             except Exception:
-                # Objects may fail in any way, and the folder may be full.
+                # Objects may fail in any way, and the directory may be full.
                 folder.drop_unused()
                 rest = values.keys() - self.lost - pickler.starts.keys() if is_first else set()
                 failed = {pickler.name} & values.keys() - self.lost or values.keys() - self.lost
@@ -220,7 +220,7 @@ class Context(Notebook):  # type: ignore[misc]
         modules.set_states({"sys": (folders, sys.getrecursionlimit(), modules.max_digits())})
         variables.is_code_readable = rest.get("magic", importlib.util.MAGIC_NUMBER) == importlib.util.MAGIC_NUMBER
         variables.run_again.clear()
-        # Modules may have been imported in the working folder as well as in that of the session.
+        # Modules may have been imported in the working directory as well as in that of the session.
         sys.path.append(rest.get("cwd", ""))
         for module in imports:
             with suppress(Exception, SystemExit):

@@ -1,6 +1,6 @@
 """Interpreters of other languages, which live as long as the kernel.
 
-An interpreter has a folder and two pipes. A line in the first pipe tells it to run the file `code`, with the settings in `run`.
+An interpreter has a directory and two pipes. A line in the first pipe tells it to run the file `code`, with the settings in `run`.
 Then it writes its variables to `state` and the result to `about`. It writes a byte to the second pipe when it has restored its
 variables, when the code has ended, and when it has saved.
 """
@@ -69,7 +69,7 @@ class Interpreter:
 
     def __init__(self, language: str, variables: bytes, env: dict[str, str], cwd: str) -> None:
         self.language = language
-        # The warden knows the interpreters by this name. In a container the folder is no part of the disk.
+        # The warden knows the interpreters by this name. In a container the directory is no part of the disk.
         self.folder = tempfile.mkdtemp(prefix="quorun-kernel-", dir="/dev/shm" if os.getppid() == 1 else None)
         if variables:
             self.write("state", variables)

@@ -1,7 +1,7 @@
 """Runs the code of a session.
 
-The kernel is a process of the session's machine that stays between runs. It restores the variables of a context before its first
-code, and saves them after each run. Its argument is the folder for that. Without one it runs a whole notebook as a job.
+The kernel is a process of the session's container that stays between runs. It restores the variables of a context before its first
+code, and saves them after each run. Its argument is the directory for that. Without one it runs a whole notebook as a job.
 
 With every save the kernel notes what a restore would lose or could change. The first run of a context after a restore reports it.
 """
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 OWN = os.path.dirname(os.path.abspath(__file__))
 HOME = os.getcwd()
 LIBRARY = sys.path[1:]
-"""Folders of the library, in which no file of the session can take the place of a module."""
+"""Directories of the library, in which no file of the session can take the place of a module."""
 MOST_SHOWN, MOST_ERROR, CUT, MOST_LINES = 8 << 20, 4 << 20, 4000, 60
 """Maximum size in bytes of the results of a run with its error, and of the error's text. The number of characters that remain
 of a text that is cut, and the number of entries that remain of a traceback."""
@@ -92,7 +92,7 @@ class Session:
         self.changed: dict[str, list[str]] = about.get("changed", {})
         """Names of what can be different after a restore, by context."""
         self.folders: dict[str, str] = about.get("folders", {})
-        """Working folders of the contexts of Python."""
+        """Working directories of the contexts of Python."""
         self.restored: dict[str, int] = dict.fromkeys(self.folder.variables, about.get("run", 0))
         """Number of the run from whose state a context was restored, until code runs in it."""
         self.env, self.encoded = dict(os.environ), dict(vars(os.environ)["_data"])
@@ -131,13 +131,13 @@ class Session:
         return context
 
     def enter_folder(self, request: Report) -> None:
-        """Changes into the folder in which a run begins."""
+        """Changes into the directory in which a run begins."""
         remembered = self.folders.get(request["context"]) if is_initial(request) else None
         if remembered:
             try:
                 return os.chdir(remembered)
             except OSError as error:
-                print(f"the working folder is gone: {error}", file=sys.stderr)
+                print(f"the working directory is gone: {error}", file=sys.stderr)
         os.chdir(request["cwd"])
 
     def execute(self, request: Report) -> Report:
@@ -165,7 +165,7 @@ class Session:
         finally:
             set_environment(before)
             if is_initial(request):
-                # The code may have removed its folder.
+                # The code may have removed its directory.
                 with suppress(OSError):
                     cwd = os.getcwd()
                     self.folders[name] = os.path.relpath(cwd, HOME) if f"{cwd}/".startswith(f"{HOME}/") else cwd
@@ -200,7 +200,7 @@ class Session:
         """Carries out a request, and returns its report."""
         name = request["context"]
         renew_streams()
-        # A command may have replaced the folder.
+        # A command may have replaced the directory.
         with suppress(OSError):
             os.chdir(HOME)
         if request["reset"]:
@@ -244,7 +244,7 @@ class Session:
 
 
 def is_initial(request: Report) -> bool:
-    """Returns whether the folder of a request is the one in which its context begins. Otherwise it applies only to this run."""
+    """Returns whether the directory of a request is the one in which its context begins. Otherwise it applies only to this run."""
     return bool(request.get("initial_cwd") or request["cwd"] == ".")
 
 
@@ -294,12 +294,12 @@ def run_notebook() -> None:
 
 def start() -> None:
     """Carries out requests until the sandbox ends the process."""
-    # Programs import their own modules from their working folder.
+    # Programs import their own modules from their working directory.
     sys.path[0] = ""
     os.environ.setdefault("MPLBACKEND", "Agg")
     if len(sys.argv) < 2:
         return run_notebook()
-    # Python looks only into the folders for packages that were there at its start.
+    # Python looks only into the directories for packages that were there at its start.
     sys.path.insert(1, site.getusersitepackages())
     sys.path += [folder for folder in site.getsitepackages()[:1] if folder not in sys.path]
     session = Session(sys.argv.pop())

@@ -252,7 +252,7 @@ function save(file) {
   return { lost, changed: [...changed].sort() };
 }
 
-/** Changes the working folder. Returns false if it is gone. */
+/** Changes the working directory. Returns false if it is gone. */
 function changeFolder(folder) {
   try {
     process.chdir(folder);
@@ -305,7 +305,7 @@ async function restore(file) {
     const declaration = { expression: `const ${name} = __passed__.value`, replMode: true };
     await new Promise((resolve) => session.post("Runtime.evaluate", declaration, resolve));
   }
-  return state.cwd && !changeFolder(state.cwd) ? [...missing, "working folder"] : missing;
+  return state.cwd && !changeFolder(state.cwd) ? [...missing, "working directory"] : missing;
 }
 
 module.exports = { begin, changeFolder, objectGroup, passed, restore, save, session, valueOf };

@@ -23,7 +23,7 @@ def lacks_bytecode(name: str) -> bool:
 
 
 def copy_compiled_modules(package: str, copies: str) -> None:
-    """Copies them below a folder. A process can load a file only once, so the template leaves the originals to its programs."""
+    """Copies them below a directory. A process can load a file only once, so the template leaves the originals to its programs."""
     spec = find_spec(package)
     if not spec or not spec.origin:
         return

@@ -1,4 +1,4 @@
-// Loaded into the Node programs of jobs. It gives the machine's Node what that of the standard image has.
+// Loaded into the Node programs of jobs. It gives the host's Node what that of the standard image has.
 "use strict";
 const fs = require("fs");
 delete require.cache[__filename];

@@ -1,4 +1,4 @@
-/** A cluster of three nodes on this machine. */
+/** A cluster of three nodes on this host. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
@@ -9,7 +9,7 @@ import { join } from "node:path";
 const NODES = [1, 2, 3];
 /** Distance from the HTTP port of a node to its port for peers. */
 const PEERS = 10_000;
-/** With the default, a busy machine has elections in tests that are not about them. */
+/** With the default, a busy host has elections in tests that are not about them. */
 const ELECTION_MS = 600;
 const POLL_MS = 50;
 const REQUEST_TIMEOUT_MS = 120_000;
@@ -144,7 +144,7 @@ export class Cluster {
     this.nodes.set(id, child);
   }
 
-  /** Kills a node, as if its machine had lost power. */
+  /** Kills a node, as if its host had lost power. */
   async kill(id: number): Promise<void> {
     const child = this.nodes.get(id);
     const ended = new Promise((resolve) => child?.once("exit", resolve));

@@ -17,7 +17,7 @@ test.beforeAll(async () => {
 });
 test.afterAll(() => cluster.stop());
 
-test("a folder is built, and sessions, jobs and problems use it", async ({ ui }, info) => {
+test("a directory is built, and sessions, jobs and problems use it", async ({ ui }, info) => {
   const { page } = ui;
   const bash = await fetch(`${cluster.url(1)}/v1/languages/bash`);
   const from = `FROM ${((await bash.json()) as { image: string }).image}`;
@@ -40,7 +40,7 @@ test("a folder is built, and sessions, jobs and problems use it", async ({ ui },
   });
   await ui.open(cluster.url(1), "#/environments");
   await ui.click("New environment");
-  await page.getByLabel("Choose a folder").setInputFiles(folder);
+  await page.getByLabel("Choose a directory").setInputFiles(folder);
   await expect(page.getByLabel("Dockerfile")).toHaveValue(from + STEPS);
   await page.getByText("Options").click();
   await page.getByLabel("Arguments").fill("WHO");

@@ -7,7 +7,7 @@ const chromium = fileURLToPath(new URL("chromium.sh", import.meta.url));
 export default defineConfig({
   testDir: ".",
   outputDir: process.env.RESULTS ?? "../../target/console",
-  // The tests of one worker share a cluster, and the machine may have two cores.
+  // The tests of one worker share a cluster, and the host may have two cores.
   workers: 1,
   // `./deploy.sh test` compiles at the same time.
   timeout: 600_000,

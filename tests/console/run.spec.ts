@@ -10,7 +10,7 @@ test("every language runs its example", async ({ ui, cluster }) => {
   };
   const ready = languages.filter(({ nodes }) => nodes.every(({ state }) => state === "present"));
   expect(ready.length).toBeGreaterThan(process.env.EXECUTOR ? 0 : 16);
-  // A busy machine may need longer than usual to start a compiler.
+  // A busy host may need longer than usual to start a compiler.
   await ui.write(cluster.url(1), { language: "python", files: [], options: { wall: "30" } });
   for (const { name } of ready) {
     await test.step(name, async () => {

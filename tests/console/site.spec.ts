@@ -13,7 +13,7 @@ const WALL_MS = 600_000;
 const guarded = guardedCluster("process", [
   "--cors-origin=*",
   `--max-wall-ms=${WALL_MS}`,
-  // On a busy machine, only the killed node must count as lost.
+  // On a busy host, only the killed node must count as lost.
   "--node-timeout-ms=8000",
 ]);
 

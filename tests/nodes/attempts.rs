@@ -66,8 +66,8 @@ async fn tool_that_does_not_start_is_tried_on_other_nodes() {
 #[test]
 async fn job_that_kills_its_node_is_given_up() {
     let mut cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
-    let folder = tempfile::tempdir().unwrap();
-    let gate = folder.path().join("gate");
+    let directory = tempfile::tempdir().unwrap();
+    let gate = directory.path().join("gate");
     let node = "$(grep PPid /proc/$PPID/status | cut -f 2)";
     let source = format!("until [ -e {gate:?} ]; do sleep 0.05; done; kill -KILL {node}");
     let id = cluster.client(1).submit(&job(&source)).await;

@@ -23,8 +23,8 @@ fn small_image() -> Result<String, String> {
 async fn job_in_a_container_sees_no_file_of_the_host() {
     let image = small_image().unwrap();
     let engine = Engine::with_image(&image).await;
-    let folder = tempfile::tempdir().unwrap();
-    let languages = folder.path().join("languages.toml");
+    let directory = tempfile::tempdir().unwrap();
+    let languages = directory.path().join("languages.toml");
     let definitions = include_str!("../../sandbox/image/languages.toml");
     let python: Vec<_> = definitions.split("\n[[language]]").take(2).collect();
     let definition = python
@@ -36,7 +36,7 @@ async fn job_in_a_container_sees_no_file_of_the_host() {
 
     let source = format!(
         "import os; print(6 * 7, os.path.exists({:?}))",
-        folder.path()
+        directory.path()
     );
     let request =
         json!({ "language": "python", "source": source, "limits": { "wall_ms": 60_000 } });

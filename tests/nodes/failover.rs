@@ -433,7 +433,7 @@ async fn paused_leader_returns_as_follower() {
 
 /// Simulates a laptop that sleeps, or a virtual machine without CPU time.
 #[test]
-async fn suspended_machine_loses_no_node() {
+async fn suspended_host_loses_no_node() {
     let mut cluster = Cluster::of_processes().await;
     let recorder = ExecutionRecorder::new();
     let (name, id, _) = on_a_follower(&cluster, &recorder).await;

@@ -51,7 +51,7 @@ with_each_isolation!(
 
 /// Things that programs must not reach. Their modes allow everybody everything.
 struct Bait {
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
     process: Child,
     port: TcpListener,
     udp_port: UdpSocket,
@@ -60,9 +60,9 @@ struct Bait {
 
 impl Bait {
     fn lay() -> Self {
-        // In `/tmp`, programs would find their own folder instead.
-        let folder = tempfile::tempdir_in("/var/tmp").unwrap();
-        let path = folder.path();
+        // In `/tmp`, programs would find their own directory instead.
+        let directory = tempfile::tempdir_in("/var/tmp").unwrap();
+        let path = directory.path();
         std::fs::create_dir(path.join("toolchain")).unwrap();
         for name in ["secret", "toolchain/tool", "languages.toml"] {
             std::fs::write(path.join(name), LANGUAGES).unwrap();
@@ -82,38 +82,38 @@ impl Bait {
                 UnixListener::bind_addr(&name).unwrap(),
                 UnixDatagram::bind(path.join("toolchain/datagram")).unwrap(),
             ),
-            folder,
+            directory,
         };
         for name in ". secret stream toolchain toolchain/tool toolchain/stream toolchain/datagram"
             .split(' ')
         {
-            let path = bait.folder.path().join(name);
+            let path = bait.directory.path().join(name);
             std::fs::set_permissions(path, Permissions::from_mode(0o777)).unwrap();
         }
         bait
     }
 
     fn native(&self, isolation: &str) -> Plan {
-        let folder = self.folder.path().display();
+        let directory = self.directory.path().display();
         self.plan(Executor::Native)
             .arg(format!("--native-isolation={isolation}"))
-            .arg(format!("--native-read={folder}/toolchain"))
-            .env("TMPDIR", &folder.to_string())
+            .arg(format!("--native-read={directory}/toolchain"))
+            .env("TMPDIR", &directory.to_string())
     }
 
     fn plan(&self, executor: Executor) -> Plan {
-        let folder = self.folder.path().display();
+        let directory = self.directory.path().display();
         Plan::new(executor)
             .nodes(1)
             .slots(1)
-            .arg(format!("--languages={folder}/languages.toml"))
+            .arg(format!("--languages={directory}/languages.toml"))
     }
 
     fn variables(&self, data: &Path) -> Value {
         let port = self.port.local_addr().unwrap().port();
         let udp_port = self.udp_port.local_addr().unwrap().port();
         let core_limit = getrlimit(Resource::Core).maximum;
-        let bait = json!({ "folder": self.folder.path(), "pid": self.process.id(), "port": port, "udp_port": udp_port, "data": data, "core_limit": core_limit });
+        let bait = json!({ "folder": self.directory.path(), "pid": self.process.id(), "port": port, "udp_port": udp_port, "data": data, "core_limit": core_limit });
         json!({ "BAIT": bait.to_string() })
     }
 
@@ -172,8 +172,8 @@ async fn escapes_fail_with_every_version_of_landlock(isolation: &str) {
         {
             // The node then is an ordinary user, who owns the bait.
             let as_user = "exec unshare --map-user=1234 --map-group=1234";
-            plan = plan.program(program_behind(as_user, bait.folder.path()));
-            // On the machine, the node's own files then have paths like those of programs.
+            plan = plan.program(program_behind(as_user, bait.directory.path()));
+            // On the host, the node's own files then have paths like those of programs.
             plan = plan.env("TMPDIR", "/tmp");
         }
         let mut cluster = Cluster::start(plan).await;
@@ -289,21 +289,21 @@ async fn limits_have_their_verdicts(isolation: &str) {
     assert_eq!(cluster.any().run(&job).await["verdict"], "time_limit");
 }
 
-/// Returns the folder in `/proc` of the process that has this name as its first argument.
+/// Returns the directory in `/proc` of the process that has this name as its first argument.
 fn find_process(name: &str) -> Result<PathBuf, &'static str> {
-    let mut folders = std::fs::read_dir("/proc")
+    let mut directories = std::fs::read_dir("/proc")
         .unwrap()
         .flatten()
         .map(|entry| entry.path());
-    let has_name = |folder: &PathBuf| {
-        std::fs::read(folder.join("cmdline")).is_ok_and(|line| line.starts_with(name.as_bytes()))
+    let has_name = |directory: &PathBuf| {
+        std::fs::read(directory.join("cmdline")).is_ok_and(|line| line.starts_with(name.as_bytes()))
     };
-    folders.find(has_name).ok_or("no such process")
+    directories.find(has_name).ok_or("no such process")
 }
 
 async fn programs_end_with_their_supervisor_and_their_node(isolation: &str) {
     let bait = Bait::lay();
-    let name = format!("{}/sleep", bait.folder.path().display());
+    let name = format!("{}/sleep", bait.directory.path().display());
     let mut cluster = Cluster::start(bait.native(isolation)).await;
     for kills_node in [false, true] {
         let session = new_session(cluster.any(), &json!({})).await;
@@ -350,7 +350,8 @@ async fn session_is_confined_and_outlives_its_node(isolation: &str) {
     .await;
     assert_eq!(hungry["verdict"], "memory_limit", "{hungry}");
 
-    run(json!({ "command": format!("ln -s {}/secret out", bait.folder.path().display()) })).await;
+    run(json!({ "command": format!("ln -s {}/secret out", bait.directory.path().display()) }))
+        .await;
     let path = format!("{session}/files/out");
     client.get(&path).await.expect(404);
     let written = client

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs jobs and sessions on three voters and many executor nodes, over a network with delay and loss, while nodes come and go.
+"""Runs jobs and sessions on three voters and many worker nodes, over a network with delay and loss, while nodes come and go.
 
     sudo tests/platforms/fleet.py target/release/quorun
 
@@ -28,7 +28,7 @@ IDLE_S = 10
 
 
 def disturb(nodes: Nodes, load: Load, usage: Usage, fault: str) -> None:
-    """Causes a fault, and waits until the node is back. It prefers executor nodes that have sessions and jobs."""
+    """Causes a fault, and waits until the node is back. It prefers worker nodes that have sessions and jobs."""
     leader, homes = nodes.leader(), list(load.homes.values())
     busy = {node["id"]: node["busy"] for node in nodes.ask(leader, "/v1/cluster")["nodes"]}
     action, _, role = fault.rpartition(" ")
@@ -53,7 +53,7 @@ def disturb(nodes: Nodes, load: Load, usage: Usage, fault: str) -> None:
         leave = [nodes.programs[0], "cluster", "leave", f"--url=http://{address(host)}:8080"]
         subprocess.run(leave, check=True, timeout=DEADLINE_S, stdout=subprocess.DEVNULL)
         nodes.processes[host].wait(DEADLINE_S)
-        shutil.rmtree(nodes.folder / str(host))
+        shutil.rmtree(nodes.directory / str(host))
     nodes.start(host)
     usage.sample(host)
 
@@ -94,10 +94,10 @@ def check_throughput(nodes: Nodes) -> None:
     expected = max((rate for host, rate in rates.items() if host in VOTERS), default=0)
     found = sorted(rate for host, rate in rates.items() if host not in VOTERS)
     if len(found) < 2:
-        nodes.check(False, "too few executor nodes have run for a minute to compare their throughput")
+        nodes.check(False, "too few worker nodes have run for a minute to compare their throughput")
         return
     # One node may have been cut off in that minute.
-    what = f"executor nodes report {found[0]} to {found[-1]} jobs per second, and the voters {expected}"
+    what = f"worker nodes report {found[0]} to {found[-1]} jobs per second, and the voters {expected}"
     nodes.check(0.9 * expected < found[1] and found[-1] < 1.1 * expected, what)
 
 
@@ -152,7 +152,7 @@ def main() -> None:
     print_times(times, faults)
     passed, dropped = network.passed.value, network.dropped.value
     print(f"network: {dropped:.0f} of {passed + dropped:.0f} packets dropped; mean delay {1000 * network.delay_s.value / passed:.2f} ms")
-    losses = sum((nodes.folder / f"{host}.log").read_text().count("node lost") for host in VOTERS)
+    losses = sum((nodes.directory / f"{host}.log").read_text().count("node lost") for host in VOTERS)
     print(f"{len(faults)} faults; {losses} nodes declared lost; term {nodes.ask(1, '/v1/cluster')['term']}")
     check_results(nodes, load)
     nodes.finish()

@@ -1,4 +1,4 @@
-"""Three voters and further executor nodes, each on a host of a `Network`, and requests to them."""
+"""Three voters and further worker nodes, each on a host of a `Network`, and requests to them."""
 
 import http.client
 import json
@@ -36,23 +36,23 @@ def until(what: str, condition: Callable[[], Any]) -> Any:
 
 
 class Nodes:
-    """The nodes by their hosts. Voters are drained until they restart, so that jobs run on executor nodes."""
+    """The nodes by their hosts. Voters are drained until they restart, so that jobs run on worker nodes."""
 
     def __init__(self, programs: list[str], network: Network, *options: str) -> None:
         self.programs, self.network, self.options = programs, network, options
         self.hosts = range(1, len(network.devices))
         self.executors = self.hosts[len(VOTERS) :]
-        self.folder = Path(tempfile.mkdtemp(prefix="fleet-"))
+        self.directory = Path(tempfile.mkdtemp(prefix="fleet-"))
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
         self.started: dict[int, float] = {}
         self.ids: dict[int, int] = {}
         self.idle: dict[int, list[http.client.HTTPConnection]] = defaultdict(list)
         self.failures = 0
-        self.folder.chmod(0o755)
-        (self.folder / "secret").touch(0o600)
-        (self.folder / "secret").write_text(secrets.token_hex(32))
+        self.directory.chmod(0o755)
+        (self.directory / "secret").touch(0o600)
+        (self.directory / "secret").write_text(secrets.token_hex(32))
         versions = ", ".join(subprocess.check_output([program, "--version"], text=True).strip() for program in programs)
-        print(f"{versions}; Linux {os.uname().release}; {os.cpu_count()} cores; logs in {self.folder}")
+        print(f"{versions}; Linux {os.uname().release}; {os.cpu_count()} cores; logs in {self.directory}")
         self.start(*VOTERS)
         for host in self.executors:
             self.start(host)
@@ -62,14 +62,14 @@ class Nodes:
     def start(self, *hosts: int) -> None:
         for host in hosts:
             command = [*self.network.on(host), self.programs[host % len(self.programs)], "serve", *self.options]
-            command += ["--executor=process", "--slots=2", "--open", f"--cluster-secret-file={self.folder}/secret"]
-            command += [f"--http={address(host)}:8080", f"--peer={address(host)}:7000", f"--data={self.folder}/{host}"]
+            command += ["--executor=process", "--slots=2", "--open", f"--cluster-secret-file={self.directory}/secret"]
+            command += [f"--http={address(host)}:8080", f"--peer={address(host)}:7000", f"--data={self.directory}/{host}"]
             if host in VOTERS:
                 command += ["--cluster=fleet", f"--id={host}", "--peers=" + ",".join(f"{voter}={address(voter)}:7000" for voter in VOTERS)]
             else:
                 command += ["--executor-only", "--join=" + ",".join(f"http://{address(voter)}:8080" for voter in VOTERS)]
-            with (self.folder / f"{host}.log").open("a") as log:
-                environment = {"PATH": "/usr/bin:/bin", "TMPDIR": str(self.folder)}
+            with (self.directory / f"{host}.log").open("a") as log:
+                environment = {"PATH": "/usr/bin:/bin", "TMPDIR": str(self.directory)}
                 self.processes[host] = subprocess.Popen(command, stdout=log, stderr=log, env=environment)
         for host in hosts:
             self.wait_until_ready(host)
@@ -130,4 +130,4 @@ class Nodes:
             self.stop(host)
         if self.failures:
             sys.exit(f"{self.failures} checks failed")
-        shutil.rmtree(self.folder, ignore_errors=True)
+        shutil.rmtree(self.directory, ignore_errors=True)

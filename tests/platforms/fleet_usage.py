@@ -12,9 +12,9 @@ from fleet_nodes import VOTERS, Nodes
 PHASE = "quorun_job_phase_seconds"
 
 
-def processor_s(folder: Path) -> tuple[float, float]:
+def processor_s(directory: Path) -> tuple[float, float]:
     """Returns the user and system time of a process or thread."""
-    fields = (folder / "stat").read_text().rpartition(")")[2].split()
+    fields = (directory / "stat").read_text().rpartition(")")[2].split()
     return int(fields[11]) / os.sysconf("SC_CLK_TCK"), int(fields[12]) / os.sysconf("SC_CLK_TCK")
 
 

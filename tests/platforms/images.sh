@@ -1,4 +1,4 @@
-# Builds images for the scripts of this folder. They source this file at the top of the tree, and set WORK.
+# Builds images for the scripts of this directory. They source this file at the top of the tree, and set WORK.
 
 . deploy/lib/common.sh
 . deploy/lib/progress.sh

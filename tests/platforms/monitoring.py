@@ -3,7 +3,7 @@
 
     sudo tests/platforms/monitoring.py target/release/quorun prometheus rotel-agent
 
-`rotel-agent` is part of the Python package `rotel`. The cluster has three voters and two executor nodes. Grafana is not run.
+`rotel-agent` is part of the Python package `rotel`. The cluster has three voters and two worker nodes. Grafana is not run.
 """
 
 import re
@@ -31,7 +31,7 @@ PARENTS = {
 
 
 def check_traces(nodes: Nodes, rotel: str) -> None:
-    log = nodes.folder / "collector.log"
+    log = nodes.directory / "collector.log"
 
     def start() -> subprocess.Popen[bytes]:
         options = ["--exporter=blackhole", "--debug-log=traces", "--debug-log-verbosity=detailed", f"--otlp-http-endpoint={COLLECTOR}"]
@@ -50,7 +50,7 @@ def check_traces(nodes: Nodes, rotel: str) -> None:
 
     collector = start()
     submit("a1" * 16)
-    nodes.check(parents("a1" * 16) == PARENTS, "the spans of a voter and an executor node form one tree below the caller's")
+    nodes.check(parents("a1" * 16) == PARENTS, "the spans of a voter and a worker node form one tree below the caller's")
     collector.terminate()
     collector.wait(DEADLINE_S)
     refused = resets()
@@ -96,7 +96,7 @@ def check_panels(nodes: Nodes, prometheus: Any) -> None:
     for host in VOTERS:
         nodes.stop(host)
     own = nodes.metrics(nodes.executors[0])
-    nodes.check("quorun_node_id" in own and "quorun_slots" not in own, "an executor node without members has its own metrics")
+    nodes.check("quorun_node_id" in own and "quorun_slots" not in own, "a worker node without members has its own metrics")
     for host in nodes.executors:
         nodes.stop(host)
     shows("cluster", "Nodes that do not answer", "all", lambda values: values == [1] * len(nodes.hosts))
@@ -113,7 +113,7 @@ def main() -> None:
         print(subprocess.check_output([tool, "--version"], stderr=subprocess.STDOUT, text=True).splitlines()[0])
     nodes = Nodes([program], Network(len(VOTERS) + 2), f"--otlp-url=http://{COLLECTOR}", "--election-ms=1000", "--node-timeout-ms=5000")
     check_traces(nodes, rotel)
-    check_panels(nodes, SHIPPED["Prometheus"](prometheus, nodes.folder, [f"{address(host)}:8080" for host in nodes.hosts]))
+    check_panels(nodes, SHIPPED["Prometheus"](prometheus, nodes.directory, [f"{address(host)}:8080" for host in nodes.hosts]))
     nodes.finish()
 
 

@@ -18,7 +18,7 @@ Usage: tests/platforms/with_engine.sh COMMAND [ARGUMENT]...
 Starts Debian's newest Docker with the containerd image store, as an unconfined container of this machine's engine. Runs the
 command there, and exits with its code. The second engine then goes, with its data and all processes of the command.
 
-The command has this machine's files, and the caller's user, folder and environment. It shares loopback, process ids and /run with
+The command has this machine's files, and the caller's user, directory and environment. It shares loopback, process ids and /run with
 the second engine, so /var/run/docker.sock leads there. Its PATH has that engine's client, with buildx and compose, and
 docker-registry. The engine has Debian's image and `base`, which also has the name of `sandbox`.
 
@@ -44,7 +44,7 @@ start_engine() {
     done
 }
 
-inside() { # FOLDER COMMAND...
+inside() { # DIRECTORY COMMAND...
     local name options=()
     for name in $(compgen -e); do
         [[ $name == @(DOCKER_*|BUILDX_*|QUORUN_DOCKER_SOCKET) ]] || options+=(--env "$name")

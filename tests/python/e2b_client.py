@@ -45,7 +45,7 @@ def run_cells() -> None:
     except SandboxException as error:
         assert "No such file or directory" in str(error), error
     else:
-        raise AssertionError("a context was created in a folder that does not exist")
+        raise AssertionError("a context was created in a directory that does not exist")
 
 
 def use_files() -> None:
@@ -77,7 +77,7 @@ def use_files() -> None:
 
 
 def run_commands() -> None:
-    """Runs commands in the folder of the files."""
+    """Runs commands in the directory of the files."""
     printed: list[str] = []
     done = at().commands.run("cat d/e/f; echo $B >&2", envs={"B": "2"}, on_stdout=printed.append)
     assert (done.stdout, done.stderr, "".join(printed)) == ("three", "2\n", "three"), done

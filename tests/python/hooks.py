@@ -42,7 +42,7 @@ def before_load_schema(context: Any, raw_schema: dict[str, Any]) -> None:
 
 @schemathesis.hook
 def filter_failure(context: Any, failure: Any, case: Any, response: Any) -> bool:
-    """Accepts one server error: the node executes nothing, so it rightly says that a session gets no machine."""
+    """Accepts one server error: the node executes nothing, so it rightly says that a session gets no container."""
     has_no_machine = response.status_code == 503 and b"the no-op executor has no sandboxes" in response.content
     return not (has_no_machine and failure.title == "Server error")
 

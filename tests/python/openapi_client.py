@@ -1,6 +1,6 @@
 """Runs jobs with a client generated from a node's /openapi.json.
 
-Usage: openapi_client.py URL TOKEN, with the folder of the package quorun_client on PYTHONPATH.
+Usage: openapi_client.py URL TOKEN, with the directory of the package quorun_client on PYTHONPATH.
 """
 
 import sys

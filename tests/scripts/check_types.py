@@ -9,7 +9,7 @@ from collections import Counter
 from mypy.build import build
 from mypy.main import process_options
 
-# A folder without Python, such as tests/mcp, must not stand for the library of that name.
+# A directory without Python, such as tests/mcp, must not stand for the library of that name.
 OPTIONS = ["--strict", "--ignore-missing-imports", "--no-namespace-packages", "--disable-error-code=untyped-decorator"]
 
 

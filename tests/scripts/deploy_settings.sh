@@ -5,12 +5,12 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 # shellcheck source=deploy.sh
 . ./deploy.sh
 
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
+directory=$(mktemp -d)
+trap 'rm -rf "$directory"' EXIT
 # shellcheck disable=SC2034 # used by the functions
-WORK=$folder
-cp docker-compose.yaml "$folder"
-cd "$folder"
+WORK=$directory
+cp docker-compose.yaml "$directory"
+cd "$directory"
 unset "${!QUORUN_@}"
 
 equal() { # WHAT FOUND EXPECTED

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests that deploy.sh names what a machine lacks before it builds anything. A script stands in for the engine's client.
+# Tests that deploy.sh names what a host lacks before it builds anything. A script stands in for the engine's client.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . deploy/lib/common.sh

@@ -3,7 +3,7 @@
 
 Usage: graders.py PROGRAM URL NAME=CHECKOUT...
 
-A NAME is livecodebench, apps or taco. The graders need NumPy, and run the programs below on this machine.
+A NAME is livecodebench, apps or taco. The graders need NumPy, and run the programs below on this host.
 """
 
 import json
@@ -107,7 +107,7 @@ def from_string(name: str, _: str, code: str) -> ModuleType:
 
 
 def load(name: str, checkout: Path) -> Grader:
-    """Returns a grader, with a time limit that a busy machine does not reach."""
+    """Returns a grader, with a time limit that a busy host does not reach."""
     pyext: Any = SimpleNamespace(RuntimeModule=SimpleNamespace(from_string=from_string))
     sys.modules.update({"pyext": pyext, "metrics.pyext2": pyext})
     if name == "livecodebench":
@@ -119,13 +119,13 @@ def load(name: str, checkout: Path) -> Grader:
     return lambda tests, code: module.run_test({"input_output": tests if name == "apps" else json.dumps(tests)}, test=code)
 
 
-def passes(grader: Grader, tests: Tests, code: str, folder: str) -> bool:
+def passes(grader: Grader, tests: Tests, code: str, directory: str) -> bool:
     """Grades in a process of its own, because a grader removes functions of Python."""
     if (child := os.fork()) == 0:
         has_passed = False
         try:
-            os.chdir(folder)
-            tempfile.tempdir = folder
+            os.chdir(directory)
+            tempfile.tempdir = directory
             for stream in range(3):
                 os.dup2(os.open(os.devnull, os.O_RDWR), stream)
             has_passed = all(result > 0 for result in grader(tests, code))
@@ -158,12 +158,12 @@ def compare(name: str, checkout: str, program: str, url: str) -> int:
     """Returns the number of the differences that the manual does not name."""
     grader = load(name, Path(checkout).resolve())
     cases = problems(name)
-    with tempfile.TemporaryDirectory() as folder:
-        theirs = [passes(grader, tests, code, folder) for tests, code in cases]
+    with tempfile.TemporaryDirectory() as directory:
+        theirs = [passes(grader, tests, code, directory) for tests, code in cases]
         rows = [{"id": n, "solution": code, **row(name, tests)} for n, (tests, code) in enumerate(cases)]
-        Path(folder, "rows").write_text(json.dumps(rows))
-        subprocess.run([program, "eval", "--lenient", f"{folder}/rows", "--url", url], check=True, stdout=subprocess.DEVNULL)
-        ours = [json.loads(line)["passed"] for line in Path(folder, "rows.results.jsonl").read_text().splitlines()]
+        Path(directory, "rows").write_text(json.dumps(rows))
+        subprocess.run([program, "eval", "--lenient", f"{directory}/rows", "--url", url], check=True, stdout=subprocess.DEVNULL)
+        ours = [json.loads(line)["passed"] for line in Path(directory, "rows.results.jsonl").read_text().splitlines()]
     different = [(case, passed) for case, passed, own in zip(cases, theirs, ours, strict=True) if passed != own]
     for (tests, code), passed in different:
         print(f"{'passes' if passed else 'fails'} only in {name}: {code!r} for {tests['outputs'][0]!r}")

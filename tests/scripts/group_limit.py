@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Simulates the leader of one Raft group on a machine of its own, and prints the load at which commits become slow.
+"""Simulates the leader of one Raft group on a host of its own, and prints the load at which commits become slow.
 
-Each job is two commands, its submission and its result. Each command, and each report of an executor node, is a call that one of
+Each job is two commands, its submission and its result. Each command, and each report of a worker node, is a call that one of
 Raft's two threads handles. Commands wait for one of four batches in flight, which goes over the leader's link to four followers, is
-synced, and is applied by one thread. The defaults are estimates: give the options what you measure on your machines.
+synced, and is applied by one thread. The defaults are estimates: give the options what you measure on your hosts.
 """
 
 import argparse
@@ -71,7 +71,7 @@ def main() -> None:
             middle = (low * high) ** 0.5
             low, high = (low, middle) if simulate(options, middle, executors, job_bytes)[0] else (middle, high)
         limit = simulate(options, high, executors, job_bytes)[1]
-        print(f"{executors} executor nodes, {job_bytes // 1000} KB per job: {low:.0f} jobs per second, limited by {limit}")
+        print(f"{executors} worker nodes, {job_bytes // 1000} KB per job: {low:.0f} jobs per second, limited by {limit}")
 
 
 if __name__ == "__main__":

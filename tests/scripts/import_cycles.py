@@ -38,7 +38,7 @@ def named(file: Path, depth: int) -> set[str]:
 
 
 def read_imports(source: Path) -> dict[str, set[str]]:
-    """Returns the names that each top module in a crate's folder of sources takes from the crate's root."""
+    """Returns the names that each top module in a crate's directory of sources takes from the crate's root."""
     imports: dict[str, set[str]] = defaultdict(set)
     for file in source.rglob("*.rs"):
         path = [part for part in file.relative_to(source).with_suffix("").parts if part != "mod"]

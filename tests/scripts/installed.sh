@@ -18,8 +18,8 @@ expect() { # CODE WORDS ARGUMENT...
 }
 
 expect 2 'quorun: there is no extra image none, but data,' images --extra none
-for folder in image extra; do
-    diff -r -x __pycache__ -x node_modules -x '.*' {"$tree",quorun-local}/sandbox/"$folder"
+for directory in image extra; do
+    diff -r -x __pycache__ -x node_modules -x '.*' {"$tree",quorun-local}/sandbox/"$directory"
 done
 QUORUN_SLOT=1 expect 1 'did you mean QUORUN_SLOTS?' up
 

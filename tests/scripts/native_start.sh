@@ -43,18 +43,18 @@ fi
 mapfile -t ports < <(free_ports 3)
 export PATH=$WORK/bin:$PATH TMPDIR=$WORK/tmp XDG_DATA_HOME=$WORK/installed no_proxy=127.0.0.1 QUORUN_PROGRAM=$WORK/bin/quorun
 export QUORUN_HTTP_PORT_1=${ports[0]} QUORUN_HTTP_PORT_2=${ports[1]} QUORUN_HTTP_PORT_3=${ports[2]}
-# timeouts that suit a busy machine
+# timeouts that suit a busy host
 export QUORUN_ELECTION_MS=500 QUORUN_NODE_TIMEOUT_MS=4000
 state=.clusters/default
 bystander=
 
 deploy() { timeout 300 "${user[@]}" ./deploy.sh "$@"; }
 
-# Runs a command as in a shell that has activated the toolchains of a folder.
-with_tools() { timeout 300 "${user[@]}" "PATH=$WORK/$1/bin:$user_path" "${@:2}"; } # FOLDER COMMAND...
+# Runs a command as in a shell that has activated the toolchains of a directory.
+with_tools() { timeout 300 "${user[@]}" "PATH=$WORK/$1/bin:$user_path" "${@:2}"; } # DIRECTORY COMMAND...
 
 # Installs what a node takes for a toolchain. It prints "hello" whatever the program is.
-install_tool() { # FOLDER COMMAND VERSION FILE_OF_AN_INSTALLATION
+install_tool() { # DIRECTORY COMMAND VERSION FILE_OF_AN_INSTALLATION
     install -D /dev/null "$WORK/$1/$4"
     install -D /dev/stdin "$WORK/$1/bin/$2" << END
 #!/bin/sh

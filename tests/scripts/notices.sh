@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks that artefacts have the notices of what their program contains: notices.sh (ARCHIVE.tar.gz | FOLDER | PACKAGE.deb | IMAGE)...
+# Checks that artefacts have the notices of what their program contains: notices.sh (ARCHIVE.tar.gz | DIRECTORY | PACKAGE.deb | IMAGE)...
 set -euo pipefail
 export LC_ALL=C
 WORK=$(mktemp -d)
@@ -12,18 +12,18 @@ die() {
 
 # Writes the program and the text of all licences to $WORK.
 unpack() { # ARTEFACT
-    local folder
-    folder=$(mktemp -d "$WORK/XXXXXX")
+    local directory
+    directory=$(mktemp -d "$WORK/XXXXXX")
     if [[ -d $1 ]]; then
         cat "$1"/{LICENSE,THIRD-PARTY-NOTICES.txt} > "$WORK/notices"
         find "$1" -maxdepth 1 \( -name quorun -o -name quorun.exe \) -exec cat {} + > "$WORK/program"
     elif [[ $1 == *.tar.gz ]]; then
-        tar -C "$folder" --strip-components 1 -xzf "$1"
-        unpack "$folder"
+        tar -C "$directory" --strip-components 1 -xzf "$1"
+        unpack "$directory"
     elif [[ $1 == *.deb ]]; then
-        dpkg-deb --extract "$1" "$folder"
-        cp "$folder/usr/share/doc/quorun/copyright" "$WORK/notices"
-        cp "$folder/usr/bin/quorun" "$WORK/program"
+        dpkg-deb --extract "$1" "$directory"
+        cp "$directory/usr/share/doc/quorun/copyright" "$WORK/notices"
+        cp "$directory/usr/bin/quorun" "$WORK/program"
     else
         local print=(docker run --rm --pull never --network none --entrypoint cat "$1")
         "${print[@]}" /usr/share/doc/quorun/{LICENSE,THIRD-PARTY-NOTICES.txt} > "$WORK/notices"

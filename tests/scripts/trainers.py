@@ -47,15 +47,15 @@ async def score_with_verl(config: Any, model: str) -> list[float]:
     return scores
 
 
-def check_verl(url: str, model: str, folder: Path) -> None:
+def check_verl(url: str, model: str, directory: Path) -> None:
     from hydra import compose, initialize_config_dir, initialize_config_module
 
     def local(text: str) -> str:
         return re.sub(r"http://node\d:8080", url, text)
 
     head = "hydra: {searchpath: [pkg://verl.trainer.config]}\ndefaults: [ppo_trainer, _self_]\n"
-    (folder / "own.yaml").write_text(head + local(block("reference/rewards.md", "yaml")))
-    with initialize_config_dir(str(folder), version_base=None):
+    (directory / "own.yaml").write_text(head + local(block("reference/rewards.md", "yaml")))
+    with initialize_config_dir(str(directory), version_base=None):
         configs = {"YAML": compose("own")}
     words = shlex.split(local(block("reference/rewards.md", "sh", "main_ppo")).partition("…")[2].replace("\\\n", ""))
     further = ["reward.reward_manager.name=dapo", "reward.custom_reward_function.name=compute_score_with_reason"]
@@ -68,12 +68,12 @@ def check_verl(url: str, model: str, folder: Path) -> None:
         assert scores == list(SCORES.values())
 
 
-def check_trl(url: str, model: str, folder: Path) -> None:
+def check_trl(url: str, model: str, directory: Path) -> None:
     for kind in "json file=problems.jsonl", "python file=prepare.py", "python file=train.py":
-        (folder / kind.partition("=")[2]).write_text(block("guides/score-samples.md", kind))
+        (directory / kind.partition("=")[2]).write_text(block("guides/score-samples.md", kind))
     for command in ["prepare.py"], ["train.py", model]:
-        subprocess.run([sys.executable, *command], cwd=folder, env={**os.environ, "QUORUN_URL": url}, check=True)
-    [state] = folder.glob("trained/checkpoint-*/trainer_state.json")
+        subprocess.run([sys.executable, *command], cwd=directory, env={**os.environ, "QUORUN_URL": url}, check=True)
+    [state] = directory.glob("trained/checkpoint-*/trainer_state.json")
     steps = [step for step in json.loads(state.read_text())["log_history"] if "reward" in step]
     print("TRL, reward and gradient of each step:", [(step["reward"], step["grad_norm"]) for step in steps])
     assert any(step["reward"] > 0 and step["grad_norm"] > 0 for step in steps)

@@ -62,23 +62,23 @@ def load(new: Path, urls: list[str], seconds: int, **variables: str) -> Iterator
     assert bench.returncode == 0, "a job was lost or wrong"
 
 
-def compose(old: Path, new: Path, folder: Path, cleanup: ExitStack) -> None:
+def compose(old: Path, new: Path, directory: Path, cleanup: ExitStack) -> None:
     settings = {f"QUORUN_HTTP_PORT_{node}": str(HTTP + node) for node in NODES}
     settings |= {"COMPOSE_PROJECT_NAME": "upgraded", "QUORUN_CLUSTER": "upgraded", "QUORUN_NODE_IMAGE": "quorun/node:upgraded"}
     for name in "docker-compose.yaml", "node/Dockerfile":
-        (folder / Path(name).name).write_text(run("git", "show", f"{RELEASE}:{name}"))
-    run("cp", old, folder / "quorun")
-    run("docker", "build", "-t", settings["QUORUN_NODE_IMAGE"], folder)
+        (directory / Path(name).name).write_text(run("git", "show", f"{RELEASE}:{name}"))
+    run("cp", old, directory / "quorun")
+    run("docker", "build", "-t", settings["QUORUN_NODE_IMAGE"], directory)
     cleanup.callback(run, "docker", "rmi", settings["QUORUN_NODE_IMAGE"])
     cleanup.callback(run, "./deploy.sh", "down", "--volumes", **settings)
-    run("docker-compose", "-f", folder / "docker-compose.yaml", "up", "-d", **settings)
+    run("docker-compose", "-f", directory / "docker-compose.yaml", "up", "-d", **settings)
     wait_until_ready()
     with load(new, URLS, 150):
         run("./deploy.sh", "upgrade", QUORUN_PROGRAM=str(new), **settings)
 
 
-def package(old: Path, new: Path, folder: Path, cleanup: ExitStack) -> None:
-    packages = [run("deploy/debian/build.sh", program, folder, PACKAGE_VERSION=version) for program, version in [(old, "1"), (new, "2")]]
+def package(old: Path, new: Path, directory: Path, cleanup: ExitStack) -> None:
+    packages = [run("deploy/debian/build.sh", program, directory, PACKAGE_VERSION=version) for program, version in [(old, "1"), (new, "2")]]
     peers = ",".join(f"{node}=127.0.0.1:{PEER + node}" for node in NODES)
 
     def install(node: int, deb: str) -> None:
@@ -96,7 +96,7 @@ def package(old: Path, new: Path, folder: Path, cleanup: ExitStack) -> None:
 
     for node in NODES:
         # This image is Debian with Python.
-        options = ["--init", "--network=host", f"--volume={folder}:{folder}:ro", f"--name=quorun-upgraded-{node}"]
+        options = ["--init", "--network=host", f"--volume={directory}:{directory}:ro", f"--name=quorun-upgraded-{node}"]
         cleanup.callback(run, "docker", "rm", "-f", run("docker", "run", "-d", *options, "quorun/sandbox:2.0.0", "sleep", "900"))
         # It claims that every user id is taken.
         run("docker", "exec", f"quorun-upgraded-{node}", "sed", "-i", "s/ unknown//", "/etc/nsswitch.conf")
@@ -111,18 +111,18 @@ def package(old: Path, new: Path, folder: Path, cleanup: ExitStack) -> None:
             wait_until_ready()
 
 
-def chart(old: Path, new: Path, folder: Path, cleanup: ExitStack) -> None:
+def chart(old: Path, new: Path, directory: Path, cleanup: ExitStack) -> None:
     sys.path.insert(0, "deploy/helm")
     check = importlib.import_module("check")
     # The release had no chart, and refuses this variable even if it is empty.
-    (folder / "old").write_text(f'#!/bin/sh\nunset QUORUN_JOIN\nexec {shlex.quote(str(old))} "$@"\n')
-    (folder / "old").chmod(0o755)
-    release = check.Release(folder / "old", [str(HTTP), str(PEER), ""], folder, cleanup)
+    (directory / "old").write_text(f'#!/bin/sh\nunset QUORUN_JOIN\nexec {shlex.quote(str(old))} "$@"\n')
+    (directory / "old").chmod(0o755)
+    release = check.Release(directory / "old", [str(HTTP), str(PEER), ""], directory, cleanup)
     pods = [check.Pod(release, "voter", node) for node in NODES]
     for pod in pods:
         pod.wait_until_ready()
-    (folder / "quorun").unlink()
-    (folder / "quorun").symlink_to(new)
+    (directory / "quorun").unlink()
+    (directory / "quorun").symlink_to(new)
     with load(new, [f"http://{pod.address}" for pod in pods], 60, QUORUN_TOKEN_FILE=pods[0].env["QUORUN_TOKEN_FILE"]):
         for node in reversed(NODES):
             pod = pods[node - 1]
@@ -139,8 +139,8 @@ def main() -> None:
         sys.exit(__doc__)
     for name in sys.argv[3:]:
         print(f"=== {name}", flush=True)
-        with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder, ExitStack() as cleanup:
-            ways[name](Path(sys.argv[1]).resolve(), Path(sys.argv[2]).resolve(), Path(folder), cleanup)
+        with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as directory, ExitStack() as cleanup:
+            ways[name](Path(sys.argv[1]).resolve(), Path(sys.argv[2]).resolve(), Path(directory), cleanup)
 
 
 if __name__ == "__main__":

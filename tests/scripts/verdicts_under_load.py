@@ -3,7 +3,7 @@
 
 Usage: verdicts_under_load.py URL BUSY_PROCESSES
 
-Start it on the machine of the node, once with 0 and once with 20.
+Start it on the host of the node, once with 0 and once with 20.
 """
 
 import json

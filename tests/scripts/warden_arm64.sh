@@ -36,7 +36,7 @@ docker image inspect "$BASE" > /dev/null 2>&1 \
     || docker pull -q "$BASE" > /dev/null 2>&1 \
     || die "the image $BASE is neither on the engine nor to be had from its registry; ./deploy.sh makes it"
 
-# By this machine's cargo, with whatever registry, proxy and certificates it is set up for; the container needs none.
+# By this host's cargo, with whatever registry, proxy and certificates it is set up for; the container needs none.
 say "fetching the crates"
 cargo vendor --locked --quiet "$WORK/vendor" > /dev/null || die "the crates could not be fetched"
 mkdir -p "$WORK/.cargo"

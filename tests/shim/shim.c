@@ -1,15 +1,15 @@
 /*
  * Disk and clock faults on demand, for tests. The library is loaded with LD_PRELOAD and wraps functions of libc.
  *
- * It only affects files below the folder QUORUN_SHIM_DIR. The test controls it through the file QUORUN_SHIM_CONTROL,
+ * It only affects files below the directory QUORUN_SHIM_DIR. The test controls it through the file QUORUN_SHIM_CONTROL,
  * which the process maps into memory (see the enum below; tests/src/shim.rs is the other side). Calls that change
  * something on disk are numbered. The number, like all counters, restarts with every process.
  *
  * POWER LOSS. If F_TRACK is set before the process starts, everything that is not known to be on disk can be reverted:
  * - the bytes and the length of each file that unsynced writes have replaced. fsync and fdatasync of the file make them
  *   durable, sync_file_range does not;
- * - names that were created, changed or removed, until their folder is synced. Replaced and removed files are kept as
- *   hard links in the folder QUORUN_SHIM_TRASH.
+ * - names that were created, changed or removed, until their directory is synced. Replaced and removed files are kept as
+ *   hard links in the directory QUORUN_SHIM_TRASH.
  * Without a seed everything is reverted. With a seed, the result is random: every unsynced sector (512 bytes) gets its
  * previous or its latest content, and a file gets one of the lengths that it had since its last sync. Of the names, a
  * random number of the latest changes is reverted, because file systems persist names in the order of their changes.
@@ -113,7 +113,7 @@ struct name {
 /* State of an open descriptor. */
 struct open_fd {
     char *path;
-    bool inside, folder;
+    bool inside, directory;
 };
 
 static volatile int64_t *control;
@@ -228,22 +228,22 @@ static void write_all(int fd, const unsigned char *bytes, size_t length, off_t o
     }
 }
 
-/* Calls a function for each entry of a folder. opendir allocates, and a frozen thread can hold the allocator's lock. */
-static void each_entry(int parent, const char *path, void (*visit)(int folder, const char *name)) {
-    int folder = (int)RAW(openat, parent, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC, 0);
-    if (folder < 0) return;
+/* Calls a function for each entry of a directory. opendir allocates, and a frozen thread can hold the allocator's lock. */
+static void each_entry(int parent, const char *path, void (*visit)(int directory, const char *name)) {
+    int directory = (int)RAW(openat, parent, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC, 0);
+    if (directory < 0) return;
     _Alignas(struct dirent64) char entries[4096];
-    for (long length; (length = RAW(getdents64, folder, entries, sizeof entries)) > 0;) {
+    for (long length; (length = RAW(getdents64, directory, entries, sizeof entries)) > 0;) {
         for (long at = 0; at < length;) {
             const struct dirent64 *entry = (const void *)(entries + at);
-            if (strcmp(entry->d_name, ".") && strcmp(entry->d_name, "..")) visit(folder, entry->d_name);
+            if (strcmp(entry->d_name, ".") && strcmp(entry->d_name, "..")) visit(directory, entry->d_name);
             at += entry->d_reclen;
         }
     }
-    RAW(close, folder);
+    RAW(close, directory);
 }
 
-/* Removes a file, or a folder with its content. */
+/* Removes a file, or a directory with its content. */
 static void remove_tree(int parent, const char *path) {
     if (RAW(unlinkat, parent, path, 0) == 0) return;
     each_entry(parent, path, remove_tree);
@@ -302,8 +302,8 @@ static void stay_frozen(int number) {
     for (;;) pause();
 }
 
-static void freeze_other_thread(int folder, const char *name) {
-    (void)folder;
+static void freeze_other_thread(int directory, const char *name) {
+    (void)directory;
     long thread = atol(name);
     if (thread != syscall(SYS_gettid)) RAW(tgkill, getpid(), thread, SIGPWR);
 }
@@ -447,7 +447,7 @@ static char *keep_file(const char *path) {
 }
 
 static void keep_name(enum kind kind, const char *path, const char *from, char *kept) {
-    /* The folder itself is kept, because syncs of its parent folder are not tracked. */
+    /* The directory itself is kept, because syncs of its parent directory are not tracked. */
     if (!tracking || !strcmp(path, given_dir) || !strcmp(path, real_dir)) return;
     struct name *name = calloc(1, sizeof *name);
     if (!name) abort();
@@ -460,15 +460,15 @@ static void keep_name(enum kind kind, const char *path, const char *from, char *
     names = name;
 }
 
-static bool is_parent(const char *folder, const char *path) {
-    size_t length = strlen(folder);
-    return strncmp(folder, path, length) == 0 && path[length] == '/' && !strchr(path + length + 1, '/');
+static bool is_parent(const char *directory, const char *path) {
+    size_t length = strlen(directory);
+    return strncmp(directory, path, length) == 0 && path[length] == '/' && !strchr(path + length + 1, '/');
 }
 
-/* Marks the names in a folder up to this number as durable. */
-static void forget_names(const char *folder, uint64_t number) {
+/* Marks the names in a directory up to this number as durable. */
+static void forget_names(const char *directory, uint64_t number) {
     for (struct name **link = &names, *name; (name = *link);) {
-        if (name->number <= number && is_parent(folder, name->path)) {
+        if (name->number <= number && is_parent(directory, name->path)) {
             if (name->kept) RAW(unlinkat, AT_FDCWD, name->kept, 0);
             *link = name->before;
             free(name->path);
@@ -493,7 +493,7 @@ __attribute__((constructor)) static void start(void) {
     if (dir && path && bin && strlen(dir) < PATH_MAX && strlen(bin) < PATH_MAX - 32) {
         strcpy(given_dir, dir);
         strcpy(trash, bin);
-        /* The folder itself need not exist yet. */
+        /* The directory itself need not exist yet. */
         char parent[PATH_MAX], real_parent[PATH_MAX];
         strcpy(parent, dir);
         char *slash = strrchr(parent, '/');
@@ -576,7 +576,7 @@ static int open_any(int at, const char *path, int flags, mode_t mode) {
             struct stat is;
             free(fds[fd].path);
             fds[fd].path = copy(full);
-            fds[fd].folder = fstat(fd, &is) == 0 && S_ISDIR(is.st_mode);
+            fds[fd].directory = fstat(fd, &is) == 0 && S_ISDIR(is.st_mode);
             fds[fd].inside = true;
         }
     }
@@ -646,11 +646,11 @@ int unlinkat(int at, const char *path, int flags) {
     if (!ours(at, path, full)) return (int)RAW(unlinkat, at, path, flags);
     if (!is_filtered(full)) step();
     pthread_mutex_lock(&lock);
-    bool folder = (flags & AT_REMOVEDIR) != 0;
-    char *kept = folder ? NULL : keep_file(full);
+    bool directory = (flags & AT_REMOVEDIR) != 0;
+    char *kept = directory ? NULL : keep_file(full);
     int result = (int)RAW(unlinkat, at, path, flags);
     int error = errno;
-    if (result == 0) keep_name(folder ? REMOVED : UNLINKED, full, NULL, kept);
+    if (result == 0) keep_name(directory ? REMOVED : UNLINKED, full, NULL, kept);
     pthread_mutex_unlock(&lock);
     errno = error;
     return result;
@@ -703,7 +703,7 @@ static ssize_t allowed(const char *path, size_t length) {
 /* Writes at an offset, or at the position of the descriptor (-1). */
 static ssize_t write_any(int fd, const void *bytes, size_t length, off_t offset) {
     struct open_fd *is = inside_fd(fd);
-    if (is->folder) return RAW(write, fd, bytes, length);
+    if (is->directory) return RAW(write, fd, bytes, length);
     bool counted = !is_filtered(is->path);
     if (counted) step();
     ssize_t most = allowed(is->path, length);
@@ -836,7 +836,7 @@ static int sync_any(int fd, bool data_only) {
     if (result < 0) return result;
     if (tracking) {
         pthread_mutex_lock(&lock);
-        if (is->folder) forget_names(is->path, covered);
+        if (is->directory) forget_names(is->path, covered);
         else forget_bytes(fd, covered);
         pthread_mutex_unlock(&lock);
     }

@@ -41,13 +41,13 @@ pub(super) struct Cluster<'a> {
     pub(super) load: Rc<Load>,
     pub(super) summary: Summary,
     // These two must outlive the hosts.
-    _folder: tempfile::TempDir,
+    _directory: tempfile::TempDir,
     _entered: simulation::Entered,
 }
 
-/// Creates a folder for the few real files. It is in memory if possible, because they need not
+/// Creates a directory for the few real files. It is in memory if possible, because they need not
 /// reach a disk.
-pub(super) fn folder() -> Result<tempfile::TempDir, String> {
+pub(super) fn directory() -> Result<tempfile::TempDir, String> {
     let memory = std::path::Path::new("/dev/shm");
     let dir = if memory.is_dir() {
         tempfile::tempdir_in(memory)
@@ -114,8 +114,8 @@ impl Cluster<'_> {
         let entered = simulation::enter(seed);
         let mut rng = SmallRng::seed_from_u64(seed);
         let snapshot_after = rng.random_range(40..400);
-        let folder = folder()?;
-        let (sim, nodes, history) = hosts(seed, sizes, snapshot_after, folder.path(), tick);
+        let directory = directory()?;
+        let (sim, nodes, history) = hosts(seed, sizes, snapshot_after, directory.path(), tick);
         Ok(Self {
             sim,
             rng,
@@ -123,7 +123,7 @@ impl Cluster<'_> {
             history,
             load: Rc::new(load),
             summary: Summary::default(),
-            _folder: folder,
+            _directory: directory,
             _entered: entered,
         })
     }

@@ -22,7 +22,7 @@ fn no_attempt_runs_twice() {
     let _alone = alone();
     let seed = 0;
     let _entered = simulation::enter(seed);
-    let dir = cluster::folder().unwrap();
+    let dir = cluster::directory().unwrap();
     let (sim, nodes, history) =
         cluster::hosts(seed, &[Size::LARGE; 3], 1_000, dir.path(), cluster::TICK);
     let mut run = Scenario { sim, nodes };

@@ -21,9 +21,9 @@
 mod background;
 mod client;
 mod cluster;
-mod executor;
 mod faults;
 mod history;
+mod judge;
 mod late_events;
 mod node;
 mod pairs;

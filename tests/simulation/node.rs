@@ -24,25 +24,25 @@ pub(super) struct Size {
     pub(super) slots: u32,
     /// Memory for sessions, in MiB.
     pub(super) memory_mb: u64,
-    /// Number of machines from which idle ones are parked.
-    pub(super) machines: usize,
+    /// Number of containers from which idle ones are parked.
+    pub(super) containers: usize,
 }
 
 impl Size {
     pub(super) const SMALL: Self = Self {
         slots: 1,
         memory_mb: 256,
-        machines: 1,
+        containers: 1,
     };
     const MEDIUM: Self = Self {
         slots: 2,
         memory_mb: 2048,
-        machines: 2,
+        containers: 2,
     };
     pub(super) const LARGE: Self = Self {
         slots: 3,
         memory_mb: 4096,
-        machines: 8,
+        containers: 8,
     };
 
     /// Returns the sizes of unequal nodes.

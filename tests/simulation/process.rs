@@ -14,7 +14,7 @@ use quorun_engine::cluster::scheduler::Scheduler;
 use quorun_engine::cluster::settings::{ClusterSettings, Effective};
 use quorun_engine::dispatch::Dispatcher;
 use quorun_engine::files::{FileLimits, Files, FilesService, StorageWatch};
-use quorun_engine::job_executor::ExecutorWithFiles;
+use quorun_engine::job_runner::JudgeWithFiles;
 use quorun_engine::jobs::throughput::Throughput;
 use quorun_engine::jobs::watchers::Watchers;
 use quorun_engine::languages::images::{ImageManager, Pulls};
@@ -40,8 +40,8 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::client;
-use super::executor::RecordingExecutor;
 use super::history::{Seen, Shared};
+use super::judge::RecordingRunner;
 use super::node::{LANGUAGE, Node, PORT, RESERVE_MIB};
 
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -142,7 +142,7 @@ fn language() -> Language {
     languages::define(definition, &Limits::default(), PartialStepLimits::default()).unwrap()
 }
 
-fn start_executor(node: &Node) -> turmoil::Result<Judge> {
+fn start_judge(node: &Node) -> turmoil::Result<Judge> {
     let labels = Labels {
         cluster: "simulation".to_owned(),
         node: node.id,
@@ -160,9 +160,9 @@ fn start_executor(node: &Node) -> turmoil::Result<Judge> {
     // Otherwise warm sandboxes would hide a broken engine from all jobs.
     options.max_jobs_per_sandbox = Some(1);
 
-    let (executor, upkeep) = quorun_judge::start_with(node.engine.connect(), &options)?;
+    let (judge, upkeep) = quorun_judge::start_with(node.engine.connect(), &options)?;
     tokio::spawn(upkeep);
-    Ok(executor)
+    Ok(judge)
 }
 
 /// Starts the services, and returns the dispatcher that has them, and the host of sessions.
@@ -174,12 +174,12 @@ fn start_services(
 ) -> turmoil::Result<(Dispatcher, Host)> {
     let id = node.id;
     let incarnation = node.incarnation.get();
-    let executor = start_executor(node)?;
+    let judge = start_judge(node)?;
     let registry = LanguageRegistry::new(vec![language()]);
     let images = ImageManager::new(
         id,
         consensus.clone(),
-        executor.clone(),
+        judge.clone(),
         registry.clone(),
         Pulls::default(),
     );
@@ -214,7 +214,7 @@ fn start_services(
         },
         incarnation,
         consensus.clone(),
-        executor.clone(),
+        judge.clone(),
         peers.liveness.clone(),
         disk,
         images.runnable(),
@@ -229,12 +229,12 @@ fn start_services(
         node: id,
         consensus: consensus.clone(),
         membership: membership.clone(),
-        supply: executor.containers().clone(),
+        supply: judge.containers().clone(),
         files: files.clone(),
         storage: storage.clone(),
         proxy: proxy.clone(),
         inputs: peers.inputs.clone(),
-        max_machines: node.size.machines,
+        max_containers: node.size.containers,
         memory_bytes: node.size.memory_mb << 20,
         own_memory_bytes: node.size.memory_mb << 20,
         processors: node.size.slots,
@@ -245,9 +245,9 @@ fn start_services(
     tokio::spawn(host.clone().run());
 
     let problems = Problems::new(files.clone());
-    let executor = RecordingExecutor {
-        executor: ExecutorWithFiles {
-            executor,
+    let judge = RecordingRunner {
+        judge: JudgeWithFiles {
+            judge,
             files: files.clone(),
             storage,
             problems: problems.clone(),
@@ -264,7 +264,7 @@ fn start_services(
         node: id,
         incarnation,
         consensus: consensus.clone(),
-        executor: Box::new(executor),
+        judge: Box::new(judge),
         outputs: peers.outputs.clone(),
         inputs: peers.inputs.clone(),
         membership: membership.clone(),

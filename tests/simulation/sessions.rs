@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorun_ledger::session::{InMachine, InSession, Recorded, RunId, SessionSettings};
+use quorun_ledger::session::{InContainer, InSession, Recorded, RunId, SessionSettings};
 use quorun_ledger::{Command, Submission};
 use quorun_model::action::{Action, RunSpec};
 use quorun_model::checkpoint::Checkpoint;
@@ -172,7 +172,7 @@ impl Client {
                 id,
                 max_bytes: u64::MAX,
             }),
-            machine: Some(InMachine {
+            container: Some(InContainer {
                 ordered: false,
                 awaited_ms: Some(spec.limits.wall_ms),
                 from: (session.runs == 0).then(Checkpoint::default),

@@ -85,9 +85,9 @@ impl Sickness {
                 simulation::disk_fault(&node.data_dir, Some(fault));
             }
             Self::FileStore => {
-                let folder = node.files_dir();
-                std::fs::rename(&folder, folder.with_extension("away")).unwrap();
-                std::fs::write(folder, "").unwrap();
+                let directory = node.files_dir();
+                std::fs::rename(&directory, directory.with_extension("away")).unwrap();
+                std::fs::write(directory, "").unwrap();
             }
             Self::FullDisk => node.set_disk_full(true),
             Self::Engine(fault) => node.engine.set_fault(Some(fault)),
@@ -111,9 +111,9 @@ impl Sickness {
             Self::Dead => {}
             Self::Log(_) => simulation::disk_fault(&node.data_dir, None),
             Self::FileStore => {
-                let folder = node.files_dir();
-                std::fs::remove_file(&folder).unwrap();
-                std::fs::rename(folder.with_extension("away"), folder).unwrap();
+                let directory = node.files_dir();
+                std::fs::remove_file(&directory).unwrap();
+                std::fs::rename(directory.with_extension("away"), directory).unwrap();
             }
             Self::FullDisk => node.set_disk_full(false),
             Self::Engine(_) => node.engine.set_fault(None),

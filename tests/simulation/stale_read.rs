@@ -134,7 +134,7 @@ impl Scenario<'_> {
 
 fn scenario(seed: u64) -> Read {
     let _entered = simulation::enter(seed);
-    let dir = cluster::folder().unwrap();
+    let dir = cluster::directory().unwrap();
     let (sim, nodes, history) =
         cluster::hosts(seed, &[Size::LARGE; 3], 1_000, dir.path(), cluster::TICK);
     let mut run = Scenario { sim, nodes };

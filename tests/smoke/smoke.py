@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Tries a build of quorun on this machine's container engine, and says what came beside what was expected.
+"""Tries a build of quorun on this host's container engine, and says what came beside what was expected.
 
     tests/smoke/smoke.py target/release/quorun
 
-It starts one node with a data folder of its own, runs ordinary jobs and jobs that reach every limit, looks whether one
+It starts one node with a data directory of its own, runs ordinary jobs and jobs that reach every limit, looks whether one
 job leaves anything to the next, uses a session, defines a language with an image that is built here, builds that image
 again, and ends the node. For Podman, set DOCKER_HOST and ENGINE_CLIENT=podman.
 
@@ -100,7 +100,7 @@ SUM = '#include <stdio.h>\nint main(void) { int a, b; return scanf("%d%d", &a, &
 
 @dataclasses.dataclass(frozen=True)
 class Between:
-    """A number that may differ slightly between machines."""
+    """A number that may differ slightly between hosts."""
 
     least: int
     most: int
@@ -281,7 +281,7 @@ def build(image: str, name: str, word: str) -> None:
 
 
 def own_image(suite: Suite, image: str) -> None:
-    """Checks a language whose image is built on this machine, and rebuilt."""
+    """Checks a language whose image is built on this host, and rebuilt."""
     name = f"smoke-own-{os.getpid()}:1"
     try:
         build(image, name, "first")
@@ -341,14 +341,14 @@ def main() -> int:
     options = arguments()
     machine()
     suite = Suite(f"http://127.0.0.1:{options.port}")
-    folder = Path(tempfile.mkdtemp(prefix="quorun-smoke-"))
-    languages = folder / "languages.toml"
+    directory = Path(tempfile.mkdtemp(prefix="quorun-smoke-"))
+    languages = directory / "languages.toml"
     languages.write_text(LANGUAGES.format(image=options.image))
     command = [str(options.program.resolve()), "serve", "--id=1", f"--peers=1=127.0.0.1:{options.port + 1}"]
-    command += [f"--http=127.0.0.1:{options.port}", f"--data={folder / 'data'}", f"--languages={languages}"]
+    command += [f"--http=127.0.0.1:{options.port}", f"--data={directory / 'data'}", f"--languages={languages}"]
     # long enough for an emulated machine
     command += ["--slots=2", "--pull=never", "--max-cpu-ms=280000", "--max-wall-ms=280000"]
-    log = folder / "node.log"
+    log = directory / "node.log"
     with log.open("w") as output:
         node = subprocess.Popen(command, stdout=output, stderr=subprocess.STDOUT)
     last: dict[str, Any] = {}
@@ -394,7 +394,7 @@ def main() -> int:
         print(f"{suite.faults} faults; the node's log:\n{log.read_text()[-20000:]}")
     else:
         print("everything was as expected")
-    shutil.rmtree(folder, ignore_errors=True)
+    shutil.rmtree(directory, ignore_errors=True)
     return min(suite.faults, 1)
 
 

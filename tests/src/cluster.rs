@@ -16,7 +16,7 @@ use crate::{LONG, eventually, ports, settle};
 /// Number of attempts to start a cluster when other processes take its ports.
 const STARTS: u32 = 5;
 
-/// Variable and value of the nodes' election timeout. Many clusters share the machine's cores and
+/// Variable and value of the nodes' election timeout. Many clusters share the host's cores and
 /// its disk. With the default, their leaders would change in tests that are not about elections.
 pub const ELECTION_MS: (&str, &str) = ("QUORUN_ELECTION_MS", "500");
 
@@ -110,7 +110,7 @@ impl Plan {
     }
 
     /// Creates the nodes on free ports without starting them.
-    fn lay_out(&self, folder: &TempDir) -> BTreeMap<u64, Node> {
+    fn lay_out(&self, directory: &TempDir) -> BTreeMap<u64, Node> {
         let first = ports::free(2 * self.nodes, &[]);
         let peers: Vec<_> = (0..self.nodes)
             .map(|n| format!("{}=127.0.0.1:{}", n + 1, first + self.nodes + n))
@@ -126,13 +126,13 @@ impl Plan {
                     cluster: self.name.clone(),
                     executor: self.executor,
                     slots: self.slots,
-                    data: folder.path().join(format!("node{id}")),
+                    data: directory.path().join(format!("node{id}")),
                     program: self.program.clone(),
                     args: self.args.clone(),
                     env: self.env.clone(),
                     token: self.token.clone(),
                 };
-                let log = folder.path().join(format!("node{id}.log"));
+                let log = directory.path().join(format!("node{id}.log"));
                 (id, Node::new(settings, log))
             })
             .collect()
@@ -143,7 +143,7 @@ impl Plan {
 #[derive(Debug)]
 pub struct Cluster {
     nodes: BTreeMap<u64, Node>,
-    folder: Option<TempDir>,
+    directory: Option<TempDir>,
     sweep: Option<Sweep>,
 }
 
@@ -181,12 +181,12 @@ impl Cluster {
     /// version, so they keep to the rules that a new cluster begins with until node 3 starts.
     ///
     /// # Panics
-    /// Panics if a data folder cannot be removed.
+    /// Panics if a data directory cannot be removed.
     pub async fn start_without_third(plan: Plan) -> Self {
         let mut cluster = Self::start_unready(plan.arg("--form-incomplete")).await;
         cluster.kill_all();
         for node in cluster.nodes() {
-            std::fs::remove_dir_all(node.data()).expect("remove a data folder");
+            std::fs::remove_dir_all(node.data()).expect("remove a data directory");
         }
         cluster.node(1).start();
         cluster.node(2).restart().await;
@@ -200,22 +200,22 @@ impl Cluster {
     /// # Panics
     /// Panics if the nodes do not stay up.
     pub async fn start_unready(plan: Plan) -> Self {
-        let folder = tempfile::Builder::new()
+        let directory = tempfile::Builder::new()
             .prefix("quorun-test-")
             .tempdir()
-            .expect("a folder for the nodes");
+            .expect("a directory for the nodes");
         let mut cluster = Self {
             nodes: BTreeMap::new(),
-            folder: None,
+            directory: None,
             sweep: None,
         };
         for _ in 0..STARTS {
-            cluster.nodes = plan.lay_out(&folder);
+            cluster.nodes = plan.lay_out(&directory);
             for node in cluster.nodes.values_mut() {
                 node.start();
             }
             if cluster.answers().await {
-                cluster.folder = Some(folder);
+                cluster.directory = Some(directory);
                 if plan.executor == Executor::Docker {
                     cluster.sweep = Some(Sweep::after_kill(&cluster.id().await));
                 }
@@ -223,7 +223,7 @@ impl Cluster {
             }
             eprintln!("a port was taken in the meantime, starting the nodes on others");
             cluster.nodes.clear();
-            for entry in std::fs::read_dir(folder.path())
+            for entry in std::fs::read_dir(directory.path())
                 .into_iter()
                 .flatten()
                 .flatten()
@@ -276,13 +276,13 @@ impl Cluster {
             .collect();
         let model = self.nodes.values_mut().next().expect("a node").settings();
         let mut settings = model.clone();
-        let folder = self.folder.as_ref().expect("a folder").path();
+        let directory = self.directory.as_ref().expect("a directory").path();
         settings.join = Some(Join {
             urls: urls.join(","),
             peer: first + 1,
         });
         settings.http = first;
-        settings.data = folder.join(format!("joined-{first}"));
+        settings.data = directory.join(format!("joined-{first}"));
         settings
     }
 
@@ -511,15 +511,18 @@ impl Drop for Cluster {
             self.show_logs();
         }
         drop(self.sweep.take());
-        let Some(folder) = self.folder.take() else {
+        let Some(directory) = self.directory.take() else {
             return;
         };
         if std::env::var_os("QUORUN_KEEP").is_some() {
-            eprintln!("the nodes' folders are kept in {}", folder.keep().display());
+            eprintln!(
+                "the nodes' directories are kept in {}",
+                directory.keep().display()
+            );
             return;
         }
         // Sandboxes of killed nodes need a moment to exit, and write until then.
-        let path = folder.keep();
+        let path = directory.keep();
         for _ in 0..100 {
             if std::fs::remove_dir_all(&path).is_ok() || !path.exists() {
                 return;

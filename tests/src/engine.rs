@@ -1,4 +1,4 @@
-//! Container engine of this machine.
+//! Container engine of this host.
 
 use std::collections::HashMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A socket through which one node reaches the machine's container engine, and which can play an
+//! A socket through which one node reaches the host's container engine, and which can play an
 //! engine that fails.
 
 use std::io;

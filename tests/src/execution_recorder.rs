@@ -14,7 +14,7 @@ use crate::eventually;
 /// A file that programs append to, and a gate that they wait at.
 #[derive(Debug)]
 pub struct ExecutionRecorder {
-    folder: TempDir,
+    directory: TempDir,
 }
 
 /// Records its process and name, waits at the gate, and prints both.
@@ -53,24 +53,24 @@ impl ExecutionRecorder {
     /// Creates a recorder without executions and with a closed gate.
     ///
     /// # Panics
-    /// Panics if the folder cannot be created.
+    /// Panics if the directory cannot be created.
     #[must_use]
     pub fn new() -> Self {
-        let folder = tempfile::Builder::new()
+        let directory = tempfile::Builder::new()
             .prefix("quorun-witness-")
             .tempdir()
-            .expect("a folder for the witness");
-        Self { folder }
+            .expect("a directory for the witness");
+        Self { directory }
     }
 
     fn lines(&self) -> PathBuf {
-        self.folder.path().join("lines")
+        self.directory.path().join("lines")
     }
 
     /// Returns the file whose existence opens the gate.
     #[must_use]
     pub fn gate(&self) -> PathBuf {
-        self.folder.path().join("gate")
+        self.directory.path().join("gate")
     }
 
     /// Opens the gate for all programs that wait there, now or later.
@@ -98,7 +98,7 @@ impl ExecutionRecorder {
             "language": "bash",
             "source": source,
             "env": { "WITNESS": self.lines(), "GATE": self.gate(), "NAME": name },
-            // The highest limits that the API accepts, because the machine may be busy.
+            // The highest limits that the API accepts, because the host may be busy.
             "limits": { "cpu_ms": 20_000, "wall_ms": 60_000 },
         })
     }

@@ -1,12 +1,12 @@
 //! Test harness for tests with whole nodes.
 //!
-//! A [`Cluster`] consists of real `quorun serve` processes with their own ports and folders. They
+//! A [`Cluster`] consists of real `quorun serve` processes with their own ports and directories. They
 //! exit with the test, however it ends. Tests wait for conditions with [`eventually`] and never for
-//! a fixed time. Its deadline is long because the machine may be busy.
+//! a fixed time. Its deadline is long because the host may be busy.
 //!
 //! - `QUORUN_BIN`: program under test. By default cargo builds it in the profile of the tests.
 //! - `QUORUN_OLD_BIN`: the last release, for the tests of the rolling upgrade.
-//! - `QUORUN_KEEP=1`: keeps the data folders and logs of the nodes.
+//! - `QUORUN_KEEP=1`: keeps the data directories and logs of the nodes.
 
 pub mod ca;
 pub mod chaos;

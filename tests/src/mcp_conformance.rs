@@ -5,7 +5,7 @@ use std::process::Command;
 
 use quorun_harness::required;
 
-use crate::packages::{done, folder, npm};
+use crate::packages::{directory, done, npm};
 
 const PACKAGE: &str = include_str!("../mcp/package.json");
 const LOCK: &str = include_str!("../mcp/package-lock.json");
@@ -25,16 +25,16 @@ pub fn command() -> Command {
     required(made)
 }
 
-/// Returns the machine's Node.js if it is new enough, and otherwise that of conda-forge.
+/// Returns the host's Node.js if it is new enough, and otherwise that of conda-forge.
 fn node() -> Result<PathBuf, String> {
     if is_new_enough(Path::new("node")) {
         return Ok("node".into());
     }
-    let (folder, _lock) = folder("nodejs")?;
-    let node = folder.join("bin/node");
+    let (directory, _lock) = directory("nodejs")?;
+    let node = directory.join("bin/node");
     if !is_new_enough(&node) {
         // An interrupted installation may have left a part.
-        let _ = std::fs::remove_dir_all(&folder);
+        let _ = std::fs::remove_dir_all(&directory);
         let mut create = Command::new("micromamba");
         create.args([
             "create",
@@ -45,7 +45,7 @@ fn node() -> Result<PathBuf, String> {
             "-p",
         ]);
         done(
-            create.arg(folder).output(),
+            create.arg(directory).output(),
             &format!("without Node.js {NODE}, micromamba"),
         )?;
     }

@@ -17,7 +17,7 @@ pub fn job(n: usize, name: &str) -> Value {
         3 => json!({ "language": "c", "source": format!("int main(void) {{ return {n} }}") }),
         _ => json!({ "language": "bash", "source": "echo fails $1; exit 3", "args": [name] }),
     };
-    // The machine may be busy.
+    // The host may be busy.
     job["limits"] = json!({ "cpu_ms": 20_000, "wall_ms": 60_000 });
     job
 }

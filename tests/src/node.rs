@@ -11,7 +11,7 @@ use crate::client::Client;
 use crate::{eventually, program, say};
 
 /// The `PATH` of nodes and of the jobs of the process executor. It excludes programs in a user's
-/// home, which do not work because the home of a job is its own folder.
+/// home, which do not work because the home of a job is its own directory.
 pub const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Number of log lines that are shown when a test fails.
@@ -69,7 +69,7 @@ pub struct Settings {
     pub executor: Executor,
     /// Number of concurrent jobs.
     pub slots: u32,
-    /// Data folder.
+    /// Data directory.
     pub data: PathBuf,
     /// Program, unless it is the one under test.
     pub program: Option<PathBuf>,
@@ -353,7 +353,7 @@ impl Node {
         &self.log
     }
 
-    /// Returns the data folder.
+    /// Returns the data directory.
     #[must_use]
     pub fn data(&self) -> &Path {
         &self.settings.data

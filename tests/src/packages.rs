@@ -6,9 +6,9 @@ use std::process::{Command, Output};
 
 use crate::program::profile_dir;
 
-/// Returns a folder for packages below `target/`, and the lock that is held during the
+/// Returns a directory for packages below `target/`, and the lock that is held during the
 /// installation. Several test programs may install them at the same time.
-pub(crate) fn folder(name: &str) -> Result<(PathBuf, File), String> {
+pub(crate) fn directory(name: &str) -> Result<(PathBuf, File), String> {
     let profile = profile_dir();
     let target = profile.parent().unwrap_or(&profile);
     let said = |error: std::io::Error| error.to_string();
@@ -18,25 +18,25 @@ pub(crate) fn folder(name: &str) -> Result<(PathBuf, File), String> {
     Ok((target.join(name), lock))
 }
 
-/// Installs packages of npm, unless they are there. Returns their folder.
+/// Installs packages of npm, unless they are there. Returns their directory.
 pub(crate) fn npm(name: &str, package: &str, lock: &str) -> Result<PathBuf, String> {
     let said = |error: std::io::Error| error.to_string();
-    let (folder, _lock) = folder(name)?;
-    let made_of = folder.join("made-of");
+    let (directory, _lock) = directory(name)?;
+    let made_of = directory.join("made-of");
     let wanted = format!("{package}{lock}");
     if std::fs::read_to_string(&made_of).is_ok_and(|text| text == wanted) {
-        return Ok(folder);
+        return Ok(directory);
     }
-    std::fs::create_dir_all(&folder).map_err(said)?;
-    std::fs::write(folder.join("package.json"), package).map_err(said)?;
-    std::fs::write(folder.join("package-lock.json"), lock).map_err(said)?;
+    std::fs::create_dir_all(&directory).map_err(said)?;
+    std::fs::write(directory.join("package.json"), package).map_err(said)?;
+    std::fs::write(directory.join("package-lock.json"), lock).map_err(said)?;
     // No package needs an installation script.
     let mut npm = Command::new("npm");
     npm.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund"])
-        .current_dir(&folder);
+        .current_dir(&directory);
     done(npm.output(), "npm ci")?;
     std::fs::write(made_of, wanted).map_err(said)?;
-    Ok(folder)
+    Ok(directory)
 }
 
 /// Checks that a program succeeded.

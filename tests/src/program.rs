@@ -45,7 +45,7 @@ pub fn last_release() -> Result<PathBuf, String> {
         .ok_or_else(|| "needs the last release: ./deploy.sh test --upgrade".to_owned())
 }
 
-/// Returns a command for the program under test, without the settings of the machine's owner.
+/// Returns a command for the program under test, without the settings of the host's owner.
 #[must_use]
 pub fn command() -> Command {
     command_of(quorun())
@@ -63,46 +63,46 @@ pub fn command_of(program: &Path) -> Command {
     command
 }
 
-/// Returns the folder of the running program's profile, such as `target/debug`.
+/// Returns the directory of the running program's profile, such as `target/debug`.
 ///
 /// # Panics
 /// Panics if the path of the running program is unknown.
 #[must_use]
 pub fn profile_dir() -> PathBuf {
     let own = std::env::current_exe().expect("the path of the running test");
-    let folder = own.parent().unwrap_or(&own);
-    match folder.file_name() {
-        Some(name) if name == "deps" => folder.parent().unwrap_or(folder).to_path_buf(),
-        _ => folder.to_path_buf(),
+    let directory = own.parent().unwrap_or(&own);
+    match directory.file_name() {
+        Some(name) if name == "deps" => directory.parent().unwrap_or(directory).to_path_buf(),
+        _ => directory.to_path_buf(),
     }
 }
 
 /// Builds the program, unless another process of the same run of nextest has done so.
 fn build_once() -> PathBuf {
-    let folder = profile_dir();
+    let directory = profile_dir();
     let mut built_for = File::options()
         .read(true)
         .append(true)
         .create(true)
-        .open(folder.join("quorun.run"))
+        .open(directory.join("quorun.run"))
         .expect("open the lock of the build");
     built_for.lock().expect("lock the build");
     let last = io::read_to_string(&built_for).expect("read the lock of the build");
     let run = std::env::var("NEXTEST_RUN_ID").unwrap_or_default();
     if run.is_empty() || run != last {
-        build(&folder);
+        build(&directory);
         let noted = built_for
             .set_len(0)
             .and_then(|()| write!(built_for, "{run}"));
         noted.expect("write the lock of the build");
     }
-    let program = folder.join("quorun");
+    let program = directory.join("quorun");
     assert!(program.is_file(), "cargo made no {}", program.display());
     program
 }
 
-fn build(folder: &Path) {
-    let name = folder
+fn build(directory: &Path) {
+    let name = directory
         .file_name()
         .map(|name| name.to_string_lossy().into_owned())
         .unwrap_or_default();
@@ -122,14 +122,14 @@ fn build(folder: &Path) {
             command.env_remove(name);
         }
     }
-    // Cargo marks the folder that holds all targets. The name of a target may be between it and the
+    // Cargo marks the directory that holds all targets. The name of a target may be between it and the
     // profile.
-    let target_dir = folder
+    let target_dir = directory
         .ancestors()
         .find(|dir| dir.join("CACHEDIR.TAG").is_file());
     if let Some(target_dir) = target_dir {
         command.arg("--target-dir").arg(target_dir);
-        if let Some(between) = folder.parent().filter(|between| *between != target_dir) {
+        if let Some(between) = directory.parent().filter(|between| *between != target_dir) {
             let triple = between.file_name().unwrap_or_default();
             command.arg("--target").arg(triple);
         }

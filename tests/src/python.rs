@@ -5,7 +5,7 @@ use std::process::Command;
 
 use quorun_harness::required;
 
-use crate::packages::{done, folder};
+use crate::packages::{directory, done};
 
 /// All packages with pinned versions, so that test results depend only on the source tree.
 const REQUIREMENTS: &str = include_str!("../python/requirements.txt");
@@ -13,7 +13,7 @@ const REQUIREMENTS: &str = include_str!("../python/requirements.txt");
 /// A virtual environment that all tests share.
 #[derive(Clone, Debug)]
 pub struct Python {
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl Python {
@@ -27,16 +27,16 @@ impl Python {
 
     fn make() -> Result<Self, String> {
         let said = |error: std::io::Error| error.to_string();
-        let (folder, _lock) = folder("python")?;
-        let python = Self { folder };
-        let made_of = python.folder.join("requirements.txt");
+        let (directory, _lock) = directory("python")?;
+        let python = Self { directory };
+        let made_of = python.directory.join("requirements.txt");
         if std::fs::read_to_string(&made_of).is_ok_and(|text| text == REQUIREMENTS) {
             return Ok(python);
         }
         let mut venv = Command::new("python3");
-        venv.args(["-m", "venv", "--clear"]).arg(&python.folder);
+        venv.args(["-m", "venv", "--clear"]).arg(&python.directory);
         done(venv.output(), "python3 -m venv")?;
-        let wanted = python.folder.join("wanted.txt");
+        let wanted = python.directory.join("wanted.txt");
         std::fs::write(&wanted, REQUIREMENTS).map_err(said)?;
         let mut pip = python.command(&["-m", "pip", "install", "--quiet", "--requirement"]);
         pip.arg(&wanted);
@@ -48,7 +48,7 @@ impl Python {
     /// Returns a command for the interpreter of this environment.
     #[must_use]
     pub fn command(&self, args: &[&str]) -> Command {
-        let programs = self.folder.join("bin");
+        let programs = self.directory.join("bin");
         let mut command = Command::new(programs.join("python"));
         let mut path = programs.into_os_string();
         path.push(":");
@@ -57,12 +57,12 @@ impl Python {
             .args(args)
             .env("PATH", path)
             .env("PYTHONDONTWRITEBYTECODE", "1")
-            // The nodes of the test are on this machine.
+            // The nodes of the test are on this host.
             .env("NO_PROXY", "127.0.0.1");
         command
     }
 
-    /// Returns the folder of the scripts that tests run.
+    /// Returns the directory of the scripts that tests run.
     #[must_use]
     pub fn scripts() -> PathBuf {
         Path::new(env!("CARGO_MANIFEST_DIR")).join("python")

@@ -1,4 +1,4 @@
-//! Injects disk and clock faults into one process and one folder.
+//! Injects disk and clock faults into one process and one directory.
 //!
 //! `shim/shim.c` is loaded into the process with `LD_PRELOAD` and controlled through a small shared
 //! file. This side writes plain integers to it, and the shim maps it into memory. The header of
@@ -65,7 +65,7 @@ pub struct Shim {
 
 impl Shim {
     /// Creates a shim without faults for the files below `data_dir`, which need not exist yet.
-    /// Creates the control file as well. That file and a folder next to it must be on the same file
+    /// Creates the control file as well. That file and a directory next to it must be on the same file
     /// system as the data.
     ///
     /// # Panics
@@ -303,7 +303,7 @@ impl Shim {
     }
 }
 
-/// Compiles the shim into the folder of the running test's profile.
+/// Compiles the shim into the directory of the running test's profile.
 ///
 /// # Panics
 /// Panics if it cannot be compiled.

@@ -14,14 +14,14 @@ use crate::{LONG, within};
 pub const SICK: u64 = 3;
 /// The other nodes.
 pub const HEALTHY: [u64; 2] = [1, 2];
-/// Time limit for a fault to be noticed, on a busy machine.
+/// Time limit for a fault to be noticed, on a busy host.
 pub const NOTICED: Duration = Duration::from_secs(90);
 
 /// Returns the shape of a cluster with the process executor.
 #[must_use]
 pub fn processes() -> Shape {
     Shape {
-        // Only the fault may change the leader, however busy the machine is.
+        // Only the fault may change the leader, however busy the host is.
         env: vec![(ELECTION_MS.0.to_owned(), "1000".to_owned())],
         ..Shape::default()
     }

@@ -11,7 +11,7 @@ use crate::program;
 /// A token file that is removed when this value is dropped.
 #[derive(Debug)]
 pub struct Tokens {
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Default for Tokens {
@@ -24,18 +24,18 @@ impl Tokens {
     /// Creates an empty token file.
     ///
     /// # Panics
-    /// Panics if the folder cannot be created.
+    /// Panics if the directory cannot be created.
     #[must_use]
     pub fn new() -> Self {
         Self {
-            folder: tempfile::tempdir().expect("a folder"),
+            directory: tempfile::tempdir().expect("a directory"),
         }
     }
 
     /// Returns the path of the file.
     #[must_use]
     pub fn file(&self) -> PathBuf {
-        self.folder.path().join("tokens.toml")
+        self.directory.path().join("tokens.toml")
     }
 
     /// Creates a token with `quorun token new`.

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use quorun_harness::required;
 
-use crate::packages::{done, folder};
+use crate::packages::{directory, done};
 use crate::program;
 
 /// Returns the `bin` of these packages of conda-forge, and installs them if necessary. They are
@@ -14,46 +14,46 @@ use crate::program;
 #[must_use]
 pub fn of_conda(packages: &[&str]) -> PathBuf {
     let name = format!("toolchain-{}", packages.join("-").replace('=', ""));
-    let installed = folder(&name).and_then(|(folder, _lock)| {
-        let complete = folder.join("complete");
+    let installed = directory(&name).and_then(|(directory, _lock)| {
+        let complete = directory.join("complete");
         if !complete.exists() {
             // An interrupted installation may have left a part.
-            let _ = std::fs::remove_dir_all(&folder);
+            let _ = std::fs::remove_dir_all(&directory);
             let mut create = Command::new("micromamba");
             create
                 .args(["create", "-y", "-c", "conda-forge", "-p"])
-                .arg(&folder)
+                .arg(&directory)
                 .args(packages);
             done(create.output(), "micromamba")?;
             std::fs::write(complete, "").map_err(|error| error.to_string())?;
         }
-        Ok(folder.join("bin"))
+        Ok(directory.join("bin"))
     });
     required(installed.map_err(|reason| format!("{packages:?} cannot be installed: {reason}")))
 }
 
-/// Makes a virtual environment without packages in a folder, and returns its `bin`.
+/// Makes a virtual environment without packages in a directory, and returns its `bin`.
 ///
 /// # Panics
 /// Panics if this Python cannot make one.
 #[must_use]
-pub fn empty_venv(python: &Path, folder: &Path) -> PathBuf {
+pub fn empty_venv(python: &Path, directory: &Path) -> PathBuf {
     let mut create = Command::new(python);
     create
         .args(["-m", "venv", "--without-pip"])
-        .arg(folder.join("venv"));
+        .arg(directory.join("venv"));
     done(create.output(), "venv").expect("a virtual environment");
-    folder.join("venv/bin")
+    directory.join("venv/bin")
 }
 
-/// Writes a program into a folder that starts Quorun with its own arguments behind `prefix`, a piece
+/// Writes a program into a directory that starts Quorun with its own arguments behind `prefix`, a piece
 /// of a shell's command line that ends with `exec`.
 ///
 /// # Panics
-/// Panics if the folder cannot be written.
+/// Panics if the directory cannot be written.
 #[must_use]
-pub fn program_behind(prefix: &str, folder: &Path) -> PathBuf {
-    let script = folder.join("quorun");
+pub fn program_behind(prefix: &str, directory: &Path) -> PathBuf {
+    let script = directory.join("quorun");
     let quorun = program::quorun();
     let text = format!("#!/bin/bash\n{prefix} '{}' \"$@\"\n", quorun.display());
     std::fs::write(&script, text).expect("write the script");

@@ -16,7 +16,7 @@ const LOCK: &str = include_str!("../typescript/package-lock.json");
 /// The packages, installed once for all tests.
 #[derive(Clone, Debug)]
 pub struct TypeScript {
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl TypeScript {
@@ -24,25 +24,25 @@ impl TypeScript {
     #[must_use]
     pub fn find() -> Self {
         let made = npm("typescript", PACKAGE, LOCK)
-            .map(|folder| Self { folder })
+            .map(|directory| Self { directory })
             .map_err(|reason| format!("Node.js with its packages cannot be set up: {reason}"));
         required(made)
     }
 
-    /// Sets up a folder for a program that uses these packages.
+    /// Sets up a directory for a program that uses these packages.
     ///
     /// # Panics
-    /// Panics if the folder is not writable.
-    pub fn lay_out(&self, folder: &Path) {
-        let packages = self.folder.join("node_modules");
-        std::os::unix::fs::symlink(packages, folder.join("node_modules")).expect("a link");
-        std::fs::write(folder.join("package.json"), "{\"type\": \"module\"}").expect("write");
+    /// Panics if the directory is not writable.
+    pub fn lay_out(&self, directory: &Path) {
+        let packages = self.directory.join("node_modules");
+        std::os::unix::fs::symlink(packages, directory.join("node_modules")).expect("a link");
+        std::fs::write(directory.join("package.json"), "{\"type\": \"module\"}").expect("write");
     }
 
     /// Returns a command for one of the packages' programs.
     #[must_use]
     pub fn command(&self, program: &str, args: &[&str]) -> Command {
-        let mut command = Command::new(self.folder.join("node_modules/.bin").join(program));
+        let mut command = Command::new(self.directory.join("node_modules/.bin").join(program));
         command.args(args);
         command
     }

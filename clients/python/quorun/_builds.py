@@ -1,4 +1,4 @@
-"""Builds of environments, from the folder to the end of the log."""
+"""Builds of environments, from the directory to the end of the log."""
 
 import asyncio
 import json
@@ -27,13 +27,13 @@ def build_path(name: str, build_id: str) -> str:
 
 
 async def _request_of(transport: Transport, folder: Path | None, options: EnvironmentOptions) -> EnvironmentOptions:
-    """Replaces the paths of this machine by the Dockerfile's text and a stored archive."""
+    """Replaces the paths of this host by the Dockerfile's text and a stored archive."""
     request = options.copy()
     named = request.pop("dockerfile_path", None)
     if named is not None and "dockerfile" in request:
         raise ValueError("`dockerfile` and `dockerfile_path` cannot be combined")
     if folder is not None and "context" in request:
-        raise ValueError("a folder and `context` cannot be combined")
+        raise ValueError("a directory and `context` cannot be combined")
     dockerfile = None
     if named is not None:
         dockerfile = (folder or Path()) / named

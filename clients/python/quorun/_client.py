@@ -336,12 +336,12 @@ class AsyncSession:
         return [SessionFile.model_validate(file) for file in (await self._client.request("GET", f"{self._path}/files"))["files"]]
 
     def _file(self, path: str, **query: object) -> str:
-        """Returns the address of a path. A relative one is below the home folder."""
+        """Returns the address of a path. A relative one is below the home directory."""
         place = "root" if path == "/" else f"root/{segment(path[1:])}" if path.startswith("/") else f"files/{segment(path)}"
         return f"{self._path}/{place}?{query_of(query)}"
 
     async def entries(self, path: str = "/home/user", *, depth: int = 1, user: str | None = None) -> list[PathEntry]:
-        """Describes what is in a folder, or with depth 0 the path itself."""
+        """Describes what is in a directory, or with depth 0 the path itself."""
         listed = await self._client.request("GET", self._file(path, depth=depth, user=user))
         return [PathEntry.model_validate(entry) for entry in listed["entries"]]
 
@@ -355,7 +355,7 @@ class AsyncSession:
         await self._client._transport.bytes_of("PUT", self._file(path, mode=mode, user=user), data)
 
     async def remove(self, path: str, *, user: str | None = None) -> None:
-        """Removes a file, or a folder with all that is in it."""
+        """Removes a file, or a directory with all that is in it."""
         await self._client.request("DELETE", self._file(path, user=user))
 
     async def output(self, run: int, stream: Literal["stdout", "stderr"] = "stdout") -> bytes:

@@ -1,4 +1,4 @@
-"""A folder as the context of a build: a tar archive that depends only on names, modes and contents."""
+"""A directory as the context of a build: a tar archive that depends only on names, modes and contents."""
 
 import os
 import stat
@@ -14,7 +14,7 @@ MODIFIED_AT = 946_684_800
 
 
 def _kept(top: Path, patterns: Patterns, folder: str = "", above: frozenset[int] = frozenset()) -> Iterator[str]:
-    """Yields the paths that are not excluded and their folders, in order."""
+    """Yields the paths that are not excluded and their directories, in order."""
     for entry in sorted(os.scandir(top / folder), key=lambda entry: os.fsencode(entry.name)):
         path = folder + entry.name
         is_excluded, matched = patterns.excludes(path, above)
@@ -44,12 +44,12 @@ def _add(archive: tarfile.TarFile, name: str, path: Path) -> None:
         header.mode = 0o777
         header.linkname = os.readlink(path).replace(os.sep, "/")
     else:
-        raise ValueError(f"{path} is not a file, a folder or a link; exclude it in {IGNORE_FILE}")
+        raise ValueError(f"{path} is not a file, a directory or a link; exclude it in {IGNORE_FILE}")
     archive.addfile(header)
 
 
 def pack(folder: Path, dockerfile: Path | None, destination: Path) -> None:
-    """Writes the archive of a folder. An ignore file beside the Dockerfile replaces that of the folder."""
+    """Writes the archive of a directory. An ignore file beside the Dockerfile replaces that of the directory."""
     has_own = dockerfile is not None and Path(f"{dockerfile}{IGNORE_FILE}").exists()
     file = Path(f"{dockerfile}{IGNORE_FILE}") if has_own else folder / IGNORE_FILE
     patterns = Patterns(file.read_bytes().decode(errors="surrogateescape") if file.exists() else "", str(file))

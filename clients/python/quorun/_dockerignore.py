@@ -37,7 +37,7 @@ class _Pattern:
 
 
 class Patterns:
-    """The last pattern that matches a path, or has matched a folder above it, decides."""
+    """The last pattern that matches a path, or has matched a directory above it, decides."""
 
     def __init__(self, text: str, file: str) -> None:
         self.patterns: list[_Pattern] = []
@@ -52,7 +52,7 @@ class Patterns:
                 raise ValueError(f"{file}, line {number}: {line.strip()!r} is not a valid pattern") from error
 
     def excludes(self, path: str, above: frozenset[int]) -> tuple[bool, frozenset[int]]:
-        """Takes the patterns that have matched the path's folder, and also returns those of the path."""
+        """Takes the patterns that have matched the path's directory, and also returns those of the path."""
         is_excluded = False
         matched = set(above)
         for index, pattern in enumerate(self.patterns):
@@ -62,6 +62,6 @@ class Patterns:
         return is_excluded, frozenset(matched)
 
     def may_keep_within(self, folder: str) -> bool:
-        """Returns whether an exception can match something in an excluded folder."""
+        """Returns whether an exception can match something in an excluded directory."""
         exceptions = (pattern.glob for pattern in self.patterns if pattern.is_exception)
         return any(_WILDCARD.search(glob) or glob.startswith(f"{folder}/") for glob in exceptions)

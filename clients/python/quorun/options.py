@@ -255,7 +255,7 @@ class EnvironmentOptions(TypedDict, total=False):
     dockerfile: str
     """Text of a Dockerfile."""
     dockerfile_path: str | Path
-    """Its file instead, relative to the folder."""
+    """Its file instead, relative to the directory."""
     args: Mapping[str, str]
     target: str
     image: str

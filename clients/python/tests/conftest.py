@@ -1,4 +1,4 @@
-"""Fixtures. clients/test.sh runs these tests in the folder in which it has installed the packages."""
+"""Fixtures. clients/test.sh runs these tests in the directory in which it has installed the packages."""
 
 import os
 import tempfile

@@ -27,7 +27,7 @@ def serve(options: str, stdin: int) -> subprocess.Popen[bytes]:
 
 
 class Cluster:
-    """Three nodes whose timeouts suit a busy machine."""
+    """Three nodes whose timeouts suit a busy host."""
 
     def __init__(self, executor: str) -> None:
         self.executor = executor

@@ -48,7 +48,7 @@ def write(folder: Path, files: dict[str, str]) -> Path:
 
 
 def packed(*folders: Path) -> list[dict[str, tarfile.TarInfo]]:
-    """Returns the entries of each folder's archive, for which both clients must write the same bytes."""
+    """Returns the entries of each directory's archive, for which both clients must write the same bytes."""
     subprocess.run(["node", "--input-type=module", "-e", PACK, json.dumps(list(map(str, folders)))], cwd="release", check=True)
     found = []
     for folder in folders:

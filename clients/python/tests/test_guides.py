@@ -1,7 +1,7 @@
 """Runs the Python and TypeScript examples of the guides, and compares their output with the page.
 
 With `EXECUTOR=native`, they run on native nodes, which must refuse those that are marked as needing Docker.
-`RELEASED_GUIDES` names a folder with the guides of the last release. Their examples run too, unless they are the same as today's.
+`RELEASED_GUIDES` names a directory with the guides of the last release. Their examples run too, unless they are the same as today's.
 """
 
 import os
@@ -23,7 +23,7 @@ NODE_PORT, PEER_PORT, RECEIVER_PORT = PORTS[6:]
 REPLACED_PORTS = {"8080": PORTS[0], "8081": PORTS[1], "8082": PORTS[2], "8090": NODE_PORT, "9000": RECEIVER_PORT}
 PAGES = {page.stem: read(page, REPLACED_PORTS) for page in sorted(ROOT.glob("docs/guides/*.md"))}
 REFUSAL = "needs a node with --executor docker"
-# Time limit of a program whose first request is refused. Most of it is for the interpreter's start on a busy machine.
+# Time limit of a program whose first request is refused. Most of it is for the interpreter's start on a busy host.
 REFUSAL_TIMEOUT_S = 20
 
 
@@ -72,7 +72,7 @@ def texts(blocks: list[Block], fence: str) -> list[str]:
 
 @pytest.fixture(scope="module")
 def examples() -> Path:
-    """A folder for each guide, beside the installed packages, with its TypeScript checked and compiled."""
+    """A directory for each guide, beside the installed packages, with its TypeScript checked and compiled."""
     top = Path("release/guides").resolve()
     for name, blocks in (GUIDES | WEBHOOKS).items():
         save(blocks, top / name)

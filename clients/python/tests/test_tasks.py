@@ -1,4 +1,4 @@
-"""What the adapters for Harbor and Inspect share. The folder `adapters` tests them with their frameworks."""
+"""What the adapters for Harbor and Inspect share. The directory `adapters` tests them with their frameworks."""
 
 import asyncio
 from contextlib import nullcontext

@@ -1,4 +1,4 @@
-/** Builds of environments, from the folder to the end of the log. */
+/** Builds of environments, from the directory to the end of the log. */
 import { pack } from "./context.js";
 import { openFolder } from "./disk.js";
 import { BuildError, ClusterError, RequestError } from "./errors.js";
@@ -27,7 +27,7 @@ export function buildPath(name: string, id: string): string {
   return `${untaggedPath(name)}/builds/${segment(id)}`;
 }
 
-/** Replaces the paths of this machine by the Dockerfile's text and a stored archive. */
+/** Replaces the paths of this host by the Dockerfile's text and a stored archive. */
 async function requestOf(
   transport: Transport,
   { folder, dockerfile_path: named, ...request }: EnvironmentOptions,
@@ -47,7 +47,7 @@ async function requestOf(
   const path = named ?? (hasBase ? undefined : "Dockerfile");
   const text = path === undefined ? undefined : await top.text(path);
   if (path !== undefined && text === undefined && (named !== undefined || !request.steps)) {
-    throw new RangeError(`${path} was not found in ${folder ?? "the current folder"}`);
+    throw new RangeError(`${path} was not found in ${folder ?? "the current directory"}`);
   }
   request.dockerfile ??= text;
   if (folder !== undefined) {

@@ -1,5 +1,5 @@
 /**
- * A folder as the context of a build: a tar archive that depends only on names, modes and contents.
+ * A directory as the context of a build: a tar archive that depends only on names, modes and contents.
  * The console uses this module too, so it needs nothing of Node.js.
  */
 import { Patterns } from "./dockerignore.js";
@@ -7,16 +7,16 @@ import { type Entry, tar } from "./tar.js";
 
 export const IGNORE_FILE = ".dockerignore";
 
-/** A folder on a disk or in a browser. Paths are relative to it, and its own is empty. */
+/** A directory on a disk or in a browser. Paths are relative to it, and its own is empty. */
 export interface Folder {
-  /** Returns what a folder has. If it is excluded, it need not be readable. */
+  /** Returns what a directory has. If it is excluded, it need not be readable. */
   list(path: string, isExcluded: boolean): Promise<{ name: string; isFolder: boolean }[]>;
   entry(path: string): Promise<Entry>;
   /** Returns the text of a file, or nothing if it is missing. */
   text(path: string): Promise<string | undefined>;
 }
 
-/** Returns the paths that are not excluded and their folders, in order. */
+/** Returns the paths that are not excluded and their directories, in order. */
 async function kept(
   top: Folder,
   patterns: Patterns,
@@ -38,7 +38,7 @@ async function kept(
   return found.flat();
 }
 
-/** Returns the archive of a folder. An ignore file beside the Dockerfile replaces that of the folder. */
+/** Returns the archive of a directory. An ignore file beside the Dockerfile replaces that of the directory. */
 export async function pack(folder: Folder, dockerfile: string | undefined): Promise<Blob> {
   const own = dockerfile === undefined ? undefined : await folder.text(dockerfile + IGNORE_FILE);
   const patterns =

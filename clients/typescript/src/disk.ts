@@ -1,4 +1,4 @@
-/** Folders of the file system, which only some runtimes have. */
+/** Directories of the file system, which only some runtimes have. */
 import { type Folder, IGNORE_FILE } from "./context.js";
 import { process } from "./runtime.js";
 
@@ -62,7 +62,7 @@ export async function openFolder(top: string): Promise<Folder> {
         return { type: "link", target: (await files.readlink(place)).replaceAll(sep, "/") };
       }
       const remedy = `exclude it in ${IGNORE_FILE}`;
-      throw new RangeError(`${place} is not a file, a folder or a link; ${remedy}`);
+      throw new RangeError(`${place} is not a file, a directory or a link; ${remedy}`);
     },
     async text(path) {
       const content = await unless("ENOENT", files.readFile(resolve(top, path)));

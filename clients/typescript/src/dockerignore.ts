@@ -51,7 +51,7 @@ function clean(glob: string): string {
   return parts.join("/") || (glob && ".");
 }
 
-/** The last pattern that matches a path, or has matched a folder above it, decides. */
+/** The last pattern that matches a path, or has matched a directory above it, decides. */
 export class Patterns {
   private readonly patterns: { glob: string; expression: RegExp; isException: boolean }[] = [];
 
@@ -72,7 +72,7 @@ export class Patterns {
     }
   }
 
-  /** Takes the patterns that have matched the path's folder, and also returns those of the path. */
+  /** Takes the patterns that have matched the path's directory, and also returns those of the path. */
   excludes(path: string, above: ReadonlySet<number>): [boolean, ReadonlySet<number>] {
     let isExcluded = false;
     const matched = new Set(above);
@@ -85,7 +85,7 @@ export class Patterns {
     return [isExcluded, matched];
   }
 
-  /** Returns whether an exception can match something in an excluded folder. */
+  /** Returns whether an exception can match something in an excluded directory. */
   mayKeepWithin(folder: string): boolean {
     return this.patterns.some(
       ({ glob, isException }) =>

@@ -233,11 +233,11 @@ export interface BuildStep {
 }
 
 export interface EnvironmentOptions extends Abortable {
-  /** Folder with the files to copy, and by default with the Dockerfile. It needs a file system. */
+  /** Directory with the files to copy, and by default with the Dockerfile. It needs a file system. */
   folder?: string;
   /** Text of a Dockerfile. */
   dockerfile?: string;
-  /** Its file instead, relative to the folder. */
+  /** Its file instead, relative to the directory. */
   dockerfile_path?: string;
   args?: Record<string, string>;
   target?: string;

@@ -54,13 +54,13 @@ export class Session {
     return (await this.client.request<{ files: SessionFile[] }>("GET", `${this.path}/files`)).files;
   }
 
-  /** Returns the address of a path. A relative one is below the home folder. */
+  /** Returns the address of a path. A relative one is below the home directory. */
   private file(path: string, query: object): string {
     const [top, rest] = path.startsWith("/") ? ["root", path.slice(1)] : ["files", path];
     return `${this.path}/${top}${path === "/" ? "" : `/${segment(rest)}`}?${queryOf(query)}`;
   }
 
-  /** Describes what is in a folder, or with depth 0 the path itself. */
+  /** Describes what is in a directory, or with depth 0 the path itself. */
   async entries(
     path = "/home/user",
     { depth = 1, user }: PathOptions & { depth?: number } = {},
@@ -82,7 +82,7 @@ export class Session {
     await this.client.transport.bytes("PUT", this.file(path, options), { body });
   }
 
-  /** Removes a file, or a folder with all that is in it. */
+  /** Removes a file, or a directory with all that is in it. */
   async remove(path: string, options: PathOptions = {}): Promise<void> {
     await this.client.request("DELETE", this.file(path, options));
   }

@@ -214,7 +214,7 @@ test("a session has paths and processes", async () => {
   await session.delete();
 });
 
-test("an environment is built from a folder", async () => {
+test("an environment is built from a directory", async () => {
   const { image } = await client.request<{ image: string }>("GET", "/v1/languages/bash");
   mkdirSync("app/build", { recursive: true });
   writeFileSync(

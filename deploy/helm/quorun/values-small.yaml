@@ -1,5 +1,5 @@
-# Values for a trial on one machine with 2 cores and 6 GiB of memory, which holds the voters and up to
-# two executors. Each pod needs 6 GiB of its disk. The cluster does not survive the loss of the machine.
+# Values for a trial on one host with 2 cores and 6 GiB of memory, which holds the voters and up to
+# two executors. Each pod needs 6 GiB of its disk. The cluster does not survive the loss of the host.
 settings: { session-memory-mb: 384, session-disk-mb: 512 }
 
 voters:

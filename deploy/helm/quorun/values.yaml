@@ -1,5 +1,5 @@
-# These values need three machines with 4 cores, 4 GiB of memory and 20 GiB of free disk, and one more
-# for each executor. values-small.yaml fits one machine with 2 cores. values-native.yaml needs no
+# These values need three hosts with 4 cores, 4 GiB of memory and 20 GiB of free disk, and one more
+# for each executor. values-small.yaml fits one host with 2 cores. values-native.yaml needs no
 # privileged container.
 
 image:
@@ -34,7 +34,7 @@ voters:
   storage: 20Gi
   storageClass: ""
   settings: { slots: 2 }
-  # required: no two pods of the group share a machine. preferred: only if there is no other.
+  # required: no two pods of the group share a host. preferred: only if there is no other.
   antiAffinity: required
   resources:
     requests: { cpu: 500m, memory: 512Mi }
@@ -59,7 +59,7 @@ executors:
 
 # Does not apply to pods with the setting {executor: native}.
 engine:
-  # Socket of an engine on each machine, which may be rootless. Default: each pod has its own
+  # Socket of an engine on each host, which may be rootless. Default: each pod has its own
   # daemon, in a privileged container.
   hostSocket: ""
   # Image with dockerd, the client and a shell.

@@ -132,7 +132,7 @@ pub struct ClusterNode {
     /// Sandboxes of the node.
     #[schema(required = true)]
     pub sandboxes: Option<Sandboxes>,
-    /// Free space on the disk of the data folder, in MiB.
+    /// Free space on the disk of the data directory, in MiB.
     #[schema(required = true)]
     pub disk_free_mb: Option<u64>,
     /// True if that disk has too little free space, or no room for a stored file that the node needs.
@@ -247,8 +247,12 @@ pub struct Admission {
     #[schema(pattern = "^([A-Za-z0-9._:%\\[\\]-]+:[0-9]{1,5})?$")]
     pub http: Option<String>,
     /// True if it only executes jobs (`quorun serve --executor-only`).
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub executor: bool,
+    #[serde(
+        rename = "executor",
+        default,
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub worker_node: bool,
 }
 
 /// Drain state of a node. A draining node gets no new jobs.

@@ -287,7 +287,8 @@ pub struct SolutionRequest {
 
 /// The jobs that validated a problem before it was stored.
 #[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
-pub struct Trial {
+#[schema(as = Trial)]
+pub struct Validation {
     /// Job of an empty submission.
     #[schema(format = Uuid)]
     pub empty: String,
@@ -350,12 +351,12 @@ pub struct Problem {
     #[schema(required = true)]
     pub title: Option<String>,
     /// Only in the response to a change that was tried.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "trial", default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
-    pub trial: Option<Trial>,
+    pub validation: Option<Validation>,
     /// Version number, which starts at 1 and increases with each change.
     pub version: u64,
-    /// Parts that were dropped, fields that have no effect, and what the trial could not show. Only
+    /// Parts that were dropped, fields that have no effect, and what the validation could not show. Only
     /// in the response to a change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

@@ -541,10 +541,10 @@ pub struct SessionProcess {
     pub uid: u32,
 }
 
-/// Processes of a session, and the resources that its machine uses. All are zero if it is parked.
+/// Processes of a session, and the resources that its container uses. All are zero if it is parked.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
 pub struct SessionProcesses {
-    /// CPU time since the machine's start.
+    /// CPU time since the container's start.
     pub cpu_ms: u64,
     /// Disk space used by the session's changes to its image, in KiB.
     pub disk_kb: u64,

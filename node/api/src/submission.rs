@@ -288,7 +288,7 @@ pub struct TestRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1)]
     pub assertion: Option<String>,
-    /// Run this assertion in the program's process. A problem's trial sets it where the solution needs that.
+    /// Run this assertion in the program's process. A problem's validation sets it where the solution needs that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shared: bool,
     /// Weight in the score; 1 by default.
@@ -502,7 +502,7 @@ pub struct UnitTestsRequest {
     #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
     #[schema(value_type = Vec<String>, max_items = 32)]
     pub start_in: BoundedVec<String, 32>,
-    /// The tests that each run must report. A problem with a `solution` gets them from its trial.
+    /// The tests that each run must report. A problem with a `solution` gets them from its validation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub yardstick: Option<Yardstick>,
     /// Points of all tests, or their number if they have no weights. A report with fewer or more gains nothing by that.

@@ -87,7 +87,7 @@ words! {
 
 words! {
     /// Participant in a job. The `compiler` is the program's compile step, and the `cluster` is Quorun
-    /// with its machines and images.
+    /// with its containers and images.
     Party { Program, Compiler, Checker, Interactor, Grader, Cluster }
 }
 

@@ -55,7 +55,7 @@ const ROUNDS: u32 = 5;
 pub struct AcceptArgs {
     #[command(flatten)]
     target: TargetArgs,
-    /// Start a temporary cluster on this machine instead
+    /// Start a temporary cluster on this host instead
     #[arg(long)]
     local: bool,
     #[command(flatten)]
@@ -123,7 +123,7 @@ impl AcceptArgs {
             if let Some(etcd) = &self.etcd {
                 ensure!(
                     self.local,
-                    "--etcd {} needs --local: both are started on this machine, in turn",
+                    "--etcd {} needs --local: both are started on this host, in turn",
                     etcd.display()
                 );
                 ensure!(

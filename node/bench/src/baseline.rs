@@ -35,14 +35,14 @@ use super::{Interrupt, OutArgs, TargetArgs, run_label};
 ///
 /// Each round runs the same Python program in each system, in turn: one at a time for the latency,
 /// then with --clients for the throughput. The report has minimum, median and maximum of the
-/// differences and ratios within the rounds, which depend less on the machine than absolute times.
-/// Processor times are those of the whole machine, so all systems should run on it, and nothing
+/// differences and ratios within the rounds, which depend less on the host than absolute times.
+/// Processor times are those of the whole host, so all systems should run on it, and nothing
 /// else.
 #[derive(Args, Debug)]
 pub struct BaselineArgs {
     #[command(flatten)]
     target: TargetArgs,
-    /// Start a temporary cluster on this machine instead, with this executor
+    /// Start a temporary cluster on this host instead, with this executor
     #[arg(long, value_parser = executor_parser(), value_name = "EXECUTOR")]
     local: Option<Executor>,
     #[command(flatten)]
@@ -65,7 +65,7 @@ pub struct BaselineArgs {
     /// Python interpreter for the runs without a sandbox
     #[arg(long, value_enum, default_value = "auto", value_name = "WHICH")]
     bare: InterpreterSource,
-    /// Python interpreter of this machine, for --bare and for go-judge
+    /// Python interpreter of this host, for --bare and for go-judge
     #[arg(long, default_value = "/usr/bin/python3", value_name = "FILE")]
     python: String,
     /// Image for `docker run` and for the bare interpreter [default: the language's image]
@@ -310,7 +310,7 @@ fn build_report(
     report.tables.push(table);
     let metrics = report::metrics(rounds);
     let note = "least, median and largest of the rounds; a ratio is of two figures of the same round. \
-         Processor time is of all that ran on this machine while as many as --clients were at work";
+         Processor time is of all that ran on this host while as many as --clients were at work";
     report.tables.push(round_report::table(&metrics, note));
     for metric in &metrics {
         let label = match metric.key {

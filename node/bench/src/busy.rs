@@ -31,8 +31,8 @@ use super::{TargetArgs, check_writable};
 /// verified. The problems are stored under unique names, and removed at the end.
 ///
 /// The table shows submissions per minute and core, and the cluster's wall time and CPU time divided
-/// by those of each reference. CPU time is that of the whole machine, and includes work that
-/// continues after the last result. Run the cluster on this machine, and nothing else.
+/// by those of each reference. CPU time is that of the whole host, and includes work that
+/// continues after the last result. Run the cluster on this host, and nothing else.
 #[derive(Args, Debug)]
 pub struct BusyArgs {
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! Temporary cluster of a benchmark, with its data in a temporary folder.
+//! Temporary cluster of a benchmark, with its data in a temporary directory.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::{Context, bail, ensure};
 use clap::Args;
 use futures::stream::{FuturesUnordered, StreamExt};
-use quorun_cli::local::{self, ClusterConfig, Node, TempFolder};
+use quorun_cli::local::{self, ClusterConfig, Node, TempDirectory};
 use quorun_model::Executor;
 
 /// Number of log lines that are shown when a node has ended unexpectedly.
@@ -33,20 +33,20 @@ pub struct LocalArgs {
     pub node_option: Vec<String>,
 }
 
-/// Temporary cluster on this machine. Its nodes are killed when this value is dropped. If this
+/// Temporary cluster on this host. Its nodes are killed when this value is dropped. If this
 /// process is killed, they end because their stdin is closed.
 #[derive(Debug)]
 pub struct LocalCluster {
     config: ClusterConfig,
     nodes: BTreeMap<u16, Node>,
-    /// Declared after the nodes, so that it is dropped, and the folder removed, after them.
-    _folder: TempFolder,
+    /// Declared after the nodes, so that it is dropped, and the directory removed, after them.
+    _directory: TempDirectory,
 }
 
 impl LocalCluster {
     /// Starts the nodes and waits until all of them are ready for jobs.
     pub async fn start(args: &LocalArgs, executor: Executor) -> anyhow::Result<Self> {
-        let folder = TempFolder::new("bench")?;
+        let directory = TempDirectory::new("bench")?;
         let http = match args.http {
             Some(port) => port,
             None => local::free_ports(args.nodes)?,
@@ -55,7 +55,7 @@ impl LocalCluster {
             nodes: args.nodes,
             http,
             executor,
-            data: folder.path().to_path_buf(),
+            data: directory.path().to_path_buf(),
             slots: args.slots,
             cluster: format!("bench-{}", std::process::id()),
             log: args.log.clone(),
@@ -78,7 +78,7 @@ impl LocalCluster {
         let mut cluster = Self {
             config,
             nodes,
-            _folder: folder,
+            _directory: directory,
         };
         cluster.ready().await?;
         Ok(cluster)

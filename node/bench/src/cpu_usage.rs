@@ -1,8 +1,8 @@
-//! Processor time of this machine and of the nodes during a measurement.
+//! Processor time of this host and of the nodes during a measurement.
 //!
-//! The machine's time covers everything that runs on it: programs, nodes, the container engine and
-//! this client. It is meaningful only if the machine does nothing else, and does not cover nodes on
-//! other machines. For processes that this benchmark has started, the kernel reports the time of
+//! The host's time covers everything that runs on it: programs, nodes, the container engine and
+//! this client. It is meaningful only if the host does nothing else, and does not cover nodes on
+//! other hosts. For processes that this benchmark has started, the kernel reports the time of
 //! each one.
 
 use std::fs;
@@ -20,14 +20,14 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone, Copy, Debug)]
 pub struct CpuSnapshot {
     at: Instant,
-    machine: Option<MachineTicks>,
+    host: Option<HostTicks>,
     /// CPU time of all nodes in seconds, or `None` if one of them did not answer.
     nodes: Option<f64>,
 }
 
-/// Processor time of a machine since its start, in clock ticks.
+/// Processor time of a host since its start, in clock ticks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct MachineTicks {
+struct HostTicks {
     busy: u64,
     idle: u64,
 }
@@ -35,9 +35,9 @@ struct MachineTicks {
 /// Processor use between two snapshots.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct CpuUsage {
-    /// Average number of busy processors of this machine.
-    pub machine: Option<f64>,
-    /// Idle part of this machine's processor time, in percent.
+    /// Average number of busy processors of this host.
+    pub host: Option<f64>,
+    /// Idle part of this host's processor time, in percent.
     pub idle_percent: Option<f64>,
     /// Average number of processors that the nodes used.
     pub nodes: Option<f64>,
@@ -64,7 +64,7 @@ impl CpuSnapshot {
         }
         Self {
             at: Instant::now(),
-            machine: MachineTicks::read(),
+            host: HostTicks::read(),
             nodes: sum,
         }
     }
@@ -74,11 +74,11 @@ impl CpuSnapshot {
     pub fn since(&self, earlier: &Self) -> CpuUsage {
         let seconds = (self.at - earlier.at).as_secs_f64();
         let mut spent = CpuUsage::default();
-        if let Some((now, then)) = self.machine.zip(earlier.machine) {
+        if let Some((now, then)) = self.host.zip(earlier.host) {
             let per_second = rustix::param::clock_ticks_per_second() as f64;
             let busy = now.busy.saturating_sub(then.busy) as f64;
             let idle = now.idle.saturating_sub(then.idle) as f64;
-            spent.machine = Some(busy / per_second / seconds);
+            spent.host = Some(busy / per_second / seconds);
             spent.idle_percent = Some(100.0 * idle / (busy + idle).max(1.0));
         }
         if let Some((now, then)) = self.nodes.zip(earlier.nodes) {
@@ -88,7 +88,7 @@ impl CpuSnapshot {
     }
 }
 
-impl MachineTicks {
+impl HostTicks {
     fn read() -> Option<Self> {
         Self::parse(&fs::read_to_string("/proc/stat").ok()?)
     }
@@ -102,7 +102,7 @@ impl MachineTicks {
             .map(|field| field.parse().ok())
             .collect();
         let fields = fields.filter(|fields| fields.len() >= 8)?;
-        // Stolen time, which the host gave to other machines, is neither busy nor idle.
+        // Stolen time, which the hypervisor gave to other guests, is neither busy nor idle.
         Some(Self {
             busy: fields[0] + fields[1] + fields[2] + fields[5] + fields[6],
             idle: fields[3] + fields[4],
@@ -110,12 +110,12 @@ impl MachineTicks {
     }
 }
 
-/// Returns the CPU time that this machine has used since its start, in seconds.
-pub fn machine_cpu_seconds() -> Option<f64> {
-    Some(MachineTicks::read()?.busy as f64 / rustix::param::clock_ticks_per_second() as f64)
+/// Returns the CPU time that this host has used since its start, in seconds.
+pub fn host_cpu_seconds() -> Option<f64> {
+    Some(HostTicks::read()?.busy as f64 / rustix::param::clock_ticks_per_second() as f64)
 }
 
-/// Returns the total CPU time of these processes of this machine in seconds, or `None` if one of
+/// Returns the total CPU time of these processes of this host in seconds, or `None` if one of
 /// them has ended.
 pub fn process_cpu_seconds(pids: &[u32]) -> Option<f64> {
     let of = |pid: &u32| process_ticks(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?);
@@ -147,18 +147,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn machine_ticks_are_parsed() {
+    fn host_ticks_are_parsed() {
         let stat = "cpu  100 20 30 4000 50 6 7 8 9 10\ncpu0 1 2 3 4 5 6 7 8 9 10\n";
-        let machine = MachineTicks::parse(stat);
+        let host = HostTicks::parse(stat);
         assert_eq!(
-            machine,
-            Some(MachineTicks {
+            host,
+            Some(HostTicks {
                 busy: 163,
                 idle: 4050
             })
         );
-        assert_eq!(MachineTicks::parse("cpu  1 2 three\n"), None);
-        assert_eq!(MachineTicks::parse("intr 5\n"), None);
+        assert_eq!(HostTicks::parse("cpu  1 2 three\n"), None);
+        assert_eq!(HostTicks::parse("intr 5\n"), None);
     }
 
     #[test]
@@ -187,19 +187,19 @@ mod tests {
         let at = Instant::now();
         let earlier = CpuSnapshot {
             at,
-            machine: Some(MachineTicks { busy: 0, idle: 0 }),
+            host: Some(HostTicks { busy: 0, idle: 0 }),
             nodes: Some(1.0),
         };
         let later = CpuSnapshot {
             at: at + Duration::from_secs(2),
-            machine: Some(MachineTicks {
+            host: Some(HostTicks {
                 busy: 3 * ticks,
                 idle: ticks,
             }),
             nodes: Some(2.0),
         };
         let spent = later.since(&earlier);
-        assert_eq!(spent.machine, Some(1.5));
+        assert_eq!(spent.host, Some(1.5));
         assert_eq!(spent.idle_percent, Some(25.0));
         assert_eq!(spent.nodes, Some(0.5));
         let restarted = CpuSnapshot {

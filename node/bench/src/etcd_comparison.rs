@@ -1,8 +1,8 @@
 //! `quorun bench accept` in rounds. Each round measures a new cluster, and with `--etcd` also a new
 //! etcd cluster.
 //!
-//! Both run on the same machine, one after the other, with the same number of clients, size of
-//! values and duration. The speed of the disk and other load on the machine therefore affect both,
+//! Both run on the same host, one after the other, with the same number of clients, size of
+//! values and duration. The speed of the disk and other load on the host therefore affect both,
 //! and the ratio within a round is more meaningful than its absolute values.
 
 use std::sync::Arc;

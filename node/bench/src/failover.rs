@@ -55,7 +55,7 @@ pub struct FailoverArgs {
     #[arg(long, value_parser = humantime::parse_duration, value_name = "TIME")]
     duration: Option<Duration>,
     /// Executor of the jobs; `process` needs no Docker, and does NOT isolate programs from this
-    /// machine
+    /// host
     #[arg(long, value_parser = executor_parser(), default_value = "process")]
     executor: Executor,
     #[command(flatten)]

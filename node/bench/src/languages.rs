@@ -25,7 +25,7 @@ use super::solution::Solution;
 /// Numbers of test cases.
 const CASES: [usize; 2] = [1, 20];
 
-/// Number of passes through all solutions. Ratios depend on the machine's speed, which can change
+/// Number of passes through all solutions. Ratios depend on the host's speed, which can change
 /// from one minute to the next, so each figure is spread over the whole run.
 const PASSES: u16 = 5;
 
@@ -45,7 +45,7 @@ const MIX_JOBS: usize = 24;
 ///
 /// The cluster judges a small solution with 1 and with 20 test cases. Each source is unique, so no
 /// compilation is cached. For comparison, the usual commands compile and run it in a container of
-/// the same image on this machine. The cluster's time covers the whole request; the toolchain's is
+/// the same image on this host. The cluster's time covers the whole request; the toolchain's is
 /// measured inside the container. If Python, Ruby, Perl and PHP are all selected, a mix of the four
 /// is measured too.
 #[derive(Args, Debug)]

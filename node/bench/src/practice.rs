@@ -31,12 +31,12 @@ const PROBLEM: &str = "practice";
 /// Compare the ways to judge a function with 100 small test cases.
 ///
 /// In turns, the cluster judges a unique submission with reuse_runtime, with share_process, and with
-/// a process for each case. Then a reference on this machine starts a process for each case, in the
+/// a process for each case. Then a reference on this host starts a process for each case, in the
 /// cluster's image. The function counts its calls, so each result proves that its state was clean,
 /// or shared.
 ///
 /// A ratio is the time with reuse_runtime, divided by the time before the ratio. CPU time is that of
-/// the whole machine. Run the cluster on this machine, and nothing else.
+/// the whole host. Run the cluster on this host, and nothing else.
 #[derive(Args, Debug)]
 pub struct PracticeArgs {
     #[command(flatten)]

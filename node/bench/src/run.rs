@@ -31,7 +31,7 @@ const MOST: usize = 100_000;
 pub struct RunArgs {
     #[command(flatten)]
     target: TargetArgs,
-    /// Start a temporary cluster on this machine instead, with this executor
+    /// Start a temporary cluster on this host instead, with this executor
     #[arg(long, value_parser = executor_parser(), value_name = "EXECUTOR")]
     local: Option<Executor>,
     #[command(flatten)]

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::job::Finished;
 
-/// Wall time limit of every job, in milliseconds. It is high, so that load on the machine does not
+/// Wall time limit of every job, in milliseconds. It is high, so that load on the host does not
 /// change a verdict.
 const WALL_MS: u64 = 30_000;
 /// CPU time limit of the endless program, in milliseconds.
@@ -488,7 +488,7 @@ mod tests {
         );
     }
 
-    /// Runs the programs with this machine's python3 and compares their output.
+    /// Runs the programs with this host's python3 and compares their output.
     #[test]
     fn expected_output_matches_python() {
         for program in ["hello", "lines", "cpu", "memory", "random", "modules"] {

@@ -29,7 +29,7 @@ use super::table::{cell, table};
 const WIDE: usize = 60;
 /// Time for which `status` waits for the images of the nodes.
 const IMAGES_WITHIN: Duration = Duration::from_secs(2);
-/// Beginning of the random ID that a node without images reports for its machine's tools.
+/// Beginning of the random ID that a node without images reports for its host's tools.
 const WITHOUT_IMAGE: &str = "process-";
 /// Interval at which a leaving node is asked for its running jobs.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -145,7 +145,7 @@ pub fn cluster(command: ClusterCommand) -> LocalBoxFuture<'static, anyhow::Resul
                 let request = json!(Admission {
                     peer: peer.clone(),
                     http,
-                    executor: false,
+                    worker_node: false,
                 });
                 let body = ask(&target, Method::POST, "/v1/cluster/nodes", Some(request)).await?;
                 let client = target.client()?;

@@ -247,9 +247,9 @@ mod tests {
 
     #[test]
     fn definition_is_read_from_toml_and_json() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let file = |name: &str, text: &str| {
-            let file = folder.path().join(name);
+            let file = directory.path().join(name);
             std::fs::write(&file, text).unwrap();
             read(&file)
         };
@@ -268,6 +268,6 @@ mod tests {
         }
         let long = format!("a = '{}'", "x".repeat(70_000));
         assert!(file("long.toml", &long).is_err());
-        assert!(read(&folder.path().join("none.toml")).is_err());
+        assert!(read(&directory.path().join("none.toml")).is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! Runs a cluster as child processes on this machine, for `quorun dev` and `quorun bench`.
+//! Runs a cluster as child processes on this host, for `quorun dev` and `quorun bench`.
 
 use std::ffi::OsString;
 use std::fs::{File, OpenOptions};
@@ -38,18 +38,18 @@ pub const PEER_OFFSET: u16 = 10_000;
 const PORTS: std::ops::Range<u16> = 12_000..22_000;
 /// Time for nodes to shut down before they are killed.
 const END: Duration = Duration::from_secs(30);
-/// Interval of readiness checks, and of attempts to remove a folder.
+/// Interval of readiness checks, and of attempts to remove a directory.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Maximum number of attempts to remove a folder. The sandboxes of a killed node write to it until
+/// Maximum number of attempts to remove a directory. The sandboxes of a killed node write to it until
 /// they have ended.
 const REMOVALS: u32 = 100;
 
-/// Temporary folder that is removed when this value is dropped.
+/// Temporary directory that is removed when this value is dropped.
 #[derive(Debug)]
-pub struct TempFolder(PathBuf);
+pub struct TempDirectory(PathBuf);
 
-impl TempFolder {
-    /// Creates a folder named after `purpose` and the id of this process.
+impl TempDirectory {
+    /// Creates a directory named after `purpose` and the id of this process.
     pub fn new(purpose: &str) -> anyhow::Result<Self> {
         let name = format!("quorun-{purpose}-{}", std::process::id());
         let path = std::env::temp_dir().join(name);
@@ -57,13 +57,13 @@ impl TempFolder {
         Ok(Self(path))
     }
 
-    /// Path of the folder.
+    /// Path of the directory.
     pub fn path(&self) -> &Path {
         &self.0
     }
 }
 
-impl Drop for TempFolder {
+impl Drop for TempDirectory {
     fn drop(&mut self) {
         for _ in 0..REMOVALS {
             if std::fs::remove_dir_all(&self.0).is_ok() || !self.0.exists() {
@@ -92,7 +92,7 @@ pub struct ClusterConfig {
     pub http: u16,
     /// Executor of the jobs.
     pub executor: Executor,
-    /// Folder with a data folder for each node.
+    /// Directory with a data directory for each node.
     pub data: PathBuf,
     /// Number of jobs that each node executes at once, or `None` for the node's default.
     pub slots: Option<u32>,
@@ -100,7 +100,7 @@ pub struct ClusterConfig {
     pub cluster: String,
     /// Log filter of the nodes.
     pub log: String,
-    /// True if each node logs to a file beside its data folder, false if it logs to the terminal.
+    /// True if each node logs to a file beside its data directory, false if it logs to the terminal.
     pub log_files: bool,
     /// Additional options of every node.
     pub more: Vec<String>,

@@ -30,7 +30,7 @@ pub struct PartialFile {
 }
 
 impl PartialFile {
-    /// Creates the file in the folder of `path`.
+    /// Creates the file in the directory of `path`.
     pub fn create_beside(path: &Path) -> anyhow::Result<Self> {
         let mut name = path.file_name().context("FILE has no name")?.to_owned();
         name.push(format!(".{}.unfinished", std::process::id()));
@@ -56,10 +56,10 @@ impl PartialFile {
             fs::rename(unfinished, path)?;
         }
         self.path = None;
-        let folder = path
+        let directory = path
             .parent()
-            .filter(|folder| !folder.as_os_str().is_empty());
-        system::sync_folder(folder.unwrap_or(Path::new(".")))
+            .filter(|directory| !directory.as_os_str().is_empty());
+        system::sync_directory(directory.unwrap_or(Path::new(".")))
     }
 }
 

@@ -39,7 +39,7 @@ const UNEXPECTED: &str = "unexpected response; check that the node runs the same
 
 /// Credentials of a client: the token that it sends, and the CA by which it verifies nodes. The
 /// token comes from the environment or a file. It never comes from the command line, which all
-/// users of a machine can read.
+/// users of a host can read.
 #[derive(Clone, Debug, Default)]
 pub struct Credentials {
     token: Option<HeaderValue>,

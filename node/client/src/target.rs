@@ -148,14 +148,14 @@ impl Target {
     }
 }
 
-/// Returns the default path of the configuration file. Windows names the home folder in
+/// Returns the default path of the configuration file. Windows names the home directory in
 /// `USERPROFILE`.
 fn default_config_file(set: impl Fn(&str) -> Option<String>) -> Option<PathBuf> {
-    let folder = match set("XDG_CONFIG_HOME") {
-        Some(folder) => PathBuf::from(folder),
+    let directory = match set("XDG_CONFIG_HOME") {
+        Some(directory) => PathBuf::from(directory),
         None => PathBuf::from(set("HOME").or_else(|| set("USERPROFILE"))?).join(".config"),
     };
-    Some(folder.join("quorun").join("config.toml"))
+    Some(directory.join("quorun").join("config.toml"))
 }
 
 fn read(path: &Path) -> anyhow::Result<File> {
@@ -192,8 +192,8 @@ mod tests {
 
     #[test]
     fn ca_has_same_precedence_as_token() {
-        let folder = tempfile::tempdir().unwrap();
-        let config = folder.path().join("config.toml");
+        let directory = tempfile::tempdir().unwrap();
+        let config = directory.path().join("config.toml");
         std::fs::write(&config, "ca_file = \"of-file\"\n").unwrap();
         let mut target = Target {
             client_config: Some(config),
@@ -211,14 +211,14 @@ mod tests {
 
     #[test]
     fn flag_overrides_environment_and_file() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let file = |name: &str, text: &str| {
-            let path = folder.path().join(name);
+            let path = directory.path().join(name);
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(&path, text).unwrap();
             path
         };
-        let home = folder.path().display().to_string();
+        let home = directory.path().display().to_string();
         let mut target = Target::default();
         assert_eq!(find(&target, &[]).unwrap(), found(&[DEFAULT_URL], None));
         assert_eq!(
@@ -256,14 +256,14 @@ mod tests {
 
     #[test]
     fn invalid_file_is_named_in_error() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         for text in [
             "url = 7",
             "tokn = \"x\"",
             "what",
             "token = \"a\"\ntoken_file = \"b\"",
         ] {
-            let path = folder.path().join("config.toml");
+            let path = directory.path().join("config.toml");
             std::fs::write(&path, text).unwrap();
             let target = Target {
                 client_config: Some(path),
@@ -272,7 +272,7 @@ mod tests {
             assert!(find(&target, &[]).is_err(), "{text}");
         }
         let missing = Target {
-            client_config: Some(folder.path().join("missing")),
+            client_config: Some(directory.path().join("missing")),
             ..Target::default()
         };
         assert!(
@@ -281,7 +281,7 @@ mod tests {
                 .to_string()
                 .contains("missing")
         );
-        let empty = folder.path().join("empty");
+        let empty = directory.path().join("empty");
         std::fs::write(&empty, " \n").unwrap();
         let target = Target {
             token_file: Some(empty),

@@ -3,12 +3,12 @@
 //! The policy depends on who chooses the server:
 //!
 //! - The operator chooses [`Servers::Own`], and may narrow the trust to a private CA. The most
-//!   specific source applies alone: the CA file, else the machine's CAs, else those of browsers.
+//!   specific source applies alone: the CA file, else the host's CAs, else those of browsers.
 //! - Clients choose [`Servers::Public`], which can be any host. A private CA must not make the
 //!   others unreachable, so all three sources apply together.
 //!
 //! The CAs of browsers are built in, because the image of a node has none. `SSL_CERT_FILE` and
-//! `SSL_CERT_DIR` replace the machine's CAs. Nodes verify each other by the cluster's CA alone.
+//! `SSL_CERT_DIR` replace the host's CAs. Nodes verify each other by the cluster's CA alone.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -54,7 +54,7 @@ pub struct CaFile<'a> {
 ///
 /// # Errors
 /// Returns an error if the file is unreadable or invalid. For [`Servers::Own`], unreadable CAs of
-/// the machine are an error too: their replacement might trust more than was meant.
+/// the host are an error too: their replacement might trust more than was meant.
 pub fn roots(servers: Servers, file: Option<CaFile<'_>>) -> anyhow::Result<RootCertStore> {
     combine(servers, file, rustls_native_certs::load_native_certs)
 }
@@ -62,7 +62,7 @@ pub fn roots(servers: Servers, file: Option<CaFile<'_>>) -> anyhow::Result<RootC
 fn combine(
     servers: Servers,
     file: Option<CaFile<'_>>,
-    machine: impl FnOnce() -> CertificateResult,
+    host: impl FnOnce() -> CertificateResult,
 ) -> anyhow::Result<RootCertStore> {
     let mut roots = RootCertStore::empty();
     if let Some(CaFile { option, path }) = file {
@@ -74,11 +74,11 @@ fn combine(
     }
     let is_public = servers == Servers::Public;
     if is_public || roots.is_empty() {
-        let machine = machine();
-        roots.add_parsable_certificates(machine.certs);
+        let host = host();
+        roots.add_parsable_certificates(host.certs);
         if !is_public
             && roots.is_empty()
-            && let Some(error) = machine.errors.first()
+            && let Some(error) = host.errors.first()
         {
             bail!("the CAs of the system cannot be read: {error}");
         }
@@ -138,22 +138,25 @@ X4I5q3kCIQDkAoa6SvOc7zsVH/0Ug3FYXfm80PW6XIx4TmTotuO+Dg==
 
     #[test]
     fn unreadable_cas_are_not_replaced() {
-        let machine = || load(Path::new("/no/such/ca.pem"));
-        let error = combine(Own, None, machine).unwrap_err().to_string();
+        let host = || load(Path::new("/no/such/ca.pem"));
+        let error = combine(Own, None, host).unwrap_err().to_string();
         assert!(error.contains("/no/such/ca.pem"), "{error}");
-        let public = combine(Public, None, machine).unwrap();
+        let public = combine(Public, None, host).unwrap();
         assert_eq!(public.roots, webpki_roots::TLS_SERVER_ROOTS);
     }
 
     #[test]
     fn only_public_servers_combine_the_sources() {
-        let folder = tempfile::tempdir().unwrap();
-        let (of_machine, path) = (folder.path().join("machine"), folder.path().join("file"));
-        std::fs::write(&of_machine, CA).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let (of_host, path) = (
+            directory.path().join("machine"),
+            directory.path().join("file"),
+        );
+        std::fs::write(&of_host, CA).unwrap();
         std::fs::write(&path, CA.repeat(2)).unwrap();
         let (option, path) = ("--ca-file", path.as_path());
         let file = Some(CaFile { option, path });
-        let count = |servers, file| combine(servers, file, || load(&of_machine)).unwrap().len();
+        let count = |servers, file| combine(servers, file, || load(&of_host)).unwrap().len();
         let browsers = webpki_roots::TLS_SERVER_ROOTS.len();
         assert_eq!(count(Own, None), 1);
         assert_eq!(count(Own, file), 2);

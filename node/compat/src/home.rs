@@ -2,7 +2,7 @@
 
 pub use quorun_sessions::HOME;
 
-/// Returns a path from the root, without `.` and `..`. A relative one is below the home folder.
+/// Returns a path from the root, without `.` and `..`. A relative one is below the home directory.
 pub fn absolute(path: &str) -> String {
     let below = ["/box", "~"].iter().find_map(|home| {
         let rest = path.strip_prefix(*home)?;

@@ -518,7 +518,7 @@ mod tests {
         let voters: BTreeSet<_> = (1..=3).collect();
         clocks.applied(millis(DAY));
         tokio::time::advance(Duration::from_secs(7)).await;
-        // No peer clocks are known, and this node's own clock is that of the machine.
+        // No peer clocks are known, and this node's own clock is that of the host.
         assert_eq!(clocks.stamp(&voters), millis(DAY) + 7_000);
         clocks.applied(millis(DAY) + 7_000);
         tokio::time::advance(Duration::from_secs(1)).await;

@@ -9,7 +9,7 @@ pub enum Error {
     /// This node has applied different entries than the rest of the cluster.
     #[error("{0}")]
     Diverged(String),
-    /// The data folder cannot be used, or the disk failed. The process must exit.
+    /// The data directory cannot be used, or the disk failed. The process must exit.
     #[error(transparent)]
     Storage(#[from] quorun_storage::Error),
     /// The peer port cannot be served.

@@ -1,4 +1,4 @@
-//! Feeds: what a member tells the executor nodes that follow it, and the records that they read.
+//! Feeds: what a member tells the worker nodes that follow it, and the records that they read.
 //!
 //! A feed has the following invariants:
 //!
@@ -25,7 +25,7 @@ use tokio::time::{MissedTickBehavior, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
-use crate::status::{Executors, Status};
+use crate::status::{Status, WorkerNodes};
 
 /// Interval at which a feed reports the position of the ledger.
 pub(crate) const TICK: Duration = Duration::from_secs(1);
@@ -36,7 +36,7 @@ const BACKLOG: usize = 4_096;
 /// Size of the records at which a page ends, in bytes.
 const PAGE_BYTES: usize = 256 << 10;
 
-/// Messages to an executor node.
+/// Messages to a worker node.
 pub(crate) type News = ReceiverStream<Result<v1::FollowReply, tonic::Status>>;
 
 /// The feeds of this member.
@@ -44,7 +44,7 @@ pub(crate) type News = ReceiverStream<Result<v1::FollowReply, tonic::Status>>;
 pub(crate) struct Feeds {
     ledger: LedgerStore,
     feeds: Mutex<BTreeMap<NodeId, Feed>>,
-    executors: watch::Sender<Executors>,
+    worker_nodes: watch::Sender<WorkerNodes>,
     /// Number of changes of the nodes' records.
     node_changes: AtomicU64,
     /// `true` if the ledger differs from the others, so that no node may use it.
@@ -58,14 +58,14 @@ struct Feed {
     events: mpsc::Sender<Vec<Bytes>>,
 }
 
-/// Returns whether an executor node needs an event at once.
-fn concerns(event: &Event, executor: NodeId, watched: &HashSet<JobId>) -> bool {
+/// Returns whether a worker node needs an event at once.
+fn concerns(event: &Event, worker_node: NodeId, watched: &HashSet<JobId>) -> bool {
     match event {
         Event::Assigned { job, node, .. } | Event::Revoked { job, node, .. } => {
-            *node == executor || watched.contains(job)
+            *node == worker_node || watched.contains(job)
         }
         Event::Queued { job } | Event::Finished { job } => watched.contains(job),
-        Event::NodeChanged { node } => *node == executor,
+        Event::NodeChanged { node } => *node == worker_node,
         Event::LanguagesChanged | Event::SettingsChanged => true,
         Event::CallbackDue { .. } | Event::RejudgingChanged | Event::FileChanged { .. } => false,
     }
@@ -80,15 +80,15 @@ impl Feeds {
         Self {
             ledger,
             feeds: Mutex::default(),
-            executors: watch::Sender::default(),
+            worker_nodes: watch::Sender::default(),
             node_changes: AtomicU64::new(0),
             is_closed: AtomicBool::new(false),
         }
     }
 
-    /// Returns a channel with the executor nodes that the ledger has admitted.
-    pub(crate) fn executors(&self) -> watch::Receiver<Executors> {
-        self.executors.subscribe()
+    /// Returns a channel with the worker nodes that the ledger has admitted.
+    pub(crate) fn worker_nodes(&self) -> watch::Receiver<WorkerNodes> {
+        self.worker_nodes.subscribe()
     }
 
     /// Passes on the events of entries that have just been applied.
@@ -96,7 +96,7 @@ impl Feeds {
         let is_of_node = |event: &Event| matches!(event, Event::NodeChanged { .. });
         if events.iter().any(is_of_node) {
             self.node_changes.fetch_add(1, Ordering::AcqRel);
-            self.read_executors()?;
+            self.read_for_worker_nodes()?;
         }
         self.feeds.lock().retain(|node, feed| {
             let (watched, mut omitted) = (feed.watched.lock(), feed.omitted.lock());
@@ -121,7 +121,7 @@ impl Feeds {
     /// Ends all feeds, because the ledger has changed without events.
     pub(crate) fn reset(&self) -> Result<(), StoreError> {
         self.feeds.lock().clear();
-        self.read_executors()
+        self.read_for_worker_nodes()
     }
 
     /// Ends all feeds and refuses further calls, or accepts them again.
@@ -132,15 +132,15 @@ impl Feeds {
         }
     }
 
-    fn read_executors(&self) -> Result<(), StoreError> {
+    fn read_for_worker_nodes(&self) -> Result<(), StoreError> {
         let admitted = self.ledger.view().admissions()?.into_iter();
-        let executors = admitted.filter(|(_, admission)| admission.executor);
-        let executors = executors.map(|(id, admission)| {
+        let worker_nodes = admitted.filter(|(_, admission)| admission.worker_node);
+        let worker_nodes = worker_nodes.map(|(id, admission)| {
             let (peer, http) = (admission.peer, admission.http);
             (id, Member { peer, http })
         });
-        let now: Executors = Arc::new(executors.collect());
-        self.executors
+        let now: WorkerNodes = Arc::new(worker_nodes.collect());
+        self.worker_nodes
             .send_if_modified(|known| std::mem::replace(known, now.clone()) != now);
         Ok(())
     }
@@ -166,7 +166,7 @@ impl Feeds {
         }
     }
 
-    /// Reads records for an executor node.
+    /// Reads records for a worker node.
     pub(crate) async fn read(
         &self,
         request: v1::ReadRecordsRequest,
@@ -306,7 +306,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn executor_hears_only_of_its_own_and_watched_jobs() {
+    fn worker_node_hears_only_of_its_own_and_watched_jobs() {
         let [own, watched, other] = [1, 2, 3].map(|n| JobId::from_slice(&[n; 16]).unwrap());
         let assigned = |job, node| Event::Assigned {
             job,

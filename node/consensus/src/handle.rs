@@ -16,7 +16,6 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use crate::error::{Error, ProposeError, ReadError};
-use crate::executor_node::{Records, Subscriptions, Upstream};
 use crate::feeds::Feeds;
 use crate::metrics::Metrics;
 use crate::network::{CompilationsClient, FilesClient, PeerClient, Peers};
@@ -25,6 +24,7 @@ use crate::read::Reader;
 use crate::startup_check::{Formation, PeerProgress};
 use crate::state_machine::Raft;
 use crate::status::Status;
+use crate::worker_node::{Records, Subscriptions, Upstream};
 
 /// Handle of a node's consensus. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -52,7 +52,7 @@ pub(crate) struct Shared {
     pub(crate) metrics: Arc<Metrics>,
 }
 
-/// The parts in which members and executor nodes differ.
+/// The parts in which members and worker nodes differ.
 #[derive(Debug)]
 pub(crate) enum Role {
     Member {
@@ -60,23 +60,23 @@ pub(crate) enum Role {
         ledger: LedgerStore,
         feeds: Arc<Feeds>,
     },
-    Executor(Arc<Upstream>),
+    WorkerNode(Arc<Upstream>),
 }
 
 impl Shared {
-    /// Returns Raft. An executor node has none, and so does not lead.
+    /// Returns Raft. A worker node has none, and so does not lead.
     pub(crate) const fn raft(&self) -> Result<&Raft, Error> {
         match &self.role {
             Role::Member { raft, .. } => Ok(raft),
-            Role::Executor(_) => Err(Error::NotLeader),
+            Role::WorkerNode(_) => Err(Error::NotLeader),
         }
     }
 
-    /// Returns the ledger, unless this is an executor node.
+    /// Returns the ledger, unless this is a worker node.
     pub(crate) const fn ledger(&self) -> Option<&LedgerStore> {
         match &self.role {
             Role::Member { ledger, .. } => Some(ledger),
-            Role::Executor(_) => None,
+            Role::WorkerNode(_) => None,
         }
     }
 }
@@ -189,7 +189,7 @@ impl Handle {
         Box::pin(async move {
             let caught_up = async {
                 let index = self.shared.reader.read_index().await?;
-                if let Role::Executor(upstream) = &self.shared.role {
+                if let Role::WorkerNode(upstream) = &self.shared.role {
                     upstream.advance(index + 1);
                 }
                 let mut applied = self.applied();
@@ -207,7 +207,7 @@ impl Handle {
     pub fn view(&self) -> View<Records> {
         View::new(match &self.shared.role {
             Role::Member { ledger, .. } => Records::local(ledger.clone()),
-            Role::Executor(upstream) => Records::remote(upstream.clone()),
+            Role::WorkerNode(upstream) => Records::remote(upstream.clone()),
         })
     }
 
@@ -216,7 +216,7 @@ impl Handle {
     pub fn applied(&self) -> watch::Receiver<u64> {
         match &self.shared.role {
             Role::Member { ledger, .. } => ledger.applied(),
-            Role::Executor(upstream) => upstream.next.subscribe(),
+            Role::WorkerNode(upstream) => upstream.next.subscribe(),
         }
     }
 
@@ -229,23 +229,23 @@ impl Handle {
 
     /// Returns whether this node only executes jobs, and has no ledger of its own.
     #[must_use]
-    pub fn is_executor(&self) -> bool {
+    pub fn is_worker_node(&self) -> bool {
         self.shared.ledger().is_none()
     }
 
-    /// Returns the jobs whose events an executor node receives. A member receives all events.
+    /// Returns the jobs whose events a worker node receives. A member receives all events.
     #[must_use]
     pub fn subscriptions(&self) -> Option<Subscriptions> {
         match &self.shared.role {
             Role::Member { .. } => None,
-            Role::Executor(upstream) => Some(upstream.subscriptions.clone()),
+            Role::WorkerNode(upstream) => Some(upstream.subscriptions.clone()),
         }
     }
 
-    /// Records how far the leader has applied the log. Without this, an executor node looks for
+    /// Records how far the leader has applied the log. Without this, a worker node looks for
     /// another member to follow.
     pub fn leader_has_applied(&self, index: u64) {
-        if let Role::Executor(upstream) = &self.shared.role {
+        if let Role::WorkerNode(upstream) = &self.shared.role {
             upstream.leader_index.send_replace(index);
         }
     }
@@ -261,7 +261,7 @@ impl Handle {
         }
         let (applied, hash) = match &self.shared.role {
             Role::Member { ledger, .. } => ledger.state(),
-            Role::Executor(upstream) => return Ok(*upstream.state.lock()),
+            Role::WorkerNode(upstream) => return Ok(*upstream.state.lock()),
         };
         Ok((applied.map_or(0, |id| id.index), hash))
     }
@@ -292,7 +292,7 @@ impl Handle {
     ) -> BoxFuture<'a, io::Result<Backup>> {
         Box::pin(async move {
             let ledger = self.shared.ledger().cloned();
-            let ledger = ledger.ok_or_else(|| io::Error::other("an executor node has no copy"))?;
+            let ledger = ledger.ok_or_else(|| io::Error::other("a worker node has no copy"))?;
             let origin = Origin {
                 cluster: cluster.to_string(),
                 time_ms: self.time_ms(),
@@ -312,7 +312,7 @@ impl Handle {
         }
     }
 
-    /// Sets whether this node's ledger may differ from the others. No executor node gets it then.
+    /// Sets whether this node's ledger may differ from the others. No worker node gets it then.
     pub fn set_suspect(&self, is_suspect: bool) {
         if let Role::Member { feeds, .. } = &self.shared.role {
             feeds.set_closed(is_suspect);

@@ -90,9 +90,9 @@ impl HistoryGuard {
 pub(crate) fn different(others: &str, difference: impl Display, data_dir: &Path) -> String {
     let data_dir = data_dir.display();
     format!(
-        "this node has applied other entries than {others} ({difference}): a data folder was put back from an older copy, or \
+        "this node has applied other entries than {others} ({difference}): a data directory was put back from an older copy, or \
          the cluster was formed anew without this node. It has stopped, because it would have to discard what it has. To go on \
          with the cluster as it is, keep {data_dir} aside, and let a node with a new id join (--join). To go on with what this \
-         node has instead, stop all nodes and start a new cluster from its folder (quorun restore {data_dir} --data DIR)"
+         node has instead, stop all nodes and start a new cluster from its directory (quorun restore {data_dir} --data DIR)"
     )
 }

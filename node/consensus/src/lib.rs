@@ -45,10 +45,10 @@
 //!
 //! The leader adds and removes members with entries of the log (`members`).
 //!
-//! # Executor nodes
+//! # Worker nodes
 //!
-//! An executor node is no member and stores nothing. It has the same [`Handle`], which reads records
-//! and receives events from a member (`executor_node`, `feeds`). `executor_start` composes it.
+//! A worker node is no member and stores nothing. It has the same [`Handle`], which reads records
+//! and receives events from a member (`worker_node`, `feeds`). `worker_node_start` composes it.
 //!
 //! # Snapshots
 //!
@@ -70,8 +70,6 @@ mod confirm;
 mod conversions;
 mod elections;
 mod error;
-mod executor_node;
-mod executor_start;
 #[cfg(test)]
 mod fake_peer;
 mod feeds;
@@ -101,10 +99,11 @@ mod startup_check;
 mod state_machine;
 mod status;
 mod types;
+mod worker_node;
+mod worker_node_start;
 
 pub use clock::ClockReport;
 pub use error::{Error, ProposeError, ReadError};
-pub use executor_node::{EXECUTOR_FINDS_LEADER, EXECUTOR_REPORTS_EVERY, Records, Subscriptions};
 pub use handle::Handle;
 pub use metrics::Metrics;
 pub use network::{CompilationsClient, FilesClient, Identity, PeerClient, PeerTransport};
@@ -114,6 +113,9 @@ pub use node::start_simulated;
 pub use options::{Options, Reclaim};
 pub use peer_access::{PeerAccess, Secrets};
 pub use peer_tls::{NAME as PEER_CERTIFICATE_NAME, PeerCertificates, PeerTls};
+pub use worker_node::{
+    Records, Subscriptions, WORKER_NODE_FINDS_LEADER, WORKER_NODE_REPORTS_EVERY,
+};
 // Types of the stores that are part of this crate's interface.
 pub use quorun_storage::{Backup, ClusterId, Member, oldest_ledger_read};
 pub use state_machine::LedgerChange;

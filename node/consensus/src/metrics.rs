@@ -16,7 +16,7 @@ pub struct Metrics {
     /// Time from calling the leader until its reply arrives. It includes the leader's own
     /// processing.
     pub forward: Histogram,
-    /// Time of one read of an executor node from a member's ledger.
+    /// Time of one read of a worker node from a member's ledger.
     pub read: Histogram,
     /// Commands per batch that this node wrote to its log as the leader.
     pub batch_commands: Histogram,

@@ -32,7 +32,7 @@ use crate::snapshot_policy::SnapshotTransfers;
 use crate::startup_check::{Formation, PeerProgress, StartupCheck};
 use crate::state_machine::{LedgerChange, Raft, StateMachine};
 use crate::status::{Progress, Status};
-use crate::{executor_start, proposer, read, snapshot_policy, status};
+use crate::{proposer, read, snapshot_policy, status, worker_node_start};
 
 /// Maximum number of worker threads for Raft and the peer port. With a second one, a task that
 /// takes long does not hold up Raft. Without a core for it, its wake-ups cost a twentieth of the
@@ -174,7 +174,7 @@ pub async fn start_simulated(
 /// Running node.
 struct Running {
     id: NodeId,
-    /// `None` on an executor node.
+    /// `None` on a worker node.
     member: Option<(Raft, LogStore, LedgerStore)>,
     shutdown: watch::Receiver<bool>,
     server: tokio::task::JoinHandle<()>,
@@ -204,7 +204,8 @@ where
     ));
     let (id, (shutdown_tx, shutdown)) = (options.id, watch::channel(false));
     if let Some(members) = options.upstreams.clone() {
-        let (handle, notices) = executor_start::start(options, members, peers, shutdown_tx, ended);
+        let (handle, notices) =
+            worker_node_start::start(options, members, peers, shutdown_tx, ended);
         let node = Running {
             id,
             member: None,
@@ -261,7 +262,7 @@ where
     tokio::spawn(status::run(
         raft.metrics(),
         ledger.applied(),
-        feeds.executors(),
+        feeds.worker_nodes(),
         options.election_max,
         status_tx,
         progress_tx,

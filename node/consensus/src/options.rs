@@ -20,11 +20,11 @@ pub struct Options {
     pub cluster: ClusterId,
     /// Initial voters of a new cluster. Must be the same on all of them.
     pub members: BTreeMap<NodeId, Member>,
-    /// Makes this an executor node, which first asks these members for the ledger.
+    /// Makes this a worker node, which first asks these members for the ledger.
     pub upstreams: Option<BTreeMap<NodeId, Member>>,
-    /// Data folder. Holds `log/`, `log.watermark`, `ledger/` and `snapshots/`.
+    /// Data directory. Holds `log/`, `log.watermark`, `ledger/` and `snapshots/`.
     pub data_dir: PathBuf,
-    /// This node's share of the cores of its machine.
+    /// This node's share of the cores of its host.
     pub cores: usize,
     /// Interval between the leader's heartbeats.
     pub heartbeat: Duration,

@@ -42,7 +42,7 @@ impl Reader {
 /// Dependencies of the read loop.
 pub(crate) struct Dependencies {
     pub(crate) id: NodeId,
-    /// `None` on an executor node.
+    /// `None` on a worker node.
     pub(crate) confirmer: Option<Confirmer>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) status: watch::Receiver<Status>,

@@ -86,8 +86,8 @@ impl Reclaimer {
     }
 
     async fn is_short(&self) -> bool {
-        let folder = self.data_dir.clone();
-        let free = blocking(move || free_bytes(&folder)).await;
+        let directory = self.data_dir.clone();
+        let free = blocking(move || free_bytes(&directory)).await;
         free.is_ok_and(|free| free.is_ok_and(|free| free < self.settings.min_free))
     }
 

@@ -1,15 +1,15 @@
 //! Startup loss check: before a node takes part, it asks its peers what they know about it.
 //!
 //! A disk can lose data without leaving a trace, for example if an old copy of the whole data
-//! folder is restored, or if a node with a known id starts with an empty folder. Everything in such
-//! a folder is consistent, including the watermark. But the node may have cast votes or
+//! directory is restored, or if a node with a known id starts with an empty directory. Everything in such
+//! a directory is consistent, including the watermark. But the node may have cast votes or
 //! acknowledged entries that it no longer knows of, and could then be counted twice towards a
 //! majority. Its peers still know: the ledger holds the number of the node's last start, the leader
 //! knows how far its log reached, and every node knows the progress that the leader has reported
 //! for all others. A node therefore asks before it votes, and does not take part if a peer knows
 //! more about it than it does itself.
 //!
-//! A node with an empty folder waits until every member on its list has answered. It forms a
+//! A node with an empty directory waits until every member on its list has answered. It forms a
 //! cluster only if all of them are empty too, because a silent one may hold the jobs of a cluster
 //! whose other disks were lost. If a cluster exists, answers from most members are enough: at least
 //! one of them has seen any decision that the node's vote contributed to. Any other node needs one
@@ -262,7 +262,7 @@ impl StartupCheck {
         let next = quorun_storage::next_index(self.guard.log.range().last.as_ref());
         let what = if known.incarnation >= self.incarnation {
             format!(
-                "node {peer} knows of start {} of this node, but to its data folder this is start {}",
+                "node {peer} knows of start {} of this node, but to its data directory this is start {}",
                 known.incarnation, self.incarnation
             )
         } else if known.next_index > next {

@@ -42,14 +42,14 @@ pub enum LedgerChange {
     /// A snapshot replaced the ledger. Receivers must rebuild all state that they derived from it.
     Reset,
     /// Events were not reported: those of the entries that are applied again at startup, or those
-    /// before an executor node's new feed. Receivers must check all state that they derived from the
+    /// before a worker node's new feed. Receivers must check all state that they derived from the
     /// ledger.
     Resumed,
-    /// Records of other nodes have changed. Only executor nodes get this, in place of the events.
+    /// Records of other nodes have changed. Only worker nodes get this, in place of the events.
     Nodes,
-    /// An executor node gets the events of these jobs from now on. It may have missed earlier ones.
+    /// A worker node gets the events of these jobs from now on. It may have missed earlier ones.
     Watching(Vec<JobId>),
-    /// Numbers of further events that an executor node has not got, because they concern others.
+    /// Numbers of further events that a worker node has not got, because they concern others.
     Omitted(quorun_proto::v1::OmittedEvents),
 }
 
@@ -389,7 +389,7 @@ mod tests {
             peer: format!("host{index}:7000"),
             http: String::new(),
             floor: 3,
-            executor: false,
+            worker_node: false,
         };
         let batch = Batch {
             time_ms: 1_000,

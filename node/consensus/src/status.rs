@@ -15,8 +15,8 @@ use tokio::time::Instant;
 
 use crate::types::{StoredMembership, TypeConfig, next_index};
 
-/// Addresses of the executor nodes. They are shared, because there may be hundreds.
-pub(crate) type Executors = Arc<BTreeMap<NodeId, Member>>;
+/// Addresses of the worker nodes. They are shared, because there may be hundreds.
+pub(crate) type WorkerNodes = Arc<BTreeMap<NodeId, Member>>;
 
 /// Role and progress of a node in its cluster. Changes of the three index fields alone do not
 /// notify receivers.
@@ -44,7 +44,7 @@ pub struct Status {
     /// Addresses of all voters and learners.
     pub members: BTreeMap<NodeId, Member>,
     /// Addresses of the nodes that only execute jobs. They are no members.
-    pub executors: Arc<BTreeMap<NodeId, Member>>,
+    pub worker_nodes: Arc<BTreeMap<NodeId, Member>>,
     /// True if this node has joined a cluster.
     pub initialized: bool,
     /// True if this node leads and a majority has acknowledged it within its lease. It then accepts
@@ -53,15 +53,15 @@ pub struct Status {
 }
 
 impl Status {
-    /// Returns the addresses of a member or an executor node.
+    /// Returns the addresses of a member or a worker node.
     #[must_use]
     pub fn node(&self, id: NodeId) -> Option<&Member> {
-        self.members.get(&id).or_else(|| self.executors.get(&id))
+        self.members.get(&id).or_else(|| self.worker_nodes.get(&id))
     }
 
-    /// Returns all members, then all executor nodes.
+    /// Returns all members, then all worker nodes.
     pub fn nodes(&self) -> impl Iterator<Item = (&NodeId, &Member)> {
-        self.members.iter().chain(self.executors.iter())
+        self.members.iter().chain(self.worker_nodes.iter())
     }
 
     /// Returns the part that is the same on all nodes.
@@ -77,11 +77,11 @@ impl Status {
             voters: self.voters.iter().copied().collect(),
             changing: self.changing,
             members: listed(&self.members),
-            executors: listed(&self.executors),
+            worker_nodes: listed(&self.worker_nodes),
         }
     }
 
-    /// Returns the status of an executor node.
+    /// Returns the status of a worker node.
     pub(crate) fn from_proto(cluster: v1::ClusterState) -> Self {
         let by_id = |nodes: Vec<v1::Member>| -> BTreeMap<NodeId, Member> {
             let member = |v1::Member { id, peer, http }| (id, Member { peer, http });
@@ -95,7 +95,7 @@ impl Status {
             changing: cluster.changing,
             initialized: !voters.is_empty(),
             learners: learners.copied().collect(),
-            executors: Arc::new(by_id(cluster.executors)),
+            worker_nodes: Arc::new(by_id(cluster.worker_nodes)),
             voters,
             members,
             ..Self::default()
@@ -135,7 +135,7 @@ impl Progress {
 pub(crate) async fn run(
     mut metrics: WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>,
     mut applied: watch::Receiver<u64>,
-    mut executors: watch::Receiver<Executors>,
+    mut worker_nodes: watch::Receiver<WorkerNodes>,
     lease: Duration,
     status: watch::Sender<Status>,
     progress: watch::Sender<Progress>,
@@ -155,13 +155,13 @@ pub(crate) async fn run(
                 changed
             });
             let applied = *applied.borrow_and_update();
-            let executors = executors.borrow_and_update().clone();
+            let worker_nodes = worker_nodes.borrow_and_update().clone();
             // The members are copied only when they change.
             if !Arc::ptr_eq(&membership, &metrics.membership_config) {
                 membership = Arc::clone(&metrics.membership_config);
                 set_members(&mut now, &membership);
             }
-            now.executors = executors;
+            now.worker_nodes = worker_nodes;
             let lapse = set_role(&mut now, &metrics, applied, lease);
             let ended = metrics
                 .running_state
@@ -199,7 +199,7 @@ pub(crate) async fn run(
                 return;
             },
             changed = applied.changed() => if changed.is_err() { return },
-            Ok(()) = executors.changed() => {}
+            Ok(()) = worker_nodes.changed() => {}
             () = lapsed => {}
         }
     }

@@ -7,7 +7,7 @@ use quorun_consensus::{Error, LedgerChange, ProposeError, ReadError, Secrets, St
 use quorun_ledger::{Command, Event, KNOWN_TO_ALL, Reply};
 use quorun_model::{JobState, RULES};
 use quorun_proto::v1;
-use quorun_storage::{Error as StorageError, snapshot_folder};
+use quorun_storage::{Error as StorageError, snapshot_directory};
 use tokio::time::{Instant, timeout};
 use tonic::Code;
 
@@ -292,7 +292,7 @@ async fn log_of_large_entries_keeps_fewer() {
 /// The transfer of the snapshot takes longer than it takes the others to write several times as
 /// many entries as lie between two snapshots. For each new entry, the link carries a little more of
 /// the snapshot. A ping waits behind the whole transfer, so that must take few entries: on a busy
-/// machine only seven are written in a second.
+/// host only seven are written in a second.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_slow_snapshot_suffices_under_load() {
     const AWAY: u64 = 3;
@@ -327,7 +327,7 @@ async fn one_slow_snapshot_suffices_under_load() {
     let allow = link.allow();
     allow(8 * BYTES_FOR_AN_ENTRY);
     cluster.start(AWAY).await;
-    let received = snapshot_folder(&cluster.folder(AWAY));
+    let received = snapshot_directory(&cluster.directory(AWAY));
     let deadline = Instant::now() + TIMEOUT;
     while received.read_dir().unwrap().next().is_none() {
         assert!(Instant::now() < deadline, "no transfer has begun");
@@ -499,7 +499,7 @@ async fn lone_node_rejects_proposals() {
 }
 
 /// Transfers the leadership, to any other node if `to` is `None`. Retries, because a transfer may
-/// exceed its time limit on a busy machine.
+/// exceed its time limit on a busy host.
 async fn hand_over(cluster: &Cluster, to: Option<u64>) {
     let deadline = soon();
     loop {
@@ -668,16 +668,16 @@ async fn every_call_requires_the_secret() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn foreign_or_damaged_folder_prevents_start() {
+async fn foreign_or_damaged_directory_prevents_start() {
     let mut cluster = Cluster::formed(3).await;
     cluster.propose(1, submit(1, 10)).await;
     cluster.stop(2).await;
     cluster.stop(3).await;
 
-    let own = cluster.folder(2);
+    let own = cluster.directory(2);
     let aside = cluster.dir().join("aside");
     std::fs::rename(&own, &aside).unwrap();
-    std::fs::rename(cluster.folder(3), &own).unwrap();
+    std::fs::rename(cluster.directory(3), &own).unwrap();
     let error = cluster.try_start(2).await.unwrap_err();
     assert!(
         matches!(error, Error::Storage(StorageError::Foreign { .. })),
@@ -685,7 +685,7 @@ async fn foreign_or_damaged_folder_prevents_start() {
     );
     assert!(error.to_string().contains("belongs to node 3"), "{error}");
 
-    std::fs::rename(&own, cluster.folder(3)).unwrap();
+    std::fs::rename(&own, cluster.directory(3)).unwrap();
     std::fs::rename(&aside, &own).unwrap();
     let database = std::fs::OpenOptions::new()
         .write(true)

@@ -1,16 +1,16 @@
-//! Compatibility with data folders of earlier versions: each folder must open and show its original
+//! Compatibility with data directories of earlier versions: each directory must open and show its original
 //! content.
 //!
-//! `golden/NAME.data` is a data folder in a compact form, because sled's files are large and mostly
+//! `golden/NAME.data` is a data directory in a compact form, because sled's files are large and mostly
 //! empty. It holds the path, the length and the blocks of each file. Consecutive equal blocks are
-//! stored once. `golden/NAME.expected` describes the content of the folder, with one line per job
-//! and one for the state hash. `NAME-killed` is the folder of a node that was not shut down.
+//! stored once. `golden/NAME.expected` describes the content of the directory, with one line per job
+//! and one for the state hash. `NAME-killed` is the directory of a node that was not shut down.
 //!
 //! `released` was written by the first release. After a change of a format, add a new name and keep
 //! the old ones:
 //!
 //! ```sh
-//! QUORUN_GOLDEN=v2 cargo test -p quorun-consensus -- --ignored write_golden_folder
+//! QUORUN_GOLDEN=v2 cargo test -p quorun-consensus -- --ignored write_golden_directory
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,7 +37,7 @@ fn golden() -> PathBuf {
 
 async fn start(data_dir: &Path) -> (Handle, watch::Sender<BTreeSet<NodeId>>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    // The folder contains the original address. That has no effect, because there are no other
+    // The directory contains the original address. That has no effect, because there are no other
     // nodes.
     let member = Member {
         peer: listener.local_addr().unwrap().to_string(),
@@ -114,7 +114,7 @@ fn take_number(from: &mut &[u8]) -> usize {
     usize::try_from(number).unwrap()
 }
 
-/// Packs a folder into one byte string. Consecutive equal blocks are stored once.
+/// Packs a directory into one byte string. Consecutive equal blocks are stored once.
 fn pack(dir: &Path) -> Vec<u8> {
     let mut packed = Vec::new();
     for path in files(dir) {
@@ -158,8 +158,8 @@ fn unpack(mut packed: &[u8], dir: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "makes a new golden folder; see the head of the file"]
-async fn write_golden_folder() {
+#[ignore = "makes a new golden directory; see the head of the file"]
+async fn write_golden_directory() {
     let name = std::env::var("QUORUN_GOLDEN").expect("QUORUN_GOLDEN: its name");
     let dir = tempfile::tempdir().unwrap();
     let (handle, _) = start(dir.path()).await;
@@ -234,7 +234,7 @@ async fn goes_on(handle: &Handle, eligible: &watch::Sender<BTreeSet<NodeId>>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn folders_of_earlier_versions_are_read() {
+async fn directories_of_earlier_versions_are_read() {
     let mut count = 0;
     for path in files(&golden()) {
         if path.extension().is_none_or(|ext| ext != "data") {
@@ -249,5 +249,5 @@ async fn folders_of_earlier_versions_are_read() {
         handle.shutdown().await;
         count += 1;
     }
-    assert!(count > 0, "there is no golden folder");
+    assert!(count > 0, "there is no golden directory");
 }

@@ -1,6 +1,6 @@
-//! Web console: the built pages of the folder `web`, embedded as compressed files.
+//! Web console: the built pages of the directory `web`, embedded as compressed files.
 //!
-//! `npm run build` in that folder writes the folder `assets` and the list in `files`. Both are
+//! `npm run build` in that directory writes the directory `assets` and the list in `files`. Both are
 //! committed, so that a build of the node does not need npm.
 
 mod files;

@@ -23,7 +23,7 @@ const KEPT: usize = 1024;
 /// The fields of a build's result that jobs use.
 #[derive(Deserialize)]
 pub struct BuildResult {
-    /// Image, variables and working folder.
+    /// Image, variables and working directory.
     pub settings: SessionSettings,
     /// Changes to the image.
     pub checkpoint: Checkpoint,

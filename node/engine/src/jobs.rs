@@ -25,7 +25,7 @@ use futures::Stream;
 use futures::future::BoxFuture;
 use quorun_consensus::{Handle, ReadError};
 use quorun_ledger::{Command, JobFilter, JobPage, QueueBound, Rejection, Reply};
-use quorun_model::job::MACHINE;
+use quorun_model::job::CONTAINER;
 use quorun_model::language::needed;
 use quorun_model::{Job, JobId, JobSpec, JobState, NodeId, Output, Resource};
 use quorun_opaque::OpaqueArc;
@@ -472,9 +472,9 @@ impl Inner {
     /// longer queued.
     async fn waits(&self, job: Job) -> Result<Option<QueueWait>, Error> {
         let found = ledger::read_few(&self.consensus, move |view| {
-            let needs = match job.in_machine() {
+            let needs = match job.in_container() {
                 Some(_) if !job.requires.is_empty() => job.needs_of_language(),
-                Some(_) if job.storage_wait.is_none() => MACHINE.into(),
+                Some(_) if job.storage_wait.is_none() => CONTAINER.into(),
                 _ => job.needs(),
             };
             let waiting_for = waiting_for::waiting_for(&needs, &view.nodes()?);

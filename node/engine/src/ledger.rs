@@ -28,7 +28,7 @@ pub enum Unavailable {
 /// Reasons why a read of the ledger fails.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadFailed {
-    /// The store has failed, or an executor node reaches no member.
+    /// The store has failed, or a worker node reaches no member.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The reading task was cancelled because the node is shutting down.

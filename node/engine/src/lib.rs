@@ -17,7 +17,7 @@
 //!
 //! - `dispatch` passes the ledger's events to the services.
 //! - `worker` executes the attempts that are assigned to this node.
-//! - `session_host` is the interface through which runs and requests reach the machines of sessions.
+//! - `session_host` is the interface through which runs and requests reach the containers of sessions.
 //! - `network` is the proxy through which jobs reach allowed hosts.
 //! - `callbacks` delivers the results of jobs to the URLs that they name.
 //! - `peer_service` answers the requests of other nodes outside the Raft log.
@@ -46,7 +46,7 @@ pub mod end_users;
 pub mod environments;
 pub mod files;
 pub mod hosts;
-pub mod job_executor;
+pub mod job_runner;
 pub mod jobs;
 pub mod keyed_semaphore;
 pub mod languages;

@@ -25,7 +25,7 @@ pub const RUNS_REMOVED_AT_ONCE: u32 = 100;
 const MAX_HOST: usize = 253;
 
 /// Smallest limits that a job may request. Anything lower can only be a mistake. The memory covers
-/// the warden, the folders and an interpreter. With fewer open files or a smaller stack, some
+/// the warden, the directories and an interpreter. With fewer open files or a smaller stack, some
 /// interpreters of the standard image do not start.
 pub const LEAST: Limits = Limits {
     cpu_ms: 1,

@@ -52,7 +52,7 @@ pub struct PeerService {
     pub consensus: Handle,
     /// Image manager. Not set while the node starts.
     pub images: Arc<OnceLock<ImageManager>>,
-    /// Machines of sessions. Not set while the node starts.
+    /// Containers of sessions. Not set while the node starts.
     pub host: Arc<OnceLock<Arc<dyn SessionHost>>>,
     /// Service for copies of files.
     pub files: FilesService,
@@ -119,7 +119,7 @@ impl Peer for PeerService {
         let HeartbeatRequest { report, brief } = request.into_inner();
         let report =
             report.ok_or_else(|| Status::invalid_argument("a heartbeat without a report"))?;
-        let (leader, leading, member, applied, executors) = {
+        let (leader, leading, member, applied, worker_nodes) = {
             let status = self.consensus.status();
             let status = status.borrow();
             let member = status.node(report.id).is_some();
@@ -129,7 +129,7 @@ impl Peer for PeerService {
                 status.leading,
                 member,
                 applied,
-                status.executors.clone(),
+                status.worker_nodes.clone(),
             )
         };
         if from != Some(report.id) || !member {
@@ -137,7 +137,7 @@ impl Peer for PeerService {
                 "a node reports of itself, and only if it is a member",
             ));
         }
-        let is_executor = executors.contains_key(&report.id);
+        let is_worker_node = worker_nodes.contains_key(&report.id);
         if leading {
             // The scheduler may not have noticed yet that this node leads. Without this call, it
             // would discard the report when it does.
@@ -145,7 +145,7 @@ impl Peer for PeerService {
             self.consensus.remember(report.id, report.applied_index);
             self.liveness.received(report);
         }
-        let is_wanted = |node| !brief || !(is_executor || executors.contains_key(&node));
+        let is_wanted = |node| !brief || !(is_worker_node || worker_nodes.contains_key(&node));
         let peers = leading.then(|| self.liveness.reports_of(is_wanted));
         Ok(Response::new(HeartbeatReply {
             leader,

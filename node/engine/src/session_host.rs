@@ -21,7 +21,7 @@ pub enum NoLayer {
     NotHere(NotRun),
 }
 
-/// The machines of the sessions that are live on this node.
+/// The containers of the sessions that are live on this node.
 pub trait SessionHost: Send + Sync {
     /// Gives a run that a released version has stored today's form. Other jobs stay as they are.
     fn convert_released<'a>(
@@ -29,10 +29,10 @@ pub trait SessionHost: Send + Sync {
         spec: &'a mut JobSpec,
     ) -> BoxFuture<'a, Result<(), files::Error>>;
 
-    /// Returns the name of the image of a session's machine.
+    /// Returns the name of the image of a session's container.
     fn image_of(&self, session: Uuid) -> Option<String>;
 
-    /// Carries out a run in the machine of its session.
+    /// Carries out a run in the container of its session.
     fn execute(
         &self,
         task: Task,
@@ -49,7 +49,7 @@ pub trait SessionHost: Send + Sync {
         image: &'a str,
     ) -> BoxFuture<'a, Result<JobLayer, NoLayer>>;
 
-    /// Answers another node's request to a machine.
+    /// Answers another node's request to a container.
     fn serve_peer(
         &self,
         request: tonic::Streaming<MachineBytes>,

@@ -1,6 +1,6 @@
 //! Files of clients on the disk of a node, by the SHA-256 of their content.
 //!
-//! This crate knows one folder. Which files belong into it is decided by the engine, from the
+//! This crate knows one directory. Which files belong into it is decided by the engine, from the
 //! records of the ledger.
 //!
 //! - `store` is the handle: it knows which files are there, opens and removes them.

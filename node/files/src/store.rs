@@ -1,4 +1,4 @@
-//! The folder with the files, and what is in it.
+//! The directory with the files, and what is in it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -31,7 +31,7 @@ pub struct FileStore {
 
 #[derive(Debug)]
 pub(crate) struct Inner {
-    folder: PathBuf,
+    directory: PathBuf,
     /// Space on the disk that must remain free, in bytes.
     keep_free: u64,
     /// Never locked during I/O, so that a stalled disk blocks only those who use it.
@@ -88,15 +88,15 @@ impl Entry {
 }
 
 impl FileStore {
-    /// Opens the store in `folder`, which is created if it does not exist. Removes what interrupted
+    /// Opens the store in `directory`, which is created if it does not exist. Removes what interrupted
     /// uploads have left. Uploads fail if they would leave less than `keep_free` bytes of free space.
     ///
     /// # Errors
-    /// Returns an error if the folder cannot be read or written.
-    pub fn open(folder: &Path, keep_free: u64) -> io::Result<Self> {
-        fs::create_dir_all(folder)?;
+    /// Returns an error if the directory cannot be read or written.
+    pub fn open(directory: &Path, keep_free: u64) -> io::Result<Self> {
+        fs::create_dir_all(directory)?;
         let mut files = BTreeMap::new();
-        for entry in fs::read_dir(folder)? {
+        for entry in fs::read_dir(directory)? {
             let entry = entry?;
             let name = entry.file_name();
             let name = name.to_string_lossy();
@@ -116,7 +116,7 @@ impl FileStore {
         }
         Ok(Self {
             inner: Arc::new(Inner {
-                folder: folder.to_owned(),
+                directory: directory.to_owned(),
                 keep_free,
                 files: Mutex::new(files),
                 naming: Mutex::default(),
@@ -144,12 +144,12 @@ impl FileStore {
     }
 
     fn path(&self, hash: FileHash) -> PathBuf {
-        self.inner.folder.join(hash.to_string())
+        self.inner.directory.join(hash.to_string())
     }
 
     pub(crate) fn temporary(&self) -> PathBuf {
         let number = self.inner.next.fetch_add(1, Ordering::Relaxed);
-        self.inner.folder.join(format!("{TEMPORARY}{number}"))
+        self.inner.directory.join(format!("{TEMPORARY}{number}"))
     }
 
     /// Returns whether an undamaged copy of the file is here.
@@ -258,9 +258,9 @@ impl FileStore {
         let store = self.clone();
         let opened = blocking(move || {
             let opened = Reader::open(&path, operations);
-            // Without its folder, a file is not lost: both can come back.
+            // Without its directory, a file is not lost: both can come back.
             if opened.is_err() {
-                store.check_folder()?;
+                store.check_directory()?;
             }
             opened
         });
@@ -352,22 +352,22 @@ impl FileStore {
             fs::rename(path, self.path(hash))?;
             self.files().insert(hash, Entry::new(size));
         }
-        File::open(&self.inner.folder)?.sync_all()
+        File::open(&self.inner.directory)?.sync_all()
     }
 
-    /// Returns an error, and records it as a failure, if the folder is gone. Blocks the thread.
-    fn check_folder(&self) -> io::Result<()> {
-        if self.inner.folder.is_dir() {
+    /// Returns an error, and records it as a failure, if the directory is gone. Blocks the thread.
+    fn check_directory(&self) -> io::Result<()> {
+        if self.inner.directory.is_dir() {
             return Ok(());
         }
-        let what = format!("the directory {} is gone", self.inner.folder.display());
+        let what = format!("the directory {} is gone", self.inner.directory.display());
         self.observed(|| Err(io::Error::other(what)))
     }
 
     /// Returns an error if the disk has too little free space. Blocks the thread.
     pub(crate) fn check_free_space(&self) -> io::Result<()> {
-        self.check_folder()?;
-        let disk = rustix::fs::statvfs(&self.inner.folder)?;
+        self.check_directory()?;
+        let disk = rustix::fs::statvfs(&self.inner.directory)?;
         if disk.f_bavail.saturating_mul(disk.f_frsize) < self.inner.keep_free {
             return Err(io::ErrorKind::StorageFull.into());
         }
@@ -375,8 +375,8 @@ impl FileStore {
     }
 }
 
-/// Takes over the files of another store, which is not open, into a new folder. They share the space
-/// on the disk if both folders are on one file system. Blocks the thread.
+/// Takes over the files of another store, which is not open, into a new directory. They share the space
+/// on the disk if both directories are on one file system. Blocks the thread.
 ///
 /// # Errors
 /// Returns an error if a file can neither be linked nor copied.

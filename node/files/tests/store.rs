@@ -49,8 +49,8 @@ async fn read(reader: &Reader, mut from: u64) -> std::io::Result<Vec<u8>> {
     }
 }
 
-fn names(folder: &Path) -> Vec<String> {
-    let entries = std::fs::read_dir(folder).unwrap();
+fn names(directory: &Path) -> Vec<String> {
+    let entries = std::fs::read_dir(directory).unwrap();
     let mut names: Vec<_> = entries
         .map(|entry| entry.unwrap().file_name().into_string().unwrap())
         .collect();
@@ -58,23 +58,23 @@ fn names(folder: &Path) -> Vec<String> {
     names
 }
 
-/// Waits until the folder contains only these files. Dropped uploads are removed in the background.
-async fn only(folder: &Path, expected: &[FileHash]) {
+/// Waits until the directory contains only these files. Dropped uploads are removed in the background.
+async fn only(directory: &Path, expected: &[FileHash]) {
     let mut expected: Vec<_> = expected.iter().map(ToString::to_string).collect();
     expected.sort();
     for _ in 0..2_000 {
-        if names(folder) == expected {
+        if names(directory) == expected {
             return;
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    assert_eq!(names(folder), expected);
+    assert_eq!(names(directory), expected);
 }
 
 #[tokio::test]
 async fn any_range_of_a_file_can_be_read_also_after_a_restart() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = FileStore::open(folder.path(), 0).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let store = FileStore::open(directory.path(), 0).unwrap();
     let mut all = Vec::new();
     for length in [0, 1, 65_536, 3_000_001] {
         let content = content(length as u64, length);
@@ -82,9 +82,9 @@ async fn any_range_of_a_file_can_be_read_also_after_a_restart() {
         assert_eq!(hash, hash_of(&content));
         all.push((hash, content));
     }
-    std::fs::write(folder.path().join("tmp-7"), "half an upload").unwrap();
-    std::fs::write(folder.path().join("notes.txt"), "of an operator").unwrap();
-    let store = FileStore::open(folder.path(), 0).unwrap();
+    std::fs::write(directory.path().join("tmp-7"), "half an upload").unwrap();
+    std::fs::write(directory.path().join("notes.txt"), "of an operator").unwrap();
+    let store = FileStore::open(directory.path(), 0).unwrap();
     assert_eq!(store.totals().files, 4);
     assert_eq!(store.totals().bytes, 3_065_538);
     for (hash, content) in &all {
@@ -97,15 +97,15 @@ async fn any_range_of_a_file_can_be_read_also_after_a_restart() {
         }
         store.check(*hash, |_| async {}).await.unwrap();
     }
-    let left = names(folder.path());
+    let left = names(directory.path());
     assert!(left.contains(&"notes.txt".to_owned()), "{left:?}");
     assert_eq!(left.len(), 5, "{left:?}");
 }
 
 #[tokio::test]
 async fn wrong_hash_and_interrupted_upload_leave_nothing() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = FileStore::open(folder.path(), 0).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let store = FileStore::open(directory.path(), 0).unwrap();
     let content = content(1, 2_000_000);
     let other = hash_of(b"other");
     match upload(&store, &content, Some(other)).await {
@@ -117,32 +117,32 @@ async fn wrong_hash_and_interrupted_upload_leave_nothing() {
     interrupted.write(content.slice(..10)).await.unwrap();
     drop(interrupted);
     drop(store.upload().await.unwrap());
-    only(folder.path(), &[]).await;
+    only(directory.path(), &[]).await;
     assert!(store.list().is_empty());
     assert!(store.open_file(other).await.unwrap().is_none());
 }
 
 #[tokio::test]
 async fn full_disk_rejects_uploads_and_keeps_the_rest() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = FileStore::open(folder.path(), 0).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let store = FileStore::open(directory.path(), 0).unwrap();
     let content = content(1, 1_000);
     let hash = upload(&store, &content, None).await.unwrap();
-    let full = FileStore::open(folder.path(), u64::MAX).unwrap();
+    let full = FileStore::open(directory.path(), u64::MAX).unwrap();
     let error = upload(&full, &content, None).await.unwrap_err();
     assert!(matches!(error, UploadError::Full), "{error}");
-    only(folder.path(), &[hash]).await;
+    only(directory.path(), &[hash]).await;
     let reader = full.open_file(hash).await.unwrap().unwrap();
     assert!(read(&reader, 0).await.unwrap() == content);
 }
 
 #[tokio::test]
 async fn damage_is_found_and_an_upload_repairs_it() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = FileStore::open(folder.path(), 0).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let store = FileStore::open(directory.path(), 0).unwrap();
     let content = content(2, 400_000);
     let hash = upload(&store, &content, None).await.unwrap();
-    let path = folder.path().join(hash.to_string());
+    let path = directory.path().join(hash.to_string());
     let good = std::fs::read(&path).unwrap();
     for place in [0, 399_999, 400_000, good.len() - 1] {
         let mut bad = good.clone();
@@ -167,14 +167,14 @@ async fn damage_is_found_and_an_upload_repairs_it() {
     std::fs::remove_file(&path).unwrap();
     store.check(hash, |_| async {}).await.unwrap_err();
     std::fs::write(&path, "short").unwrap();
-    assert!(!FileStore::open(folder.path(), 0).unwrap().has(hash));
-    only(folder.path(), &[]).await;
+    assert!(!FileStore::open(directory.path(), 0).unwrap().has(hash));
+    only(directory.path(), &[]).await;
 }
 
 #[tokio::test]
 async fn uploads_of_the_same_file_at_once_all_succeed() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = FileStore::open(folder.path(), 0).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let store = FileStore::open(directory.path(), 0).unwrap();
     let content = content(3, 1_500_000);
     let uploads = (0..8).map(|_| {
         let (store, content) = (store.clone(), content.clone());
@@ -184,15 +184,15 @@ async fn uploads_of_the_same_file_at_once_all_succeed() {
     for upload in uploads {
         assert_eq!(upload.await.unwrap(), hash_of(&content));
     }
-    only(folder.path(), &[hash_of(&content)]).await;
+    only(directory.path(), &[hash_of(&content)]).await;
     store.check(hash_of(&content), |_| async {}).await.unwrap();
     assert_eq!(store.totals().files, 1);
 }
 
 #[tokio::test]
 async fn least_recently_used_file_is_surplus() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = FileStore::open(folder.path(), 0).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let store = FileStore::open(directory.path(), 0).unwrap();
     let mut files = Vec::new();
     for seed in 0..3 {
         let content = content(seed, 1_000);
@@ -208,8 +208,8 @@ async fn least_recently_used_file_is_surplus() {
 
 #[tokio::test]
 async fn recent_uploads_are_not_removed() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = FileStore::open(folder.path(), 0).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let store = FileStore::open(directory.path(), 0).unwrap();
     let content = content(4, 300_000);
     let hash = upload(&store, &content, None).await.unwrap();
     let reader = store.open_file(hash).await.unwrap().unwrap();
@@ -217,20 +217,20 @@ async fn recent_uploads_are_not_removed() {
     assert!(store.renew(hash));
     assert!(store.remove(hash, Duration::ZERO).await.unwrap());
     assert!(store.remove(hash, Duration::ZERO).await.unwrap(), "again");
-    only(folder.path(), &[]).await;
+    only(directory.path(), &[]).await;
     assert!(read(&reader, 0).await.unwrap() == content, "it was open");
 }
 
 #[tokio::test]
 async fn output_is_rescued_when_the_disk_fails_halfway() {
     let dir = tempfile::tempdir().unwrap();
-    let folder = dir.path().join("files");
-    let store = FileStore::open(&folder, 0).unwrap();
+    let directory = dir.path().join("files");
+    let store = FileStore::open(&directory, 0).unwrap();
     let content = content(9, 900_000);
     let mut output = store.upload_or_rescue().await.unwrap();
     output.write(content.slice(..300_000)).await.unwrap();
     output.write(content.slice(300_000..600_000)).await.unwrap();
-    std::fs::remove_dir_all(&folder).unwrap();
+    std::fs::remove_dir_all(&directory).unwrap();
     output.write(content.slice(600_000..)).await.unwrap();
     let (hash, _) = output.finish(None).await.unwrap();
 
@@ -242,8 +242,8 @@ async fn output_is_rescued_when_the_disk_fails_halfway() {
 
 #[tokio::test]
 async fn memory_is_bounded_and_forgets_removed_files() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = FileStore::open(folder.path(), 0).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let store = FileStore::open(directory.path(), 0).unwrap();
     let large = Bytes::from(vec![0; quorun_files::LARGEST_IN_MEMORY as usize]);
     let mut kept = Vec::new();
     for seed in 0..12 {
@@ -263,11 +263,11 @@ async fn memory_is_bounded_and_forgets_removed_files() {
 
 #[tokio::test]
 async fn hanging_read_is_seen() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = FileStore::open(folder.path(), 0).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let store = FileStore::open(directory.path(), 0).unwrap();
     let hash = upload(&store, &content(1, 10), None).await.unwrap();
     // Opening a pipe waits for its writer.
-    let path = folder.path().join(hash.to_string());
+    let path = directory.path().join(hash.to_string());
     std::fs::remove_file(&path).unwrap();
     let made = std::process::Command::new("mkfifo").arg(&path).status();
     assert!(made.unwrap().success());

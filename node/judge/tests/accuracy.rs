@@ -5,10 +5,10 @@
 //! prints the figures.
 //!
 //! The image does not contain GNU time, so a few lines of C (`bare`: fork, exec, wait4) replace it.
-//! If the machine has GNU time, a test compares the two.
+//! If the host has GNU time, a test compares the two.
 //!
 //! - Memory is compared with that of the program run bare, in an idle container of the same image.
-//! - CPU time depends on what else the machine does, so both figures are taken from the same run.
+//! - CPU time depends on what else the host does, so both figures are taken from the same run.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -127,30 +127,30 @@ const ALL: [Shape; 9] = [
 
 /// The compiled programs.
 struct Programs {
-    folder: TempDir,
+    directory: TempDir,
     shapes: Bytes,
 }
 
 impl Programs {
     fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         for (name, source) in [("bare", BARE), ("shapes", SHAPES)] {
-            let file = folder.path().join(format!("{name}.c"));
+            let file = directory.path().join(format!("{name}.c"));
             fs::write(&file, source).unwrap();
             let output = Command::new("gcc")
                 .args(["-O1", "-static", "-o"])
-                .arg(folder.path().join(name))
+                .arg(directory.path().join(name))
                 .arg(&file)
                 .output()
                 .unwrap();
             assert!(output.status.success(), "{output:?}");
         }
-        let shapes = fs::read(folder.path().join("shapes")).unwrap().into();
-        Self { folder, shapes }
+        let shapes = fs::read(directory.path().join("shapes")).unwrap().into();
+        Self { directory, shapes }
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.directory.path().join(name)
     }
 
     fn task(&self, shape: &Shape) -> Task {
@@ -221,7 +221,7 @@ trait Bare {
     }
 }
 
-/// Runs programs on this machine.
+/// Runs programs on this host.
 struct Here<'a>(&'a Programs);
 
 impl Bare for Here<'_> {
@@ -244,7 +244,7 @@ impl Bare for Here<'_> {
 /// dropped.
 struct Container {
     id: String,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Container {
@@ -260,7 +260,7 @@ impl Container {
         ]);
         let container = Self {
             id,
-            folder: tempfile::tempdir().unwrap(),
+            directory: tempfile::tempdir().unwrap(),
         };
         container.put(&programs.path("bare"));
         container.put(&programs.path("shapes"));
@@ -292,7 +292,7 @@ impl Bare for Container {
     }
 
     fn python(&self, source: &str) -> PathBuf {
-        let file = self.folder.path().join("main.py");
+        let file = self.directory.path().join("main.py");
         fs::write(&file, source).unwrap();
         self.put(&file);
         "/opt/main.py".into()
@@ -300,8 +300,8 @@ impl Bare for Container {
 }
 
 /// Runs a task. Returns the usage that Quorun reports, and the task's output.
-async fn execute(executor: &Judge, task: Task) -> (Usage, String) {
-    let result = common::run(executor, task).await;
+async fn execute(judge: &Judge, task: Task) -> (Usage, String) {
+    let result = common::run(judge, task).await;
     assert_eq!(result.outcome.verdict, Verdict::Accepted, "{result:?}");
     let usage = Usage {
         memory_kb: result.outcome.memory_kb as f64,
@@ -313,7 +313,7 @@ async fn execute(executor: &Judge, task: Task) -> (Usage, String) {
     )
 }
 
-async fn compare(executor: &Judge, programs: &Programs, bare: &impl Bare) {
+async fn compare(judge: &Judge, programs: &Programs, bare: &impl Bare) {
     let mut table = format!(
         "{:42} {:>9} {:>9} {:>7}   {:>9} {:>9} {:>7}\n",
         "program", "bare KiB", "Quorun", "", "time's ms", "Quorun", ""
@@ -321,9 +321,9 @@ async fn compare(executor: &Judge, programs: &Programs, bare: &impl Bare) {
     let mut far = Vec::new();
     for shape in &ALL {
         let alone = bare.run(shape);
-        let (ours, _) = execute(executor, programs.task(shape)).await;
+        let (ours, _) = execute(judge, programs.task(shape)).await;
         let (memory, memory_is_near) = ours.memory_beyond(alone);
-        let (same_run, printed) = execute(executor, programs.measured(shape)).await;
+        let (same_run, printed) = execute(judge, programs.measured(shape)).await;
         let measured = Usage::parse(&printed);
         let (cpu, cpu_is_near) = same_run.cpu_beyond(measured);
         let cpu = cpu.map_or_else(String::new, |cpu| format!("{cpu:+.1}%"));
@@ -353,22 +353,22 @@ async fn compare(executor: &Judge, programs: &Programs, bare: &impl Bare) {
 #[test]
 fn figures_of_containers_are_those_of_the_bare_programs() {
     require_docker();
-    let folder = tempfile::tempdir().unwrap();
-    let options = common::options(Executor::Docker, folder.path().to_path_buf());
-    common::with_executor(options, |executor| async move {
+    let directory = tempfile::tempdir().unwrap();
+    let options = common::options(Executor::Docker, directory.path().to_path_buf());
+    common::with_judge(options, |judge| async move {
         let programs = Programs::new();
         let bare = Container::new(&programs);
-        compare(&executor, &programs, &bare).await;
+        compare(&judge, &programs, &bare).await;
     });
 }
 
 #[test]
 fn figures_of_plain_processes_are_those_of_the_bare_programs() {
-    let folder = tempfile::tempdir().unwrap();
-    let options = common::options(Executor::Process, folder.path().to_path_buf());
-    common::with_executor(options, |executor| async move {
+    let directory = tempfile::tempdir().unwrap();
+    let options = common::options(Executor::Process, directory.path().to_path_buf());
+    common::with_judge(options, |judge| async move {
         let programs = Programs::new();
-        compare(&executor, &programs, &Here(&programs)).await;
+        compare(&judge, &programs, &Here(&programs)).await;
     });
 }
 

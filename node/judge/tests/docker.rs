@@ -33,14 +33,14 @@ mod network {
 
     #[test]
     fn internet_sockets_are_limited() {
-        super::with(|executor| async move {
+        super::with(|judge| async move {
             // No process has too many.
             let source = "for child in range(5):\n\
                 \x20 if not os.fork(): break\n\
                 held = [socket.socket() for _ in range(250)]\n\
                 for one in held: one.listen()\n\
                 __import__('time').sleep(60)\n";
-            let result = common::run(&executor, connected(source, echo().0)).await;
+            let result = common::run(&judge, connected(source, echo().0)).await;
             assert_eq!(result.outcome.verdict, Verdict::RuntimeError, "{result:?}");
             let message = result.outcome.message.unwrap();
             assert!(message.contains("1024 internet sockets"), "{message}");
@@ -54,9 +54,9 @@ fn sandbox_has_minimal_permissions() {
     let seen = labels.clone();
     with_options(
         move |options| *seen.lock().unwrap() = Some(options.labels.clone()),
-        move |executor| async move {
+        move |judge| async move {
             let labels = labels.lock().unwrap().clone().unwrap();
-            common::sandboxes(&executor, |counts| counts["warm"] == 1).await;
+            common::sandboxes(&judge, |counts| counts["warm"] == 1).await;
             let id = containers(&labels).pop().unwrap();
             let field = |format: &str| docker(&["inspect", "--format", format, &id]);
             assert_eq!(field("{{.HostConfig.Privileged}}"), "false");
@@ -75,7 +75,7 @@ fn sandbox_has_minimal_permissions() {
             assert_eq!(field("{{.HostConfig.Binds}}"), "[]");
             assert_eq!(field("{{len .HostConfig.Devices}}"), "0");
             let mounts = field("{{range .Mounts}}{{.Type}} {{.Destination}} {{.RW}};{{end}}");
-            // A node that is not root adds the folder of its sockets.
+            // A node that is not root adds the directory of its sockets.
             let mounts = mounts.replace("bind /.quorun/private/node false;", "");
             assert_eq!(mounts, "volume /.quorun false;");
             assert_eq!(
@@ -94,7 +94,7 @@ fn sandbox_has_minimal_permissions() {
 
 #[test]
 fn job_runs_unprivileged_as_separate_user() {
-    with(|executor| async move {
+    with(|judge| async move {
         let source = "id -u; id -G; \
             grep -E '^(CapEff|CapPrm|CapInh|CapAmb|NoNewPrivs|Seccomp):' /proc/self/status | tr -d '\\t'; \
             cat /proc/self/oom_score_adj; ulimit -c; \
@@ -103,7 +103,7 @@ fn job_runs_unprivileged_as_separate_user() {
             kill -9 1 2>/dev/null && echo killed; \
             touch /x /.quorun/x /etc/x 2>/dev/null && echo written; \
             ls /sys/class/net; exit 0";
-        let result = common::run(&executor, common::task(common::bash(), source)).await;
+        let result = common::run(&judge, common::task(common::bash(), source)).await;
         let text = String::from_utf8(result.output.stdout.to_vec()).unwrap();
         let lines: Vec<&str> = text.lines().collect();
         let uid: u32 = lines[0].parse().unwrap();
@@ -117,14 +117,14 @@ fn job_runs_unprivileged_as_separate_user() {
             lines[2..].join(" ").replace("0000000000000000", "0"),
             expected
         );
-        let next = common::run(&executor, common::task(common::bash(), "id -u")).await;
+        let next = common::run(&judge, common::task(common::bash(), "id -u")).await;
         assert_ne!(next.output.stdout, format!("{uid}\n"));
     });
 }
 
 #[test]
 fn terminal_is_isolated_and_removed() {
-    with(|executor| async move {
+    with(|judge| async move {
         let source = "import fcntl, os, termios, time\n\
             def tries(what, call):\n  try:\n    call()\n    print(what, 'done', flush=True)\n\
             \x20 except OSError as error:\n    print(what, error.errno, flush=True)\n\
@@ -149,7 +149,7 @@ fn terminal_is_isolated_and_removed() {
         });
         let reads = async { while common::next_output(&mut chunks).await.is_some() {} };
         streams.interaction = Some(interaction);
-        let job = executor.execute(common::with_work(task), streams, CancellationToken::new());
+        let job = judge.execute(common::with_work(task), streams, CancellationToken::new());
         let (result, ()) = tokio::join!(job, reads);
         let result = result.unwrap();
         let printed = String::from_utf8_lossy(&result.output.stdout);
@@ -164,31 +164,31 @@ fn terminal_is_isolated_and_removed() {
         // The background process that kept the terminal open did not prolong the run.
         assert_eq!(result.outcome.verdict, Verdict::Accepted, "{result:?}");
         let source = "ls /dev/pts; ls /proc/*/exe 2>/dev/null | grep -c python; tty; exit 0";
-        let next = common::run(&executor, common::task(common::bash(), source)).await;
+        let next = common::run(&judge, common::task(common::bash(), source)).await;
         common::assert_prints(&next, b"ptmx\n0\nnot a tty\n");
     });
 }
 
 #[test]
 fn process_pools_work_and_are_removed() {
-    with(|executor| async move {
+    with(|judge| async move {
         let source = "import concurrent.futures, multiprocessing, os\n\
             from multiprocessing.shared_memory import SharedMemory\n\
             with concurrent.futures.ProcessPoolExecutor(2) as pool:\n  one = list(pool.map(abs, [-1, -2]))\n\
             queue = multiprocessing.Queue()\nqueue.put(3)\n\
             left = SharedMemory(create=True, size=100, name='left')\nleft.buf[0] = 1\n\
             print(one, queue.get(), os.path.exists('/dev/shm/left'), flush=True)\nos._exit(0)\n";
-        let result = common::run(&executor, common::task(common::python(), source)).await;
+        let result = common::run(&judge, common::task(common::python(), source)).await;
         common::assert_prints(&result, b"[1, 2] 3 True\n");
-        let next = common::run(&executor, common::task(common::bash(), "ls -A /dev/shm")).await;
+        let next = common::run(&judge, common::task(common::bash(), "ls -A /dev/shm")).await;
         common::assert_prints(&next, b"");
-        assert_eq!(executor.sandboxes()["discarded"], 0);
+        assert_eq!(judge.sandboxes()["discarded"], 0);
     });
 }
 
 #[test]
 fn socket_buffers_are_released() {
-    with(|executor| async move {
+    with(|judge| async move {
         // Two sockets, each in flight over the other, with files that use almost two thirds of the
         // memory. No process needs to hold any of them.
         let source = "import array, os, socket\n\
@@ -198,12 +198,12 @@ fn socket_buffers_are_released() {
               array.array('i', files + [one.fileno() for one in ends]))])\n\
             print('in flight')\n";
         for _ in 0..6 {
-            let result = common::run(&executor, common::task(common::python(), source)).await;
+            let result = common::run(&judge, common::task(common::python(), source)).await;
             common::assert_prints(&result, b"in flight\n");
         }
         // gVisor never collects such sockets, so their sandboxes are replaced.
         assert_eq!(
-            executor.sandboxes()["discarded"] > 0,
+            judge.sandboxes()["discarded"] > 0,
             quorun_harness::is_gvisor()
         );
     });
@@ -211,8 +211,8 @@ fn socket_buffers_are_released() {
 
 #[test]
 fn files_in_flight_on_sockets_are_released() {
-    with(|executor| async move {
-        // A deleted file that uses most of the folder's capacity, in flight over a socket that is
+    with(|judge| async move {
+        // A deleted file that uses most of the directory's capacity, in flight over a socket that is
         // itself in flight over the same connection.
         let source = "import array, os, socket\n\
             ends = socket.socketpair()\nfile = os.open('x', os.O_RDWR | os.O_CREAT)\n\
@@ -223,16 +223,16 @@ fn files_in_flight_on_sockets_are_released() {
         // The next job checks the free space at once, possibly before the kernel has collected such
         // files by itself.
         let probe = "stat -f -c '%f %d' . /tmp /dev/shm";
-        let free = common::run(&executor, common::task(common::bash(), probe)).await;
+        let free = common::run(&judge, common::task(common::bash(), probe)).await;
         for _ in 0..6 {
-            let result = common::run(&executor, common::task(common::python(), source)).await;
+            let result = common::run(&judge, common::task(common::python(), source)).await;
             common::assert_prints(&result, b"in flight\n");
-            let next = common::run(&executor, common::task(common::bash(), probe)).await;
+            let next = common::run(&judge, common::task(common::bash(), probe)).await;
             common::assert_prints(&next, &free.output.stdout);
         }
         // gVisor never collects such sockets, so their sandboxes are replaced.
         assert_eq!(
-            executor.sandboxes()["discarded"] > 0,
+            judge.sandboxes()["discarded"] > 0,
             quorun_harness::is_gvisor()
         );
     });
@@ -260,12 +260,12 @@ fn image_health_check_is_disabled() {
         },
         {
             let image = image.clone();
-            move |executor| async move {
+            move |judge| async move {
                 let mut language = common::bash();
                 language.image = image;
                 language.env = [("OWN".to_owned(), "language".to_owned())].into();
                 let source = "env | grep -vE '^(PATH|PWD|SHLVL|_)=' | sort";
-                let result = common::run(&executor, common::task(language, source)).await;
+                let result = common::run(&judge, common::task(language, source)).await;
                 let expected = b"HOME=/box\nLANG=C\nLOGNAME=quorun\nOWN=language\nTMPDIR=/tmp\n\
                     TOOL_HOME=/opt/tool\nUSER=quorun\n";
                 common::assert_prints(&result, expected);
@@ -280,13 +280,13 @@ fn image_health_check_is_disabled() {
 }
 
 #[test]
-fn full_folders_do_not_break_sandbox() {
-    with(|executor| async move {
+fn full_directories_do_not_break_sandbox() {
+    with(|judge| async move {
         let source = "cat /dev/zero > a; cat /dev/zero > $TMPDIR/b; cat /dev/zero > $TMPDIR/c; \
                       [ -s a ] && [ -s $TMPDIR/b ] && exit 5";
-        let result = common::run(&executor, common::task(common::bash(), source)).await;
+        let result = common::run(&judge, common::task(common::bash(), source)).await;
         assert_eq!(result.outcome.exit_code, Some(5), "{result:?}");
-        let next = common::run(&executor, common::task(common::bash(), "ls -A . $TMPDIR")).await;
+        let next = common::run(&judge, common::task(common::bash(), "ls -A . $TMPDIR")).await;
         common::assert_prints(&next, b".:\nmain\n\n/tmp:\n");
     });
 }
@@ -297,13 +297,13 @@ fn externally_removed_sandbox_is_replaced() {
     let seen = labels.clone();
     with_options(
         move |options| *seen.lock().unwrap() = Some(options.labels.clone()),
-        move |executor| async move {
+        move |judge| async move {
             let labels = labels.lock().unwrap().clone().unwrap();
-            common::sandboxes(&executor, |counts| counts["warm"] == 1).await;
+            common::sandboxes(&judge, |counts| counts["warm"] == 1).await;
             for id in containers(&labels) {
                 docker(&["rm", "-f", &id]);
             }
-            let result = common::run(&executor, common::task(common::bash(), "echo on")).await;
+            let result = common::run(&judge, common::task(common::bash(), "echo on")).await;
             common::assert_prints(&result, b"on\n");
         },
     );
@@ -315,12 +315,12 @@ fn retried_job_does_not_repeat_output() {
     let seen = labels.clone();
     with_options(
         move |options| *seen.lock().unwrap() = Some(options.labels.clone()),
-        move |executor| async move {
+        move |judge| async move {
             let labels = labels.lock().unwrap().clone().unwrap();
             let (streams, mut chunks) = common::followed();
             // Long enough for the sandbox to be removed in the meantime.
             let task = common::task(common::bash(), "echo started; sleep 5; echo ended");
-            let job = executor.execute(common::with_work(task), streams, CancellationToken::new());
+            let job = judge.execute(common::with_work(task), streams, CancellationToken::new());
             let remove = async {
                 let mut seen = common::next_output(&mut chunks)
                     .await
@@ -339,33 +339,33 @@ fn retried_job_does_not_repeat_output() {
             let (result, seen) = tokio::join!(job, remove);
             common::assert_prints(&result.unwrap(), b"started\nended\n");
             assert_eq!(seen, b"started\nended\n");
-            assert!(executor.sandboxes()["discarded"] >= 1);
+            assert!(judge.sandboxes()["discarded"] >= 1);
         },
     );
 }
 
-#[test(needs = quorun_harness::linux("gVisor mounts a folder over a file"))]
-fn unusable_image_leaves_the_executor_ready() {
-    with(|executor| async move {
+#[test(needs = quorun_harness::linux("gVisor mounts a directory over a file"))]
+fn unusable_image_leaves_the_judge_ready() {
+    with(|judge| async move {
         // Its `/box` is a file, so no container starts.
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join("box"), "").unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("box"), "").unwrap();
         let packed = std::process::Command::new("tar")
             .args(["cf", "image.tar", "box"])
-            .current_dir(&folder)
+            .current_dir(&directory)
             .status();
         assert!(packed.unwrap().success());
         let image = format!("quorun-test/unusable:{}", std::process::id());
         docker(&[
             "import",
-            folder.path().join("image.tar").to_str().unwrap(),
+            directory.path().join("image.tar").to_str().unwrap(),
             &image,
         ]);
 
-        let health = executor.health();
+        let health = judge.health();
         let mut task = common::task(common::bash(), "true");
         task.language.image.clone_from(&image);
-        let reason = common::given_back(&executor, task).await;
+        let reason = common::given_back(&judge, task).await;
         docker(&["rmi", "-f", &image]);
         assert!(reason.contains("/box"), "{reason}");
         assert!(!health.has_changed().unwrap(), "{:?}", health.borrow());
@@ -377,8 +377,8 @@ fn lock_of_a_dead_node_delays_no_start() {
     let (sender, volumes) = std::sync::mpsc::channel();
     common::docker::with_labels(
         |_| {},
-        |executor, labels| async move {
-            common::sandboxes(&executor, |counts| counts["warm"] == 1).await;
+        |judge, labels| async move {
+            common::sandboxes(&judge, |counts| counts["warm"] == 1).await;
             let id = containers(&labels).pop().unwrap();
             sender
                 .send(docker(&[
@@ -404,8 +404,8 @@ fn lock_of_a_dead_node_delays_no_start() {
         assert!(began.elapsed() < common::TIMEOUT, "{lock} is taken");
     }
 
-    with(|executor| async move {
-        let result = common::run(&executor, common::task(common::bash(), "echo on")).await;
+    with(|judge| async move {
+        let result = common::run(&judge, common::task(common::bash(), "echo on")).await;
         // This fails if the executor has waited for the lock, and broken it.
         docker(&["rm", &lock]);
         common::assert_prints(&result, b"on\n");
@@ -414,15 +414,15 @@ fn lock_of_a_dead_node_delays_no_start() {
 
 #[test]
 fn missing_image_is_reported() {
-    with(|executor| async move {
+    with(|judge| async move {
         let mut task = common::task(common::bash(), "echo on");
         task.language.image = "quorun/no-such-image:1".into();
-        let result = common::run(&executor, task).await;
+        let result = common::run(&judge, task).await;
         assert_eq!(result.outcome.verdict, Verdict::InternalError);
         let message = result.outcome.message.unwrap();
         assert!(message.contains("quorun/no-such-image:1"), "{message}");
         assert!(message.contains("quorun images"), "{message}");
-        let next = common::run(&executor, common::task(common::bash(), "echo on")).await;
+        let next = common::run(&judge, common::task(common::bash(), "echo on")).await;
         common::assert_prints(&next, b"on\n");
     });
 }
@@ -431,11 +431,11 @@ fn missing_image_is_reported() {
 fn sandbox_is_replaced_at_job_limit() {
     with_options(
         |options| options.max_jobs_per_sandbox = Some(1),
-        |executor| async move {
+        |judge| async move {
             for served in 1..=3 {
-                let result = common::run(&executor, common::task(common::bash(), "echo on")).await;
+                let result = common::run(&judge, common::task(common::bash(), "echo on")).await;
                 common::assert_prints(&result, b"on\n");
-                common::sandboxes(&executor, |counts| {
+                common::sandboxes(&judge, |counts| {
                     counts["discarded"] == served && counts["warm"] == 1
                 })
                 .await;
@@ -467,11 +467,11 @@ fn orphans_of_older_incarnation_are_removed() {
                 "true",
             ]);
         },
-        move |executor| async move {
+        move |judge| async move {
             let labels = labels.lock().unwrap().clone().unwrap();
             let orphan = left.lock().unwrap().clone();
             assert!(!orphan.is_empty());
-            common::sandboxes(&executor, |counts| counts["warm"] == 1).await;
+            common::sandboxes(&judge, |counts| counts["warm"] == 1).await;
             assert!(!containers(&labels).contains(&orphan));
         },
     );
@@ -488,12 +488,12 @@ fn image_with_single_static_program_works() {
         },
         {
             let image = image.clone();
-            move |executor| async move {
+            move |judge| async move {
                 let mut language = common::language("static", None, &["/hello"]);
                 language.image = image;
                 let mut task = common::task(language, "");
                 task.spec.limits.memory_kb = 64 << 10;
-                common::assert_prints(&common::run(&executor, task).await, b"hi\n");
+                common::assert_prints(&common::run(&judge, task).await, b"hi\n");
             }
         },
     );
@@ -503,19 +503,19 @@ fn image_with_single_static_program_works() {
 #[test]
 fn three_nodes_start_at_once() {
     require_docker();
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
         let nodes = (0..3).map(|_| {
-            let options = common::options(Executor::Docker, folder.path().to_path_buf());
+            let options = common::options(Executor::Docker, directory.path().to_path_buf());
             let labels = options.labels.clone();
             async move {
-                let (executor, upkeep) = quorun_judge::start(options).unwrap();
+                let (judge, upkeep) = quorun_judge::start(options).unwrap();
                 let upkeep = tokio::spawn(upkeep);
-                common::ready(&executor).await;
-                let result = common::run(&executor, common::task(common::bash(), "echo on")).await;
+                common::ready(&judge).await;
+                let result = common::run(&judge, common::task(common::bash(), "echo on")).await;
                 common::assert_prints(&result, b"on\n");
-                executor.shutdown().await;
+                judge.shutdown().await;
                 upkeep.await.unwrap();
                 assert!(containers(&labels).is_empty());
             }
@@ -525,27 +525,27 @@ fn three_nodes_start_at_once() {
 }
 
 #[test]
-fn executor_recovers_when_engine_returns() {
+fn judge_recovers_when_engine_returns() {
     let Some(socket) = own_engine() else {
         require_docker();
-        let folder = tempfile::tempdir().unwrap();
-        rerun_with_engine(&folder.path().join("engine.sock"));
+        let directory = tempfile::tempdir().unwrap();
+        rerun_with_engine(&directory.path().join("engine.sock"));
         return;
     };
-    let folder = tempfile::tempdir().unwrap();
-    let options = common::options(Executor::Docker, folder.path().to_path_buf());
+    let directory = tempfile::tempdir().unwrap();
+    let options = common::options(Executor::Docker, directory.path().to_path_buf());
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
-        let (executor, upkeep) = quorun_judge::start(options).unwrap();
+        let (judge, upkeep) = quorun_judge::start(options).unwrap();
         let upkeep = tokio::spawn(upkeep);
-        let mut health = executor.health();
+        let mut health = judge.health();
         let away = |health: &Health| {
             matches!(health, Health::NotReady { reason } if reason.contains("cannot be reached"))
         };
         let wait = async {
             health.wait_for(away).await.unwrap();
             let task = common::task(common::bash(), "echo on");
-            let refused = executor
+            let refused = judge
                 .execute(common::with_work(task.clone()), JobStreams::default(), CancellationToken::new())
                 .await
                 .unwrap_err();
@@ -555,7 +555,7 @@ fn executor_recovers_when_engine_returns() {
                 .wait_for(|health| *health == Health::Ready)
                 .await
                 .unwrap();
-            common::assert_prints(&common::run(&executor, task.clone()).await, b"on\n");
+            common::assert_prints(&common::run(&judge, task.clone()).await, b"on\n");
             std::fs::remove_file(&socket).unwrap();
             health.wait_for(away).await.unwrap();
             std::os::unix::fs::symlink("/var/run/docker.sock", &socket).unwrap();
@@ -563,21 +563,21 @@ fn executor_recovers_when_engine_returns() {
                 .wait_for(|health| *health == Health::Ready)
                 .await
                 .unwrap();
-            common::assert_prints(&common::run(&executor, task).await, b"on\n");
+            common::assert_prints(&common::run(&judge, task).await, b"on\n");
         };
         tokio::time::timeout(common::TIMEOUT, wait).await.unwrap();
-        executor.shutdown().await;
+        judge.shutdown().await;
         upkeep.await.unwrap();
     });
 }
 
 #[test]
 fn descriptors_of_the_warden_reveal_no_archive() {
-    with(|executor| async move {
+    with(|judge| async move {
         // The warden holds the compiled program while it runs.
         let source = "#include <stdlib.h>\nint main(void) { return system(\"\
             for f in /proc/1/fd/*; do readlink $f | grep -q memfd && head -c 1 $f; done; echo end\"); }";
-        let result = common::run(&executor, common::task(common::c(), source)).await;
+        let result = common::run(&judge, common::task(common::c(), source)).await;
         common::assert_prints(&result, b"end\n");
     });
 }

@@ -1,6 +1,6 @@
 //! Runs programs that are forked from a template. This must not change the behaviour of any program.
 //!
-//! The programs in `forks/LANGUAGE` run both ways, as a file or as a folder with the language's
+//! The programs in `forks/LANGUAGE` run both ways, as a file or as a directory with the language's
 //! source file. Comments like `#: stdin 1 2` set a program's input, arguments, limits and output
 //! files, and a line that it prints. Languages that cannot fork are compared in zygotes.
 
@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use quorun_harness::by_profile;
 use quorun_judge::{Judge, Task, TrialResult};
+use quorun_model::Capability;
 use quorun_model::job::{JobResult, SourceFile};
 use quorun_model::language::Language;
 use quorun_sandbox::{Isolation, Labels};
@@ -71,21 +72,21 @@ fn java() -> Language {
     hooked("java", "Main.java", Some(&compile), &run)
 }
 
-fn forks(executor: &Judge) -> u64 {
-    executor.sandboxes()["forks"]
+fn forks(judge: &Judge) -> u64 {
+    judge.sandboxes()["forks"]
 }
 
 /// Runs a task and checks whether its program was forked.
-async fn run(executor: &Judge, task: &Task, forked: bool) -> JobResult {
-    let before = forks(executor);
-    let result = common::run(executor, task.clone()).await;
+async fn run(judge: &Judge, task: &Task, forked: bool) -> JobResult {
+    let before = forks(judge);
+    let result = common::run(judge, task.clone()).await;
     let runs = task.spec.tests.len().max(1) as u64;
     let expected = if forked { runs } else { 0 };
-    assert_eq!(forks(executor) - before, expected, "{result:?}");
+    assert_eq!(forks(judge) - before, expected, "{result:?}");
     result
 }
 
-/// Adds a file, or all files of a folder, to a task.
+/// Adds a file, or all files of a directory, to a task.
 fn add(task: &mut Task, path: &Path, name: &str) {
     if path.is_dir() {
         for entry in std::fs::read_dir(path).unwrap() {
@@ -103,7 +104,7 @@ fn add(task: &mut Task, path: &Path, name: &str) {
     }
 }
 
-/// Returns the task of a program in the folder `forks`, and a text that its output contains.
+/// Returns the task of a program in the directory `forks`, and a text that its output contains.
 fn task(language: &Language, path: &Path) -> (Task, String) {
     let source = language.source.as_str();
     let mut task = common::task(language.clone(), "");
@@ -143,8 +144,8 @@ fn task(language: &Language, path: &Path) -> (Task, String) {
 }
 
 fn programs(language: &Language) -> Vec<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/forks");
-    let entries = std::fs::read_dir(folder.join(&language.name)).unwrap();
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/forks");
+    let entries = std::fs::read_dir(directory.join(&language.name)).unwrap();
     let mut programs: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
     programs.sort();
     programs
@@ -154,11 +155,11 @@ fn programs(language: &Language) -> Vec<PathBuf> {
 fn compare_forks(language: Language, count: usize) {
     with_options(
         |_| {},
-        move |executor| compare_forks_of(executor, language, count),
+        move |judge| compare_forks_of(judge, language, count),
     );
 }
 
-async fn compare_forks_of(executor: Judge, language: Language, count: usize) {
+async fn compare_forks_of(judge: Judge, language: Language, count: usize) {
     let programs = programs(&language);
     assert!(programs.len() > count);
     let mut different = Vec::new();
@@ -168,19 +169,16 @@ async fn compare_forks_of(executor: Judge, language: Language, count: usize) {
         // In the second round the template has imported its modules, too.
         for _ in 0..by_profile(1, 2) {
             task.spec.fresh_interpreter = true;
-            let result = run(&executor, &task, false).await;
+            let result = run(&judge, &task, false).await;
             let plain = seen(&result);
             let stdout = String::from_utf8_lossy(&result.output.stdout);
-            // The machine's Python can lack a library, or the image's deep recursion.
-            let is_of_machine = executor.native_isolation().is_some();
-            assert!(
-                is_of_machine || stdout.contains(&printed),
-                "{name}: {plain}"
-            );
+            // The host's Python can lack a library, or the image's deep recursion.
+            let is_of_host = !judge.capabilities().has(Capability::Images);
+            assert!(is_of_host || stdout.contains(&printed), "{name}: {plain}");
             task.spec.fresh_interpreter = false;
-            let forked = seen(&run(&executor, &task, true).await);
+            let forked = seen(&run(&judge, &task, true).await);
             // Only a program that follows a forked one can find a spare.
-            let again = seen(&run(&executor, &task, true).await);
+            let again = seen(&run(&judge, &task, true).await);
             let [plain, forked, again] =
                 [plain, forked, again].map(|text| common::without_addresses(&text));
             if let Some(forked) = [forked, again].iter().find(|text| **text != plain) {
@@ -204,41 +202,47 @@ fn forked_python_is_indistinguishable() {
 }
 
 #[test]
-fn python_of_the_machine_is_indistinguishable_with_namespaces() {
-    with_isolation(Isolation::Namespaces, compare_forks_of_the_machine);
+fn python_of_the_host_is_indistinguishable_with_namespaces() {
+    with_isolation(Isolation::Namespaces, compare_forks_of_the_host);
 }
 
 #[test(long)]
-fn python_of_the_machine_is_indistinguishable_with_landlock() {
-    with_isolation(Isolation::Landlock, compare_forks_of_the_machine);
+fn python_of_the_host_is_indistinguishable_with_landlock() {
+    with_isolation(Isolation::Landlock, compare_forks_of_the_host);
 }
 
-async fn compare_forks_of_the_machine(executor: Judge) {
+async fn compare_forks_of_the_host(judge: Judge) {
     let mut python = python();
     python.example = "print(1)".into();
-    assert_eq!(executor.try_example(&python).await.unwrap(), Trial::Passed);
-    compare_forks_of(executor, python, 100).await;
+    assert_eq!(
+        judge.try_example(&python).await.unwrap(),
+        TrialResult::Passed
+    );
+    compare_forks_of(judge, python, 100).await;
 }
 
 #[test]
-fn python_of_the_machine_starts_plainly_after_a_failed_trial() {
-    with_isolation(Isolation::Landlock, |executor| async move {
+fn python_of_the_host_starts_plainly_after_a_failed_trial() {
+    with_isolation(Isolation::Landlock, |judge| async move {
         let mut python = python();
         python.example = "print(1)".into();
-        assert_eq!(executor.try_example(&python).await.unwrap(), Trial::Passed);
+        assert_eq!(
+            judge.try_example(&python).await.unwrap(),
+            TrialResult::Passed
+        );
         let mut task = common::task(python, "import json; print(1)");
-        common::assert_prints(&run(&executor, &task, true).await, b"1\n");
+        common::assert_prints(&run(&judge, &task, true).await, b"1\n");
 
         // Without `site`, Python does not find the hook.
         let mut without_hook = task.language.clone();
         without_hook.run.insert(1, "-S".into());
         assert_eq!(
-            executor.try_example(&without_hook).await.unwrap(),
-            Trial::Passed
+            judge.try_example(&without_hook).await.unwrap(),
+            TrialResult::Passed
         );
-        common::assert_prints(&run(&executor, &task, true).await, b"1\n");
+        common::assert_prints(&run(&judge, &task, true).await, b"1\n");
         task.language = without_hook;
-        common::assert_prints(&run(&executor, &task, false).await, b"1\n");
+        common::assert_prints(&run(&judge, &task, false).await, b"1\n");
     });
 }
 
@@ -261,7 +265,7 @@ fn forked_perl_is_indistinguishable() {
 fn languages_that_take_turns_keep_their_templates() {
     with_labels(
         |options| options.slots = 1,
-        |executor, labels| async move {
+        |judge, labels| async move {
             let tasks = [
                 common::task(common::python(), "print(1)"),
                 common::task(ruby(), "puts 1"),
@@ -272,8 +276,8 @@ fn languages_that_take_turns_keep_their_templates() {
             for _ in 0..2 {
                 for task in &tasks {
                     // Another sandbox would be ordered while this one is cleaned.
-                    common::sandboxes(&executor, |counts| counts["busy"] == 0).await;
-                    common::assert_prints(&run(&executor, task, true).await, b"1\n");
+                    common::sandboxes(&judge, |counts| counts["busy"] == 0).await;
+                    common::assert_prints(&run(&judge, task, true).await, b"1\n");
                 }
                 rounds.push(templates(&labels));
             }
@@ -281,12 +285,12 @@ fn languages_that_take_turns_keep_their_templates() {
             assert_eq!(rounds[0], rounds[1]);
 
             // A larger template displaces others, so that they do not take the memory of jobs.
-            common::sandboxes(&executor, |counts| counts["busy"] == 0).await;
+            common::sandboxes(&judge, |counts| counts["busy"] == 0).await;
             let numpy = common::task(common::python(), "import numpy; print(1)");
-            common::assert_prints(&run(&executor, &numpy, true).await, b"1\n");
+            common::assert_prints(&run(&judge, &numpy, true).await, b"1\n");
             assert!(templates(&labels).len() < tasks.len());
             for task in &tasks {
-                common::assert_prints(&run(&executor, task, true).await, b"1\n");
+                common::assert_prints(&run(&judge, task, true).await, b"1\n");
             }
         },
     );
@@ -296,7 +300,7 @@ fn languages_that_take_turns_keep_their_templates() {
 fn hooked_programs_stay_in_their_forks() {
     with_options(
         |_| {},
-        |executor| async move {
+        |judge| async move {
             // A fork that falls back on a plain start no longer has its hook.
             for (language, source) in [
                 (ruby(), "print File.read('/proc/self/maps')['zygote']"),
@@ -310,14 +314,14 @@ fn hooked_programs_stay_in_their_forks() {
                 ),
             ] {
                 let task = common::task(language, source);
-                common::assert_prints(&run(&executor, &task, true).await, b"zygote");
+                common::assert_prints(&run(&judge, &task, true).await, b"zygote");
             }
         },
     );
 }
 
 /// Repeats a task until it has begun in a zygote.
-async fn in_zygote(executor: &Judge, task: &Task) -> JobResult {
+async fn in_zygote(judge: &Judge, task: &Task) -> JobResult {
     let deadline = Instant::now() + common::TIMEOUT;
     // This run prepares one. The task's own may end with a check of its syntax, which does not.
     let mut earlier = task.clone();
@@ -329,11 +333,11 @@ async fn in_zygote(executor: &Judge, task: &Task) -> JobResult {
             .for_each(|file| file.content = String::new().into());
     }
     loop {
-        common::run(executor, earlier.clone()).await;
-        common::sandboxes(executor, |counts| counts["busy"] == 0).await;
-        let before = executor.sandboxes()["zygotes"];
-        let result = common::run(executor, task.clone()).await;
-        if executor.sandboxes()["zygotes"] > before {
+        common::run(judge, earlier.clone()).await;
+        common::sandboxes(judge, |counts| counts["busy"] == 0).await;
+        let before = judge.sandboxes()["zygotes"];
+        let result = common::run(judge, task.clone()).await;
+        if judge.sandboxes()["zygotes"] > before {
             return result;
         }
         assert!(Instant::now() < deadline, "never began in a zygote");
@@ -384,7 +388,7 @@ fn perl_zygote_is_indistinguishable() {
 fn compiler_leaves_the_waiting_runtime_alone() {
     with_options(
         |options| (options.zygotes, options.slots) = (true, 2),
-        |executor| async move {
+        |judge| async move {
             let mut language = common::node();
             language.compile = Some(["cp", "{source}", "made.js"].map(Into::into).into());
             language.run = ["node", "made.js"].map(Into::into).into();
@@ -392,9 +396,9 @@ fn compiler_leaves_the_waiting_runtime_alone() {
             // Each source is new, so each is compiled.
             for number in 0.. {
                 let task = common::task(language.clone(), format!("console.log(1) // {number}"));
-                common::assert_prints(&common::run(&executor, task).await, b"1\n");
-                common::sandboxes(&executor, |counts| counts["busy"] == 0).await;
-                if executor.sandboxes()["zygotes"] > 0 {
+                common::assert_prints(&common::run(&judge, task).await, b"1\n");
+                common::sandboxes(&judge, |counts| counts["busy"] == 0).await;
+                if judge.sandboxes()["zygotes"] > 0 {
                     break;
                 }
                 assert!(Instant::now() < deadline, "never began in a zygote");
@@ -439,37 +443,37 @@ fn templates(labels: &Labels) -> Vec<String> {
 fn idle_template_is_renewed_after_many_programs() {
     with_labels(
         |options| options.slots = 1,
-        |executor, labels| async move {
+        |judge, labels| async move {
             let task = common::task(common::python(), "print(hash('x'))");
-            let seed = run(&executor, &task, true).await.output.stdout;
+            let seed = run(&judge, &task, true).await.output.stdout;
             // Later, it could be renewed while the engine lists it.
             let worn = templates(&labels);
             assert_eq!(worn.len(), 1);
             for _ in 1..100 {
                 // Another sandbox would be ordered while this one is cleaned.
-                common::sandboxes(&executor, |counts| counts["busy"] == 0).await;
-                assert_eq!(run(&executor, &task, true).await.output.stdout, seed);
+                common::sandboxes(&judge, |counts| counts["busy"] == 0).await;
+                assert_eq!(run(&judge, &task, true).await.output.stdout, seed);
             }
             let deadline = Instant::now() + common::TIMEOUT;
             while templates(&labels).iter().any(|pid| worn.contains(pid)) {
                 assert!(Instant::now() < deadline, "{worn:?} are still there");
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
-            let next = run(&executor, &task, true).await;
+            let next = run(&judge, &task, true).await;
             assert_ne!(next.output.stdout, seed);
         },
     );
 }
 
 /// Runs programs until one has begun in a spare, and another spare waits. Returns the spares.
-async fn spares(executor: &Judge, labels: &Labels) -> Vec<String> {
+async fn spares(judge: &Judge, labels: &Labels) -> Vec<String> {
     let started = "print(open('/proc/self/stat').read().split()[21], end='')";
     let task = common::task(common::python(), started);
     let deadline = Instant::now() + common::TIMEOUT;
     loop {
         let before = templates_and_spares(labels).1;
         let starts: Vec<_> = before.iter().filter_map(|pid| stat(pid, 21)).collect();
-        let start = run(executor, &task, true).await.output.stdout;
+        let start = run(judge, &task, true).await.output.stdout;
         let after = templates_and_spares(labels).1;
         let is_new = |pid| !before.contains(pid);
         if starts.iter().any(|known| known.as_bytes() == &start[..]) && after.iter().any(is_new) {
@@ -483,7 +487,7 @@ async fn spares(executor: &Judge, labels: &Labels) -> Vec<String> {
 fn spare_becomes_the_next_program_or_gives_way() {
     with_labels(
         |_| {},
-        |executor, labels| async move {
+        |judge, labels| async move {
             const COUNT: &str = "import glob, os
 print(sum(os.stat(name).st_uid == 9999 for name in glob.glob('/proc/[0-9]*')) <= 1)";
             let forked = common::task(common::python(), COUNT);
@@ -491,27 +495,27 @@ print(sum(os.stat(name).st_uid == 9999 for name in glob.glob('/proc/[0-9]*')) <=
             plain.spec.fresh_interpreter = true;
             let numpy = common::task(common::python(), format!("import numpy; {COUNT}"));
             for (task, is_forked) in [(&forked, true), (&plain, false), (&numpy, true)] {
-                spares(&executor, &labels).await;
+                spares(&judge, &labels).await;
                 // There is no process of that user but the template.
-                common::assert_prints(&run(&executor, task, is_forked).await, b"True\n");
+                common::assert_prints(&run(&judge, task, is_forked).await, b"True\n");
             }
 
             let mut rejected = forked.clone();
             let mut file = rejected.spec.files[0].clone();
             file.name += "/below";
             rejected.spec.files.push(file);
-            spares(&executor, &labels).await;
-            run(&executor, &rejected, false).await;
+            spares(&judge, &labels).await;
+            run(&judge, &rejected, false).await;
 
             // Only root succeeds in this.
-            let killed = spares(&executor, &labels).await;
+            let killed = spares(&judge, &labels).await;
             let mut kill = Command::new("kill");
             kill.arg("-9").args(killed).status().unwrap();
-            common::assert_prints(&run(&executor, &forked, true).await, b"True\n");
+            common::assert_prints(&run(&judge, &forked, true).await, b"True\n");
 
-            spares(&executor, &labels).await;
-            common::sandboxes(&executor, |counts| counts["busy"] == 0).await;
-            let counts = executor.sandboxes();
+            spares(&judge, &labels).await;
+            common::sandboxes(&judge, |counts| counts["busy"] == 0).await;
+            let counts = judge.sandboxes();
             for reason in ["unclean", "ended", "hung", "broken"] {
                 let count = counts.get(&format!("discarded.{reason}"));
                 assert_eq!(count.unwrap_or(&0), &0, "{counts:?}");
@@ -524,7 +528,7 @@ print(sum(os.stat(name).st_uid == 9999 for name in glob.glob('/proc/[0-9]*')) <=
 fn programs_do_not_pay_for_the_imports_of_their_template() {
     with_options(
         |_| {},
-        |executor| async move {
+        |judge| async move {
             // An import of numpy takes longer.
             let cheap = |source: &'static str| {
                 let mut task = common::task(common::python(), source);
@@ -533,14 +537,14 @@ fn programs_do_not_pay_for_the_imports_of_their_template() {
             };
             // Most of these arrive while the template imports a module.
             for _ in 0..2 * common::PRELOAD.len() {
-                let result = run(&executor, &cheap("print('hello')"), true).await;
+                let result = run(&judge, &cheap("print('hello')"), true).await;
                 common::assert_prints(&result, b"hello\n");
             }
             // No program has named numpy yet.
             let maps = cheap("print('_multiarray' in open('/proc/self/maps').read())");
-            common::assert_prints(&run(&executor, &maps, true).await, b"False\n");
+            common::assert_prints(&run(&judge, &maps, true).await, b"False\n");
             let first = cheap("import numpy; print(numpy.arange(3).sum())");
-            common::assert_prints(&run(&executor, &first, true).await, b"3\n");
+            common::assert_prints(&run(&judge, &first, true).await, b"3\n");
         },
     );
 }
@@ -550,22 +554,22 @@ fn forks_can_be_switched_off() {
     let hello = || common::task(common::python(), "print('hello')");
     with_options(
         |_| {},
-        move |executor| async move {
-            run(&executor, &hello(), true).await;
+        move |judge| async move {
+            run(&judge, &hello(), true).await;
             let mut fresh = hello();
             fresh.spec.fresh_interpreter = true;
             let mut without_template = hello();
             without_template.language.preload.clear();
             for task in [fresh, without_template] {
-                common::assert_prints(&run(&executor, &task, false).await, b"hello\n");
+                common::assert_prints(&run(&judge, &task, false).await, b"hello\n");
             }
         },
     );
     with_options(
         |options| options.templates = false,
-        move |executor| async move {
-            common::assert_prints(&common::run(&executor, hello()).await, b"hello\n");
-            assert!(!executor.sandboxes().contains_key("forks"));
+        move |judge| async move {
+            common::assert_prints(&common::run(&judge, hello()).await, b"hello\n");
+            assert!(!judge.sandboxes().contains_key("forks"));
         },
     );
 }

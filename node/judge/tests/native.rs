@@ -16,10 +16,10 @@ pub(crate) fn with_isolation<F>(
         Isolation::Namespaces => quorun_harness::namespaces(),
         Isolation::Landlock => quorun_harness::landlock(),
     });
-    let folder = tempfile::tempdir().expect("a folder");
-    let mut options = common::options(Executor::Native, folder.path().to_path_buf());
+    let directory = tempfile::tempdir().expect("a directory");
+    let mut options = common::options(Executor::Native, directory.path().to_path_buf());
     options.native_isolation = Some(isolation);
-    common::with_executor(options, test);
+    common::with_judge(options, test);
 }
 
 macro_rules! with_each_isolation {
@@ -52,9 +52,9 @@ macro_rules! with_each_isolation {
 with_each_isolation!(namespaces: Namespaces, landlock: Landlock);
 quorun_harness::long_modules!(landlock::contest);
 
-async fn check_address_sanitizer(executor: Judge) {
+async fn check_address_sanitizer(judge: Judge) {
     let mut task = common::task(common::c(), "int main(void) { return 0; }");
     let compile = task.language.compile.as_mut().unwrap();
     compile.push("-fsanitize=address".to_owned());
-    common::assert_prints(&common::run(&executor, task).await, b"");
+    common::assert_prints(&common::run(&judge, task).await, b"");
 }

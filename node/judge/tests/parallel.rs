@@ -20,13 +20,13 @@ fn with<F>(test: impl FnOnce(Judge) -> F + Send + 'static)
 where
     F: Future<Output = ()> + Send + 'static,
 {
-    let folder = tempfile::tempdir().expect("a folder");
-    let options = common::options(Executor::Process, folder.path().to_path_buf());
+    let directory = tempfile::tempdir().expect("a directory");
+    let options = common::options(Executor::Process, directory.path().to_path_buf());
     let slots = SLOTS;
-    common::with_executor(Options { slots, ..options }, test);
+    common::with_judge(Options { slots, ..options }, test);
 }
 
-/// Formats everything in a result that does not depend on the machine.
+/// Formats everything in a result that does not depend on the host.
 fn seen(result: &JobResult) -> String {
     let outcome = &result.outcome;
     let case = |case: &TestResult| {
@@ -134,7 +134,7 @@ pub(crate) fn checked(mut task: Task, source: &str, interactor: bool) -> Task {
 
 #[test]
 fn parallel_cases_have_the_same_results() {
-    with(|executor| async move {
+    with(|judge| async move {
         let stopping = |mut task: Task| {
             task.spec.stop_on_failure = true;
             task
@@ -176,11 +176,11 @@ fn parallel_cases_have_the_same_results() {
                 },
             ),
         ] {
-            let expected = seen(&common::run(&executor, task.clone()).await);
+            let expected = seen(&common::run(&judge, task.clone()).await);
             for parallel in [2, 3, 64] {
                 let mut task = task.clone();
                 task.spec.parallel = Some(parallel);
-                let found = seen(&common::run(&executor, task).await);
+                let found = seen(&common::run(&judge, task).await);
                 assert_eq!(found, expected, "{name}, {parallel} at once");
             }
         }
@@ -188,11 +188,11 @@ fn parallel_cases_have_the_same_results() {
 }
 
 /// Returns a task whose cases wait until a file exists, and the file.
-fn gated(folder: &std::path::Path, cases: usize) -> (Task, std::path::PathBuf) {
-    let gate = folder.join("gate");
+fn gated(directory: &std::path::Path, cases: usize) -> (Task, std::path::PathBuf) {
+    let gate = directory.join("gate");
     let source = format!(
         "read n; [ $n = 0 ] && exit; echo $n >> {0}/begun; while [ ! -e {0}/gate ]; do sleep 0.01; done",
-        folder.display()
+        directory.display()
     );
     let mut task = common::task(common::bash(), source);
     let cases = (0..cases).map(|n| TestCase {
@@ -205,10 +205,10 @@ fn gated(folder: &std::path::Path, cases: usize) -> (Task, std::path::PathBuf) {
 }
 
 /// Waits until this many cases have begun, counting repeated ones.
-async fn begun(folder: &std::path::Path, count: usize) {
+async fn begun(directory: &std::path::Path, count: usize) {
     let wait = async {
         loop {
-            let text = std::fs::read_to_string(folder.join("begun")).unwrap_or_default();
+            let text = std::fs::read_to_string(directory.join("begun")).unwrap_or_default();
             if text.lines().count() >= count {
                 return;
             }
@@ -222,24 +222,24 @@ async fn begun(folder: &std::path::Path, count: usize) {
 
 #[test]
 fn new_job_takes_the_slot_of_a_case() {
-    with(|executor| async move {
-        let folder = tempfile::tempdir().expect("a folder");
-        let (task, gate) = gated(folder.path(), 9);
+    with(|judge| async move {
+        let directory = tempfile::tempdir().expect("a directory");
+        let (task, gate) = gated(directory.path(), 9);
         let streams = JobStreams::default();
         let mut reader = streams.output.read([0, 0], 0);
         let job = {
-            let executor = executor.clone();
+            let judge = judge.clone();
             let cancel = CancellationToken::new();
             tokio::spawn(async move {
-                executor
+                judge
                     .execute(common::with_work(task), streams, cancel)
                     .await
             })
         };
-        begun(folder.path(), SLOTS).await;
+        begun(directory.path(), SLOTS).await;
         // The slots are in use, but not by jobs.
         let other = common::task(common::bash(), "echo other");
-        common::assert_prints(&common::run(&executor, other).await, b"other\n");
+        common::assert_prints(&common::run(&judge, other).await, b"other\n");
         std::fs::write(gate, "").expect("open the gate");
         let result = job.await.expect("the job").expect("a result");
         assert_eq!(result.outcome.verdict, Verdict::Accepted, "{result:?}");
@@ -261,23 +261,23 @@ fn new_job_takes_the_slot_of_a_case() {
 
 #[test]
 fn cancelled_job_ends_all_its_cases() {
-    with(|executor| async move {
-        let folder = tempfile::tempdir().expect("a folder");
-        let (task, _) = gated(folder.path(), 9);
+    with(|judge| async move {
+        let directory = tempfile::tempdir().expect("a directory");
+        let (task, _) = gated(directory.path(), 9);
         let cancel = CancellationToken::new();
-        let run = executor.execute(
+        let run = judge.execute(
             common::with_work(task),
             JobStreams::default(),
             cancel.clone(),
         );
         let stop = async {
-            begun(folder.path(), SLOTS).await;
+            begun(directory.path(), SLOTS).await;
             cancel.cancel();
         };
         let (result, ()) = tokio::join!(run, stop);
         let result = result.expect("a result");
         assert_eq!(result.outcome.verdict, Verdict::Cancelled, "{result:?}");
-        common::sandboxes(&executor, |counts| counts["busy"] == 0).await;
+        common::sandboxes(&judge, |counts| counts["busy"] == 0).await;
     });
 }
 
@@ -285,14 +285,14 @@ fn cancelled_job_ends_all_its_cases() {
 fn cases_use_idle_slots_only_with_parallel() {
     common::docker::with_options(
         |options| options.slots = 2,
-        |executor| async move {
-            common::sandboxes(&executor, |counts| counts["warm"] == 2).await;
+        |judge| async move {
+            common::sandboxes(&judge, |counts| counts["warm"] == 2).await;
             // Each sandbox has a namespace of its own. A case lasts until a free slot can be borrowed.
             let mut task = common::task(common::bash(), "sleep 0.2; readlink /proc/self/ns/pid");
             task.spec.tests = vec![TestCase::default(); 6];
             for (parallel, sandboxes) in [(None, 1), (Some(2), 2)] {
                 task.spec.parallel = parallel;
-                let cases = common::run(&executor, task.clone()).await.output.tests;
+                let cases = common::run(&judge, task.clone()).await.output.tests;
                 let seen: BTreeSet<_> = cases.iter().map(|case| &case.stdout).collect();
                 assert_eq!((cases.len(), seen.len()), (6, sandboxes), "{cases:?}");
             }

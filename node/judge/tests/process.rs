@@ -9,9 +9,9 @@ fn with<F>(test: impl FnOnce(Judge) -> F + Send + 'static)
 where
     F: Future<Output = ()> + Send + 'static,
 {
-    let folder = tempfile::tempdir().expect("a folder");
-    common::with_executor(
-        common::options(Executor::Process, folder.path().to_path_buf()),
+    let directory = tempfile::tempdir().expect("a directory");
+    common::with_judge(
+        common::options(Executor::Process, directory.path().to_path_buf()),
         test,
     );
 }

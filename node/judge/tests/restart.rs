@@ -47,20 +47,20 @@ fn missing() -> Option<String> {
 /// Files of the test's engine. When this value is dropped, the remaining processes, mounts and
 /// cgroups of the engine are removed, whatever the result of the test.
 struct Own {
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
 }
 
 impl Own {
-    fn cgroup(folder: &Path) -> String {
-        let name = folder.file_name().unwrap_or_default().to_string_lossy();
+    fn cgroup(directory: &Path) -> String {
+        let name = directory.file_name().unwrap_or_default().to_string_lossy();
         format!("/quorun-{}", name.trim_start_matches('.'))
     }
 
     /// Returns the processes of the engine and of its containers. Their arguments contain the
-    /// engine's folder, or they are in its cgroup.
+    /// engine's directory, or they are in its cgroup.
     fn processes(&self) -> Vec<String> {
-        let folder = self.folder.path().to_string_lossy().into_owned();
-        let cgroup = Self::cgroup(self.folder.path());
+        let directory = self.directory.path().to_string_lossy().into_owned();
+        let cgroup = Self::cgroup(self.directory.path());
         let own = std::process::id().to_string();
         let mut found = Vec::new();
         for entry in std::fs::read_dir("/proc").into_iter().flatten().flatten() {
@@ -71,7 +71,7 @@ impl Own {
             let read = |name: &str| std::fs::read(entry.path().join(name)).unwrap_or_default();
             let arguments = String::from_utf8_lossy(&read("cmdline")).into_owned();
             let groups = String::from_utf8_lossy(&read("cgroup")).into_owned();
-            if arguments.contains(&folder) || groups.contains(&cgroup) {
+            if arguments.contains(&directory) || groups.contains(&cgroup) {
                 found.push(id);
             }
         }
@@ -93,16 +93,18 @@ impl Drop for Own {
             }
             std::thread::sleep(Duration::from_millis(20));
         }
-        let folder = self.folder.path().to_string_lossy().into_owned();
+        let directory = self.directory.path().to_string_lossy().into_owned();
         let mounts = std::fs::read_to_string("/proc/self/mounts").unwrap_or_default();
         let places = mounts.lines().filter_map(|line| line.split(' ').nth(1));
-        let places: Vec<_> = places.filter(|place| place.starts_with(&folder)).collect();
+        let places: Vec<_> = places
+            .filter(|place| place.starts_with(&directory))
+            .collect();
         for place in places.iter().rev() {
             let _ = Command::new("umount").args(["-l", place]).output();
         }
         // A cgroup can only be removed once it has no child groups and no processes. There is one
         // in each hierarchy.
-        let name = Self::cgroup(self.folder.path());
+        let name = Self::cgroup(self.directory.path());
         let name = name.trim_start_matches('/');
         let hierarchies = std::fs::read_dir("/sys/fs/cgroup").into_iter().flatten();
         let hierarchies = hierarchies.flatten().map(|entry| entry.path());
@@ -116,10 +118,10 @@ impl Drop for Own {
     }
 }
 
-/// Starts containerd, which runs the engine's containers. As on most machines it is a separate
+/// Starts containerd, which runs the engine's containers. As on most hosts it is a separate
 /// service, so containers survive while the engine is stopped.
-fn start_containerd(folder: &Path) -> Child {
-    let path = |name: &str| folder.join(name).to_string_lossy().into_owned();
+fn start_containerd(directory: &Path) -> Child {
+    let path = |name: &str| directory.join(name).to_string_lossy().into_owned();
     let config = format!(
         "version = 2\nroot = {:?}\nstate = {:?}\ndisabled_plugins = [\"io.containerd.grpc.v1.cri\"]\n\
          [grpc]\naddress = {:?}\n[plugins.\"io.containerd.internal.v1.opt\"]\npath = {:?}\n",
@@ -128,7 +130,7 @@ fn start_containerd(folder: &Path) -> Child {
         path("containerd.sock"),
         path("opt"),
     );
-    std::fs::write(folder.join("containerd.toml"), config).unwrap();
+    std::fs::write(directory.join("containerd.toml"), config).unwrap();
     let child = Command::new("containerd")
         .args(["--config", &path("containerd.toml")])
         .stdin(Stdio::null())
@@ -137,7 +139,7 @@ fn start_containerd(folder: &Path) -> Child {
         .spawn()
         .unwrap();
     let began = Instant::now();
-    while !folder.join("containerd.sock").exists() {
+    while !directory.join("containerd.sock").exists() {
         assert!(
             began.elapsed() < common::TIMEOUT,
             "containerd does not start"
@@ -148,15 +150,15 @@ fn start_containerd(folder: &Path) -> Child {
 }
 
 /// Starts the engine and waits until it answers.
-fn start(folder: &Path) -> Child {
-    let path = |name: &str| folder.join(name).to_string_lossy().into_owned();
+fn start(directory: &Path) -> Child {
+    let path = |name: &str| directory.join(name).to_string_lossy().into_owned();
     // The engine has its own network namespace, because an engine without a bridge removes any
     // bridge that it finds.
     let mut daemon = Command::new("unshare");
     let log = std::fs::File::options()
         .create(true)
         .append(true)
-        .open(folder.join("log"))
+        .open(directory.join("log"))
         .unwrap();
     daemon
         .args(["--net", "dockerd"])
@@ -165,13 +167,13 @@ fn start(folder: &Path) -> Child {
         .args(["--containerd", &path("containerd.sock")])
         .args(["-H", &format!("unix://{}", path("engine.sock"))])
         .args(["--exec-opt", "native.cgroupdriver=cgroupfs"])
-        .args(["--cgroup-parent", &Own::cgroup(folder)])
+        .args(["--cgroup-parent", &Own::cgroup(directory)])
         .args(["--bridge=none", "--iptables=false", "--ip-forward=false"])
         .args(["--ip-masq=false", "--userland-proxy=false"])
         .stdin(Stdio::null())
         .stdout(log.try_clone().unwrap())
         .stderr(log);
-    std::fs::write(folder.join("config"), "{}").unwrap();
+    std::fs::write(directory.join("config"), "{}").unwrap();
     let mut daemon = daemon.spawn().unwrap();
     let began = Instant::now();
     loop {
@@ -183,7 +185,7 @@ fn start(folder: &Path) -> Child {
         assert!(
             ended.is_none() && began.elapsed() < common::TIMEOUT,
             "the engine does not start ({ended:?}): {}",
-            std::fs::read_to_string(folder.join("log")).unwrap_or_default()
+            std::fs::read_to_string(directory.join("log")).unwrap_or_default()
         );
         std::thread::sleep(Duration::from_millis(50));
     }
@@ -198,52 +200,52 @@ fn stop(daemon: &mut Child, signal: &str) {
 }
 
 #[test(needs = can_start_engine())]
-fn executor_recovers_from_engine_restart() {
+fn judge_recovers_from_engine_restart() {
     if let Some(socket) = own_engine() {
         restart_engine(socket.parent().unwrap());
         return;
     }
     let own = Own {
-        folder: tempfile::Builder::new()
+        directory: tempfile::Builder::new()
             .prefix("engine-")
             .tempdir()
             .unwrap(),
     };
-    rerun_with_engine(&own.folder.path().join("engine.sock"));
+    rerun_with_engine(&own.directory.path().join("engine.sock"));
     assert_eq!(own.processes(), [""; 0], "left behind");
 }
 
-fn restart_engine(folder: &Path) {
-    let mut containerd = start_containerd(folder);
-    let mut daemon = start(folder);
+fn restart_engine(directory: &Path) {
+    let mut containerd = start_containerd(directory);
+    let mut daemon = start(directory);
     static_image(IMAGE);
-    let mut options = common::options(Executor::Docker, folder.join("node"));
+    let mut options = common::options(Executor::Docker, directory.join("node"));
     options.slots = 2;
     options.images = vec![(IMAGE.to_owned(), 64 << 10)];
     let labels = options.labels.clone();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
-        let (executor, upkeep) = quorun_judge::start(options).unwrap();
+        let (judge, upkeep) = quorun_judge::start(options).unwrap();
         let upkeep = tokio::spawn(upkeep);
-        common::ready(&executor).await;
-        runs(&executor).await;
+        common::ready(&judge).await;
+        runs(&judge).await;
         for signal in ["-TERM", "-KILL"] {
-            common::sandboxes(&executor, |counts| counts["warm"] == 2).await;
+            common::sandboxes(&judge, |counts| counts["warm"] == 2).await;
             let before = containers(&labels);
             assert_eq!(before.iter().filter(|id| exists(id)).count(), 2);
             stop(&mut daemon, signal);
-            let mut health = executor.health();
+            let mut health = judge.health();
             let away = health.wait_for(|health| matches!(health, Health::NotReady { .. }));
             tokio::time::timeout(common::TIMEOUT, away)
                 .await
                 .unwrap()
                 .unwrap();
-            daemon = start(folder);
-            common::ready(&executor).await;
-            runs(&executor).await;
+            daemon = start(directory);
+            common::ready(&judge).await;
+            runs(&judge).await;
             gone(|| !before.iter().any(|id| exists(id))).await;
         }
-        executor.shutdown().await;
+        judge.shutdown().await;
         upkeep.await.unwrap();
     });
     let listed = docker(&["ps", "-aq"]);
@@ -252,12 +254,12 @@ fn restart_engine(folder: &Path) {
     stop(&mut containerd, "-TERM");
 }
 
-async fn runs(executor: &Judge) {
+async fn runs(judge: &Judge) {
     let mut language = common::language("static", None, &["/hello"]);
     language.image = IMAGE.to_owned();
     let mut task = common::task(language, "");
     task.spec.limits.memory_kb = 64 << 10;
-    common::assert_prints(&common::run(executor, task).await, b"hi\n");
+    common::assert_prints(&common::run(judge, task).await, b"hi\n");
 }
 
 /// Returns whether the engine has a container. Its list does not tell: if Docker 20.10 removes a

@@ -16,14 +16,14 @@ const WHICH: &str = "cksum < /proc/self/mountinfo";
 fn jobs_of_different_keys_share_no_sandbox() {
     with_options(
         |options| options.slots = 2,
-        |executor| async move {
+        |judge| async move {
             let jobs = (0..24).map(|number| {
-                let executor = executor.clone();
+                let judge = judge.clone();
                 async move {
                     let owner = ["", "one", "two"][number % 3];
                     let mut task = common::task(common::bash(), WHICH);
                     task.spec.isolation_key = Some(owner.to_owned()).filter(|o| !o.is_empty());
-                    let result = common::run(&executor, task).await;
+                    let result = common::run(&judge, task).await;
                     assert_eq!(result.outcome.verdict, Verdict::Accepted, "{result:?}");
                     (result.output.stdout, owner)
                 }
@@ -55,14 +55,14 @@ fn sandbox_has_no_network() {
             options.slots = 24;
             options.images = vec![(common::IMAGE.to_owned(), 64 << 10)];
         },
-        |executor, labels| async move {
-            let result = common::run(&executor, {
+        |judge, labels| async move {
+            let result = common::run(&judge, {
                 let mut task = common::task(common::bash(), "ls /sys/class/net");
                 task.spec.limits.memory_kb = 64 << 10;
                 task
             });
             common::assert_prints(&result.await, b"lo\n");
-            common::sandboxes(&executor, |counts| counts["warm"] == 24).await;
+            common::sandboxes(&judge, |counts| counts["warm"] == 24).await;
             let ids = containers(&labels);
             assert_eq!(ids.len(), 24);
             let networks = "{{.HostConfig.NetworkMode}} {{range $name, $_ := .NetworkSettings.Networks}}{{$name}}{{end}}";
@@ -84,8 +84,8 @@ fn sandbox_has_no_network() {
 #[test]
 fn unknown_runtime_is_rejected_with_known_ones() {
     require_docker();
-    let folder = tempfile::tempdir().unwrap();
-    let mut options = common::options(Executor::Docker, folder.path().to_path_buf());
+    let directory = tempfile::tempdir().unwrap();
+    let mut options = common::options(Executor::Docker, directory.path().to_path_buf());
     options.runtime = Some("no-such-runtime".to_owned());
     let known = docker(&[
         "info",
@@ -94,9 +94,9 @@ fn unknown_runtime_is_rejected_with_known_ones() {
     ]);
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
-        let (executor, upkeep) = quorun_judge::start(options).unwrap();
+        let (judge, upkeep) = quorun_judge::start(options).unwrap();
         let upkeep = tokio::spawn(upkeep);
-        let mut health = executor.health();
+        let mut health = judge.health();
         let refused = |health: &Health| matches!(health, Health::NotReady { reason } if reason.contains("no-such-runtime"));
         let wait = health.wait_for(refused);
         let health = tokio::time::timeout(common::TIMEOUT, wait)
@@ -111,7 +111,7 @@ fn unknown_runtime_is_rejected_with_known_ones() {
         for name in known.split_whitespace() {
             assert!(reason.contains(name), "{reason} does not name {name}");
         }
-        executor.shutdown().await;
+        judge.shutdown().await;
         upkeep.await.unwrap();
     });
 }
@@ -130,8 +130,8 @@ fn runtime_is_configurable() {
         }
         with_labels(
             |options| options.runtime = Some(name.to_owned()),
-            move |executor, labels| async move {
-                let result = common::run(&executor, common::task(common::bash(), "echo on")).await;
+            move |judge, labels| async move {
+                let result = common::run(&judge, common::task(common::bash(), "echo on")).await;
                 common::assert_prints(&result, b"on\n");
                 let id = containers(&labels).pop().unwrap();
                 let used = docker(&["inspect", "--format", "{{.HostConfig.Runtime}}", &id]);
@@ -145,14 +145,14 @@ fn runtime_is_configurable() {
 fn empty_files_do_not_exhaust_memory() {
     with_options(
         |options| options.images = vec![(common::IMAGE.to_owned(), 64 << 10)],
-        |executor| async move {
-            for folder in ["/box", "/tmp"] {
+        |judge| async move {
+            for directory in ["/box", "/tmp"] {
                 let source = format!(
-                    "cd {folder}; n=0; while : 2>/dev/null > $n; do n=$((n+1)); done; echo $n"
+                    "cd {directory}; n=0; while : 2>/dev/null > $n; do n=$((n+1)); done; echo $n"
                 );
                 let mut task = common::task(common::bash(), source);
                 task.spec.limits.memory_kb = 64 << 10;
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 assert_eq!(result.outcome.verdict, Verdict::Accepted, "{result:?}");
                 let made = String::from_utf8_lossy(&result.output.stdout)
                     .trim()
@@ -169,7 +169,7 @@ fn empty_files_do_not_exhaust_memory() {
 fn orphan_that_appears_after_the_start_is_removed() {
     with_labels(
         |_| {},
-        |_executor, own| async move {
+        |_judge, own| async move {
             let late = || {
                 let labels = [
                     format!("--label=quorun.cluster={}", own.cluster),
@@ -197,8 +197,8 @@ fn orphan_that_appears_after_the_start_is_removed() {
 fn orphans_of_lost_peer_are_removed() {
     with_labels(
         |_| {},
-        |executor, own| async move {
-            common::sandboxes(&executor, |counts| counts["warm"] == 1).await;
+        |judge, own| async move {
+            common::sandboxes(&judge, |counts| counts["warm"] == 1).await;
             let peer = own.node + 1_000_000;
             let left = |node: u64, incarnation: u64| {
                 let labels = [
@@ -217,13 +217,13 @@ fn orphans_of_lost_peer_are_removed() {
             let other = left(peer + 1, 4);
             let mut labels = own.clone();
             labels.node = peer;
-            executor.remove_orphans_of(peer, 4).await;
+            judge.remove_orphans_of(peer, 4).await;
             assert_eq!(containers(&labels), [newer.as_str()], "not {old}, {last}");
             // Repeating the removal is harmless, and a node's own sandboxes are not removed as
             // those of a peer.
-            executor.remove_orphans_of(peer, 4).await;
+            judge.remove_orphans_of(peer, 4).await;
             let before = containers(&own);
-            executor.remove_orphans_of(own.node, own.incarnation).await;
+            judge.remove_orphans_of(own.node, own.incarnation).await;
             assert_eq!(containers(&own), before);
             docker(&["rm", &newer, &other]);
         },
@@ -234,12 +234,12 @@ fn orphans_of_lost_peer_are_removed() {
 fn only_program_can_open_its_stdin() {
     with_options(
         |_| {},
-        |executor| async move {
+        |judge| async move {
             // PHP does the same: it resolves the name of a file before it opens the file.
             let source = "file=$(readlink /proc/self/fd/0); cat \"$file\"; echo x > \"$file\"; echo \"$file\"";
             let mut task = common::task(common::bash(), source);
             task.spec.stdin = "secret\n".into();
-            let result = common::run(&executor, task).await;
+            let result = common::run(&judge, task).await;
             let stdout = String::from_utf8_lossy(&result.output.stdout).into_owned();
             let (input, name) = stdout.split_once('\n').unwrap();
             assert_eq!(input, "secret", "{result:?}");
@@ -249,9 +249,9 @@ fn only_program_can_open_its_stdin() {
             let language = common::language("looking", Some(&compile), &["bash", "{source}"]);
             let mut task = common::task(language, "cat seen");
             task.spec.stdin = "secret\n".into();
-            common::assert_prints(&common::run(&executor, task).await, b"");
+            common::assert_prints(&common::run(&judge, task).await, b"");
             let source = format!("ls {}; cat", name.trim());
-            let result = common::run(&executor, common::task(common::bash(), source)).await;
+            let result = common::run(&judge, common::task(common::bash(), source)).await;
             common::assert_prints(&result, format!("{}\n", name.trim()).as_bytes());
         },
     );

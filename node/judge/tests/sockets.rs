@@ -1,6 +1,6 @@
 //! The warden's socket on a real engine: wardens use it, and jobs cannot reach it.
 //!
-//! The tests must run on the engine's machine, as root.
+//! The tests must run on the engine's host, as root.
 
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
@@ -22,31 +22,31 @@ fn local_engine() -> Result<(), String> {
     let Some(info) = info.ok().filter(|info| info.status.success()) else {
         return Ok(());
     };
-    let folder = String::from_utf8_lossy(&info.stdout);
-    let folder = folder.trim();
-    std::fs::read_dir(folder)
+    let directory = String::from_utf8_lossy(&info.stdout);
+    let directory = directory.trim();
+    std::fs::read_dir(directory)
         .map(drop)
-        .map_err(|error| format!("the engine's volumes in {folder}: {error}"))
+        .map_err(|error| format!("the engine's volumes in {directory}: {error}"))
 }
 
-/// Returns the folder with the sockets of these containers.
-fn shared_folder(container: &str) -> PathBuf {
+/// Returns the directory with the sockets of these containers.
+fn shared_directory(container: &str) -> PathBuf {
     let volume = "{{range .Mounts}}{{.Source}}{{end}}";
-    let folder = PathBuf::from(docker(&["inspect", "--format", volume, container])).join("node");
-    assert!(folder.is_dir(), "{} is missing", folder.display());
-    folder
+    let directory = PathBuf::from(docker(&["inspect", "--format", volume, container])).join("node");
+    assert!(directory.is_dir(), "{} is missing", directory.display());
+    directory
 }
 
 #[test(needs = local_engine())]
 fn warden_uses_socket() {
     with_labels(
         |_| {},
-        |executor, labels| async move {
-            common::sandboxes(&executor, |counts| counts["warm"] == 1).await;
+        |judge, labels| async move {
+            common::sandboxes(&judge, |counts| counts["warm"] == 1).await;
             let id = &containers(&labels)[0];
-            let folder = shared_folder(id);
+            let directory = shared_directory(id);
             let name = docker(&["inspect", "--format", "{{.Name}}", id]);
-            let socket = folder.join(name.strip_prefix("/quorun-sandbox-").unwrap());
+            let socket = directory.join(name.strip_prefix("/quorun-sandbox-").unwrap());
             assert!(!socket.exists(), "removed after the connect");
             let pid = docker(&["inspect", "--format", "{{.State.Pid}}", id]);
             for descriptor in 0..2 {
@@ -77,7 +77,7 @@ fn engine_group() -> Result<u32, String> {
 fn node_without_root_has_sockets_that_jobs_cannot_reach() {
     if std::env::var_os(WITHOUT_ROOT).is_none() {
         let nobody = 65534;
-        // The user may not enter the folders of the build.
+        // The user may not enter the directories of the build.
         let mut test = Command::new("/proc/self/exe");
         test.uid(nobody).gid(engine_group().unwrap());
         test.env(WITHOUT_ROOT, "1").env("HOME", "/nonexistent");
@@ -87,10 +87,10 @@ fn node_without_root_has_sockets_that_jobs_cannot_reach() {
     }
     with_options(
         |_| {},
-        |executor| async move {
+        |judge| async move {
             let source =
                 "grep -c private/node /proc/mounts; cd /.quorun/private/node || echo kept out";
-            let result = common::run(&executor, common::task(common::bash(), source)).await;
+            let result = common::run(&judge, common::task(common::bash(), source)).await;
             assert_eq!(result.output.stdout, "1\nkept out\n", "{result:?}");
 
             // Pipes between the sandboxes need the sockets, and the node sees nothing of a hidden case.
@@ -98,7 +98,7 @@ fn node_without_root_has_sockets_that_jobs_cannot_reach() {
             task.spec.tests = common::cases(&[("", None)]);
             task.spec.tests[0].hidden = true;
             let task = checked(task, "read word; [ $word = said ] && exit 42", true);
-            let result = common::run(&executor, task).await;
+            let result = common::run(&judge, task).await;
             assert_eq!(result.outcome.verdict, Verdict::Accepted, "{result:?}");
             assert_eq!(result.output.tests[0].stdout, "");
         },
@@ -125,7 +125,7 @@ for _ in range(300):
     refused(os.listdir, "/proc/1/fd")
     for number in range(first, first + 20):
         caller = socket.socket(socket.AF_UNIX)
-        refused(caller.connect, f"{folder}/{prefix}{number}")
+        refused(caller.connect, f"{directory}/{prefix}{number}")
         caller.close()
 print("nothing")
 "#;
@@ -137,10 +137,10 @@ fn job_cannot_take_the_place_of_a_warden() {
             options.slots = 2;
             options.max_jobs_per_sandbox = Some(1);
         },
-        |executor, labels| async move {
-            common::sandboxes(&executor, |counts| counts["warm"] == 2).await;
+        |judge, labels| async move {
+            common::sandboxes(&judge, |counts| counts["warm"] == 2).await;
             let id = &containers(&labels)[0];
-            shared_folder(id);
+            shared_directory(id);
             let name = docker(&["inspect", "--format", "{{.Name}}", id]);
             let socket = name.strip_prefix("/quorun-sandbox-").unwrap();
             let (prefix, number) = socket.rsplit_once('-').unwrap();
@@ -152,11 +152,11 @@ fn job_cannot_take_the_place_of_a_warden() {
             // Each of these jobs makes a sandbox start while the impostor runs.
             let others = async {
                 for _ in 0..5 {
-                    let job = common::run(&executor, common::task(common::bash(), "echo on"));
+                    let job = common::run(&judge, common::task(common::bash(), "echo on"));
                     common::assert_prints(&job.await, b"on\n");
                 }
             };
-            let (result, ()) = tokio::join!(common::run(&executor, impostor), others);
+            let (result, ()) = tokio::join!(common::run(&judge, impostor), others);
             assert_eq!(result.outcome.verdict, Verdict::Accepted, "{result:?}");
             common::assert_prints(&result, b"nothing\n");
         },

@@ -1,5 +1,5 @@
 //! Interpreters that start quickly, as the image has them, run programs as they do after a plain
-//! start. The folder `starts` has the programs.
+//! start. The directory `starts` has the programs.
 
 use std::path::{Path, PathBuf};
 
@@ -12,9 +12,9 @@ use crate::common::docker::with_options;
 /// Node as conda-forge builds it.
 const PLAIN_NODE: &str = "/opt/node/bin/node";
 
-/// Returns the files in a folder, in the order of their names.
-fn files(folder: &Path) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(folder).unwrap();
+/// Returns the files in a directory, in the order of their names.
+fn files(directory: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(directory).unwrap();
     let mut files: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
     files.retain(|path| path.is_file());
     files.sort();
@@ -30,7 +30,7 @@ fn source(path: &Path) -> SourceFile {
 }
 
 /// Returns the task that runs a program with this interpreter. The program finds the files of the
-/// folder `shared` beside it.
+/// directory `shared` beside it.
 fn task(program: &Path, interpreter: &[&str]) -> Task {
     let is_typescript = program
         .extension()
@@ -80,16 +80,16 @@ fn visible(result: &JobResult) -> String {
         .replace(PLAIN_NODE, "/usr/local/bin/node")
 }
 
-/// Runs the programs of a folder with both interpreters, and compares what users see.
-async fn compare(executor: Judge, folder: &str, quick: &[&str], plain: &[&str]) {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR"))
+/// Runs the programs of a directory with both interpreters, and compares what users see.
+async fn compare(judge: Judge, directory: &str, quick: &[&str], plain: &[&str]) {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("tests/starts")
-        .join(folder);
-    let programs = files(&folder);
-    assert!(programs.len() > 5, "{folder:?}");
+        .join(directory);
+    let programs = files(&directory);
+    assert!(programs.len() > 5, "{directory:?}");
     for program in programs {
-        let quick = common::run(&executor, task(&program, quick)).await;
-        let plain = common::run(&executor, task(&program, plain)).await;
+        let quick = common::run(&judge, task(&program, quick)).await;
+        let plain = common::run(&judge, task(&program, plain)).await;
         assert_ne!(plain.outcome.verdict, Verdict::InternalError, "{plain:?}");
         assert_ne!(plain.outcome.exit_code, Some(127), "{plain:?}");
         assert_eq!(visible(&quick), visible(&plain), "{}", program.display());
@@ -101,12 +101,12 @@ fn node_runs_programs_as_after_plain_start() {
     let limits = ["--max-old-space-size=512", "--stack-size=57344"];
     with_options(
         |_| {},
-        move |executor| async move {
+        move |judge| async move {
             // With any snapshot, Node names some of its own functions differently in stack traces.
             let snapshot = "NODE_OPTIONS=--snapshot-blob=/opt/node/job.snapshot";
             let quick = [&["env", "NODE_OPTIONS=", "node"], &limits[..]].concat();
             let plain = [&["env", snapshot, PLAIN_NODE], &limits[..]].concat();
-            compare(executor, "node", &quick, &plain).await;
+            compare(judge, "node", &quick, &plain).await;
         },
     );
 }
@@ -115,7 +115,7 @@ fn node_runs_programs_as_after_plain_start() {
 fn ruby_runs_programs_as_after_plain_start() {
     with_options(
         |_| {},
-        |executor| compare(executor, "ruby", &["ruby"], &["/usr/bin/ruby"]),
+        |judge| compare(judge, "ruby", &["ruby"], &["/usr/bin/ruby"]),
     );
 }
 
@@ -123,11 +123,11 @@ fn ruby_runs_programs_as_after_plain_start() {
 fn each_start_of_node_draws_its_own_random_numbers() {
     with_options(
         |_| {},
-        |executor| async move {
+        |judge| async move {
             let program = "console.log(Math.random(), crypto.randomUUID())";
             let task = common::task(common::node(), program);
-            let first = common::run(&executor, task.clone()).await;
-            let second = common::run(&executor, task).await;
+            let first = common::run(&judge, task.clone()).await;
+            let second = common::run(&judge, task).await;
             assert_eq!(first.outcome.verdict, Verdict::Accepted, "{first:?}");
             assert_ne!(first.output.stdout, second.output.stdout);
         },

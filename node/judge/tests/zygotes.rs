@@ -18,10 +18,10 @@ where
 {
     with_options(
         |options| (options.zygotes, options.templates) = (true, false),
-        |executor| async move {
-            let first = common::run(&executor, common::task(common::python(), "")).await;
+        |judge| async move {
+            let first = common::run(&judge, common::task(common::python(), "")).await;
             common::assert_prints(&first, b"");
-            test(executor).await;
+            test(judge).await;
         },
     );
 }
@@ -38,7 +38,7 @@ mod suite {
 
 /// Runs a task until it has begun in an interpreter that was started in advance. A run that arrives
 /// just before that interpreter would have been started does without it.
-async fn in_zygote(executor: &Judge, task: &Task) -> JobResult {
+async fn in_zygote(judge: &Judge, task: &Task) -> JobResult {
     let deadline = tokio::time::Instant::now() + common::TIMEOUT;
     loop {
         // This job prepares a suitable interpreter. The job before it may have been of another
@@ -47,11 +47,11 @@ async fn in_zygote(executor: &Judge, task: &Task) -> JobResult {
         ahead.spec.files[0].name.clone_from(&task.language.source);
         ahead.spec.entrypoint.clone_from(&task.language.source);
         ahead.spec.limits = task.spec.limits;
-        common::assert_prints(&common::run(executor, ahead).await, b"");
-        common::sandboxes(executor, |counts| counts["busy"] == 0).await;
-        let before = executor.sandboxes()["zygotes"];
-        let result = common::run(executor, task.clone()).await;
-        if executor.sandboxes()["zygotes"] > before {
+        common::assert_prints(&common::run(judge, ahead).await, b"");
+        common::sandboxes(judge, |counts| counts["busy"] == 0).await;
+        let before = judge.sandboxes()["zygotes"];
+        let result = common::run(judge, task.clone()).await;
+        if judge.sandboxes()["zygotes"] > before {
             return result;
         }
         assert!(
@@ -244,17 +244,17 @@ console.log(fs.readdirSync('/proc/self/task').length, process.stdout.constructor
 
 #[test]
 fn job_environment_reaches_interpreter() {
-    with(|executor| async move {
+    with(|judge| async move {
         let run = async |change: &(dyn Fn(&mut Task) + Sync)| {
             let source = "import sys, os; print(sys.argv[1:], sys.flags.hash_randomization, 'late' in sys.modules, os.environ.get('A'))";
             let mut task = common::task(common::python(), source);
             change(&mut task);
-            let before = executor.sandboxes()["zygotes"];
-            let result = common::run(&executor, task).await;
+            let before = judge.sandboxes()["zygotes"];
+            let result = common::run(&judge, task).await;
             assert_eq!(result.outcome.verdict, Verdict::Accepted, "{result:?}");
             // A waiting interpreter was started without this job's own arguments, variables and
             // hidden files, so it must not be used.
-            assert_eq!(executor.sandboxes()["zygotes"], before);
+            assert_eq!(judge.sandboxes()["zygotes"], before);
             String::from_utf8(result.output.stdout.to_vec()).unwrap()
         };
         for _ in 0..3 {
@@ -296,7 +296,7 @@ fn job_environment_reaches_interpreter() {
 
 #[test]
 fn zygote_that_exits_is_harmless() {
-    with(|executor| async move {
+    with(|judge| async move {
         let mut language = common::python();
         // Without its hook, the interpreter looks for a program that does not exist.
         language
@@ -304,40 +304,40 @@ fn zygote_that_exits_is_harmless() {
             .insert("PYTHONPATH".into(), "/nowhere".into());
         for number in 0..4 {
             let task = common::task(language.clone(), format!("print({number})"));
-            let result = common::run(&executor, task).await;
+            let result = common::run(&judge, task).await;
             common::assert_prints(&result, format!("{number}\n").as_bytes());
-            common::sandboxes(&executor, |counts| counts["busy"] == 0).await;
+            common::sandboxes(&judge, |counts| counts["busy"] == 0).await;
         }
-        assert_eq!(executor.sandboxes()["discarded"], 0);
+        assert_eq!(judge.sandboxes()["discarded"], 0);
     });
 }
 
 /// Runs a program that has no hook at which it could wait, and that never ends by itself. Each run
 /// but the first finds it started in advance.
-async fn run_without_hook(executor: &Judge, times: usize) {
+async fn run_without_hook(judge: &Judge, times: usize) {
     let mut language = common::language("sleep", None, &["sleep", "1000"]);
     language.zygote.insert("A".into(), "1".into());
     for _ in 0..times {
         let mut task = common::task(language.clone(), "");
         task.spec.limits.wall_ms = 200;
-        let result = common::run(executor, task).await;
+        let result = common::run(judge, task).await;
         assert_eq!(result.outcome.verdict, Verdict::TimeLimit, "{result:?}");
-        common::sandboxes(executor, |counts| counts["busy"] == 0).await;
+        common::sandboxes(judge, |counts| counts["busy"] == 0).await;
     }
 }
 
 #[test]
 fn late_zygote_does_not_disable_the_next() {
-    with(|executor| async move {
+    with(|judge| async move {
         for _ in 0..2 {
-            run_without_hook(&executor, 3).await;
-            let before = executor.sandboxes()["zygotes"];
+            run_without_hook(&judge, 3).await;
+            let before = judge.sandboxes()["zygotes"];
             let deadline = tokio::time::Instant::now() + common::TIMEOUT;
-            while executor.sandboxes()["zygotes"] == before {
+            while judge.sandboxes()["zygotes"] == before {
                 assert!(tokio::time::Instant::now() < deadline, "no more zygotes");
-                common::run(&executor, common::task(common::python(), "")).await;
+                common::run(&judge, common::task(common::python(), "")).await;
                 // The next job gets the same sandbox once it is clean.
-                common::sandboxes(&executor, |counts| counts["busy"] == 0).await;
+                common::sandboxes(&judge, |counts| counts["busy"] == 0).await;
             }
         }
     });
@@ -345,19 +345,19 @@ fn late_zygote_does_not_disable_the_next() {
 
 #[test]
 fn zygote_that_does_not_wait_is_harmless() {
-    with(|executor| async move {
+    with(|judge| async move {
         // It must not be taken for the program of a later job.
-        run_without_hook(&executor, 5).await;
-        let result = common::run(&executor, common::task(common::bash(), "echo on")).await;
+        run_without_hook(&judge, 5).await;
+        let result = common::run(&judge, common::task(common::bash(), "echo on")).await;
         common::assert_prints(&result, b"on\n");
-        assert_eq!(executor.sandboxes()["zygotes"], 0);
-        assert_eq!(executor.sandboxes()["discarded"], 0);
+        assert_eq!(judge.sandboxes()["zygotes"], 0);
+        assert_eq!(judge.sandboxes()["discarded"], 0);
     });
 }
 
 #[test]
 fn test_cases_start_in_zygotes() {
-    with(|executor| async move {
+    with(|judge| async move {
         let expected: Vec<String> = (0..20).map(|n| format!("{}\n", n * n)).collect();
         let stdin: Vec<String> = (0..20).map(|n| n.to_string()).collect();
         let mut task = common::task(common::python(), "print(int(input()) ** 2)");
@@ -367,7 +367,7 @@ fn test_cases_start_in_zygotes() {
             .map(|(stdin, expected)| (stdin.as_str(), Some(expected.as_str())))
             .collect();
         task.spec.tests = common::cases(&cases);
-        let result = common::run(&executor, task).await;
+        let result = common::run(&judge, task).await;
         assert_eq!(result.outcome.verdict, Verdict::Accepted, "{result:?}");
         assert_eq!(result.output.tests.len(), 20);
     });
@@ -375,12 +375,12 @@ fn test_cases_start_in_zygotes() {
 
 #[test]
 fn measured_times_are_those_of_the_program() {
-    with(|executor| async move {
+    with(|judge| async move {
         let task = common::task(common::python(), "print('x')");
-        let result = in_zygote(&executor, &task).await;
+        let result = in_zygote(&judge, &task).await;
         // The interpreter waited while other jobs ran. That time must not be included.
         let source = "import time\nend = time.process_time() + 0.3\nwhile time.process_time() < end: pass\ntime.sleep(0.2)";
-        let busy = in_zygote(&executor, &common::task(common::python(), source)).await;
+        let busy = in_zygote(&judge, &common::task(common::python(), source)).await;
         assert!(
             (300_000..20_000_000).contains(&busy.outcome.cpu_us),
             "{busy:?}"

@@ -10,7 +10,7 @@ pub const HARNESSES: &str = "__quorun__";
 /// A file of `sandbox/harness`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Harness {
-    /// Path in the job's folder.
+    /// Path in the job's directory.
     pub(crate) path: &'static str,
     pub(crate) source: &'static str,
 }

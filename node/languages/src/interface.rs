@@ -1,4 +1,4 @@
-//! The two meanings of the field `signature`, behind one type for the engine and the executor.
+//! The two meanings of the field `signature`, behind one type for the engine and the judge.
 
 use quorun_model::Language;
 

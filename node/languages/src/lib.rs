@@ -8,7 +8,7 @@
 //! # Plans
 //!
 //! A [`Plan`] is a definition together with a job. The functions of this crate rewrite plans: they
-//! add a harness to the files, join sources, and change the commands. The executor then runs the
+//! add a harness to the files, join sources, and change the commands. The judge then runs the
 //! plan like any other program. Where only a compiler can answer a question, the crate returns a
 //! further plan that asks it, and reads the result of that run.
 //!

@@ -15,7 +15,7 @@ pub struct Plan {
     pub spec: JobSpec,
 }
 
-/// A source whose text is needed is a stored file. The executor has read the small ones.
+/// A source whose text is needed is a stored file. The judge has read the small ones.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{name} is too large to be joined with its tests")]
 pub struct TooLarge {

@@ -1,4 +1,4 @@
-//! Turns a job as submitted into the plan that the executor runs.
+//! Turns a job as submitted into the plan that the judge runs.
 
 use quorun_model::Language;
 use quorun_model::job::Calls;

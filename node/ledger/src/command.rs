@@ -202,10 +202,14 @@ pub enum Command {
         http: String,
         /// The highest ID among the Raft members. The ledger may not know all of them.
         floor: NodeId,
-        /// See [`Admission::executor`](crate::Admission::executor). It needs the rules
+        /// See [`Admission::worker_node`](crate::Admission::worker_node). It needs the rules
         /// [`RULES_FILES`](quorun_model::RULES_FILES).
-        #[serde(default, skip_serializing_if = "quorun_model::codec::is_false")]
-        executor: bool,
+        #[serde(
+            rename = "executor",
+            default,
+            skip_serializing_if = "quorun_model::codec::is_false"
+        )]
+        worker_node: bool,
     },
     /// Removes a node permanently. Its jobs return to the queue, and its ID is never reused.
     Remove {
@@ -525,12 +529,12 @@ pub enum Command {
         /// Maximum number of runs to convert.
         limit: u32,
     },
-    /// Commits what a session's machine has saved between runs, which can park the session. The reply
+    /// Commits what a session's container has saved between runs, which can park the session. The reply
     /// is [`Reply::session_saved`].
     SaveSession {
         /// The session.
         id: Uuid,
-        /// Epoch of the machine.
+        /// Epoch of the container.
         epoch: u64,
         /// The checkpoint, or the reason why there is none.
         saved: Box<Saved>,
@@ -540,7 +544,8 @@ pub enum Command {
         max_bytes: u64,
     },
     /// Says what a node offers to sessions. See [`Hosting`](crate::node::Hosting).
-    OfferMachines {
+    #[serde(rename = "OfferMachines")]
+    OfferContainers {
         /// The node.
         node: NodeId,
         /// Its memory for them, in MiB.
@@ -658,7 +663,7 @@ impl Command {
             Self::AdoptSession { .. } => "adopt_session",
             Self::SaveSession { .. } => "save_session",
             Self::SetEnvironment { .. } => "set_environment",
-            Self::OfferMachines { .. } => "offer_machines",
+            Self::OfferContainers { .. } => "offer_machines",
         }
     }
 }

@@ -217,7 +217,7 @@ impl Command {
             Self::CallbackTried { job: _, attempt: _, outcome, retry_ms: _ } => outcome.rules(),
             Self::Configure { settings } => settings.rules(),
             Self::SetLanguage { image: _, language, disabled: _, expected: _ } => language.rules(),
-            Self::Admit { peer: _, http: _, floor: _, executor } => if_used(*executor, RULES_FILES),
+            Self::Admit { peer: _, http: _, floor: _, worker_node } => if_used(*worker_node, RULES_FILES),
             Self::NodeUp {
                 node: _, incarnation: _, http: _, slots: _, languages: _, version: _, labels,
             } => if_used(!labels.is_empty(), RULES_FILES),
@@ -251,7 +251,7 @@ impl Command {
             }
             Self::Decline { job: _, attempt: _, node: _, reason: _ }
             | Self::NodeSilent { node: _, incarnation: _ } => RULES_HEALTH,
-            Self::OfferMachines { node: _, memory_mb: _, millicpus, cached: _ } => {
+            Self::OfferContainers { node: _, memory_mb: _, millicpus, cached: _ } => {
                 if_used(*millicpus > 0, RULES_RECORDS).max(RULES_KEEPING)
             }
             Self::SetEnvironment { environment, expected: _, limit: _ } => environment.rules(),
@@ -658,9 +658,9 @@ impl Gated for InSession {
             interpreter: _,
             key: _,
             recorded,
-            machine,
+            container,
         } = self;
-        newest([recorded.rules(), machine.rules(), RULES_FILES])
+        newest([recorded.rules(), container.rules(), RULES_FILES])
     }
 }
 

@@ -15,8 +15,12 @@ pub struct Admission {
     /// HTTP address, `host:port`. Empty if unknown.
     pub http: String,
     /// True if it only executes jobs, and never becomes a member of the Raft group.
-    #[serde(default, skip_serializing_if = "quorun_model::codec::is_false")]
-    pub executor: bool,
+    #[serde(
+        rename = "executor",
+        default,
+        skip_serializing_if = "quorun_model::codec::is_false"
+    )]
+    pub worker_node: bool,
 }
 
 /// A node's record.
@@ -72,7 +76,7 @@ pub struct Hosting {
     pub generation: u64,
     /// [Keys](Self::key) of the images and environments that it has used last.
     pub cached: BTreeSet<u32>,
-    /// Jobs that run in its machines. They take no slots.
+    /// Jobs that run in its containers. They take no slots.
     pub runs: BTreeSet<JobId>,
     /// True if the node is lost, but gets its sessions back if the same process returns. Meanwhile
     /// they count as parked, so a run moves its session to another node.

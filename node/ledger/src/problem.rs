@@ -313,7 +313,7 @@ fn keep_samples(spec: &mut JobSpec) {
 }
 
 /// Returns whether an included file starts a program in place of its entrypoint: it is called `main`, has
-/// the same extension, and is in the same folder or below it.
+/// the same extension, and is in the same directory or below it.
 fn is_driver(name: &str, entrypoint: &str) -> bool {
     let (path, entrypoint) = (Path::new(name), Path::new(entrypoint));
     let stem = path.file_stem().unwrap_or_default();
@@ -321,7 +321,7 @@ fn is_driver(name: &str, entrypoint: &str) -> bool {
         && path.extension() == entrypoint.extension()
         && entrypoint
             .parent()
-            .is_some_and(|folder| path.starts_with(folder))
+            .is_some_and(|directory| path.starts_with(directory))
 }
 
 /// Limits of a problem.

@@ -14,7 +14,7 @@ use quorun_model::NodeId;
 use quorun_model::codec::{is_default, is_false};
 use quorun_model::job::JobId;
 pub use quorun_model::job::run::{
-    InMachine, InSession, Interpreter, MachineRun, RUNS_PER_SLOT, Recorded, Run, RunId,
+    ContainerRun, InContainer, InSession, Interpreter, RUNS_PER_SLOT, Recorded, Run, RunId,
 };
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -32,7 +32,7 @@ const READY_TIMEOUT_S: u32 = 120;
 ///   [last](Run::last).
 /// - The record is removed together with that job, so the job's expiry is that of the session.
 /// - A run of `active` whose writes the checkpoint can have is in `partly_saved`.
-/// - An [ordered](InMachine::ordered) run is accepted only as the successor of `last_ordered`.
+/// - An [ordered](InContainer::ordered) run is accepted only as the successor of `last_ordered`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {
     /// ID of the session. It is a UUID of version 7, and so contains the time of its creation.
@@ -60,7 +60,7 @@ pub struct Session {
     /// Runs of `active` that were under way when a checkpoint with changed files was made.
     #[serde(default, skip_serializing_if = "is_default")]
     pub partly_saved: BTreeSet<JobId>,
-    /// Place of its machine, unless it is parked. See [`is_live_on`](Self::is_live_on).
+    /// Place of its container, unless it is parked. See [`is_live_on`](Self::is_live_on).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub live: Option<Live>,
     /// Number of times that it has become live.
@@ -77,7 +77,7 @@ pub struct Session {
     pub dropped_checkpoints: u32,
 }
 
-/// Place of a session's machine.
+/// Place of a session's container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Live {
     /// The node.
@@ -125,16 +125,16 @@ impl Session {
         end_user.is_none() || end_user == self.settings.end_user.as_deref()
     }
 
-    /// Returns whether a node has its machine, and is not lost.
+    /// Returns whether a node has its container, and is not lost.
     #[must_use]
     pub fn is_live_on(&self, node: &Node) -> bool {
-        !node.lost && self.has_machine_on(node)
+        !node.lost && self.has_container_on(node)
     }
 
-    /// Returns whether a node has its machine, also if that is only
+    /// Returns whether a node has its container, also if that is only
     /// [held](crate::node::Hosting::held).
     #[must_use]
-    pub fn has_machine_on(&self, node: &Node) -> bool {
+    pub fn has_container_on(&self, node: &Node) -> bool {
         (!node.lost || node.hosting.held)
             && self.live.is_some_and(|live| {
                 (live.node, live.generation) == (node.id, node.hosting.generation)
@@ -210,13 +210,13 @@ pub struct SessionSettings {
     /// User of the runs that name none, if it is not `user`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// Folder in which runs begin, if it is not the home folder.
+    /// Directory in which runs begin, if it is not the home directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cwd: Option<String>,
-    /// Commands that start in the background whenever it gets a machine.
+    /// Commands that start in the background whenever it gets a container.
     #[serde(default, skip_serializing_if = "is_default")]
     pub start: Vec<String>,
-    /// Command that must succeed in each of its machines before commands and code run there.
+    /// Command that must succeed in each of its containers before commands and code run there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready: Option<String>,
     /// Time for which a run waits for that, in seconds, if the client has chosen one.
@@ -256,7 +256,7 @@ pub struct SessionSettings {
     pub end_user: Option<String>,
     /// Time for which the session is kept after its last run or change, in milliseconds.
     pub retention_ms: u64,
-    /// Time for which a machine without processes stays, in seconds.
+    /// Time for which a container without processes stays, in seconds.
     pub idle_s: u32,
     /// True if a client has paused the session.
     #[serde(skip_serializing_if = "is_false")]

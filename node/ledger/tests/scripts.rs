@@ -114,8 +114,8 @@ fn play(name: &str) {
 
 #[test]
 fn every_script_is_listed() {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts");
-    let found: BTreeSet<String> = std::fs::read_dir(folder)
+    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts");
+    let found: BTreeSet<String> = std::fs::read_dir(directory)
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .map(|path| path.file_stem().unwrap().to_string_lossy().into_owned())
@@ -541,7 +541,7 @@ fn command(kind: &str, args: &mut ArgumentConsumer<'_>) -> Outcome<Command> {
             draining: kind == "drain",
         },
         "admit" => Command::Admit {
-            executor: false,
+            worker_node: false,
             floor: option(args, "floor", 0)?,
             peer: positional(args, "address")?.to_owned(),
             http: String::new(),

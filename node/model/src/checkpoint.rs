@@ -1,4 +1,4 @@
-//! Checkpoints of sessions, as far as the ledger knows them. Only a machine and its node read segments.
+//! Checkpoints of sessions, as far as the ledger knows them. Only a container and its node read segments.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,9 +10,9 @@ use crate::file::FileHash;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Checkpoint {
-    /// Random number of the machine that has made it, and its place among those of that machine.
+    /// Random number of the container that has made it, and its place among those of that container.
     pub version: (u64, u64),
-    /// Version of the checkpoint that this machine began with.
+    /// Version of the checkpoint that this container began with.
     pub base: (u64, u64),
     /// Number of the last run that it includes.
     pub run: u32,
@@ -26,7 +26,7 @@ pub struct Checkpoint {
     /// True if a restore loses or changes variables.
     #[serde(skip_serializing_if = "is_false")]
     pub inexact: bool,
-    /// Reason why it lacks files that its machine had, or why that could not save another.
+    /// Reason why it lacks files that its container had, or why that could not save another.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped: Option<String>,
     /// Entrypoint of the session, if it was created with one.
@@ -77,7 +77,7 @@ impl Entrypoint {
 pub enum EntrypointStage {
     /// It has not run.
     Pending,
-    /// It has begun, and the next machine repeats it.
+    /// It has begun, and the next container repeats it.
     Started,
     /// It has left only files, and never runs again.
     Done,

@@ -37,7 +37,7 @@ pub use self::references::{
 };
 pub use self::resource::Resource;
 pub use self::result::{Compile, JobResult, Outcome, Output, Verdict};
-use self::run::{MachineRun, Run, RunId};
+use self::run::{ContainerRun, Run, RunId};
 pub use self::spec::{JobSpec, Terminal};
 pub use self::yardstick::{ExpectedTest, TestRun, Yardstick};
 use crate::codec::is_false;
@@ -49,9 +49,9 @@ use crate::requirement::with_requirements;
 
 /// [Needs](Job::needs) of a deferred job. No language can have this name, so no node meets them.
 pub const STORAGE: &str = "(storage)";
-/// Beginning of the needs of a run in a session's machine. Such runs have a placement of their own.
-/// If a run [waits](MachineRun::waits) for a node, its [own needs](Job::needs_of_language) follow.
-pub const MACHINE: &str = "(session)";
+/// Beginning of the needs of a run in a session's container. Such runs have a placement of their own.
+/// If a run [waits](ContainerRun::waits) for a node, its [own needs](Job::needs_of_language) follow.
+pub const CONTAINER: &str = "(session)";
 
 /// Permanent ID of a job. It is a UUID of version 7, so that IDs sort by the time of submission.
 /// The node that accepts the job generates it.
@@ -289,17 +289,19 @@ impl Job {
         if self.state == JobState::Queued && self.storage_wait.is_some() {
             return Cow::Borrowed(STORAGE);
         }
-        match self.in_machine() {
-            Some(run) if run.waits => Cow::Owned(format!("{MACHINE}{}", self.needs_of_language())),
-            Some(_) => Cow::Borrowed(MACHINE),
+        match self.in_container() {
+            Some(run) if run.waits => {
+                Cow::Owned(format!("{CONTAINER}{}", self.needs_of_language()))
+            }
+            Some(_) => Cow::Borrowed(CONTAINER),
             None => self.needs_of_language(),
         }
     }
 
-    /// Returns the record of a run in a session's machine.
+    /// Returns the record of a run in a session's container.
     #[must_use]
-    pub fn in_machine(&self) -> Option<MachineRun> {
-        self.run.as_ref()?.machine
+    pub fn in_container(&self) -> Option<ContainerRun> {
+        self.run.as_ref()?.container
     }
 
     /// Returns the language that has the job's image.

@@ -10,7 +10,7 @@ use crate::program::{Limits, SourceFile, StepLimits};
 
 /// Replaced by the path of the entrypoint in a language's commands.
 pub const SOURCE_PLACEHOLDER: &str = "{source}";
-/// Replaced by the entrypoint and all other files in its folder with the same extension. Only valid
+/// Replaced by the entrypoint and all other files in its directory with the same extension. Only valid
 /// as a whole argument.
 pub const SOURCES_PLACEHOLDER: &str = "{sources}";
 /// Replaced by the path of the entrypoint without its extension, which some compilers use as the
@@ -254,7 +254,7 @@ impl Language {
     /// Replaces the placeholders for source files in a command.
     #[must_use]
     pub fn command(template: &[String], entrypoint: &str, files: &[SourceFile]) -> Vec<String> {
-        let (folder, name) =
+        let (directory, name) =
             entrypoint.split_at(entrypoint.rfind('/').map_or(0, |slash| slash + 1));
         let (stem, extension) = match name.rfind('.') {
             Some(dot) if dot > 0 => name.split_at(dot),
@@ -262,7 +262,7 @@ impl Language {
         };
         let belongs = |file: &&SourceFile| {
             file.name != entrypoint
-                && file.name.strip_prefix(folder).is_some_and(|name| {
+                && file.name.strip_prefix(directory).is_some_and(|name| {
                     !extension.is_empty() && !name.contains('/') && name.ends_with(extension)
                 })
         };
@@ -276,7 +276,7 @@ impl Language {
             // Replace in a single pass, because a file name can itself look like a placeholder.
             let parts: Vec<String> = word
                 .split(SOURCE_PLACEHOLDER)
-                .map(|part| part.replace(STEM_PLACEHOLDER, &format!("{folder}{stem}")))
+                .map(|part| part.replace(STEM_PLACEHOLDER, &format!("{directory}{stem}")))
                 .collect();
             command.push(parts.join(entrypoint));
         }

@@ -7,7 +7,7 @@ use crate::content::Content;
 /// A file of a submission.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceFile {
-    /// Path relative to the job's folder, with `/` as the separator. The node that accepts the job
+    /// Path relative to the job's directory, with `/` as the separator. The node that accepts the job
     /// validates it.
     pub name: String,
     /// Content of the file.
@@ -51,7 +51,7 @@ pub struct Limits {
     )]
     pub open_files: u32,
     /// Size of the largest file that the run step can write, in KiB. `None` leaves only the size of
-    /// the sandbox's folders as a limit, which depends on its memory and always applies.
+    /// the sandbox's directories as a limit, which depends on its memory and always applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file_kb: Option<u64>,
     /// Stack size of the main thread in each process of the run step, in KiB. Never more than the

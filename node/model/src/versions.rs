@@ -42,7 +42,7 @@ pub const RULES_ATTEMPTS: u32 = 9;
 
 /// Rules 10: a change of a problem can name the record on which it is based. Results have the
 /// program's [own time](crate::TestResult::own_us), and a notice of cases that check nothing.
-/// Unit tests can [start in other folders](crate::UnitTests::start_in).
+/// Unit tests can [start in other directories](crate::UnitTests::start_in).
 pub const RULES_EDITS: u32 = 10;
 
 /// Rules 11: the record of a submission to another owner's problem outlasts the deletion of its

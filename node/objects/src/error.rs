@@ -44,9 +44,11 @@ impl From<object_store::Error> for Error {
             _ if refused.iter().any(|status| cause.contains(status)) => {
                 Self::Refused(format!("it refuses the credentials: {cause}"))
             }
-            Cause::NotFound { .. } => Self::Refused("there is no such bucket or folder".to_owned()),
+            Cause::NotFound { .. } => {
+                Self::Refused("there is no such bucket or directory".to_owned())
+            }
             _ if missing.iter().any(|code| cause.ends_with(code)) => {
-                Self::Refused("there is no such bucket or folder".to_owned())
+                Self::Refused("there is no such bucket or directory".to_owned())
             }
             _ => Self::Failed(cause),
         }

@@ -1,5 +1,5 @@
 //! Contents of stored files in an object storage: S3, Google Cloud Storage, Azure Blob Storage, or a
-//! folder that all nodes share.
+//! directory that all nodes share.
 //!
 //! This is the only crate that knows `object_store`. Which files belong into the storage is decided
 //! by the engine, from the records of the ledger.

@@ -51,11 +51,11 @@ pub fn find(url: &str) -> anyhow::Result<(Box<dyn ObjectStore>, Path)> {
         "it has a part behind ? or #"
     );
     if parsed.scheme() == "file" {
-        let folder = parsed.to_file_path().ok();
-        let folder = folder.context("it should be file:///FOLDER, with the whole path")?;
-        let store = LocalFileSystem::new_with_prefix(&folder)
+        let directory = parsed.to_file_path().ok();
+        let directory = directory.context("it should be file:///DIRECTORY, with the whole path")?;
+        let store = LocalFileSystem::new_with_prefix(&directory)
             .ok()
-            .with_context(|| format!("there is no folder {}", folder.display()))?
+            .with_context(|| format!("there is no directory {}", directory.display()))?
             .with_fsync(true)
             .with_automatic_cleanup(true);
         return Ok((Box::new(store), Path::default()));
@@ -114,7 +114,7 @@ pub fn variables(url: &str) -> &'static str {
         Some("s3") => "AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL",
         Some("gs") => "GOOGLE_APPLICATION_CREDENTIALS",
         Some("az") => "AZURE_STORAGE_ACCOUNT_NAME and AZURE_STORAGE_ACCOUNT_KEY",
-        _ => "the permissions of the folder",
+        _ => "the permissions of the directory",
     }
 }
 

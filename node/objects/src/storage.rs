@@ -39,8 +39,8 @@ const PARTS: u64 = 10_000;
 const PARTS_AT_ONCE: usize = 3;
 /// Number of files that are sent at one time.
 const FILES_AT_ONCE: usize = 4;
-/// Maximum time for one step in a folder.
-const FOLDER_TIMEOUT: Duration = Duration::from_secs(60);
+/// Maximum time for one step in a directory.
+const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum time for one step at a server. A request that makes no progress fails much earlier.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(1_800);
 
@@ -71,7 +71,7 @@ impl fmt::Debug for ObjectStorage {
 
 impl ObjectStorage {
     /// Creates the handle of the storage that a URL names: `s3://BUCKET/PREFIX`, `gs://…`, `az://…`
-    /// or `file:///FOLDER`. Sends no request.
+    /// or `file:///DIRECTORY`. Sends no request.
     ///
     /// # Errors
     /// Returns an error if the URL or a variable of the environment is invalid.
@@ -84,7 +84,7 @@ impl ObjectStorage {
                 prefix,
                 sending: Semaphore::new(FILES_AT_ONCE),
                 timeout: match url.starts_with("file:") {
-                    true => FOLDER_TIMEOUT,
+                    true => DIRECTORY_TIMEOUT,
                     false => SERVER_TIMEOUT,
                 },
                 errors: AtomicU64::new(0),
@@ -146,7 +146,7 @@ impl ObjectStorage {
     pub async fn store(&self, hash: FileHash, content: &Reader) -> Result<(), Error> {
         let Inner { store, sending, .. } = &*self.inner;
         let _permit = sending.acquire().await;
-        let path = self.folder(hash).join(Uuid::now_v7().to_string());
+        let path = self.directory(hash).join(Uuid::now_v7().to_string());
         let length = content.length();
         if length <= PART {
             let mut whole = Vec::new();
@@ -194,7 +194,7 @@ impl ObjectStorage {
     async fn find(&self, hash: FileHash) -> Result<Option<Path>, Error> {
         let mut found = self.names(Some(hash)).await?;
         let last = found.remove(&hash).and_then(|mut all| all.pop_last());
-        Ok(last.map(|object| self.folder(hash).join(object.to_string())))
+        Ok(last.map(|object| self.directory(hash).join(object.to_string())))
     }
 
     async fn get(&self, path: &Path) -> Result<GetResult, Error> {
@@ -235,7 +235,7 @@ impl ObjectStorage {
         &self,
         only: Option<FileHash>,
     ) -> Result<BTreeMap<FileHash, BTreeSet<Uuid>>, Error> {
-        let under = only.map_or_else(|| self.inner.prefix.clone(), |hash| self.folder(hash));
+        let under = only.map_or_else(|| self.inner.prefix.clone(), |hash| self.directory(hash));
         let mut objects = self.inner.store.list(Some(&under));
         let mut found: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         while let Some(object) = self.step(objects.try_next()).await? {
@@ -260,7 +260,7 @@ impl ObjectStorage {
     /// # Errors
     /// Returns an error if the storage did not confirm.
     pub async fn remove(&self, hash: FileHash, object: Uuid) -> Result<(), Error> {
-        let path = self.folder(hash).join(object.to_string());
+        let path = self.directory(hash).join(object.to_string());
         let remove = async {
             match self.inner.store.delete(&path).await {
                 Err(object_store::Error::NotFound { .. }) => Ok(()),
@@ -270,7 +270,7 @@ impl ObjectStorage {
         self.step(remove).await
     }
 
-    fn folder(&self, hash: FileHash) -> Path {
+    fn directory(&self, hash: FileHash) -> Path {
         self.inner.prefix.clone().join(hash.to_string())
     }
 }

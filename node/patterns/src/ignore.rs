@@ -2,7 +2,7 @@
 
 use crate::Pattern;
 
-/// Patterns of paths to leave out, and exceptions. The last one that matches a path or a folder of it decides.
+/// Patterns of paths to leave out, and exceptions. The last one that matches a path or a directory of it decides.
 #[derive(Clone, Debug, Default)]
 pub struct IgnoreRules(Vec<Rule>);
 
@@ -54,7 +54,7 @@ impl IgnoreRules {
             .is_some_and(|rule| !rule.is_exception)
     }
 
-    /// Returns whether a path can stay although its folder is left out.
+    /// Returns whether a path can stay although its directory is left out.
     #[must_use]
     pub fn has_exceptions(&self) -> bool {
         self.0.iter().any(|rule| rule.is_exception)

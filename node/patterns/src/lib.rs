@@ -21,7 +21,7 @@ enum Token {
     /// Any characters.
     Anything,
     /// Nothing, or any characters that end with a slash.
-    Folders,
+    Directories,
 }
 
 impl Token {
@@ -39,7 +39,9 @@ impl Pattern {
         while let Some(character) = rest.next() {
             tokens.push(match character {
                 '*' if rest.next_if_eq(&'*').is_none() => Token::Name,
-                '*' if rest.next_if_eq(&'/').is_some() && rest.peek().is_some() => Token::Folders,
+                '*' if rest.next_if_eq(&'/').is_some() && rest.peek().is_some() => {
+                    Token::Directories
+                }
                 '*' => Token::Anything,
                 '?' => Token::One(vec!['/'..='/'], false),
                 '[' => {
@@ -107,7 +109,7 @@ impl Pattern {
                     fitting.map(|end| end + 1).collect()
                 }
                 Token::Anything => (first..=text.len()).collect(),
-                Token::Name | Token::Folders => {
+                Token::Name | Token::Directories => {
                     let mut earlier = ends.iter().peekable();
                     let mut is_reached = false;
                     let reached = (first..=text.len()).filter(|end| {

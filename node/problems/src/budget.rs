@@ -1,7 +1,7 @@
 //! Bound of the memory and the work that a package causes.
 //!
 //! Each file has limits, but a package can multiply them: settings are inherited by every case, a
-//! header belongs to every solution, and a link repeats a folder. So the reader pays for every copy
+//! header belongs to every solution, and a link repeats a directory. So the reader pays for every copy
 //! before it makes it. Nothing is paid back, which bounds the time as well.
 
 use std::sync::atomic::{AtomicUsize, Ordering};

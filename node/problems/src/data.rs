@@ -1,4 +1,4 @@
-//! Reader of the folder `data` in the format of Kattis.
+//! Reader of the directory `data` in the format of Kattis.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use crate::group::{Aggregation, Group, Test};
 use crate::settings::ProblemSettings;
 use crate::yaml::Keys;
 
-/// Settings that groups and cases take over from the folder around them.
+/// Settings that groups and cases take over from the directory around them.
 #[derive(Clone)]
 struct Inherited {
     args: Vec<String>,
@@ -21,15 +21,15 @@ struct Inherited {
     grading: Grading,
 }
 
-/// A folder of test data.
+/// A directory of test data.
 #[derive(Default)]
-struct Folder {
+struct Directory {
     /// Files of the cases, by name and by extension.
     tests: BTreeMap<String, BTreeMap<String, PackageFile>>,
-    /// Folders with the files of a case, by its name.
+    /// Directories with the files of a case, by its name.
     test_files: BTreeMap<String, BTreeMap<String, PackageFile>>,
     settings: Option<PackageFile>,
-    folders: BTreeMap<String, Folder>,
+    directories: BTreeMap<String, Directory>,
 }
 
 /// Names of the settings of a group, now and in older packages.
@@ -63,7 +63,7 @@ const OTHER_PROGRAMS: [&str; 4] = [
     "output_visualizer_args",
 ];
 
-impl Folder {
+impl Directory {
     fn add(&mut self, path: &str, file: PackageFile) {
         let Some((top, rest)) = path.split_once('/') else {
             if GROUP_SETTINGS.contains(&path) {
@@ -82,7 +82,7 @@ impl Folder {
                 files.insert(rest.to_owned(), file);
             }
             None => self
-                .folders
+                .directories
                 .entry(top.to_owned())
                 .or_default()
                 .add(rest, file),
@@ -118,9 +118,9 @@ impl Reader<'_> {
     /// # Errors
     /// Returns an error that names the file if a case is incomplete or a setting is wrong.
     pub fn read(mut self) -> anyhow::Result<(Vec<Group>, Option<GradingPlan>)> {
-        let mut data = Folder::default();
+        let mut data = Directory::default();
         let (mut older, mut newer) = (false, false);
-        for (path, file) in self.files.folder("data") {
+        for (path, file) in self.files.directory("data") {
             let top = crate::layout::top(&path);
             if !["sample", "secret"].contains(&top) && !GROUP_SETTINGS.contains(&top) {
                 self.unused.insert(format!("data/{top}"));
@@ -148,10 +148,10 @@ impl Reader<'_> {
             self.inherit(keys, &mut inherited, Some(&mut Group::new("")))?;
         }
         let mut groups = Vec::new();
-        for (name, folder) in data.folders {
+        for (name, directory) in data.directories {
             let mut inherited = inherited.clone();
             inherited.is_public = name == "sample";
-            groups.push(self.group(&name, folder, inherited)?);
+            groups.push(self.group(&name, directory, inherited)?);
         }
         let mut names = BTreeSet::new();
         groups
@@ -236,7 +236,7 @@ impl Reader<'_> {
     fn group(
         &mut self,
         name: &str,
-        folder: Folder,
+        directory: Directory,
         mut inherited: Inherited,
     ) -> anyhow::Result<Group> {
         let mut group = Group::new(name);
@@ -249,12 +249,12 @@ impl Reader<'_> {
         if self.scoring == Scoring::Domjudge {
             inherited.grading = Grading::default();
         }
-        if let Some(file) = &folder.settings {
+        if let Some(file) = &directory.settings {
             let keys = self.keys(file)?;
             self.inherit(keys, &mut inherited, Some(&mut group))?;
         }
         group.grading = inherited.grading.clone();
-        self.fill(&mut group, folder, &inherited)?;
+        self.fill(&mut group, directory, &inherited)?;
         group.tests.sort_by(|one, other| one.name.cmp(&other.name));
         if self.settings.scoring && !self.has_graders {
             self.score(&mut group)?;
@@ -262,24 +262,24 @@ impl Reader<'_> {
         Ok(group)
     }
 
-    /// Adds the cases and groups of a folder. In the newer form, a folder without settings is no
+    /// Adds the cases and groups of a directory. In the newer form, a directory without settings is no
     /// group of its own.
     fn fill(
         &mut self,
         group: &mut Group,
-        mut folder: Folder,
+        mut directory: Directory,
         inherited: &Inherited,
     ) -> anyhow::Result<()> {
         let prefix = &group.name.clone();
-        for (name, files) in folder.tests {
-            let own = folder.test_files.remove(&name).unwrap_or_default();
+        for (name, files) in directory.tests {
+            let own = directory.test_files.remove(&name).unwrap_or_default();
             let path = format!("{prefix}/{name}");
             group.tests.extend(self.test(path, files, own, inherited)?);
         }
-        if let Some(name) = folder.test_files.keys().next() {
+        if let Some(name) = directory.test_files.keys().next() {
             bail!("data/{prefix}/{name}.files belongs to no test case: {name}.in is missing");
         }
-        for (name, inner) in folder.folders {
+        for (name, inner) in directory.directories {
             let path = format!("{prefix}/{name}");
             if self.has_graders || inner.settings.is_some() {
                 let inherited = self.copy(&path, inherited)?;

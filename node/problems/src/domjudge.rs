@@ -47,7 +47,7 @@ fn read_ini(
 ) -> anyhow::Result<()> {
     let has_validator = OUTPUT_VALIDATORS
         .iter()
-        .any(|folder| !files.folder(folder).is_empty());
+        .any(|directory| !files.directory(directory).is_empty());
     for (line, number) in files.text(path)?.lines().map(str::trim).zip(1..) {
         if line.is_empty() || line.starts_with([';', '#', '[']) {
             continue;

@@ -1,4 +1,4 @@
-//! Files of a package, in a folder or a ZIP archive.
+//! Files of a package, in a directory or a ZIP archive.
 //!
 //! Only names and sizes are read when a package is opened. Nothing is unpacked: content is streamed
 //! to whoever needs it.
@@ -35,7 +35,7 @@ pub const MAX_TEXT: u64 = 4 << 20;
 const MAX_CONVERTED: u64 = 256 << 20;
 /// Maximum length of a path, and of the target of a link, in bytes.
 const MAX_PATH: usize = 1024;
-/// Maximum number of folders in a path.
+/// Maximum number of directories in a path.
 const MAX_DEPTH: usize = 64;
 /// Maximum number of links from a name to its file.
 const MAX_LINKS: usize = 16;
@@ -54,9 +54,9 @@ pub struct Files {
     archive: Option<Mutex<ZipArchive<File>>>,
     entries: BTreeMap<String, Entry>,
     pub(crate) budget: Budget,
-    /// Name of the folder or archive, without its extension.
+    /// Name of the directory or archive, without its extension.
     pub name: String,
-    /// Folders within it that all files are in, with a slash behind each.
+    /// Directories within it that all files are in, with a slash behind each.
     root: String,
     /// Names that were skipped although they look like parts of the package.
     pub(crate) warnings: Vec<String>,
@@ -102,7 +102,7 @@ impl Files {
                     .canonicalize()
                     .with_context(|| around.display().to_string())
             });
-            (None, folder(path, around.transpose()?.as_deref())?)
+            (None, directory(path, around.transpose()?.as_deref())?)
         } else {
             let (archive, found) = members(path).with_context(|| label.to_string())?;
             (Some(Mutex::new(archive)), found)
@@ -142,7 +142,7 @@ impl Files {
         Ok(files)
     }
 
-    /// Adds the files below the package's folder, and resolves links between them.
+    /// Adds the files below the package's directory, and resolves links between them.
     fn add(&mut self, root: &str, found: BTreeMap<String, Found>) -> anyhow::Result<()> {
         let layout = self.layout;
         let uses = |path: &str| layout != Layout::Kattis || is_part(path);
@@ -203,7 +203,7 @@ impl Files {
         Ok(())
     }
 
-    /// Adds the targets of some links. A linked folder may have links in it, which are files after a
+    /// Adds the targets of some links. A linked directory may have links in it, which are files after a
     /// further round.
     fn resolve(&mut self, needed: &[&str], links: &BTreeMap<String, String>) -> anyhow::Result<()> {
         let mut growing = "";
@@ -228,7 +228,7 @@ impl Files {
         bail!("{growing} is a link that leads in a circle")
     }
 
-    /// Adds the target of a link, a file or the files of a folder, under the path of the link.
+    /// Adds the target of a link, a file or the files of a directory, under the path of the link.
     /// Returns whether there is any.
     fn link(&mut self, path: &str, target: &str) -> anyhow::Result<bool> {
         let file = self.entries.get(target).cloned();
@@ -236,13 +236,13 @@ impl Files {
             .map(|entry| (path.to_owned(), entry))
             .into_iter()
             .collect();
-        let folder = format!("{target}/");
-        let around = path.starts_with(&folder);
+        let directory = format!("{target}/");
+        let around = path.starts_with(&directory);
         ensure!(
             !around,
-            "{path} is a link to {target}, the folder that it is in"
+            "{path} is a link to {target}, the directory that it is in"
         );
-        let inside = self.below(&folder);
+        let inside = self.below(&directory);
         linked.extend(inside.map(|(rest, entry)| (format!("{path}/{rest}"), entry.clone())));
         let is_there = !linked.is_empty();
         for (linked, entry) in linked {
@@ -259,8 +259,8 @@ impl Files {
         entries.map_while(move |(path, entry)| Some((path.strip_prefix(prefix)?, entry)))
     }
 
-    /// Returns the files of a folder and of the folders in it, with their paths below the folder.
-    pub fn folder(&self, path: &str) -> Vec<(String, PackageFile)> {
+    /// Returns the files of a directory and of the directories in it, with their paths below the directory.
+    pub fn directory(&self, path: &str) -> Vec<(String, PackageFile)> {
         let prefix = format!("{path}/");
         let inside = self.below(&prefix).map(|(rest, entry)| {
             let path = format!("{prefix}{rest}");
@@ -270,14 +270,14 @@ impl Files {
         inside.collect()
     }
 
-    /// Returns whether a path, or a folder up to the given one, marks a case as secret.
+    /// Returns whether a path, or a directory up to the given one, marks a case as secret.
     pub fn is_secret(&self, path: &str) -> bool {
         is_secret(&format!("{}/{}{path}", self.name, self.root))
     }
 
     /// Returns whether the path of a case marks it as a sample.
     pub(crate) fn is_sample(&self, path: &str) -> bool {
-        // The top folder of an archive is the given folder itself, whose name shows no case.
+        // The top directory of an archive is the given directory itself, whose name shows no case.
         let is_in_samples =
             self.archive.is_none() && is_word_for_samples(self.root.trim_end_matches('/'));
         (is_in_samples || is_sample(path)) && !self.is_secret(path)
@@ -432,7 +432,7 @@ fn check_path(path: &str) -> anyhow::Result<()> {
     let start = &path[..path.floor_char_boundary(60)];
     ensure!(
         path.matches('/').count() <= MAX_DEPTH,
-        "{start}… is more than {MAX_DEPTH} folders deep"
+        "{start}… is more than {MAX_DEPTH} directories deep"
     );
     ensure!(
         path.len() <= MAX_PATH,
@@ -465,13 +465,13 @@ pub(crate) fn is_litter(name: &str) -> bool {
         || ENDS.iter().any(|end| name.ends_with(end))
 }
 
-/// Lists the files and links below a folder. A link to a file below `around` counts as that file.
-fn folder(path: &Path, around: Option<&Path>) -> anyhow::Result<BTreeMap<String, Found>> {
+/// Lists the files and links below a directory. A link to a file below `around` counts as that file.
+fn directory(path: &Path, around: Option<&Path>) -> anyhow::Result<BTreeMap<String, Found>> {
     let mut found = BTreeMap::new();
-    let mut folders = vec![(path.to_owned(), String::new())];
-    while let Some((folder, prefix)) = folders.pop() {
-        let label = || folder.display().to_string();
-        for entry in fs::read_dir(&folder).with_context(label)? {
+    let mut directories = vec![(path.to_owned(), String::new())];
+    while let Some((directory, prefix)) = directories.pop() {
+        let label = || directory.display().to_string();
+        for entry in fs::read_dir(&directory).with_context(label)? {
             let entry = entry.with_context(label)?;
             let name = entry.file_name().to_string_lossy().into_owned();
             if is_litter(&name) {
@@ -487,7 +487,7 @@ fn folder(path: &Path, around: Option<&Path>) -> anyhow::Result<BTreeMap<String,
             let path = target.unwrap_or(path);
             let kind = path.symlink_metadata().with_context(|| relative.clone())?;
             let one = if kind.is_dir() {
-                folders.push((path, format!("{relative}/")));
+                directories.push((path, format!("{relative}/")));
                 continue;
             } else if kind.is_symlink() {
                 let target = fs::read_link(&path).with_context(|| relative.clone())?;
@@ -500,7 +500,7 @@ fn folder(path: &Path, around: Option<&Path>) -> anyhow::Result<BTreeMap<String,
                 let (size, place) = (kind.len(), Place::Path(path));
                 Found::File(Entry { size, place })
             } else {
-                bail!("{relative} is neither a file nor a folder");
+                bail!("{relative} is neither a file nor a directory");
             };
             found.insert(relative, one);
             ensure!(found.len() <= MAX_FILES, too_many());
@@ -512,7 +512,7 @@ fn folder(path: &Path, around: Option<&Path>) -> anyhow::Result<BTreeMap<String,
 /// Lists the files and links of a ZIP archive.
 fn members(path: &Path) -> anyhow::Result<(ZipArchive<File>, BTreeMap<String, Found>)> {
     let archive = ZipArchive::new(File::open(path)?);
-    let mut archive = archive.context("neither a folder nor a ZIP archive")?;
+    let mut archive = archive.context("neither a directory nor a ZIP archive")?;
     ensure!(archive.len() <= MAX_FILES, too_many());
     ensure!(
         !archive.has_duplicate_names(),
@@ -552,12 +552,15 @@ fn members(path: &Path) -> anyhow::Result<(ZipArchive<File>, BTreeMap<String, Fo
     Ok((archive, found))
 }
 
-/// Returns the path that a relative path means in a folder, or nothing if it leaves the top folder.
-pub(crate) fn join(folder: &str, path: &str) -> Option<String> {
+/// Returns the path that a relative path means in a directory, or nothing if it leaves the top directory.
+pub(crate) fn join(directory: &str, path: &str) -> Option<String> {
     if path.starts_with('/') {
         return None;
     }
-    let mut parts: Vec<&str> = folder.split('/').filter(|part| !part.is_empty()).collect();
+    let mut parts: Vec<&str> = directory
+        .split('/')
+        .filter(|part| !part.is_empty())
+        .collect();
     for part in path.split('/') {
         match part {
             "" | "." => {}
@@ -568,15 +571,15 @@ pub(crate) fn join(folder: &str, path: &str) -> Option<String> {
     Some(parts.join("/"))
 }
 
-/// Returns the path of the file or folder at the end of a chain of links.
+/// Returns the path of the file or directory at the end of a chain of links.
 fn follow(path: &str, links: &BTreeMap<String, String>) -> anyhow::Result<String> {
     let mut end = path.to_owned();
     for _ in 0..MAX_LINKS {
         let Some(target) = links.get(&end) else {
             return Ok(end);
         };
-        let folder = end.rsplit_once('/').map_or("", |(folder, _)| folder);
-        end = join(folder, target).with_context(|| {
+        let directory = end.rsplit_once('/').map_or("", |(directory, _)| directory);
+        end = join(directory, target).with_context(|| {
             format!("{path} is a link to {target}, outside the package; see --links-within")
         })?;
     }

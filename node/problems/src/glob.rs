@@ -36,7 +36,7 @@ impl Glob {
         patterns.any(|pattern| is_match(pattern.as_bytes(), path.as_bytes()))
     }
 
-    /// Returns whether the pattern matches a path or a folder that it is in.
+    /// Returns whether the pattern matches a path or a directory that it is in.
     pub fn covers(&self, path: &str) -> bool {
         let ends = path.match_indices('/').map(|(end, _)| end);
         ends.chain([path.len()])
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patterns_match_names_and_folders() {
+    fn patterns_match_names_and_directories() {
         let matches = |pattern, path| Glob::new(pattern).unwrap().matches(path);
         let covers = |pattern, path| Glob::new(pattern).unwrap().covers(path);
         for (pattern, path) in [

@@ -2,7 +2,7 @@
 //!
 //! Most settings become test groups, which add points or take the least, and have conditions:
 //!
-//! - A group has cases or groups. If a folder has both, each case becomes a group.
+//! - A group has cases or groups. If a directory has both, each case becomes a group.
 //! - `on_reject: break` makes each group require the one before it.
 //! - A mean is a sum of parts that are worth less.
 //!

@@ -53,7 +53,7 @@ pub struct Test {
     pub validator_args: Vec<String>,
     /// Arguments of the input validators, by their names. The empty name stands for all.
     pub(crate) input_args: BTreeMap<String, Vec<String>>,
-    /// Files that are added to the folder of the submission, by name.
+    /// Files that are added to the directory of the submission, by name.
     pub files: BTreeMap<String, PackageFile>,
     /// The case is a sample, which users may see.
     pub is_public: bool,

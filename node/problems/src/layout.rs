@@ -14,9 +14,9 @@ pub const MEMORY_LIMIT: &str = ".memlimit";
 pub const FUNCTION_FILE: &str = "function.json";
 /// File in which BAPCtools lists the cases that it generates.
 pub const GENERATORS: &str = "generators/generators.yaml";
-/// Folders of the programs that check inputs.
+/// Directories of the programs that check inputs.
 pub const INPUT_VALIDATORS: [&str; 2] = ["input_validators", "input_format_validators"];
-/// Folders of the programs that check outputs.
+/// Directories of the programs that check outputs.
 pub const OUTPUT_VALIDATORS: [&str; 2] = ["output_validator", "output_validators"];
 
 /// Arrangement of the files of a package.
@@ -34,7 +34,7 @@ pub enum Layout {
 
 /// File that describes a package of Polygon.
 pub const DESCRIPTOR: &str = "problem.xml";
-/// Files that mark the folder of a package, by precedence.
+/// Files that mark the directory of a package, by precedence.
 const MARKS: [&[&str]; 5] = [
     &["problem.yaml", "problem.yml"],
     &[INI],
@@ -42,7 +42,7 @@ const MARKS: [&[&str]; 5] = [
     &["task.yaml", "init.yml"],
     &["config.yaml"],
 ];
-/// Folders and files of a package of Kattis that the reader uses, without the validators.
+/// Directories and files of a package of Kattis that the reader uses, without the validators.
 const PARTS: [&str; 11] = [
     "data",
     "graders",
@@ -73,21 +73,23 @@ pub fn is_part(path: &str) -> bool {
     parts.any(|part| top(path).eq_ignore_ascii_case(part))
 }
 
-/// Returns the folder of the package, with `/` at its end, or nothing if it is the top. People
-/// archive the folder itself, its content, or a folder around it.
+/// Returns the directory of the package, with `/` at its end, or nothing if it is the top. People
+/// archive the directory itself, its content, or a directory around it.
 pub fn root<'a>(paths: &[&'a str]) -> anyhow::Result<&'a str> {
     for names in MARKS {
-        let folders = paths.iter().filter_map(|path| {
+        let directories = paths.iter().filter_map(|path| {
             let name = path.rsplit('/').next()?;
             let named = names.iter().any(|own| name.eq_ignore_ascii_case(own));
             named.then(|| &path[..path.len() - name.len()])
         });
-        let folders: Vec<&str> = folders.collect();
-        let depth = |folder: &str| folder.matches('/').count();
-        let Some(least) = folders.iter().map(|folder| depth(folder)).min() else {
+        let directories: Vec<&str> = directories.collect();
+        let depth = |directory: &str| directory.matches('/').count();
+        let Some(least) = directories.iter().map(|directory| depth(directory)).min() else {
             continue;
         };
-        let mut highest = folders.into_iter().filter(|folder| depth(folder) == least);
+        let mut highest = directories
+            .into_iter()
+            .filter(|directory| depth(directory) == least);
         let first = highest.next().unwrap_or_default();
         if let Some(second) = highest.next() {
             bail!("several problems, such as {first} and {second}; name one of them");
@@ -97,16 +99,16 @@ pub fn root<'a>(paths: &[&'a str]) -> anyhow::Result<&'a str> {
     let around = paths
         .first()
         .and_then(|path| path.split_inclusive('/').next());
-    let is_around = |folder: &&str| {
-        folder.ends_with('/')
-            && !is_part(folder)
-            && paths.iter().all(|path| path.starts_with(folder))
+    let is_around = |directory: &&str| {
+        directory.ends_with('/')
+            && !is_part(directory)
+            && paths.iter().all(|path| path.starts_with(directory))
     };
     Ok(around.filter(is_around).unwrap_or_default())
 }
 
 impl Layout {
-    /// Returns the layout of the package in the folder `root`. Rejects other formats by name.
+    /// Returns the layout of the package in the directory `root`. Rejects other formats by name.
     pub(crate) fn of(root: &str, paths: &[&str]) -> anyhow::Result<Self> {
         let paths = || paths.iter().filter_map(|path| path.strip_prefix(root));
         let has = |name: &str| paths().any(|path| top(path).eq_ignore_ascii_case(name));
@@ -138,9 +140,9 @@ pub const STATEMENTS: [&str; 4] = [".md", ".txt", ".tex", ".html"];
 
 /// Returns whether a file is a statement in a text format.
 pub fn is_statement(path: &str) -> bool {
-    let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
+    let (directory, name) = path.rsplit_once('/').unwrap_or(("", path));
     matches!(
-        folder.split('/').next(),
+        directory.split('/').next(),
         Some("" | "statement" | "statements" | "problem_statement")
     ) && (name.starts_with("problem.") || name.starts_with("statement."))
         && STATEMENTS.iter().any(|extension| name.ends_with(extension))

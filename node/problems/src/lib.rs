@@ -1,7 +1,7 @@
 //! Reader of problem packages: those of Kattis and DOMjudge (`2025-09`, `legacy` and `legacy-icpc`),
-//! those of Polygon, and plain folders of inputs and answers.
+//! those of Polygon, and plain directories of inputs and answers.
 //!
-//! - [`Files`]: the files of a package, in a folder or a ZIP archive
+//! - [`Files`]: the files of a package, in a directory or a ZIP archive
 //! - [`ProblemSettings`], [`Timing`]: `problem.yaml`, and the time limit
 //! - [`Group`], [`Test`]: test data
 //! - [`PackageProgram`], [`Solution`]: validators, and reference solutions with the verdicts they stand for
@@ -59,7 +59,7 @@ pub use yaml::{as_json as yaml_as_json, as_json_text as yaml_as_json_text};
 pub struct ReadOptions {
     /// Read inputs and answers without settings, whatever the format.
     pub plain: bool,
-    /// Folder outside the package to whose files links may lead.
+    /// Directory outside the package to whose files links may lead.
     pub links_within: Option<PathBuf>,
     /// Reading of the scores. By default it is DOMjudge's if a solution states a score in its way.
     pub scoring: Option<Scoring>,
@@ -85,7 +85,7 @@ pub struct Package {
     pub grader: Option<PackageProgram>,
     /// Programs that must accept each input.
     pub input_validators: Vec<PackageProgram>,
-    /// Files and folders that have no part in judging, such as the statement.
+    /// Files and directories that have no part in judging, such as the statement.
     pub unused: BTreeSet<String>,
     /// Files that are added to submissions, by language. `default` has those for the others.
     pub included: BTreeMap<String, BTreeMap<String, PackageFile>>,
@@ -98,7 +98,7 @@ pub struct Package {
 }
 
 impl Package {
-    /// Reads a package from a folder or a ZIP archive. The content of tests stays there.
+    /// Reads a package from a directory or a ZIP archive. The content of tests stays there.
     ///
     /// # Errors
     /// Returns an error that names the file if the package is not valid, or asks for something that
@@ -157,13 +157,15 @@ impl Package {
         statement::read(&self.files, &self.settings, warnings)
     }
 
-    /// Returns the content of the file at a path from the folder of another one.
+    /// Returns the content of the file at a path from the directory of another one.
     ///
     /// # Errors
     /// Returns an error if the file is there, but cannot be read or is too large.
     pub fn beside(&self, other: &str, path: &str) -> anyhow::Result<Option<Vec<u8>>> {
-        let folder = other.rsplit_once('/').map_or("", |(folder, _)| folder);
-        let Some(file) = files::join(folder, path).and_then(|path| self.files.get(&path)) else {
+        let directory = other
+            .rsplit_once('/')
+            .map_or("", |(directory, _)| directory);
+        let Some(file) = files::join(directory, path).and_then(|path| self.files.get(&path)) else {
             return Ok(None);
         };
         ensure!(
@@ -224,7 +226,7 @@ impl Package {
         self.validators = programs::validators(files, settings.is_legacy, warnings)?;
         let has_source = layout::OUTPUT_VALIDATORS
             .iter()
-            .flat_map(|folder| files.folder(folder))
+            .flat_map(|directory| files.directory(directory))
             .any(|(name, _)| !name.ends_with(".md") && !name.ends_with(".txt"));
         if has_source && self.validators.is_empty() && settings.custom_validator.is_none() {
             self.gaps
@@ -243,9 +245,9 @@ impl Package {
             !needed || !self.validators.is_empty(),
             "the problem needs a validator of its own: output_validator has none"
         );
-        for folder in layout::INPUT_VALIDATORS {
+        for directory in layout::INPUT_VALIDATORS {
             self.input_validators
-                .extend(programs::programs(files, folder, warnings)?);
+                .extend(programs::programs(files, directory, warnings)?);
         }
         self.solutions = solutions::solutions(files, settings, warnings)?;
         self.included = programs::included(files, warnings);

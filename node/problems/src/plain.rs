@@ -1,4 +1,4 @@
-//! Test cases that are only pairs of files: a plain folder, or DOMjudge's flat layout.
+//! Test cases that are only pairs of files: a plain directory, or DOMjudge's flat layout.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use crate::files::{Files, PackageFile};
 use crate::group::{Group, Test};
 use crate::settings::ProblemSettings;
 
-/// Words for an input in the name of a file or a folder.
+/// Words for an input in the name of a file or a directory.
 const INPUTS: [&str; 5] = ["in", "inp", "input", "inputs", "stdin"];
 /// Words for an answer, by precedence. A program's last run may have left the `out`.
 const ANSWERS: [&str; 12] = [
@@ -27,7 +27,7 @@ pub fn groups(
     warnings: &mut Vec<String>,
 ) -> anyhow::Result<Vec<Group>> {
     let mut groups = vec![Group::new("sample"), Group::new("secret")];
-    let mut folders = BTreeSet::new();
+    let mut directories = BTreeSet::new();
     for (input, answer) in cases(files, warnings)? {
         let name = split(&input.path).0.to_owned();
         files
@@ -35,9 +35,9 @@ pub fn groups(
             .spend_on_texts(&name, &settings.validator_args)?;
         let is_public = files.is_sample(&name);
         if !is_public {
-            folders.insert(
+            directories.insert(
                 name.rsplit_once('/')
-                    .map_or(".", |(folder, _)| folder)
+                    .map_or(".", |(directory, _)| directory)
                     .to_owned(),
             );
         }
@@ -47,10 +47,10 @@ pub fn groups(
             ..Test::new(name, input, answer)
         });
     }
-    if folders.len() > 1 {
-        let folders = Vec::from_iter(folders).join(", ");
+    if directories.len() > 1 {
+        let directories = Vec::from_iter(directories).join(", ");
         warnings.push(format!(
-            "the cases of several folders become one problem: {folders}"
+            "the cases of several directories become one problem: {directories}"
         ));
     }
     groups.retain(|group| !group.tests.is_empty());
@@ -99,13 +99,13 @@ impl<'a> Pairs<'a> {
             _ => Vec::new(),
         };
         if DATA.contains(&extension.to_lowercase().as_str()) && has_word(path, &INPUTS) {
-            // Folder and file can have different words, as in `expected/output1.txt`.
-            let (folder, name) = path.split_at(path.rfind('/').map_or(0, |at| at + 1));
+            // Directory and file can have different words, as in `expected/output1.txt`.
+            let (directory, name) = path.split_at(path.rfind('/').map_or(0, |at| at + 1));
             for word in ANSWERS {
                 let name = with_word(name, word);
-                let folders = ANSWERS.iter().map(|word| with_word(folder, word));
-                let folders = std::iter::once(folder.to_owned()).chain(folders);
-                names.extend(folders.map(|folder| folder + &name));
+                let directories = ANSWERS.iter().map(|word| with_word(directory, word));
+                let directories = std::iter::once(directory.to_owned()).chain(directories);
+                names.extend(directories.map(|directory| directory + &name));
             }
         }
         let mut seen = BTreeSet::from([path.to_owned()]);

@@ -7,17 +7,17 @@ use anyhow::ensure;
 use crate::files::{Files, PackageFile};
 use crate::layout::OUTPUT_VALIDATORS;
 
-/// A program: a file, or a folder with several. Answers to a problem without programs are kept in the
+/// A program: a file, or a directory with several. Answers to a problem without programs are kept in the
 /// same way.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PackageProgram {
-    /// Path of the file or folder in the package.
+    /// Path of the file or directory in the package.
     pub path: String,
     /// Code of the language in the table of the format, such as `python3`. Answers have none.
     pub language: Option<String>,
     /// Name of the file that is run or compiled, or of the first answer.
     pub entrypoint: String,
-    /// Files by their names in the program's folder.
+    /// Files by their names in the program's directory.
     pub files: BTreeMap<String, PackageFile>,
 }
 
@@ -221,10 +221,10 @@ fn entrypoint<'a>(path: &str, sources: impl Iterator<Item = &'a str> + Clone) ->
     first.unwrap_or_default()
 }
 
-/// Returns the answers of a folder: its files, and its folders with a file for each test case.
-pub fn answers(files: &Files, folder: &str) -> Vec<PackageProgram> {
+/// Returns the answers of a directory: its files, and its directories with a file for each test case.
+pub fn answers(files: &Files, directory: &str) -> Vec<PackageProgram> {
     let mut answers: BTreeMap<String, PackageProgram> = BTreeMap::new();
-    for (path, file) in files.folder(folder) {
+    for (path, file) in files.directory(directory) {
         let (top, name) = path.split_once('/').unwrap_or((&path, &path));
         let own = answers
             .entry(top.to_owned())
@@ -232,30 +232,30 @@ pub fn answers(files: &Files, folder: &str) -> Vec<PackageProgram> {
                 entrypoint: name.to_owned(),
                 files: BTreeMap::new(),
                 language: None,
-                path: format!("{folder}/{top}"),
+                path: format!("{directory}/{top}"),
             });
         own.files.insert(name.to_owned(), file);
     }
     answers.into_values().collect()
 }
 
-/// Returns the programs of a folder: its sources, and its folders. Headers belong to each source, and
+/// Returns the programs of a directory: its sources, and its directories. Headers belong to each source, and
 /// so do other files beside a validator. What is skipped is named in `warnings`.
 pub fn programs(
     files: &Files,
-    folder: &str,
+    directory: &str,
     warnings: &mut Vec<String>,
 ) -> anyhow::Result<Vec<PackageProgram>> {
     let mut single = Vec::new();
     let mut shared = BTreeMap::new();
-    let mut folders: BTreeMap<String, BTreeMap<String, PackageFile>> = BTreeMap::new();
-    for (path, file) in files.folder(folder) {
+    let mut directories: BTreeMap<String, BTreeMap<String, PackageFile>> = BTreeMap::new();
+    for (path, file) in files.directory(directory) {
         match path.split_once('/') {
             Some((top, rest)) => {
-                let own = folders.entry(top.to_owned()).or_default();
+                let own = directories.entry(top.to_owned()).or_default();
                 own.insert(rest.to_owned(), file);
             }
-            None if language(&path).is_some() || is_solution(folder) && !is_header(&path) => {
+            None if language(&path).is_some() || is_solution(directory) && !is_header(&path) => {
                 single.push((path, file));
             }
             None => drop(shared.insert(path, file)),
@@ -277,38 +277,38 @@ pub fn programs(
     });
     let single: Vec<_> = single.collect::<anyhow::Result<_>>()?;
     let mut programs = Vec::new();
-    for (name, own) in single.into_iter().chain(folders) {
-        let path = format!("{folder}/{name}");
+    for (name, own) in single.into_iter().chain(directories) {
+        let path = format!("{directory}/{name}");
         match PackageProgram::new(files, path.clone(), own) {
             Ok(Some(program)) => programs.push(program),
             Ok(None) => warnings.push(format!("{path} is skipped: no file has a known language")),
-            Err(error) if OUTPUT_VALIDATORS.contains(&folder) => return Err(error),
+            Err(error) if OUTPUT_VALIDATORS.contains(&directory) => return Err(error),
             Err(error) => warnings.push(format!("a program is skipped: {error:#}")),
         }
     }
     Ok(programs)
 }
 
-/// Returns the validators of a package. The newer format has one, in the folder itself or in a
-/// folder of it; the older one has any number.
+/// Returns the validators of a package. The newer format has one, in the directory itself or in a
+/// directory of it; the older one has any number.
 pub fn validators(
     files: &Files,
     is_legacy: bool,
     warnings: &mut Vec<String>,
 ) -> anyhow::Result<Vec<PackageProgram>> {
     let mut found = Vec::new();
-    for folder in OUTPUT_VALIDATORS {
-        let inside = files.folder(folder);
+    for directory in OUTPUT_VALIDATORS {
+        let inside = files.directory(directory);
         let top = inside.iter().filter(|(path, _)| !path.contains('/'));
         let top: Vec<&str> = top.map(|(path, _)| path.as_str()).collect();
-        // A folder with a script, or in the newer format with any source, is itself the program.
+        // A directory with a script, or in the newer format with any source, is itself the program.
         let whole = top.iter().any(|name| SCRIPTS.contains(name))
             || (!is_legacy && top.iter().any(|name| language(name).is_some()));
         if whole {
             let own = inside.into_iter().collect();
-            found.extend(PackageProgram::new(files, folder.to_owned(), own)?);
+            found.extend(PackageProgram::new(files, directory.to_owned(), own)?);
         } else {
-            found.extend(programs(files, folder, warnings)?);
+            found.extend(programs(files, directory, warnings)?);
         }
     }
     Ok(found)
@@ -321,13 +321,13 @@ pub fn included(
     warnings: &mut Vec<String>,
 ) -> BTreeMap<String, BTreeMap<String, PackageFile>> {
     let mut included: BTreeMap<String, BTreeMap<String, PackageFile>> = BTreeMap::new();
-    for (path, file) in files.folder("include") {
+    for (path, file) in files.directory("include") {
         if let Some((language, name)) = path.split_once('/') {
             let own = included.entry(language.to_lowercase()).or_default();
             own.insert(name.to_owned(), file);
         } else {
             warnings.push(format!(
-                "{} is skipped: it is in no folder of a language",
+                "{} is skipped: it is in no directory of a language",
                 file.path
             ));
         }

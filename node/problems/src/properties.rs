@@ -175,25 +175,31 @@ fn numbered(text: &str, count: usize) -> String {
 
 #[test]
 fn paths_are_limited() {
-    let case = |folder: String| format!("\n@data/secret/{folder}1.in\n@data/secret/{folder}1.ans");
+    let case = |directory: String| {
+        format!("\n@data/secret/{directory}1.in\n@data/secret/{directory}1.ans")
+    };
     assert!(import_with("", &case("a/".repeat(62))).is_ok());
-    assert_rejected("", &case("a/".repeat(63)), "more than 64 folders deep");
-    assert_rejected("", &case("a/".repeat(20_000)), "more than 64 folders deep");
+    assert_rejected("", &case("a/".repeat(63)), "more than 64 directories deep");
+    assert_rejected(
+        "",
+        &case("a/".repeat(20_000)),
+        "more than 64 directories deep",
+    );
     assert_rejected("", &case("a".repeat(1024)), "more than 1024 bytes");
-    let folder = tempfile::tempdir().unwrap();
-    std::fs::create_dir_all(folder.path().join("a/".repeat(70))).unwrap();
-    let error = Package::read(folder.path()).err().unwrap().to_string();
-    assert!(error.contains("more than 64 folders deep"), "{error}");
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::create_dir_all(directory.path().join("a/".repeat(70))).unwrap();
+    let error = Package::read(directory.path()).err().unwrap().to_string();
+    assert!(error.contains("more than 64 directories deep"), "{error}");
 }
 
 #[test]
-fn folders_that_link_each_other_are_rejected() {
+fn directories_that_link_each_other_are_rejected() {
     let files = "\n@data/a/1\n@data/b/1\n@data/a/b>../b\n@data/b/a>../a";
     assert_rejected("", files, "is a link that leads in a circle");
 }
 
 #[test]
-fn linked_folder_may_have_only_links() {
+fn linked_directory_may_have_only_links() {
     let files =
         "\n@data/sample>secret/a\n@data/secret/a/1.in>../0.in\n@data/secret/a/1.ans>../0.ans";
     let package = import_with("", files).unwrap();
@@ -203,14 +209,14 @@ fn linked_folder_may_have_only_links() {
 #[cfg(unix)]
 #[test]
 fn links_count_towards_size() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = |name: &str| folder.path().join(name);
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name: &str| directory.path().join(name);
     std::fs::write(path("problem.yaml"), "").unwrap();
     std::fs::create_dir(path("data")).unwrap();
     let sparse = std::fs::File::create(path("data/1.in")).unwrap();
     sparse.set_len(9 << 30).unwrap();
     std::os::unix::fs::symlink("1.in", path("data/2.in")).unwrap();
-    let error = Package::read(folder.path()).err().unwrap().to_string();
+    let error = Package::read(directory.path()).err().unwrap().to_string();
     assert!(error.contains("larger than 16 GiB"), "{error}");
 }
 

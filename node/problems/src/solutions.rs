@@ -37,9 +37,9 @@ impl Solution {
     }
 }
 
-/// Returns the rule that the name of a folder stands for.
-fn folder_rule(folder: &str, is_legacy: bool) -> Option<Rule> {
-    let mut rule = match folder.to_lowercase().replace(['-', ' '], "_").as_str() {
+/// Returns the rule that the name of a directory stands for.
+fn directory_rule(directory: &str, is_legacy: bool) -> Option<Rule> {
+    let mut rule = match directory.to_lowercase().replace(['-', ' '], "_").as_str() {
         "accepted" => Rule::new(&[Accepted], &ALL),
         // The score tells that the solution is not complete.
         "partially_accepted" => Rule::new(&ALL, &ALL),
@@ -60,7 +60,7 @@ fn folder_rule(folder: &str, is_legacy: bool) -> Option<Rule> {
         _ => return None,
     };
     // In the older form, only accepted and slow solutions count.
-    rule.bounds_time = folder == "accepted" || rule.requires_slow() || !is_legacy;
+    rule.bounds_time = directory == "accepted" || rule.requires_slow() || !is_legacy;
     Some(rule)
 }
 
@@ -140,7 +140,7 @@ impl Metadata {
         let language = keys.text("language")?;
         let entrypoint = keys.text("entrypoint")?;
         keys.skip(&["authors", "author", "model_solution"]);
-        let base = folder_rule(pattern, is_legacy);
+        let base = directory_rule(pattern, is_legacy);
         let mut rules = Vec::new();
         rules.extend(rule(&mut keys, base)?);
         for tests in keys.names() {
@@ -206,7 +206,7 @@ pub fn solutions(
     warnings: &mut Vec<String>,
 ) -> anyhow::Result<Vec<Solution>> {
     let is_legacy = settings.is_legacy;
-    let inside = files.folder("submissions");
+    let inside = files.directory("submissions");
     let mut metadata = Vec::new();
     if inside.iter().any(|(name, _)| name == "submissions.yaml") {
         let mut keys = files.budget.parse(METADATA, &files.text(METADATA)?)?;
@@ -222,17 +222,20 @@ pub fn solutions(
             metadata.push(own);
         }
     }
-    let folders = inside
+    let directories = inside
         .iter()
         .filter_map(|(path, _)| Some(path.split_once('/')?.0));
-    let mut folders: Vec<&str> = folders.collect();
-    folders.dedup();
+    let mut directories: Vec<&str> = directories.collect();
+    directories.dedup();
     let loose = inside
         .iter()
         .filter(|(name, file)| !name.contains('/') && file.path != METADATA);
-    warnings.extend(
-        loose.map(|(_, file)| format!("{} is skipped: it is in no folder of a verdict", file.path)),
-    );
+    warnings.extend(loose.map(|(_, file)| {
+        format!(
+            "{} is skipped: it is in no directory of a verdict",
+            file.path
+        )
+    }));
     let details = files
         .top("submissions.json")
         .map(|path| files.text(&path))
@@ -241,8 +244,8 @@ pub fn solutions(
         .budget
         .parse("submissions.json", &details.unwrap_or_default())?;
     let mut solutions = beside_cases(files)?;
-    for folder in folders {
-        let path = format!("submissions/{folder}");
+    for directory in directories {
+        let path = format!("submissions/{directory}");
         let programs = if settings.submit_answer {
             answers(files, &path)
         } else {
@@ -277,7 +280,7 @@ pub fn solutions(
             let mut rules: Vec<Rule> = own.iter().flat_map(|own| own.rules.clone()).collect();
             let replaced = own
                 .iter()
-                .any(|own| own.pattern == folder && !own.rules.is_empty());
+                .any(|own| own.pattern == directory && !own.rules.is_empty());
             let source = &program.files[&program.entrypoint].path;
             let text = files.lossy_text(source)?;
             // DOMjudge looks into all files of a solution.
@@ -290,7 +293,7 @@ pub fn solutions(
             };
             let base = match annotated(&text).or_else(in_others) {
                 None if replaced => None,
-                None => folder_rule(folder, is_legacy),
+                None => directory_rule(directory, is_legacy),
                 stated => stated,
             };
             rules.splice(0..0, base);
@@ -298,7 +301,7 @@ pub fn solutions(
             if rules.is_empty() {
                 let path = &program.path;
                 warnings.push(format!(
-                    "{path} is skipped: its folder stands for no verdict"
+                    "{path} is skipped: its directory stands for no verdict"
                 ));
                 continue;
             }
@@ -357,9 +360,9 @@ mod tests {
     }
 
     #[test]
-    fn folders_stand_for_verdicts() {
-        let broken = |folder, outcomes: &[(&'static str, Outcome)]| {
-            let rule = folder_rule(folder, false).unwrap();
+    fn directories_stand_for_verdicts() {
+        let broken = |directory, outcomes: &[(&'static str, Outcome)]| {
+            let rule = directory_rule(directory, false).unwrap();
             rule.broken(&results(outcomes), &BTreeMap::new())
         };
         let (fine, wrong, slow) = (
@@ -383,7 +386,7 @@ mod tests {
         );
         assert_eq!(broken("rejected", &[wrong, slow]), None);
         assert_eq!(broken("time_limit_exceeded", &[fine, slow]), None);
-        assert!(folder_rule("mixed", false).is_none());
+        assert!(directory_rule("mixed", false).is_none());
     }
 
     #[test]

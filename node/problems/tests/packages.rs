@@ -54,8 +54,8 @@ fn templates_among_the_attachments_are_starter_files() {
     let draft = Draft::new()
         .with("attachments/template/c/sum.c", "int sum;")
         .with("attachments/testing_tool.py", "");
-    let folder = draft.folder();
-    let starter = Package::read(folder.path())
+    let directory = draft.directory();
+    let starter = Package::read(directory.path())
         .unwrap()
         .starter(&mut Vec::new());
     assert_eq!(
@@ -325,20 +325,20 @@ impl Draft {
         self
     }
 
-    fn folder(&self) -> TempDir {
-        let folder = tempfile::tempdir().unwrap();
+    fn directory(&self) -> TempDir {
+        let directory = tempfile::tempdir().unwrap();
         for (name, text) in &self.0 {
-            let path = folder.path().join(name);
+            let path = directory.path().join(name);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        folder
+        directory
     }
 
     /// Writes an archive, with `prefix` before each name.
     fn archive(&self, prefix: &str) -> (TempDir, PathBuf) {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("draft.zip");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("draft.zip");
         let mut archive = ZipWriter::new(File::create(&path).unwrap());
         for (name, text) in &self.0 {
             let options = SimpleFileOptions::default();
@@ -348,18 +348,18 @@ impl Draft {
             archive.write_all(text).unwrap();
         }
         archive.finish().unwrap();
-        (folder, path)
+        (directory, path)
     }
 
     fn read(&self) -> Package {
-        Package::read(self.folder().path()).unwrap()
+        Package::read(self.directory().path()).unwrap()
     }
 
-    /// Returns the error about the package, which is the same for a folder and an archive.
+    /// Returns the error about the package, which is the same for a directory and an archive.
     fn error(&self) -> String {
-        let folder = self.folder();
+        let directory = self.directory();
         let (_own, archive) = self.archive("");
-        let errors = [folder.path(), &archive].map(|path| {
+        let errors = [directory.path(), &archive].map(|path| {
             let error = Package::read(path).err().map(|error| format!("{error:#}"));
             error.unwrap().replace(&format!("{}: ", path.display()), "")
         });
@@ -369,7 +369,7 @@ impl Draft {
 }
 
 #[test]
-fn archives_have_any_top_folder() {
+fn archives_have_any_top_directory() {
     let mut draft = Draft::new();
     draft
         .put("__MACOSX/._problem.yaml", "\0")
@@ -386,7 +386,7 @@ fn archives_have_any_top_folder() {
         ("sum\\", "sum"),
         ("./", "draft"),
     ] {
-        let (_folder, path) = draft.archive(prefix);
+        let (_directory, path) = draft.archive(prefix);
         let package = Package::read(&path).unwrap();
         assert_eq!(
             (package.files.name.as_str(), package.warnings.len()),
@@ -413,8 +413,8 @@ fn text_is_read_as_windows_saves_it() {
         .with("data/secret/1.in", "\u{feff}1\r\n2\r\n")
         .with("data/secret/2.in", b"\x00\r\n")
         .with("data/secret/2.ans", "");
-    let folder = draft.folder();
-    let package = Package::read(folder.path()).unwrap();
+    let directory = draft.directory();
+    let package = Package::read(directory.path()).unwrap();
     assert_eq!(package.warnings, [""; 0]);
     assert_eq!(package.settings.timing.limit_s, Some(3.0));
     let content = |test: usize| {
@@ -456,7 +456,7 @@ fn unknown_parts_are_warnings() {
             "submissions/accepted/notes.txt is skipped: no file has a known language".to_owned(),
             "a program is skipped: submissions/accepted/b has sources in cpp and python3"
                 .to_owned(),
-            "submissions/maybe/b.py is skipped: its folder stands for no verdict".to_owned(),
+            "submissions/maybe/b.py is skipped: its directory stands for no verdict".to_owned(),
             format!("data/secret/1 copy.in is skipped: {names}"),
         ]
     );
@@ -565,18 +565,18 @@ fn errors_name_the_file() {
 
 #[test]
 fn links_stay_in_the_package() {
-    let folder = Draft::new()
+    let directory = Draft::new()
         .with("generators/2.in", "2\n")
         .with("data/sample/1.in", "3\n")
-        .folder();
-    let secret = folder.path().join("data/secret");
+        .directory();
+    let secret = directory.path().join("data/secret");
     let link =
         |name: &str, target: &str| std::os::unix::fs::symlink(target, secret.join(name)).unwrap();
     link("2.in", "../../generators/2.in");
     link("2.ans", "2.in");
-    fs::remove_dir_all(folder.path().join("data/sample")).unwrap();
-    std::os::unix::fs::symlink("secret", folder.path().join("data/sample")).unwrap();
-    let package = Package::read(folder.path()).unwrap();
+    fs::remove_dir_all(directory.path().join("data/sample")).unwrap();
+    std::os::unix::fs::symlink("secret", directory.path().join("data/sample")).unwrap();
+    let package = Package::read(directory.path()).unwrap();
     let mut content = Vec::new();
     package
         .files
@@ -584,7 +584,7 @@ fn links_stay_in_the_package() {
         .unwrap();
     assert_eq!((content, all_tests(&package).len()), (b"2\n".to_vec(), 4));
 
-    let error = || Package::read(folder.path()).err().unwrap().to_string();
+    let error = || Package::read(directory.path()).err().unwrap().to_string();
     for (target, expected) in [
         (
             "/etc/passwd",
@@ -610,7 +610,7 @@ fn links_stay_in_the_package() {
 fn archives_cannot_mislead() {
     let draft = Draft::new();
     let read = |name: &str, linked: Option<&str>| {
-        let (_folder, path) = draft.archive("");
+        let (_directory, path) = draft.archive("");
         let file = File::options().read(true).write(true).open(&path).unwrap();
         let mut archive = ZipWriter::new_append(file).unwrap();
         let options = SimpleFileOptions::default();
@@ -645,22 +645,22 @@ fn archives_cannot_mislead() {
     );
     assert_eq!(read("data/sample", Some("secret")), Ok(2));
 
-    let folder = tempfile::tempdir().unwrap();
-    let text = folder.path().join("a.zip");
+    let directory = tempfile::tempdir().unwrap();
+    let text = directory.path().join("a.zip");
     fs::write(&text, "not an archive").unwrap();
     let error = format!("{:#}", Package::read(&text).err().unwrap());
     assert!(
-        error.contains("neither a folder nor a ZIP archive"),
+        error.contains("neither a directory nor a ZIP archive"),
         "{error}"
     );
-    assert!(Package::read(&folder.path().join("b.zip")).is_err());
+    assert!(Package::read(&directory.path().join("b.zip")).is_err());
 }
 
 /// An archive whose directory states sizes that differ from the content.
 #[test]
 fn false_sizes_are_noticed() {
     let draft = Draft::new().with("data/secret/1.in", "0".repeat(100_000));
-    let (_folder, path) = draft.archive("");
+    let (_directory, path) = draft.archive("");
     let stated = |size: u32| {
         let mut bytes = fs::read(&path).unwrap();
         let name = b"data/secret/1.in";
@@ -756,7 +756,7 @@ fn only_samples_are_public() {
         ["1"]
     );
 
-    let (_folder, path) = Draft::of("1.in 1.out").archive("examples/");
+    let (_directory, path) = Draft::of("1.in 1.out").archive("examples/");
     assert_eq!(public(Package::read(&path).unwrap()), [""; 0]);
 }
 
@@ -878,7 +878,7 @@ fn domjudge_scores_whole_groups() {
         scoring: Some(Scoring::Kattis),
         ..ReadOptions::default()
     };
-    let package = Package::read_with(draft.folder().path(), &options).unwrap();
+    let package = Package::read_with(draft.directory().path(), &options).unwrap();
     assert_eq!(
         scores(&package.groups),
         "sample 2; secret 20 after sample; "
@@ -911,7 +911,7 @@ fn flat_package_is_read() {
 }
 
 #[test]
-fn plain_folder_needs_pairs() {
+fn plain_directory_needs_pairs() {
     assert_eq!(
         names(&Draft::of("01 01.a B.IN B.OUT c.in c.ok").read()),
         ["01", "B", "c"]
@@ -938,7 +938,7 @@ fn plain_folder_needs_pairs() {
             .error()
             .starts_with("this is not a problem package")
     );
-    let (_folder, path) = Draft::of("1.in 1.out output_validators/v.py").archive("sum/");
+    let (_directory, path) = Draft::of("1.in 1.out output_validators/v.py").archive("sum/");
     assert_eq!(Package::read(&path).unwrap().validators.len(), 1);
 }
 
@@ -984,14 +984,14 @@ fn other_formats_are_named() {
     ] {
         let draft = Draft::of(files);
         assert!(draft.error().contains(&format!("a package of {judge}")));
-        let package = Package::read_with(draft.folder().path(), &options).unwrap();
+        let package = Package::read_with(draft.directory().path(), &options).unwrap();
         assert_eq!(package.tests().count(), 1);
     }
 }
 
 #[test]
-fn links_may_lead_into_a_named_folder() {
-    let repository = Draft::of("p/problem.yaml p/data/secret/1.in shared/a other/a").folder();
+fn links_may_lead_into_a_named_directory() {
+    let repository = Draft::of("p/problem.yaml p/data/secret/1.in shared/a other/a").directory();
     let path = |name: &str| repository.path().join(name);
     std::os::unix::fs::symlink("../../../shared/a", path("p/data/secret/1.ans")).unwrap();
     let read = |name| {
@@ -1031,9 +1031,9 @@ fn polygon_package_is_read() {
 
 #[test]
 fn testlib_gets_its_integer_types() {
-    let folder =
-        Draft::of("1.in 1.out output_validators/v.cpp output_validators/testlib.h").folder();
-    let package = Package::read(folder.path()).unwrap();
+    let directory =
+        Draft::of("1.in 1.out output_validators/v.cpp output_validators/testlib.h").directory();
+    let package = Package::read(directory.path()).unwrap();
     let source = package
         .source(&package.validators[0].files["testlib.h"])
         .unwrap();

@@ -19,7 +19,7 @@ use crate::usage::{json_is_asked, of_clap, parse, tell};
 const USAGE: u8 = 2;
 /// Run untrusted code in sandboxes on a self-hosted cluster.
 ///
-/// Start a cluster on this machine with `quorun up`, then run a program with `quorun run FILE`, or
+/// Start a cluster on this host with `quorun up`, then run a program with `quorun run FILE`, or
 /// over HTTP: curl --data-binary @hello.py http://127.0.0.1:8080/lang/python
 #[derive(Debug, Parser)]
 #[command(name = "quorun", version, arg_required_else_help = true)]
@@ -40,11 +40,11 @@ pub struct Cli {
 enum Command {
     /// Start a local cluster of three nodes, and run a first job
     ///
-    /// Checks the machine, and builds or pulls missing images. If the cluster is already running,
+    /// Checks the host, and builds or pulls missing images. If the cluster is already running,
     /// its nodes are updated to this version and these settings, one at a time.
     ///
     /// The nodes run in containers. On Linux without a container engine, or with
-    /// QUORUN_EXECUTOR=native, they are processes that use this machine's toolchains. They keep
+    /// QUORUN_EXECUTOR=native, they are processes that use this host's toolchains. They keep
     /// the PATH of their first start, until QUORUN_NATIVE_PATH names another one.
     ///
     /// To configure the cluster, set variables in the environment or in

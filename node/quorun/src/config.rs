@@ -56,7 +56,7 @@ pub struct Config {
     pub peer: SocketAddr,
     /// Address at which the other nodes reach the peer port.
     pub advertise_peer: String,
-    /// Address at which other machines reach the HTTP port.
+    /// Address at which other hosts reach the HTTP port.
     pub advertise_http: String,
     /// Number of jobs that this node executes at once.
     pub slots: u32,
@@ -202,7 +202,7 @@ impl Config {
     }
 
     /// Returns the options of this node's executor.
-    pub fn executor_options(&self, labels: quorun_sandbox::Labels) -> Options {
+    pub fn sandbox_options(&self, labels: quorun_sandbox::Labels) -> Options {
         let settings = &self.settings;
         let slots = self.slots as usize;
         let mut options = Options::new(settings.executor, slots, labels, settings.data.clone());
@@ -242,7 +242,7 @@ impl Config {
     }
 }
 
-/// Returns this node's share of the machine's cores. The first nodes get the remainder.
+/// Returns this node's share of the host's cores. The first nodes get the remainder.
 fn default_slots(cores: u32, machine_nodes: u32, id: NodeId) -> u32 {
     if machine_nodes == 1 {
         return cores.max(2);
@@ -446,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn listed_node_joins_with_empty_folder() {
+    fn listed_node_joins_with_empty_directory() {
         let config = Config::new(Settings {
             join: Some("http://a:8080".to_owned()),
             ..settings(2, "1=a:7000,2=b:7000")

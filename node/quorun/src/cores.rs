@@ -27,14 +27,14 @@ impl Cores {
             slots.is_none_or(|slots| slots == count),
             "--cores makes the number of slots {count}; leave --slots out"
         );
-        // Another engine may be on another machine.
+        // Another engine may be on another host.
         if ContainerEngine::is_at_usual_socket()
             && let Ok(online) = std::fs::read_to_string("/sys/devices/system/cpu/online")
             && let Ok(Self(cores)) = online.parse()
         {
             ensure!(
                 self.0.iter().all(|core| cores.contains(core)),
-                "--cores: this machine has only {}",
+                "--cores: this host has only {}",
                 online.trim()
             );
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use clap::Args;
 use futures::stream::{FuturesUnordered, StreamExt};
-use quorun_cli::local::{ClusterConfig, Node, TempFolder, executor_parser};
+use quorun_cli::local::{ClusterConfig, Node, TempDirectory, executor_parser};
 use quorun_cli::{local, out};
 use quorun_client::error::{UsageError, usage};
 use quorun_model::Executor;
@@ -22,7 +22,7 @@ use crate::serve;
 /// Pause before a killed node is restarted.
 const RESTART_AFTER: Duration = Duration::from_secs(2);
 
-/// Run a whole cluster on this machine.
+/// Run a whole cluster on this host.
 #[derive(Args, Clone, Debug)]
 pub struct DevArgs {
     /// Number of nodes, 1 to 5
@@ -32,7 +32,7 @@ pub struct DevArgs {
     #[arg(long, default_value_t = 8080, value_name = "PORT")]
     http: u16,
     /// How jobs are executed; `native` needs no Docker, and `process` does NOT isolate programs from
-    /// this machine
+    /// this host
     #[arg(long, value_parser = executor_parser(), default_value = "docker")]
     executor: Executor,
     /// Directory that keeps the cluster's data for the next start [default: a temporary directory]
@@ -51,7 +51,7 @@ pub struct DevArgs {
     /// Start without --tokens, although the cluster in --data has had them
     #[arg(long)]
     open: bool,
-    /// Allow webhooks (callbacks) to private addresses, such as this machine's
+    /// Allow webhooks (callbacks) to private addresses, such as this host's
     #[arg(long, env = "QUORUN_CALLBACK_ALLOW_PRIVATE", num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
     callback_allow_private: Option<bool>,
     /// Additional CA certificates (PEM) for verifying webhook receivers
@@ -107,10 +107,10 @@ pub async fn dev(args: DevArgs) -> anyhow::Result<ExitCode> {
     config.check().map_err(|error| usage(&error))?;
     let temporary = match args.data {
         Some(_) => None,
-        None => Some(TempFolder::new("dev")?),
+        None => Some(TempDirectory::new("dev")?),
     };
-    if let Some(folder) = &temporary {
-        folder.path().clone_into(&mut config.data);
+    if let Some(directory) = &temporary {
+        directory.path().clone_into(&mut config.data);
     }
     // Report a mistake once, instead of once for each node.
     let mut settings = serve::check(&config.arguments(1))?;
@@ -253,7 +253,7 @@ fn announcement(config: &ClusterConfig, nodes: &[Node], tokens: bool) -> String 
 }
 
 /// Prints to stdout. If nobody reads it any more, the cluster ends as with Ctrl-C, and its
-/// temporary folder is removed.
+/// temporary directory is removed.
 fn say(words: &str) -> anyhow::Result<()> {
     out::write(words.as_bytes())
 }

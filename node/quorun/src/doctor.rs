@@ -1,6 +1,6 @@
-//! `quorun doctor`: names what keeps a node from working on this machine, with the remedies.
+//! `quorun doctor`: names what keeps a node from working on this host, with the remedies.
 
-mod machine;
+mod host;
 mod native;
 mod report;
 mod sandboxes;
@@ -24,10 +24,10 @@ use crate::usage::{of_clap, parse};
 /// Options of `quorun doctor`.
 #[derive(Debug, clap::Args)]
 pub struct DoctorArgs {
-    /// Also list machine settings that make time measurements vary
+    /// Also list host settings that make time measurements vary
     #[arg(long)]
     timing: bool,
-    /// The --cores of the node on this machine; implies --timing
+    /// The --cores of the node on this host; implies --timing
     #[arg(long, value_name = "LIST", env = "QUORUN_CORES")]
     cores: Option<Cores>,
     /// Check only the container engine, as `quorun up` does before it builds
@@ -68,19 +68,19 @@ pub async fn doctor(args: DoctorArgs) -> anyhow::Result<ExitCode> {
     match Config::new(settings) {
         Ok(config) => {
             if has_engine {
-                machine::compose(&mut report);
+                host::compose(&mut report);
                 Box::pin(sandboxes::programs(&mut report, &config)).await?;
             }
             if config.settings.tools() == Tools::Host {
                 Box::pin(native::check(&mut report, &config)).await?;
             }
-            if machine::data_folder(&mut report, &config.settings)
+            if host::data_directory(&mut report, &config.settings)
                 && has_peers
                 && let Err(error) = identity::check(&config)
             {
                 report.problem("data", &format!("{error:#}"), remedy);
             }
-            machine::ports(
+            host::ports(
                 &mut report,
                 &config.settings,
                 has_peers.then_some(config.peer),

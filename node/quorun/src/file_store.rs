@@ -15,7 +15,7 @@ use tracing::{debug, info, warn};
 
 use crate::config::Config;
 
-/// File of the data folder with the URL of the storage that the node has used.
+/// File of the data directory with the URL of the storage that the node has used.
 const FILE: &str = "file-store";
 /// Time for which a node that has used the storage before waits for it at the start.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,7 +26,7 @@ const STORAGE_PAUSE: Duration = Duration::from_secs(5);
 /// Time for which a refused node stays, because its peers need a majority to learn the same.
 const REFUSAL_GRACE: Duration = Duration::from_secs(2);
 /// Advice to an operator who meets the storage of another cluster.
-const REMEDY: &str = "give each cluster its own prefix; to continue the other cluster, restore its backup into empty data folders; to take its storage over, stop it and remove the object quorun-cluster";
+const REMEDY: &str = "give each cluster its own prefix; to continue the other cluster, restore its backup into empty data directories; to take its storage over, stop it and remove the object quorun-cluster";
 
 /// An object storage that has the id of this node's cluster, or did not answer.
 pub struct FileStore {
@@ -38,7 +38,7 @@ pub struct FileStore {
     is_used: bool,
     /// File that records the use of the storage, unless it does already.
     record: Option<PathBuf>,
-    is_executor: bool,
+    is_worker_node: bool,
 }
 
 /// Action of [`check`] on a storage that belongs to no cluster.
@@ -89,7 +89,7 @@ pub async fn check(config: &Config, unowned: Unowned) -> anyhow::Result<Option<F
         identity: None,
         is_used: false,
         record: (!known).then(|| path.clone()),
-        is_executor: config.settings.executor_only,
+        is_worker_node: config.settings.executor_only,
     };
     let failed = || unusable(storage);
     let limit = if known { START_TIMEOUT } else { Duration::MAX };
@@ -176,7 +176,8 @@ impl FileStore {
 /// # Errors
 /// Returns an error if the storage turns out to belong to another cluster.
 pub async fn identify(store: Option<&FileStore>, files: &Files) -> anyhow::Result<()> {
-    let Some(store) = store.filter(|store| store.identity.is_none() && !store.is_executor) else {
+    let Some(store) = store.filter(|store| store.identity.is_none() && !store.is_worker_node)
+    else {
         return Ok(());
     };
     let own = files.wait_for_identity().await.to_string();

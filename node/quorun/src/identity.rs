@@ -1,4 +1,4 @@
-//! Owner of a data folder: its cluster, its node and the number of the node's starts.
+//! Owner of a data directory: its cluster, its node and the number of the node's starts.
 
 use std::fs::{DirBuilder, File, OpenOptions, Permissions};
 use std::io::Write;
@@ -15,7 +15,7 @@ use crate::join::NodeIdentity;
 
 const FILE: &str = "identity.json";
 pub const LOCK: &str = "lock";
-/// Marks a folder whose restore has not finished. Its content is incomplete.
+/// Marks a directory whose restore has not finished. Its content is incomplete.
 const RESTORING: &str = "restoring";
 /// Permission of other users to write, and all their permissions.
 const OTHERS_WRITE: u32 = 0o002;
@@ -39,9 +39,13 @@ struct Record {
     /// it had a list. It differs from `cluster` if that was restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     listed: Option<String>,
-    /// True for an executor node.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    executor: bool,
+    /// True for a worker node.
+    #[serde(
+        rename = "executor",
+        default,
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    worker_node: bool,
 }
 
 impl Record {
@@ -57,25 +61,25 @@ impl Record {
     }
 }
 
-/// A data folder that this process has locked.
+/// A data directory that this process has locked.
 #[derive(Debug)]
-pub struct DataFolder {
-    /// Lock that the kernel releases when the process ends, however it ends. `None` if the folder
+pub struct DataDirectory {
+    /// Lock that the kernel releases when the process ends, however it ends. `None` if the directory
     /// is only checked.
     lock: Option<File>,
     dir: PathBuf,
 }
 
-/// Creates a data folder if necessary, and locks it for this process.
+/// Creates a data directory if necessary, and locks it for this process.
 ///
 /// # Errors
 /// Returns an error if another process has locked it, or if it cannot be created.
-pub fn lock(dir: &Path) -> anyhow::Result<DataFolder> {
+pub fn lock(dir: &Path) -> anyhow::Result<DataDirectory> {
     DirBuilder::new()
         .recursive(true)
         .mode(0o700)
         .create(dir)
-        .with_context(|| format!("make the data folder {}", dir.display()))?;
+        .with_context(|| format!("make the data directory {}", dir.display()))?;
     close_to_others(dir);
     let lock_path = dir.join(LOCK);
     let lock = OpenOptions::new()
@@ -86,17 +90,17 @@ pub fn lock(dir: &Path) -> anyhow::Result<DataFolder> {
         .with_context(|| format!("open {}", lock_path.display()))?;
     if lock.try_lock().is_err() {
         bail!(
-            "the data folder {} is in use by another process; every node needs a folder of its own (--data)",
+            "the data directory {} is in use by another process; every node needs a directory of its own (--data)",
             dir.display()
         );
     }
-    Ok(DataFolder {
+    Ok(DataDirectory {
         lock: Some(lock),
         dir: dir.to_owned(),
     })
 }
 
-/// Takes the permissions of other users away from an existing folder. A folder in which they may
+/// Takes the permissions of other users away from an existing directory. A directory in which they may
 /// write stays as it is: it was opened on purpose, such as a volume for containers of any user.
 fn close_to_others(dir: &Path) {
     let Ok(found) = dir.metadata() else { return };
@@ -105,42 +109,42 @@ fn close_to_others(dir: &Path) {
         return;
     }
     if let Err(error) = std::fs::set_permissions(dir, Permissions::from_mode(mode & !OTHERS)) {
-        // The folder of another user, which this one may use.
-        debug!(dir = %dir.display(), %error, "other users can read the data folder");
+        // The directory of another user, which this one may use.
+        debug!(dir = %dir.display(), %error, "other users can read the data directory");
     }
 }
 
-/// Marks a folder as incomplete until [`restored`] is called.
+/// Marks a directory as incomplete until [`restored`] is called.
 ///
 /// # Errors
 /// Returns an error if the mark cannot be written.
-pub fn restoring(folder: &DataFolder) -> anyhow::Result<()> {
-    let path = folder.dir.join(RESTORING);
+pub fn restoring(directory: &DataDirectory) -> anyhow::Result<()> {
+    let path = directory.dir.join(RESTORING);
     File::create(&path)
-        .and_then(|_| File::open(&folder.dir)?.sync_all())
+        .and_then(|_| File::open(&directory.dir)?.sync_all())
         .with_context(|| format!("write {}", path.display()))
 }
 
-/// Returns `true` if a restore into this folder has not finished.
+/// Returns `true` if a restore into this directory has not finished.
 pub fn is_incomplete(dir: &Path) -> bool {
     dir.join(RESTORING).exists()
 }
 
-/// Returns the place of a node that has joined a running cluster with this folder, or `None` for a
-/// new folder.
+/// Returns the place of a node that has joined a running cluster with this directory, or `None` for a
+/// new directory.
 ///
 /// # Errors
-/// Returns an error if the folder belongs to a node that was started with a list of peers, or if
+/// Returns an error if the directory belongs to a node that was started with a list of peers, or if
 /// the record cannot be read.
-pub fn joined(folder: &DataFolder) -> anyhow::Result<Option<NodeIdentity>> {
-    let path = folder.dir.join(FILE);
+pub fn joined(directory: &DataDirectory) -> anyhow::Result<Option<NodeIdentity>> {
+    let path = directory.dir.join(FILE);
     let Some(record) = read(&path)? else {
         return Ok(None);
     };
     if !record.peers.is_empty() {
         bail!(
-            "the data folder {} belongs to node {}, which was started with --peers {}; start it so again, or join with an empty --data folder",
-            folder.dir.display(),
+            "the data directory {} belongs to node {}, which was started with --peers {}; start it so again, or join with an empty --data directory",
+            directory.dir.display(),
             record.id,
             record.peers
         );
@@ -148,44 +152,44 @@ pub fn joined(folder: &DataFolder) -> anyhow::Result<Option<NodeIdentity>> {
     record.identity(&path).map(Some)
 }
 
-/// Returns the executor node that a folder belongs to, or `None` for any other folder.
+/// Returns the worker node that a directory belongs to, or `None` for any other directory.
 ///
 /// # Errors
 /// Returns an error if the record cannot be read.
-pub fn of_executor(folder: &DataFolder) -> anyhow::Result<Option<NodeIdentity>> {
-    let path = folder.dir.join(FILE);
+pub fn of_worker_node(directory: &DataDirectory) -> anyhow::Result<Option<NodeIdentity>> {
+    let path = directory.dir.join(FILE);
     match read(&path)? {
-        Some(record) if record.executor => record.identity(&path).map(Some),
+        Some(record) if record.worker_node => record.identity(&path).map(Some),
         _ => Ok(None),
     }
 }
 
-/// Frees the folder of an executor node for another cluster. Such a folder has only caches.
+/// Frees the directory of a worker node for another cluster. Such a directory has only caches.
 ///
 /// # Errors
 /// Returns an error if the record cannot be removed.
-pub fn forget_executor(folder: &DataFolder) -> anyhow::Result<()> {
-    let path = folder.dir.join(FILE);
+pub fn forget_worker_node(directory: &DataDirectory) -> anyhow::Result<()> {
+    let path = directory.dir.join(FILE);
     std::fs::remove_file(&path).with_context(|| format!("remove {}", path.display()))
 }
 
-/// Returns the node that a folder belongs to, or `None` if it belongs to none.
+/// Returns the node that a directory belongs to, or `None` if it belongs to none.
 ///
 /// # Errors
 /// Returns an error if the record cannot be read.
-pub fn of_folder(dir: &Path) -> anyhow::Result<Option<NodeIdentity>> {
+pub fn of_directory(dir: &Path) -> anyhow::Result<Option<NodeIdentity>> {
     let path = dir.join(FILE);
     read(&path)?
         .map(|record| record.identity(&path))
         .transpose()
 }
 
-/// Sets the cluster id of `config` to that of the restored cluster, if the folder belongs to one.
+/// Sets the cluster id of `config` to that of the restored cluster, if the directory belongs to one.
 ///
 /// # Errors
 /// Returns an error if the record cannot be read.
-pub fn settle(folder: &DataFolder, config: &mut Config) -> anyhow::Result<()> {
-    let path = folder.dir.join(FILE);
+pub fn settle(directory: &DataDirectory, config: &mut Config) -> anyhow::Result<()> {
+    let path = directory.dir.join(FILE);
     if let Some(origin) = read(&path)?.and_then(|record| record.origin) {
         let origin = origin
             .parse()
@@ -195,11 +199,15 @@ pub fn settle(folder: &DataFolder, config: &mut Config) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Assigns a folder with a restored ledger to the node of `config`, which has not started yet.
+/// Assigns a directory with a restored ledger to the node of `config`, which has not started yet.
 ///
 /// # Errors
 /// Returns an error if the record cannot be written.
-pub fn restored(folder: &DataFolder, config: &Config, restored: &Restored) -> anyhow::Result<()> {
+pub fn restored(
+    directory: &DataDirectory,
+    config: &Config,
+    restored: &Restored,
+) -> anyhow::Result<()> {
     let record = Record {
         version: 1,
         cluster: config.cluster.restored_from(restored.origin).to_string(),
@@ -208,22 +216,22 @@ pub fn restored(folder: &DataFolder, config: &Config, restored: &Restored) -> an
         incarnation: restored.incarnation,
         origin: Some(restored.origin.to_string()),
         listed: None,
-        executor: false,
+        worker_node: false,
     };
-    write(&folder.dir, &folder.dir.join(FILE), &record)?;
-    let mark = folder.dir.join(RESTORING);
+    write(&directory.dir, &directory.dir.join(FILE), &record)?;
+    let mark = directory.dir.join(RESTORING);
     std::fs::remove_file(&mark)
-        .and_then(|()| File::open(&folder.dir)?.sync_all())
+        .and_then(|()| File::open(&directory.dir)?.sync_all())
         .with_context(|| format!("remove {}", mark.display()))
 }
 
-/// Assigns the folder to the node of `config`, and returns the number of this start, from 1.
+/// Assigns the directory to the node of `config`, and returns the number of this start, from 1.
 ///
 /// # Errors
-/// Returns an error if the folder belongs to another cluster or node, or if the record cannot be
+/// Returns an error if the directory belongs to another cluster or node, or if the record cannot be
 /// written.
-pub fn claim(folder: &DataFolder, config: &Config) -> anyhow::Result<u64> {
-    let dir = &folder.dir;
+pub fn claim(directory: &DataDirectory, config: &Config) -> anyhow::Result<u64> {
+    let dir = &directory.dir;
     let path = dir.join(FILE);
     let cluster = config.cluster.to_string();
     let found = read(&path)?;
@@ -231,26 +239,30 @@ pub fn claim(folder: &DataFolder, config: &Config) -> anyhow::Result<u64> {
     let listed = found.as_ref().and_then(|record| record.listed.clone());
     let incarnation = match found {
         Some(record) if record.peers.is_empty() && !config.peers.is_empty() => bail!(
-            "the data folder {} belongs to node {}, which has joined a running cluster; start it with --join, and without --peers and --id",
+            "the data directory {} belongs to node {}, which has joined a running cluster; start it with --join, and without --peers and --id",
             dir.display(),
             record.id
         ),
-        Some(record) if record.executor != config.settings.executor_only => bail!(
-            "the data folder {} belongs to node {}, which was started {} --executor-only; start it so again, or join with an empty --data folder",
+        Some(record) if record.worker_node != config.settings.executor_only => bail!(
+            "the data directory {} belongs to node {}, which was started {} --executor-only; start it so again, or join with an empty --data directory",
             dir.display(),
             record.id,
-            if record.executor { "with" } else { "without" }
+            if record.worker_node {
+                "with"
+            } else {
+                "without"
+            }
         ),
         Some(record) => {
             if record.cluster != cluster && record.peers == config.peers {
                 bail!(
-                    "the data folder {} belongs to another cluster: it was made with another --cluster name; use the old name, or another --data folder",
+                    "the data directory {} belongs to another cluster: it was made with another --cluster name; use the old name, or another --data directory",
                     dir.display()
                 );
             }
             if record.cluster != cluster {
                 bail!(
-                    "the data folder {} belongs to another cluster: it was made with --peers {}, and this node was started with --peers {} (or another --cluster); use the old list, or another --data folder",
+                    "the data directory {} belongs to another cluster: it was made with --peers {}, and this node was started with --peers {} (or another --cluster); use the old list, or another --data directory",
                     dir.display(),
                     record.peers,
                     config.peers
@@ -258,7 +270,7 @@ pub fn claim(folder: &DataFolder, config: &Config) -> anyhow::Result<u64> {
             }
             if record.id != config.id {
                 bail!(
-                    "the data folder {} belongs to node {}, and this node was started with --id {}; use the folder of node {}, or --id {}",
+                    "the data directory {} belongs to node {}, and this node was started with --id {}; use the directory of node {}, or --id {}",
                     dir.display(),
                     record.id,
                     config.id,
@@ -274,14 +286,14 @@ pub fn claim(folder: &DataFolder, config: &Config) -> anyhow::Result<u64> {
             })?
         }
         None => {
-            // An incarnation must never be used twice, so a folder without its counter is rejected.
+            // An incarnation must never be used twice, so a directory without its counter is rejected.
             if let Some(left) = ["log", "ledger", "log.watermark"]
                 .map(|name| dir.join(name))
                 .iter()
                 .find(|part| part.exists())
             {
                 bail!(
-                    "the data folder {} has {} but no {FILE}: part of it was lost; restore the file, or use an empty --data folder for a node with a new id",
+                    "the data directory {} has {} but no {FILE}: part of it was lost; restore the file, or use an empty --data directory for a node with a new id",
                     dir.display(),
                     left.display()
                 );
@@ -292,7 +304,7 @@ pub fn claim(folder: &DataFolder, config: &Config) -> anyhow::Result<u64> {
             1
         }
     };
-    if folder.lock.is_none() {
+    if directory.lock.is_none() {
         return Ok(incarnation);
     }
     write(
@@ -306,13 +318,13 @@ pub fn claim(folder: &DataFolder, config: &Config) -> anyhow::Result<u64> {
             incarnation,
             origin,
             listed: config.listed.map(|id| id.to_string()).or(listed),
-            executor: config.settings.executor_only,
+            worker_node: config.settings.executor_only,
         },
     )?;
     Ok(incarnation)
 }
 
-/// Returns an error if a new folder is directly inside or around a restored one. Its node would form
+/// Returns an error if a new directory is directly inside or around a restored one. Its node would form
 /// an empty cluster, while the operator expects the restored data.
 fn check_not_misplaced(dir: &Path) -> anyhow::Result<()> {
     let parent = std::path::absolute(dir).ok();
@@ -323,7 +335,7 @@ fn check_not_misplaced(dir: &Path) -> anyhow::Result<()> {
         let record = read(&other.join(FILE)).ok().flatten();
         if record.is_some_and(|record| record.origin.is_some()) {
             bail!(
-                "the data folder {0} is new, but a backup was restored into {1}; start with --data {1}, restore into {0}, or move {1} away to form an empty cluster",
+                "the data directory {0} is new, but a backup was restored into {1}; start with --data {1}, restore into {0}, or move {1} away to form an empty cluster",
                 dir.display(),
                 other.display()
             );
@@ -337,8 +349,8 @@ fn check_not_misplaced(dir: &Path) -> anyhow::Result<()> {
 ///
 /// # Errors
 /// Returns an error if the record cannot be read.
-pub fn is_listed(folder: &DataFolder, config: &Config) -> anyhow::Result<bool> {
-    Ok(match read(&folder.dir.join(FILE))? {
+pub fn is_listed(directory: &DataDirectory, config: &Config) -> anyhow::Result<bool> {
+    Ok(match read(&directory.dir.join(FILE))? {
         None => config.join.urls.is_empty(),
         Some(record) if record.peers.is_empty() => {
             // A node that replaces a removed one may be started with the list that contained the
@@ -351,32 +363,32 @@ pub fn is_listed(folder: &DataFolder, config: &Config) -> anyhow::Result<bool> {
     })
 }
 
-/// Checks that a data folder is new or belongs to the node of `config`. It changes nothing, and the
+/// Checks that a data directory is new or belongs to the node of `config`. It changes nothing, and the
 /// node may be running. Returns the configuration with its id and cluster, unless it has yet to join.
 ///
 /// # Errors
-/// Returns an error if the folder belongs to another cluster or node.
+/// Returns an error if the directory belongs to another cluster or node.
 pub fn check(config: &Config) -> anyhow::Result<Option<Config>> {
     let mut config = config.clone();
-    let folder = DataFolder {
+    let directory = DataDirectory {
         lock: None,
         dir: config.settings.data.clone(),
     };
-    if !is_listed(&folder, &config)? {
-        match joined(&folder)? {
+    if !is_listed(&directory, &config)? {
+        match joined(&directory)? {
             Some(identity) => config.settle(identity),
             None => return Ok(None),
         }
     }
-    settle(&folder, &mut config)?;
-    claim(&folder, &config)?;
+    settle(&directory, &mut config)?;
+    claim(&directory, &config)?;
     Ok(Some(config))
 }
 
 fn read(path: &Path) -> anyhow::Result<Option<Record>> {
     if let Some(dir) = path.parent().filter(|dir| is_incomplete(dir)) {
         bail!(
-            "the data folder {} is incomplete, because quorun restore was interrupted; run it again",
+            "the data directory {} is incomplete, because quorun restore was interrupted; run it again",
             dir.display()
         );
     }
@@ -431,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn claim_counts_starts_and_rejects_foreign_folder() {
+    fn claim_counts_starts_and_rejects_foreign_directory() {
         let dir = tempfile::tempdir().unwrap();
         let own = config(dir.path(), 1, "1=a:1,2=b:2");
         assert_eq!(claim(&own).unwrap(), 1);
@@ -454,16 +466,16 @@ mod tests {
             ..Settings::default()
         })
         .unwrap();
-        let folder = lock(dir.path()).unwrap();
-        assert_eq!(joined(&folder).unwrap(), None);
+        let directory = lock(dir.path()).unwrap();
+        assert_eq!(joined(&directory).unwrap(), None);
         let identity = NodeIdentity {
             id: 7,
             cluster: quorun_consensus::ClusterId([5; 16]),
         };
         config.settle(identity);
-        assert_eq!(super::claim(&folder, &config).unwrap(), 1);
-        assert_eq!(joined(&folder).unwrap(), Some(identity));
-        drop(folder);
+        assert_eq!(super::claim(&directory, &config).unwrap(), 1);
+        assert_eq!(joined(&directory).unwrap(), Some(identity));
+        drop(directory);
         let error = claim(&self::config(dir.path(), 7, "7=a:1")).unwrap_err();
         assert!(error.to_string().contains("with --join"), "{error}");
     }
@@ -472,27 +484,27 @@ mod tests {
     fn removed_node_comes_back_with_the_same_list() {
         let dir = tempfile::tempdir().unwrap();
         let listed = config(dir.path(), 2, "1=a:1,2=b:2");
-        let folder = lock(dir.path()).unwrap();
-        assert!(is_listed(&folder, &listed).unwrap());
+        let directory = lock(dir.path()).unwrap();
+        assert!(is_listed(&directory, &listed).unwrap());
         let mut joining = listed.clone();
         joining.join.urls = vec!["http://a:1".to_owned()];
-        assert!(!is_listed(&folder, &joining).unwrap());
+        assert!(!is_listed(&directory, &joining).unwrap());
         let identity = NodeIdentity {
             id: 4,
             cluster: listed.cluster,
         };
         joining.settle(identity);
-        super::claim(&folder, &joining).unwrap();
-        assert!(!is_listed(&folder, &listed).unwrap());
-        assert_eq!(joined(&folder).unwrap(), Some(identity));
-        assert!(is_listed(&folder, &config(dir.path(), 2, "1=a:1,2=c:2")).unwrap());
+        super::claim(&directory, &joining).unwrap();
+        assert!(!is_listed(&directory, &listed).unwrap());
+        assert_eq!(joined(&directory).unwrap(), Some(identity));
+        assert!(is_listed(&directory, &config(dir.path(), 2, "1=a:1,2=c:2")).unwrap());
     }
 
     #[test]
     fn removed_node_comes_back_to_a_restored_cluster() {
         let dir = tempfile::tempdir().unwrap();
         let listed = config(dir.path(), 2, "1=a:1,2=b:2");
-        let folder = lock(dir.path()).unwrap();
+        let directory = lock(dir.path()).unwrap();
         let identity = NodeIdentity {
             id: 4,
             cluster: listed.cluster.restored_from(listed.cluster),
@@ -500,10 +512,10 @@ mod tests {
         for start in 1..=3 {
             let mut joining = listed.clone();
             joining.settle(identity);
-            assert_eq!(super::claim(&folder, &joining).unwrap(), start);
-            assert!(!is_listed(&folder, &listed).unwrap());
+            assert_eq!(super::claim(&directory, &joining).unwrap(), start);
+            assert!(!is_listed(&directory, &listed).unwrap());
         }
-        assert!(is_listed(&folder, &config(dir.path(), 2, "1=a:1,2=c:2")).unwrap());
+        assert!(is_listed(&directory, &config(dir.path(), 2, "1=a:1,2=c:2")).unwrap());
     }
 
     #[test]
@@ -512,19 +524,19 @@ mod tests {
         let own = config(dir.path(), 1, "1=a:1,2=b:2");
         check(&own).unwrap();
         assert!(!dir.path().join(FILE).exists());
-        let folder = lock(dir.path()).unwrap();
-        super::claim(&folder, &own).unwrap();
+        let directory = lock(dir.path()).unwrap();
+        super::claim(&directory, &own).unwrap();
         check(&own).unwrap();
         let error = check(&config(dir.path(), 2, "1=a:1,2=b:2")).unwrap_err();
         assert!(error.to_string().contains("belongs to node 1"), "{error}");
-        assert_eq!(super::claim(&folder, &own).unwrap(), 2);
+        assert_eq!(super::claim(&directory, &own).unwrap(), 2);
     }
 
     #[test]
-    fn restored_folder_has_new_cluster_id() {
+    fn restored_directory_has_new_cluster_id() {
         let dir = tempfile::tempdir().unwrap();
         let own = config(dir.path(), 1, "1=a:1,2=b:2");
-        let folder = lock(dir.path()).unwrap();
+        let directory = lock(dir.path()).unwrap();
         let source = Restored {
             has_had_tokens: false,
             origin: quorun_consensus::ClusterId([9; 16]),
@@ -538,20 +550,20 @@ mod tests {
             files: Vec::new(),
             losses: Vec::new(),
         };
-        restoring(&folder).unwrap();
+        restoring(&directory).unwrap();
         let error = check(&own).unwrap_err().to_string();
         assert!(error.contains("restore was interrupted"), "{error}");
-        restored(&folder, &own, &source).unwrap();
+        restored(&directory, &own, &source).unwrap();
         check(&own).unwrap();
         let mut settled = own.clone();
-        settle(&folder, &mut settled).unwrap();
+        settle(&directory, &mut settled).unwrap();
         assert_ne!(settled.cluster, own.cluster);
-        assert_eq!(super::claim(&folder, &settled).unwrap(), 7);
+        assert_eq!(super::claim(&directory, &settled).unwrap(), 7);
         assert!(check(&config(dir.path(), 1, "1=a:1,2=c:2")).is_err());
     }
 
     #[test]
-    fn folder_without_start_count_is_rejected() {
+    fn directory_without_start_count_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let own = config(dir.path(), 1, "1=a:1");
         claim(&own).unwrap();
@@ -574,7 +586,7 @@ mod tests {
     }
 
     #[test]
-    fn folder_is_closed_to_other_users() {
+    fn directory_is_closed_to_other_users() {
         let dir = tempfile::tempdir().unwrap();
         let mode = |dir: &Path| dir.metadata().unwrap().permissions().mode() & 0o777;
         let new = dir.path().join("parent/new");
@@ -588,7 +600,7 @@ mod tests {
     }
 
     #[test]
-    fn folder_is_locked_by_one_process() {
+    fn directory_is_locked_by_one_process() {
         let dir = tempfile::tempdir().unwrap();
         let own = config(dir.path(), 1, "1=a:1");
         let held = lock(&own.settings.data).unwrap();

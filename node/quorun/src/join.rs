@@ -1,7 +1,7 @@
 //! Joining a running cluster: a new node asks any member for a place.
 //!
 //! The member has the ledger admit the node under an id that no node ever had. The leader then adds
-//! the node as a learner, unless it is an executor node. A node that asks again from the same address
+//! the node as a learner, unless it is a worker node. A node that asks again from the same address
 //! before it has announced itself gets the same id, so a lost answer does no harm.
 
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ const RETRY: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(25);
 /// Time for which a conflict with the former owner of the address is tolerated.
 const FORMER_OWNER: Duration = Duration::from_secs(30);
-/// Interval at which an executor node without a leader checks whether its cluster was replaced.
+/// Interval at which a worker node without a leader checks whether its cluster was replaced.
 const REPLACEMENT_POLL: Duration = Duration::from_secs(2);
 
 /// The id of a node and the cluster that it belongs to.
@@ -151,7 +151,7 @@ pub async fn is_replaced(
     }
 }
 
-/// Returns the error with which an executor node ends, once another cluster has taken the place of
+/// Returns the error with which a worker node ends, once another cluster has taken the place of
 /// its own. It asks only while the node reaches no leader.
 pub async fn replacement(own: ClusterId, members: &Members, liveness: &Liveness) -> anyhow::Error {
     loop {
@@ -167,7 +167,7 @@ pub async fn replacement(own: ClusterId, members: &Members, liveness: &Liveness)
     }
 }
 
-/// Asks for the peer addresses of the members, from which an executor node reads the ledger.
+/// Asks for the peer addresses of the members, from which a worker node reads the ledger.
 ///
 /// # Errors
 /// Returns an error in the same cases as [`join`], or if the members are of another cluster or know
@@ -183,12 +183,12 @@ pub async fn upstreams(
         let found = ask(members, Method::GET, "/v1/cluster", None, parse, stop).await?;
         ensure!(
             found.cluster_id == cluster.to_string(),
-            "--join leads to cluster {}, and this node belongs to cluster {cluster}; to join that one, use an empty --data folder",
+            "--join leads to cluster {}, and this node belongs to cluster {cluster}; to join that one, use an empty --data directory",
             found.cluster_id
         );
         if let Some(own) = found.nodes.iter().find(|n| n.id == id && n.peer != peer) {
             bail!(
-                "the cluster reaches node {id} at {}, not at {peer}; start it so again, or remove it and join with an empty --data folder",
+                "the cluster reaches node {id} at {}, not at {peer}; start it so again, or remove it and join with an empty --data directory",
                 own.peer
             );
         }

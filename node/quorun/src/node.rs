@@ -1,6 +1,6 @@
 //! Life of a node: it starts all its parts, runs them and stops them.
 //!
-//! A node starts from the bottom up. [`run`] claims the data folder and the ports, `base` starts the
+//! A node starts from the bottom up. [`run`] claims the data directory and the ports, `base` starts the
 //! executor and the consensus, `services` starts the engine on top of them, and `api` opens the node
 //! to clients.
 
@@ -30,7 +30,7 @@ use self::base::Base;
 use self::services::Services;
 use crate::config::Config;
 use crate::file_store::{self, FileStore, Unowned};
-use crate::identity::{self, DataFolder};
+use crate::identity::{self, DataDirectory};
 use crate::join;
 
 /// Time that a stopping node waits for its last responses. It is slightly longer than a request may still
@@ -61,7 +61,7 @@ pub async fn check(config: &Config) -> anyhow::Result<()> {
 pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<()> {
     preflight::check(&config)?;
     let routes = quorun_http::Routes::new(quorun_compat::apis());
-    let folder = identity::lock(&config.settings.data)?;
+    let directory = identity::lock(&config.settings.data)?;
     if let Some(file) = &config.settings.audit_log {
         audit::open(file).with_context(|| format!("--audit-log {}", file.display()))?;
     }
@@ -69,7 +69,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     let http_listener = listen(config.settings.http, "clients", "--http")?;
     let mut tasks = Tasks::new();
     certificates::follow(&config, &mut tasks);
-    let incarnation = identify(&folder, &mut config, &stop).await?;
+    let incarnation = identify(&directory, &mut config, &stop).await?;
     log_start(&config, incarnation);
     if config.access.tokens.is_some() {
         exposure::note_tokens(&config.settings.data)?;
@@ -88,8 +88,8 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     }
     tasks.spawn(app.sessions.clone().convert_chains());
     tasks.spawn(app.sessions.clone().renew_used());
-    if base.executor.image_store().is_some() {
-        let supply = base.executor.containers().clone();
+    if base.judge.image_store().is_some() {
+        let supply = base.judge.containers().clone();
         tasks.spawn(
             app.sessions
                 .clone()
@@ -116,10 +116,10 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     if let Some(traces) = traces {
         let _ = tokio::time::timeout(LAST_SPANS, traces).await;
     }
-    base.executor.shutdown().await;
+    base.judge.shutdown().await;
     base.consensus.shutdown().await;
     tasks.shutdown().await;
-    drop(folder);
+    drop(directory);
     info!("node has ended");
     result
 }
@@ -130,10 +130,10 @@ fn listen(address: SocketAddr, whom: &str, option: &str) -> anyhow::Result<TcpLi
     })
 }
 
-/// Determines the node's id and cluster, from the data folder or by joining, and claims the folder
+/// Determines the node's id and cluster, from the data directory or by joining, and claims the directory
 /// for them. Returns the incarnation of this process.
 async fn identify(
-    folder: &DataFolder,
+    directory: &DataDirectory,
     config: &mut Config,
     stop: &CancellationToken,
 ) -> anyhow::Result<u64> {
@@ -141,14 +141,14 @@ async fn identify(
         join::require_open(&config.join, stop).await?;
     }
     if config.settings.executor_only
-        && let Some(old) = identity::of_executor(folder)?
+        && let Some(old) = identity::of_worker_node(directory)?
         && join::is_replaced(old.cluster, &config.join, stop).await?
     {
-        warn!(cluster = %old.cluster, "the cluster of this executor node was replaced; joining the new one");
-        identity::forget_executor(folder)?;
+        warn!(cluster = %old.cluster, "the cluster of this worker node was replaced; joining the new one");
+        identity::forget_worker_node(directory)?;
     }
-    if !identity::is_listed(folder, config)? {
-        let identity = match identity::joined(folder)? {
+    if !identity::is_listed(directory, config)? {
+        let identity = match identity::joined(directory)? {
             Some(identity) => identity,
             None => {
                 // Otherwise the node would be refused only as a member, which somebody has to remove.
@@ -158,7 +158,7 @@ async fn identify(
                 let admission = Admission {
                     peer: config.advertise_peer.clone(),
                     http: Some(config.advertise_http.clone()),
-                    executor: config.settings.executor_only,
+                    worker_node: config.settings.executor_only,
                 };
                 join::join(admission, &config.join, stop).await?
             }
@@ -167,8 +167,8 @@ async fn identify(
     }
     #[cfg(feature = "bugs")]
     switch_bug_on()?;
-    identity::settle(folder, config)?;
-    identity::claim(folder, config)
+    identity::settle(directory, config)?;
+    identity::claim(directory, config)
 }
 
 /// Enables the deliberate bug that `QUORUN_BUG` names.

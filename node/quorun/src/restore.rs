@@ -20,11 +20,11 @@ use quorun_storage::{RestoreTarget, Restored, Source};
 
 use self::files::FileSource;
 use crate::config::Config;
-use crate::identity::{self, DataFolder};
+use crate::identity::{self, DataDirectory};
 use crate::node::exposure;
 use crate::settings::Settings;
 
-/// Create a node's data folder for a new cluster, from a backup or from the data folder of a
+/// Create a node's data directory for a new cluster, from a backup or from the data directory of a
 /// stopped node.
 ///
 /// Run it once for each node of --peers, with the same SOURCE, --peers and --cluster, and then
@@ -32,14 +32,14 @@ use crate::settings::Settings;
 /// idempotency keys, callbacks, languages, problems, stored files and settings. Jobs that were
 /// running are queued again.
 ///
-/// If most nodes of a cluster are permanently lost, use the data folder of a remaining node as
+/// If most nodes of a cluster are permanently lost, use the data directory of a remaining node as
 /// SOURCE. It is not changed.
 #[derive(Args, Debug)]
 pub struct RestoreArgs {
-    /// Backup file from `quorun cluster backup`, - for standard input, or data folder of a stopped
+    /// Backup file from `quorun cluster backup`, - for standard input, or data directory of a stopped
     /// node
     source: PathBuf,
-    /// Data folder to create; it must be empty or missing [default: ./data]
+    /// Data directory to create; it must be empty or missing [default: ./data]
     #[arg(long, env = "QUORUN_DATA", value_name = "DIR")]
     data: Option<PathBuf>,
     /// This node's ID in --peers
@@ -65,7 +65,7 @@ pub struct RestoreArgs {
     config: Option<PathBuf>,
 }
 
-/// Creates the data folder. On an error nothing is changed.
+/// Creates the data directory. On an error nothing is changed.
 pub async fn restore(args: RestoreArgs) -> anyhow::Result<ExitCode> {
     let config = Settings::of_file(args.config.as_deref())
         .and_then(|settings| {
@@ -80,7 +80,8 @@ pub async fn restore(args: RestoreArgs) -> anyhow::Result<ExitCode> {
         .map_err(|error| usage(&error))?;
     let displayed = args.source.display().to_string();
     let (source, _stopped) = open(&args.source).map_err(|error| usage(&error))?;
-    let new_folder = NewFolder::begin(&config.settings.data).map_err(|error| usage(&error))?;
+    let new_directory =
+        NewDirectory::begin(&config.settings.data).map_err(|error| usage(&error))?;
     let target = RestoreTarget {
         id: config.id,
         cluster: config.cluster,
@@ -95,8 +96,8 @@ pub async fn restore(args: RestoreArgs) -> anyhow::Result<ExitCode> {
             let (ledger, files) = files::open(backup).map_err(explain)?;
             (Source::Backup(ledger), files)
         }
-        Source::Folder { ref path, .. } => {
-            let files = FileSource::Folder(path.join("files"));
+        Source::Directory { ref path, .. } => {
+            let files = FileSource::Directory(path.join("files"));
             (source, files)
         }
     };
@@ -110,15 +111,15 @@ pub async fn restore(args: RestoreArgs) -> anyhow::Result<ExitCode> {
             "{advice}; to let them go, pass --retention-s 0"
         )));
     }
-    let folder = config.settings.data.join("files");
-    let files = files::restore(stored_files, &folder, &restored.files, args.salvage)
+    let directory = config.settings.data.join("files");
+    let files = files::restore(stored_files, &directory, &restored.files, args.salvage)
         .await
         .map_err(explain)?;
-    identity::restored(&new_folder.folder, &config, &restored)?;
+    identity::restored(&new_directory.directory, &config, &restored)?;
     if restored.has_had_tokens {
         exposure::note_tokens(&config.settings.data)?;
     }
-    new_folder.keep();
+    new_directory.keep();
     for loss in &restored.losses {
         println!("lost: {loss}");
     }
@@ -140,7 +141,7 @@ fn expiry_advice(restored: &Restored) -> String {
     // Whole days, so that all nodes print the same value.
     let days = now.as_secs().saturating_sub(restored.time_ms / 1000) / DAY_S + 2;
     format!(
-        "{jobs} finished jobs, {sessions} sessions and {files} stored files are over their retention, and go seconds after the start. To keep them for at least another day, restore every node into an empty folder with --retention-s {}, which counts from {}",
+        "{jobs} finished jobs, {sessions} sessions and {files} stored files are over their retention, and go seconds after the start. To keep them for at least another day, restore every node into an empty directory with --retention-s {}, which counts from {}",
         days * DAY_S,
         time(restored)
     )
@@ -182,7 +183,7 @@ fn refused(source: &str, error: io::Error, is_salvage: bool) -> anyhow::Error {
     }
 }
 
-/// Opens the source of a restore. A data folder is locked until the second value is dropped, so
+/// Opens the source of a restore. A data directory is locked until the second value is dropped, so
 /// that its node cannot start.
 fn open(source: &Path) -> anyhow::Result<(Source, Option<File>)> {
     if source.as_os_str() == "-" {
@@ -195,8 +196,8 @@ fn open(source: &Path) -> anyhow::Result<(Source, Option<File>)> {
         let backup = BufReader::with_capacity(1 << 20, file);
         return Ok((Source::Backup(Box::new(backup)), None));
     }
-    let place = identity::of_folder(source)?.with_context(|| {
-        format!("{displayed} is not the data folder of a node: it has no identity.json")
+    let place = identity::of_directory(source)?.with_context(|| {
+        format!("{displayed} is not the data directory of a node: it has no identity.json")
     })?;
     let lock = match File::open(source.join(identity::LOCK)) {
         Ok(lock) => Some(lock),
@@ -206,23 +207,23 @@ fn open(source: &Path) -> anyhow::Result<(Source, Option<File>)> {
     if lock.as_ref().is_some_and(|lock| lock.try_lock().is_err()) {
         bail!("{displayed} is in use by a node that runs; stop it, or use quorun cluster backup");
     }
-    let folder = Source::Folder {
+    let directory = Source::Directory {
         path: source.to_owned(),
         cluster: place.cluster,
         node: place.id,
     };
-    Ok((folder, lock))
+    Ok((directory, lock))
 }
 
-/// A new data folder. It is emptied when dropped, unless [`keep`](Self::keep) was called.
-struct NewFolder {
-    folder: DataFolder,
+/// A new data directory. It is emptied when dropped, unless [`keep`](Self::keep) was called.
+struct NewDirectory {
+    directory: DataDirectory,
     path: PathBuf,
     existed: bool,
     kept: bool,
 }
 
-impl NewFolder {
+impl NewDirectory {
     fn begin(path: &Path) -> anyhow::Result<Self> {
         let existed = path.exists();
         let displayed = path.display();
@@ -230,18 +231,18 @@ impl NewFolder {
             let found = contents(path).with_context(|| displayed.to_string())?;
             ensure!(
                 found.is_empty() || identity::is_incomplete(path),
-                "the data folder {displayed} is not empty; restore into an empty one (--data)"
+                "the data directory {displayed} is not empty; restore into an empty one (--data)"
             );
         }
         let new = Self {
-            folder: identity::lock(path)?,
+            directory: identity::lock(path)?,
             path: path.to_owned(),
             existed,
             kept: false,
         };
         // What an interrupted restore has left.
         new.empty().with_context(|| displayed.to_string())?;
-        identity::restoring(&new.folder)?;
+        identity::restoring(&new.directory)?;
         Ok(new)
     }
 
@@ -270,7 +271,7 @@ impl NewFolder {
     }
 }
 
-impl Drop for NewFolder {
+impl Drop for NewDirectory {
     fn drop(&mut self) {
         if !self.kept
             && let Err(error) = self.clear()
@@ -281,9 +282,9 @@ impl Drop for NewFolder {
     }
 }
 
-/// Returns the content of a folder, except for an unused lock file and `lost+found`.
-fn contents(folder: &Path) -> io::Result<Vec<PathBuf>> {
-    let entries = fs::read_dir(folder)?;
+/// Returns the content of a directory, except for an unused lock file and `lost+found`.
+fn contents(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let entries = fs::read_dir(directory)?;
     let mut found = entries
         .map(|entry| Ok(entry?.path()))
         .collect::<io::Result<Vec<_>>>()?;
@@ -299,20 +300,20 @@ mod tests {
     fn interrupted_restore_is_repeated() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("data");
-        let new = NewFolder::begin(&path).unwrap();
+        let new = NewDirectory::begin(&path).unwrap();
         fs::write(path.join("log"), "incomplete").unwrap();
-        // A killed process leaves the folder as it is.
+        // A killed process leaves the directory as it is.
         new.keep();
-        let error = identity::of_folder(&path).unwrap_err().to_string();
+        let error = identity::of_directory(&path).unwrap_err().to_string();
         assert!(error.contains("restore was interrupted"), "{error}");
 
-        let again = NewFolder::begin(&path).unwrap();
+        let again = NewDirectory::begin(&path).unwrap();
         assert!(!path.join("log").exists());
         drop(again);
         assert_eq!(fs::read_dir(&path).unwrap().count(), 0);
 
         fs::write(path.join("file"), "of somebody").unwrap();
-        let error = NewFolder::begin(&path).err().unwrap().to_string();
+        let error = NewDirectory::begin(&path).err().unwrap().to_string();
         assert!(error.contains("not empty"), "{error}");
     }
 }

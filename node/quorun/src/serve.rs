@@ -23,7 +23,7 @@ use crate::{node, telemetry};
 pub struct ServeArgs {
     #[command(flatten)]
     settings: LayeredSettings,
-    /// Validate the settings, the files they refer to, the data folder and the object storage, then
+    /// Validate the settings, the files they refer to, the data directory and the object storage, then
     /// exit. On the first error, prints it and exits with 2
     #[arg(long)]
     check: bool,
@@ -97,7 +97,7 @@ pub async fn serve(args: ServeArgs) -> anyhow::Result<ExitCode> {
 /// Returns a message for each `QUORUN_…` variable that is not a setting, with the setting that was
 /// probably meant.
 fn unknown_variables(variables: impl Iterator<Item = (OsString, OsString)>) -> Vec<String> {
-    /// Variables of other commands, which may be set for the whole machine.
+    /// Variables of other commands, which may be set for the whole host.
     const OF_CLIENTS: [&str; 4] = ["URL", "CLIENT_CONFIG", "TOKEN", "TOKEN_FILE"];
     let mistake = |(name, _): (OsString, OsString)| {
         let name = name.into_string().ok()?;

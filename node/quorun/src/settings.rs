@@ -59,7 +59,7 @@ pub struct Settings {
     pub form_incomplete: bool,
     /// Join a running cluster through any of its nodes: http://host:8080,http://other:8080
     ///
-    /// Needs --peer. The cluster assigns the ID. After that, the data folder determines where the
+    /// Needs --peer. The cluster assigns the ID. After that, the data directory determines where the
     /// node belongs.
     #[arg(long, value_name = "URLS")]
     pub join: Option<String>,
@@ -81,16 +81,16 @@ pub struct Settings {
     /// host:port at which the other nodes reach --peer; only with --join [default: --peer]
     #[arg(long, value_name = "HOST:PORT")]
     pub advertise_peer: Option<String>,
-    /// host:port at which other machines reach --http [default: derived from --http and --peers]
+    /// host:port at which other hosts reach --http [default: derived from --http and --peers]
     #[arg(long, value_name = "HOST:PORT")]
     pub advertise_http: Option<String>,
-    /// Data folder. Each node needs its own
+    /// Data directory. Each node needs its own
     #[arg(long, value_name = "DIR", default_value = "./data")]
     pub data: PathBuf,
     /// How jobs are executed
     #[arg(long, value_parser = executor_parser(), ignore_case = true, default_value = "docker")]
     pub executor: Executor,
-    /// How --executor native keeps programs from the machine
+    /// How --executor native keeps programs from the host
     #[arg(long, value_enum, ignore_case = true, default_value_t = NativeIsolation::Auto)]
     pub native_isolation: NativeIsolation,
     /// Further file or directory that programs may read and execute with --executor native;
@@ -110,7 +110,7 @@ pub struct Settings {
     /// Label that jobs can require, such as gpu or memory=64g; repeatable or comma-separated
     #[arg(long, value_name = "NAME[=VALUE]", value_delimiter = ',')]
     pub label: Vec<String>,
-    /// Number of nodes on this machine
+    /// Number of nodes on this host
     ///
     /// They divide the defaults of --slots, --session-memory-mb, --session-image-cache-mb and --session-layer-cache-mb among them.
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=1024), default_value_t = 1)]
@@ -181,7 +181,7 @@ pub struct Settings {
     /// run.
     #[arg(long, value_name = "N")]
     pub live_sessions: Option<usize>,
-    /// Total memory for the sessions on this node, in MiB [default: 3/4 of the machine's]
+    /// Total memory for the sessions on this node, in MiB [default: 3/4 of the host's]
     ///
     /// When it is exceeded, idle sessions are parked first, then the sessions of the owner that
     /// uses the most.
@@ -193,7 +193,7 @@ pub struct Settings {
     /// --data, and at most 100 GiB.
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..=100 << 10))]
     pub session_disk_mb: Option<u64>,
-    /// Maximum number of CPUs that a session can request [default: the machine's]
+    /// Maximum number of CPUs that a session can request [default: the host's]
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=4096))]
     pub max_session_cpus: Option<u32>,
     /// Maximum memory that a session can request, in MiB [default: --max-memory-mb if set, else
@@ -230,7 +230,7 @@ pub struct Settings {
     pub sessions_per_owner: u64,
     /// Size of the cache of compiled programs, in MiB; 0 disables it
     ///
-    /// It is the directory `artefacts` of the data folder, which can be removed at any time.
+    /// It is the directory `artefacts` of the data directory, which can be removed at any time.
     #[arg(long, value_name = "MB", default_value_t = Options::ARTEFACT_BYTES >> 20)]
     pub artefact_cache_mb: u64,
     /// Container runtime for sandboxes, such as runsc [default: the engine's default]
@@ -319,7 +319,7 @@ pub struct Settings {
     /// It is reloaded when it changes, and on SIGHUP.
     #[arg(long, value_name = "FILE")]
     pub tokens: Option<PathBuf>,
-    /// Run without --tokens although other machines can reach the node, or the cluster has had
+    /// Run without --tokens although other hosts can reach the node, or the cluster has had
     /// tokens. Anyone who can reach the node then has full access
     #[arg(long)]
     pub open: bool,
@@ -397,7 +397,7 @@ pub struct Settings {
     #[arg(long, value_name = "S", value_parser = value_parser!(u64).range(60..=LONGEST_S), default_value_t = 2_592_000)]
     pub file_retention_s: u64,
     /// Object storage for stored files: s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX,
-    /// or file:///FOLDER that all nodes share [default: the disks of the nodes]
+    /// or file:///DIRECTORY that all nodes share [default: the disks of the nodes]
     ///
     /// Set it on all nodes.
     #[arg(long, value_name = "URL")]

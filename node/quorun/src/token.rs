@@ -212,7 +212,7 @@ fn replace(file: &Path, text: &str) -> std::io::Result<()> {
     write().inspect_err(|_| drop(std::fs::remove_file(&path)))
 }
 
-/// Opens a file of tokens, or creates it. If root creates it, it gets the owner of its folder: only
+/// Opens a file of tokens, or creates it. If root creates it, it gets the owner of its directory: only
 /// the owner can read it, and the node runs as that user.
 fn open_to_append(path: &Path) -> std::io::Result<File> {
     let mut options = File::options();
@@ -223,9 +223,9 @@ fn open_to_append(path: &Path) -> std::io::Result<File> {
         }
         created => created?,
     };
-    let folder = std::path::absolute(path)?.with_file_name(".").metadata()?;
-    if file.metadata()?.uid() == 0 && folder.uid() != 0 {
-        fchown(&file, Some(folder.uid()), Some(folder.gid()))?;
+    let directory = std::path::absolute(path)?.with_file_name(".").metadata()?;
+    if file.metadata()?.uid() == 0 && directory.uid() != 0 {
+        fchown(&file, Some(directory.uid()), Some(directory.gid()))?;
     }
     Ok(file)
 }

@@ -1,6 +1,6 @@
 //! The commands `quorun up`, `quorun down` and `quorun images`.
 //!
-//! The program carries `deploy.sh` with the recipes of the images. It unpacks them to a folder of
+//! The program carries `deploy.sh` with the recipes of the images. It unpacks them to a directory of
 //! the user, and runs the script with itself as the program of the nodes. The shared code is a
 //! script because, in a checkout, it builds the images while the program still compiles.
 
@@ -46,7 +46,7 @@ impl BuildArgs {
 pub struct UpArgs {
     #[command(flatten)]
     build: BuildArgs,
-    /// Start only this node, with an empty data folder, after it was removed or has lost its disk
+    /// Start only this node, with an empty data directory, after it was removed or has lost its disk
     #[arg(long, value_name = "N", value_parser = ["1", "2", "3"], exclusive = true)]
     replace: Option<String>,
     /// Start only this node, with its data and settings, after it was killed
@@ -114,16 +114,16 @@ fn exec(script: &mut Command) -> anyhow::Result<ExitCode> {
 }
 
 fn script(command: &str) -> anyhow::Result<Command> {
-    let folder = env::var_os("XDG_DATA_HOME")
+    let directory = env::var_os("XDG_DATA_HOME")
         .map(PathBuf::from)
-        .filter(|folder| folder.is_absolute())
+        .filter(|directory| directory.is_absolute())
         .or_else(|| Some(env::home_dir()?.join(".local/share")))
-        .context("this user has no home folder; set XDG_DATA_HOME")?
+        .context("this user has no home directory; set XDG_DATA_HOME")?
         .join("quorun-local");
-    unpack(CARRIED, &folder)
-        .with_context(|| format!("write to {} (XDG_DATA_HOME moves it)", folder.display()))?;
+    unpack(CARRIED, &directory)
+        .with_context(|| format!("write to {} (XDG_DATA_HOME moves it)", directory.display()))?;
     let mut script = Command::new("bash");
-    script.arg(folder.join("deploy.sh")).arg(command);
+    script.arg(directory.join("deploy.sh")).arg(command);
     script.env(
         "INSTALLED_QUORUN",
         env::current_exe().context("find this program")?,
@@ -131,7 +131,7 @@ fn script(command: &str) -> anyhow::Result<Command> {
     if let Some(releases) = option_env!("QUORUN_RELEASES") {
         script.env("INSTALLED_RELEASES", releases);
     }
-    // The script works in its own folder.
+    // The script works in its own directory.
     for name in ["QUORUN_FILES", "QUORUN_TOKEN_FILE", "QUORUN_PROGRAM"] {
         if let Some(path) = env::var_os(name).and_then(|path| fs::canonicalize(path).ok()) {
             script.env(name, path);
@@ -141,17 +141,17 @@ fn script(command: &str) -> anyhow::Result<Command> {
 }
 
 /// Replaces the files of another version. The user's own, such as `.env`, stay.
-fn unpack(files: &[CarriedFile], folder: &Path) -> io::Result<()> {
-    fs::create_dir_all(folder)?;
-    let lock = File::create(folder.join(".lock"))?;
+fn unpack(files: &[CarriedFile], directory: &Path) -> io::Result<()> {
+    fs::create_dir_all(directory)?;
+    let lock = File::create(directory.join(".lock"))?;
     lock.lock()?;
     let mut hasher = blake3::Hasher::new();
     for (name, _, content) in files {
         hasher.update(name.as_bytes()).update(content);
     }
-    let (stamp, version) = (folder.join(".version"), hasher.finalize().to_string());
+    let (stamp, version) = (directory.join(".version"), hasher.finalize().to_string());
     if fs::read_to_string(&stamp).is_ok_and(|found| found == version)
-        && files.iter().all(|(name, ..)| folder.join(name).exists())
+        && files.iter().all(|(name, ..)| directory.join(name).exists())
     {
         return Ok(());
     }
@@ -160,7 +160,7 @@ fn unpack(files: &[CarriedFile], folder: &Path) -> io::Result<()> {
         .iter()
         .filter_map(|(name, ..)| name.split('/').next())
         .collect();
-    for path in tops.into_iter().map(|top| folder.join(top)) {
+    for path in tops.into_iter().map(|top| directory.join(top)) {
         if path.is_dir() {
             fs::remove_dir_all(path)?;
         } else if path.exists() {
@@ -169,8 +169,8 @@ fn unpack(files: &[CarriedFile], folder: &Path) -> io::Result<()> {
         }
     }
     for (name, mode, content) in files {
-        let path = folder.join(name);
-        fs::create_dir_all(path.parent().unwrap_or(folder))?;
+        let path = directory.join(name);
+        fs::create_dir_all(path.parent().unwrap_or(directory))?;
         fs::write(&path, content)?;
         fs::set_permissions(path, Permissions::from_mode(*mode))?;
     }
@@ -183,12 +183,12 @@ mod tests {
 
     #[test]
     fn new_version_replaces_only_carried_files() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = |name| folder.path().join(name);
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name| directory.path().join(name);
         let old: [CarriedFile; 2] = [("deploy.sh", 0o644, b"old"), ("sandbox/old", 0o644, b"")];
-        unpack(&old, folder.path()).unwrap();
+        unpack(&old, directory.path()).unwrap();
         fs::write(path(".env"), "").unwrap();
-        unpack(CARRIED, folder.path()).unwrap();
+        unpack(CARRIED, directory.path()).unwrap();
         assert!(path(".env").exists() && !path("sandbox/old").exists());
         assert!(fs::read(path("deploy.sh")).unwrap().starts_with(b"#!"));
     }

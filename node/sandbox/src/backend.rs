@@ -13,7 +13,7 @@ use quorun_model::{Capabilities, Language, Limits};
 
 use crate::image_store::ImageStore;
 use crate::options::Options;
-use crate::types::{CreateError, MachineKey, MachineSize, Presence, SandboxHandle, SandboxKey};
+use crate::types::{ContainerKey, ContainerSize, CreateError, Presence, SandboxHandle, SandboxKey};
 
 /// What is known of a back end before it is opened.
 #[derive(Debug)]
@@ -79,11 +79,11 @@ pub enum StartError {
     /// This host cannot confine programs.
     #[error("the native executor cannot run here: {0}")]
     Unguarded(String),
-    /// The data folder cannot be used.
-    #[error("preparing the sandboxes below {folder}: {source}")]
-    Folder {
-        /// Path of the folder.
-        folder: PathBuf,
+    /// The data directory cannot be used.
+    #[error("preparing the sandboxes below {directory}: {source}")]
+    Directory {
+        /// Path of the directory.
+        directory: PathBuf,
         /// Cause of the error.
         source: io::Error,
     },
@@ -145,7 +145,7 @@ pub trait Backend: Debug + Send + Sync {
     async fn create(
         &self,
         key: &SandboxKey,
-        session: Option<MachineKey>,
+        session: Option<ContainerKey>,
     ) -> Result<SandboxHandle, CreateError>;
 
     /// Removes a sandbox, whatever its state.
@@ -175,7 +175,7 @@ pub trait Backend: Debug + Send + Sync {
     }
 
     /// Changes the limits of a session's container, if it is the [`Limiter`].
-    async fn resize(&self, _id: &str, _size: MachineSize) -> Result<(), String> {
+    async fn resize(&self, _id: &str, _size: ContainerSize) -> Result<(), String> {
         Ok(())
     }
 

@@ -1,18 +1,18 @@
-//! Capacities of a sandbox's writable folders. The *box* is the one with the program's files.
+//! Capacities of a sandbox's writable directories. The *box* is the one with the program's files.
 
 /// Returns the capacity of the box in bytes for a sandbox with this memory. Files in the box use
-/// that memory. The box and the folder for temporary files together are smaller than it, so full
-/// folders alone cannot exhaust it.
+/// that memory. The box and the directory for temporary files together are smaller than it, so full
+/// directories alone cannot exhaust it.
 pub fn box_bytes(memory_kb: u64) -> u64 {
     memory_kb * 1024 / 2
 }
 
-/// Returns the capacity of the folder for temporary files, in bytes.
+/// Returns the capacity of the directory for temporary files, in bytes.
 pub(crate) fn tmp_bytes(memory_kb: u64) -> u64 {
     memory_kb * 1024 / 4
 }
 
-/// Returns the capacity of the folder for shared memory, in bytes. All three folders together are
+/// Returns the capacity of the directory for shared memory, in bytes. All three directories together are
 /// smaller than the memory.
 pub(crate) fn shm_bytes(memory_kb: u64) -> u64 {
     memory_kb * 1024 / 8

@@ -20,18 +20,18 @@ pub fn sandbox_failed(transcript: &Transcript) -> Option<String> {
             message,
             submission: false,
         } => Some(message.clone()),
-        End::Ran(report) => machine_failed(report),
-        End::NotCompiled => machine_failed(&transcript.compile.as_ref()?.report),
+        End::Ran(report) => container_failed(report),
+        End::NotCompiled => container_failed(&transcript.compile.as_ref()?.report),
         _ => None,
     }
 }
 
 /// Returns the reason if a program could not be executed because of the disk, or because the whole
-/// machine has run out of open files.
-fn machine_failed(report: &Report) -> Option<String> {
+/// container has run out of open files.
+fn container_failed(report: &Report) -> Option<String> {
     let error = report.start_error.as_ref()?;
-    let is_of_machine = [Errno::IO, Errno::NFILE]
+    let is_of_container = [Errno::IO, Errno::NFILE]
         .map(Errno::raw_os_error)
         .contains(&error.errno);
-    is_of_machine.then(|| error.to_string())
+    is_of_container.then(|| error.to_string())
 }

@@ -1,7 +1,7 @@
 //! The kernel, the program that carries out the runs of a session (`sandbox/kernel`), and the files
 //! through which it talks to the node.
 
-use quorun_warden::protocol::machine::KERNEL_MARK;
+use quorun_warden::protocol::container::KERNEL_MARK;
 
 /// Program with which the kernel starts.
 pub const MAIN: &str = "__session__/kernel.py";
@@ -11,7 +11,7 @@ pub const REQUEST: &str = "__session__/request.json";
 pub const RESULT: &str = "__session__/result.json";
 /// Saved state in the form of the second release: the index, the small files and the variables.
 pub const STATE: &str = "__session__/state";
-/// Folder of the large parts of the saved state.
+/// Directory of the large parts of the saved state.
 pub const PARTS: &str = "__session__/parts/";
 
 macro_rules! source {
@@ -36,7 +36,7 @@ pub const PROGRAMS: [(&str, &str); 12] = [
     ("__session__/variables.js", source!("variables.js")),
 ];
 
-/// Returns the same programs with their paths from the warden's folder, where a machine has them.
+/// Returns the same programs with their paths from the warden's directory, where a container has them.
 pub(crate) fn beside_warden() -> impl Iterator<Item = (String, &'static [u8])> {
     PROGRAMS.into_iter().map(|(name, text)| {
         (

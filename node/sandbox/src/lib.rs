@@ -45,7 +45,7 @@ pub use attempt::output_log::{CaseEnded, Chunk, LogChunk, OutputLog, OutputReade
 pub use attempt::{cpu_meter, deadline};
 #[cfg(feature = "simulation")]
 pub use backends::simulation;
-pub use backends::{ContainerEngine, StoreFolder, driver, open, settings_with, variants};
+pub use backends::{ContainerEngine, StoreDirectory, driver, open, settings_with, variants};
 pub use directories::largest_file_kb;
 pub use health::{Health, Unavailable};
 pub use options::{Labels, Options};

@@ -29,7 +29,7 @@ pub struct Options {
     pub cores: Vec<u32>,
     /// Identity of the node, for its sandboxes.
     pub labels: Labels,
-    /// Data folder of the node. The process executor creates its sandboxes in it.
+    /// Data directory of the node. The process executor creates its sandboxes in it.
     pub data_dir: PathBuf,
     /// Maximum number of jobs that a sandbox serves. With 1, every job gets a fresh one. By
     /// default, a sandbox is replaced after [`RENEW_AFTER`](Self::RENEW_AFTER) jobs if the node is
@@ -53,7 +53,7 @@ pub struct Options {
     pub images: Vec<(String, u64)>,
     /// Processors that a sandbox may use, or 0 for no limit.
     pub cpus_per_sandbox: f64,
-    /// Size limit of the cache of compiled programs in the data folder, in bytes. 0 disables the
+    /// Size limit of the cache of compiled programs in the data directory, in bytes. 0 disables the
     /// cache.
     pub artefact_bytes: u64,
     /// Time after its last use at which a compiled program leaves that cache.

@@ -109,7 +109,7 @@ impl Sandboxes {
                         Ok(()) => Health::Ready,
                         Err(reason) => Health::NotReady { reason },
                     };
-                    // The warm sandboxes were in the folder that is gone.
+                    // The warm sandboxes were in the directory that is gone.
                     let now = pool.backend().losses();
                     if std::mem::replace(&mut losses, now) != now {
                         pool.discard_idle();

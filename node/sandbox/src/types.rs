@@ -13,9 +13,9 @@ pub struct SandboxKey {
     pub network: bool,
 }
 
-/// Limits of a session's machine that its container enforces.
+/// Limits of a session's container that its back end enforces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MachineSize {
+pub struct ContainerSize {
     /// Memory, in KiB.
     pub memory_kb: u64,
     /// Number of processes and threads.
@@ -24,7 +24,7 @@ pub struct MachineSize {
     pub millicpus: u32,
 }
 
-impl MachineSize {
+impl ContainerSize {
     /// Adds the memory and the threads of the warden.
     pub const fn with_warden(self) -> Self {
         Self {
@@ -44,11 +44,11 @@ impl MachineSize {
     }
 }
 
-/// Properties with which the container of a machine is created.
+/// Properties with which a session's container is created.
 #[derive(Clone, Copy, Debug)]
-pub struct MachineKey {
+pub struct ContainerKey {
     /// Its first limits.
-    pub size: MachineSize,
+    pub size: ContainerSize,
     /// True if set-ID programs and file capabilities take effect.
     pub(crate) allows_set_id: bool,
     /// True if its session can be given hosts to reach.
@@ -143,7 +143,7 @@ pub struct Image {
     /// The container engine's own ID, if it is known.
     pub engine_id: Option<String>,
     /// Name of the image with its digest, if the engine has one. Some engines also assign a digest
-    /// to images built on the machine. Only a registry can confirm that every other node would get
+    /// to images built on the container. Only a registry can confirm that every other node would get
     /// the same image.
     pub digest: Option<String>,
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, OnceLock};
 use std::time::Duration;
 
-use quorun_warden::protocol::machine::KERNEL_MARK;
+use quorun_warden::protocol::container::KERNEL_MARK;
 
 use crate::kernel;
 
@@ -34,10 +34,10 @@ pub static HASH: LazyLock<String> = LazyLock::new(|| {
     hasher.update(&PROGRAM).finalize().to_hex()[..16].to_owned()
 });
 
-/// Writes the program and the kernel to a folder of this machine. Returns the program's path.
-pub fn install(folder: &Path) -> io::Result<PathBuf> {
-    std::fs::create_dir_all(folder.join(KERNEL_MARK))?;
-    let program = folder.join(format!("quorun-warden-{}", *HASH));
+/// Writes the program and the kernel to a directory of this host. Returns the program's path.
+pub fn install(directory: &Path) -> io::Result<PathBuf> {
+    std::fs::create_dir_all(directory.join(KERNEL_MARK))?;
+    let program = directory.join(format!("quorun-warden-{}", *HASH));
     if std::fs::read(&program).ok().as_deref() != Some(*PROGRAM) {
         let unfinished = program.with_extension(format!("new-{}", std::process::id()));
         let mut file = std::fs::File::create(&unfinished)?;
@@ -50,7 +50,7 @@ pub fn install(folder: &Path) -> io::Result<PathBuf> {
         std::fs::rename(&unfinished, &program)?;
     }
     kernel::beside_warden()
-        .try_for_each(|(name, source)| std::fs::write(folder.join(name), source))?;
+        .try_for_each(|(name, source)| std::fs::write(directory.join(name), source))?;
     Ok(program)
 }
 

@@ -1,4 +1,4 @@
-//! The files in a checkpoint, which any node can read without a machine. It follows no link, and
+//! The files in a checkpoint, which any node can read without a container. It follows no link, and
 //! bounds what it takes from the segments.
 
 use std::cmp::Ordering;
@@ -13,9 +13,9 @@ use quorun_engine::files::{self, Files};
 use quorun_model::checkpoint::Segment;
 use quorun_model::{Content, FileHash};
 use quorun_warden::checkpoint::{
-    FIFO, FOLDER, Inode, LINK, MAX_PATHS, REGULAR, Record, State, TYPE,
+    DIRECTORY, FIFO, Inode, LINK, MAX_PATHS, REGULAR, Record, State, TYPE,
 };
-use quorun_warden::protocol::machine::HOME;
+use quorun_warden::protocol::container::HOME;
 use tokio::sync::{Mutex, Semaphore};
 
 use crate::error::Error;
@@ -27,10 +27,10 @@ pub const PIECE: u64 = 1 << 20;
 /// Bounds the memory for checkpoints that are being read.
 pub(crate) static READERS: Semaphore = Semaphore::const_new(4);
 
-/// A file, folder or link.
+/// A file, directory or link.
 #[derive(Clone, Debug)]
 pub struct Entry {
-    /// Path below the home folder. Other paths are absolute.
+    /// Path below the home directory. Other paths are absolute.
     pub name: Vec<u8>,
     /// The name as text.
     pub path: String,
@@ -64,18 +64,18 @@ impl Entry {
         }
     }
 
-    /// Returns the folder that all others are in.
+    /// Returns the directory that all others are in.
     pub fn home() -> Self {
         Self::new(
             b"",
             Inode {
-                mode: FOLDER | 0o755,
+                mode: DIRECTORY | 0o755,
                 ..Inode::default()
             },
         )
     }
 
-    /// Returns whether it is within the home folder.
+    /// Returns whether it is within the home directory.
     pub fn is_at_home(&self) -> bool {
         self.name.first().is_some_and(|first| *first != b'/')
     }
@@ -85,9 +85,9 @@ impl Entry {
         self.mode & TYPE == REGULAR
     }
 
-    /// Returns whether it is a folder.
-    pub const fn is_folder(&self) -> bool {
-        self.mode & TYPE == FOLDER
+    /// Returns whether it is a directory.
+    pub const fn is_directory(&self) -> bool {
+        self.mode & TYPE == DIRECTORY
     }
 
     /// Returns whether it is a named pipe.
@@ -100,7 +100,7 @@ impl Entry {
         self.mode & TYPE == LINK
     }
 
-    /// Compares paths as a walk meets them: what is in a folder follows that folder directly.
+    /// Compares paths as a walk meets them: what is in a directory follows that directory directly.
     pub fn walk_order(&self, other: &Self) -> Ordering {
         let is_slash = |byte: &u8| *byte == b'/';
         self.name.split(is_slash).cmp(other.name.split(is_slash))
@@ -266,7 +266,7 @@ impl Archive {
         Ok(states)
     }
 
-    /// Returns the files, folders and links that the session has written, folder by folder.
+    /// Returns the files, directories and links that the session has written, directory by directory.
     pub(crate) async fn entries(&self) -> Result<Vec<Entry>, Error> {
         let present = |(path, state): (Vec<u8>, _)| {
             if let State::Present(inode) = state {
@@ -282,10 +282,10 @@ impl Archive {
             .filter_map(present)
             .collect();
 
-        fn folder(entry: &Entry) -> Option<&Path> {
+        fn directory(entry: &Entry) -> Option<&Path> {
             Path::new(OsStr::from_bytes(&entry.name)).parent()
         }
-        entries.sort_by(|one, other| folder(one).cmp(&folder(other)));
+        entries.sort_by(|one, other| directory(one).cmp(&directory(other)));
         Ok(entries)
     }
 }

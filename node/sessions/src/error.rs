@@ -45,9 +45,9 @@ pub enum Error {
     /// Nothing listens on a port of the session.
     #[error("{0}")]
     PortClosed(String),
-    /// The machine of the session cannot be reached, or has ended during a call.
-    #[error("the session's machine has failed: {0}")]
-    Machine(String),
+    /// The container of the session cannot be reached, or has ended during a call.
+    #[error("the session's container has failed: {0}")]
+    Container(String),
     /// The cluster has lost a run without code. The request was not the reason.
     #[error("{0}; try again, a rewind with a new Idempotency-Key")]
     AttemptsLost(String),
@@ -79,7 +79,7 @@ impl From<ReadFailed> for Error {
 
 impl From<std::io::Error> for Error {
     fn from(error: std::io::Error) -> Self {
-        Self::Machine(error.to_string())
+        Self::Container(error.to_string())
     }
 }
 

@@ -16,7 +16,7 @@ use crate::service::Sessions;
 
 /// Number of records in one read of the ledger.
 const PAGE: usize = 256;
-/// Least ratio of the pause to the time of reading all sessions. Executor nodes read them from a member.
+/// Least ratio of the pause to the time of reading all sessions. Worker nodes read them from a member.
 const PAUSE_FACTOR: u32 = 100;
 
 /// Builds of images, by the files with the starting points that need them. A file that cannot be read

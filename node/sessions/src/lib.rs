@@ -1,4 +1,4 @@
-//! Sessions: small machines whose disk is committed with every answer.
+//! Sessions: small containers whose disk is committed with every answer.
 //!
 //! # Life of a session
 //!
@@ -9,13 +9,13 @@
 //! again. The ledger numbers the runs and gives all of them to the session's node, where they take no
 //! slots. Commands execute side by side. Code follows the code before it.
 //!
-//! **Checkpoint.** A run ends with a checkpoint of the machine's whole disk, which includes the saved
+//! **Checkpoint.** A run ends with a checkpoint of the container's whole disk, which includes the saved
 //! variables. One entry of the log commits both. Forking and rewinding only copy a
 //! checkpoint within the ledger, and files are listed and compared on any node.
 //!
-//! **Live or parked.** A live session has a machine on one node. Calls that change nothing go
+//! **Live or parked.** A live session has a container on one node. Calls that change nothing go
 //! there directly. When it is idle or its node is gone, the session is parked: it
-//! is only data, and its next run restores it on any node. The epoch fences the old machine.
+//! is only data, and its next run restores it on any node. The epoch fences the old container.
 //!
 //! **End.** A session expires with its last run, which every request about it renews. Removing it takes that run and the record at once.
 //!
@@ -26,7 +26,7 @@
 //! - `image_holds` keeps the images of sessions and environments on the container engine.
 //! - `environments` builds and names starting points.
 //! - `service` is what the APIs call, on any node.
-//! - `host` has the machines on this node. The engine reaches it only as a
+//! - `host` has the containers on this node. The engine reaches it only as a
 //!   [`SessionHost`](quorun_engine::session_host::SessionHost).
 //! - `containers` carries out runs in one container, and makes its checkpoints.
 //! - `released` reads the forms of released versions.
@@ -54,7 +54,7 @@ pub use error::Error;
 pub use host::{Host, HostParts};
 pub use policy::{Policy, Sizes};
 pub use quorun_warden::checkpoint;
-pub use quorun_warden::protocol::machine::{FileInfo, HOME, Process, Status, USER};
+pub use quorun_warden::protocol::container::{FileInfo, HOME, Process, Status, USER};
 pub use run_plan::{LANGUAGES, RunPlan, check_language, session_limits};
 pub use service::changes::{Change, Diff, Difference, RunState};
 pub use service::live::RunningCommand;

@@ -3,7 +3,7 @@
 use quorun_engine::submission::{Invalid, limit};
 use quorun_ledger::session::SessionLimits;
 
-/// Maximum size of a session's `start` commands, user and folder together, in bytes.
+/// Maximum size of a session's `start` commands, user and directory together, in bytes.
 pub(crate) const MAX_TEXTS: usize = 64 << 10;
 
 /// Least processors of a session, in thousandths. Its warden needs some time too.

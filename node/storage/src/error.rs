@@ -1,19 +1,19 @@
-//! Errors of opening a data folder.
+//! Errors of opening a data directory.
 
 use std::path::PathBuf;
 
-/// Reason why a data folder cannot be used.
+/// Reason why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The data folder belongs to another node or another cluster.
+    /// The data directory belongs to another node or another cluster.
     #[error(
-        "the data folder {path} belongs to {found}, but this is {expected}: start the node with its own folder, or with an empty one",
+        "the data directory {path} belongs to {found}, but this is {expected}: start the node with its own directory, or with an empty one",
         path = path.display()
     )]
     Foreign {
-        /// Data folder.
+        /// Data directory.
         path: PathBuf,
-        /// Node and cluster that wrote the folder.
+        /// Node and cluster that wrote the directory.
         found: String,
         /// Node and cluster that were started.
         expected: String,
@@ -21,19 +21,19 @@ pub enum Error {
     /// The log or data that depends on it no longer holds what was acknowledged. If this node
     /// voted, it could break promises that it made.
     #[error(
-        "{path} has lost what was written to it ({what}): do not start this node with it again; move the data folder away and let a node with a new id join the cluster in its place (--join); where most nodes have lost their data, start a new cluster from a folder that is left (quorun restore)",
+        "{path} has lost what was written to it ({what}): do not start this node with it again; move the data directory away and let a node with a new id join the cluster in its place (--join); where most nodes have lost their data, start a new cluster from a directory that is left (quorun restore)",
         path = path.display()
     )]
     Damaged {
-        /// Damaged file or folder.
+        /// Damaged file or directory.
         path: PathBuf,
         /// Description of the missing or wrong data.
         what: String,
     },
-    /// The data folder was written by a newer program version.
+    /// The data directory was written by a newer program version.
     #[error("{path} has {newer}: start the node with the program that wrote it, or a newer one", path = path.display())]
     Newer {
-        /// File or folder with the newer format.
+        /// File or directory with the newer format.
         path: PathBuf,
         /// Format version found, and the one this program supports.
         newer: NewerFormat,

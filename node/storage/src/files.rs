@@ -12,12 +12,12 @@ pub(crate) const ROOM_PAUSE: Duration = Duration::from_millis(200);
 /// Free space that a write needs beyond its own size, in bytes: a few of sled's segments.
 const MARGIN: u64 = 8 << 20;
 
-/// Syncs a folder, which makes the names in it durable.
+/// Syncs a directory, which makes the names in it durable.
 pub(crate) fn sync_dir(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-/// Syncs the folder of a file, which makes the name of the file durable.
+/// Syncs the directory of a file, which makes the name of the file durable.
 pub(crate) fn sync_parent(path: &Path) -> io::Result<()> {
     match path.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => sync_dir(parent),
@@ -35,22 +35,22 @@ pub(crate) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     sync_parent(path)
 }
 
-/// Returns the free space of the file system that has a folder, in bytes.
-pub fn free_bytes(folder: &Path) -> io::Result<u64> {
-    let disk = rustix::fs::statvfs(folder)?;
+/// Returns the free space of the file system that has a directory, in bytes.
+pub fn free_bytes(directory: &Path) -> io::Result<u64> {
+    let disk = rustix::fs::statvfs(directory)?;
     Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
 }
 
 /// Returns whether a write of this size is expected to fail for lack of space.
-pub(crate) fn lacks_room(folder: &Path, bytes: u64) -> bool {
+pub(crate) fn lacks_room(directory: &Path, bytes: u64) -> bool {
     // Some file systems report no blocks at all.
-    let disk = rustix::fs::statvfs(folder).ok();
+    let disk = rustix::fs::statvfs(directory).ok();
     disk.is_some_and(|disk| {
         disk.f_blocks > 0 && disk.f_bavail.saturating_mul(disk.f_frsize) < bytes + MARGIN
     })
 }
 
-/// Returns whether an error means that a folder is gone, or that no more files can be opened. Both
+/// Returns whether an error means that a directory is gone, or that no more files can be opened. Both
 /// can pass.
 pub(crate) fn is_unavailable(error: &io::Error) -> bool {
     let number = Errno::from_io_error(error);

@@ -2,7 +2,7 @@
 //!
 //! Raft guarantees that the log of every later leader has all committed entries. openraft relies on
 //! this. It never compares the committed entries of a follower with those of the leader, and
-//! continues after them. The guarantee may be broken by an accident: data folders were restored
+//! continues after them. The guarantee may be broken by an accident: data directories were restored
 //! from copies of different moments, or the cluster was formed again without one of its nodes. That
 //! node would then show other jobs than the rest under the same index.
 //!

@@ -5,7 +5,7 @@
 //! openraft's own types differ between its versions, and their encodings are never stored.
 //! `quorun-consensus` converts between the two where it implements openraft's storage traits.
 //!
-//! | in the data folder | content | module |
+//! | in the data directory | content | module |
 //! | --- | --- | --- |
 //! | `log/`, `log.watermark` | the Raft log and the vote | `log_store` |
 //! | `ledger/` | the ledger, as an LSM tree | `ledger_store` |
@@ -17,15 +17,15 @@
 //!   reveals at the next start if the disk has lost any of it ([`Error::Damaged`]).
 //! - The ledger does not wait for the disk. It applies only entries that the log has on disk, and
 //!   the log keeps them until the ledger's files cover them.
-//! - On a full disk, both wait for room instead of writing. The ledger also waits for its folder and
+//! - On a full disk, both wait for room instead of writing. The ledger also waits for its directory and
 //!   for descriptors.
 //! - After a failed write, a store accepts nothing more, and the process must exit (`failure`).
 //! - A damaged ledger is no failure. It waits for its repair ([`LedgerStore::damage`]).
 //!
 //! # Other modules
 //!
-//! `stores` opens the log and the ledger of a folder and compares them, `restore` creates the
-//! folders of a new cluster from a backup or from an old folder, and `history` knows which terms
+//! `stores` opens the log and the ledger of a directory and compares them, `restore` creates the
+//! directories of a new cluster from a backup or from an old directory, and `history` knows which terms
 //! the entries of a log have.
 
 mod blocking;
@@ -50,7 +50,7 @@ pub use files::free_bytes;
 pub use history::{Difference, History, of_part};
 pub use ledger_store::{
     Backup, Group, LedgerMeta, LedgerSnapshot, LedgerStore, Origin, Received, SnapshotReader,
-    Urgency, VerifiedFiles, ends_group, is_damage, oldest_ledger_read, snapshot_folder,
+    Urgency, VerifiedFiles, ends_group, is_damage, oldest_ledger_read, snapshot_directory,
 };
 pub use log_store::{Done, Location, LogRange, LogStore, READ_LIMIT};
 pub use restore::{RestoreTarget, Restored, Source, restore};

@@ -1,9 +1,9 @@
-//! Restoring: creates the data folders of a new cluster from the ledger of another one.
+//! Restoring: creates the data directories of a new cluster from the ledger of another one.
 //!
-//! The ledger comes from a backup. If there is none, it comes from the data folder of a stopped
+//! The ledger comes from a backup. If there is none, it comes from the data directory of a stopped
 //! node.
 //!
-//! The folder of each node is created separately, and all of them must agree. Therefore their
+//! The directory of each node is created separately, and all of them must agree. Therefore their
 //! content depends only on the source, the members, the retention and the name of the new cluster.
 //! The logs have no entries and begin at the same position, after all entries of the source, as if
 //! a leader had sent a snapshot to each node. So openraft needs no bootstrap: the first node whose
@@ -36,19 +36,19 @@ use crate::{files, stores};
 pub enum Source {
     /// The ledger of a backup.
     Backup(Box<dyn io::Read + Send>),
-    /// The data folder of a stopped node. All entries in its log are applied, even those that the
+    /// The data directory of a stopped node. All entries in its log are applied, even those that the
     /// node did not know to be committed: it may be the only node that still has them.
-    Folder {
-        /// The folder. It is only read.
+    Directory {
+        /// The directory. It is only read.
         path: PathBuf,
-        /// Cluster to which the folder belongs.
+        /// Cluster to which the directory belongs.
         cluster: ClusterId,
-        /// Node to which the folder belongs.
+        /// Node to which the directory belongs.
         node: NodeId,
     },
 }
 
-/// Node whose data folder is created.
+/// Node whose data directory is created.
 #[derive(Clone, Debug)]
 pub struct RestoreTarget {
     /// Id of the node.
@@ -57,7 +57,7 @@ pub struct RestoreTarget {
     pub cluster: ClusterId,
     /// Initial voters of the cluster. They must be the same for all nodes.
     pub members: BTreeMap<NodeId, Member>,
-    /// Data folder to fill. It must be empty.
+    /// Data directory to fill. It must be empty.
     pub data_dir: PathBuf,
     /// Minimum time for which finished jobs and files are kept, beginning with the time of the last
     /// entry; 0 keeps their own retention. It must be the same for all nodes.
@@ -66,7 +66,7 @@ pub struct RestoreTarget {
     pub salvage: bool,
 }
 
-/// Origin and contents of a restored folder.
+/// Origin and contents of a restored directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restored {
     /// Identifies the source: its cluster, its position in the log, its state hash, and the
@@ -110,7 +110,7 @@ fn digest(text: &str) -> ClusterId {
     ClusterId(id)
 }
 
-/// Creates a data folder, and returns when it is on disk. If this fails, the content of the folder
+/// Creates a data directory, and returns when it is on disk. If this fails, the content of the directory
 /// must be discarded.
 ///
 /// # Errors
@@ -123,8 +123,8 @@ pub fn restore(source: Source, target: RestoreTarget) -> BoxFuture<'static, io::
         let (cluster, ledger) = match source {
             source if target.salvage => {
                 let (cluster, damaged, entries) = read_damaged(source, data_dir.clone()).await?;
-                let folder = data_dir.clone();
-                losses = blocking(move || damaged.salvage(entries, &folder)).await??;
+                let directory = data_dir.clone();
+                losses = blocking(move || damaged.salvage(entries, &directory)).await??;
                 let ledger = blocking(move || LedgerStore::open(&data_dir, None)).await?;
                 (cluster, ledger.map_err(of_source)?)
             }
@@ -136,7 +136,7 @@ pub fn restore(source: Source, target: RestoreTarget) -> BoxFuture<'static, io::
                 });
                 unpacked.await??
             }
-            Source::Folder {
+            Source::Directory {
                 path,
                 cluster,
                 node,
@@ -153,7 +153,7 @@ pub fn restore(source: Source, target: RestoreTarget) -> BoxFuture<'static, io::
         };
         let (node, closing) = (target.clone(), ledger.clone());
         let begun = blocking(move || begin(&ledger, &cluster, node)).await?;
-        // Close the ledger even after a failure, so that nothing writes into the folder any more.
+        // Close the ledger even after a failure, so that nothing writes into the directory any more.
         blocking(move || closing.close()).await?;
         let (restored, position) = begun?;
         let location = Location {
@@ -173,7 +173,7 @@ async fn read_damaged(
     data_dir: PathBuf,
 ) -> io::Result<(String, DamagedLedger, Vec<Entry>)> {
     let (path, cluster, node) = match source {
-        Source::Folder {
+        Source::Directory {
             path,
             cluster,
             node,
@@ -253,7 +253,7 @@ fn begin(
     let counters = view.counters().map_err(io::Error::other)?;
     let retention_ms = u64::try_from(target.retention.as_millis()).unwrap_or(u64::MAX);
     let mut restored = Restored {
-        // Everything that determines the ledger. Nodes whose folders were created from another
+        // Everything that determines the ledger. Nodes whose directories were created from another
         // source, or with another retention, have another cluster id.
         origin: digest(&format!(
             "quorun origin\n{cluster}\n{term} {}\n{hash}\n{retention_ms}",
@@ -323,9 +323,9 @@ async fn begin_log(location: Location, position: LogId, leader: NodeId) -> io::R
     }
 }
 
-/// Opens the ledger of a folder and applies all entries of its log. Then removes the log.
-async fn replayed(folder: Location) -> io::Result<LedgerStore> {
-    let location = folder.clone();
+/// Opens the ledger of a directory and applies all entries of its log. Then removes the log.
+async fn replayed(directory: Location) -> io::Result<LedgerStore> {
+    let location = directory.clone();
     let (log, ledger) = blocking(move || stores::open(&location))
         .await?
         .map_err(of_source)?;
@@ -336,7 +336,7 @@ async fn replayed(folder: Location) -> io::Result<LedgerStore> {
             ledger.abandon();
             return Err(error);
         }
-        remove_log(&folder.data_dir)?;
+        remove_log(&directory.data_dir)?;
         Ok(ledger)
     })
     .await?
@@ -360,26 +360,26 @@ fn remove_log(data_dir: &Path) -> io::Result<()> {
     fs::remove_file(data_dir.join("log.watermark"))
 }
 
-/// Copies these folders of a node's data folder, and the watermark of its log.
+/// Copies these directories of a node's data directory, and the watermark of its log.
 fn copy_parts(from: &Path, to: &Path, parts: &[&str]) -> io::Result<()> {
     let about = |part: &str, error: io::Error| {
         io::Error::new(error.kind(), format!("copy its {part}: {error}"))
     };
     for part in parts {
-        copy_folder(&from.join(part), &to.join(part)).map_err(|error| about(part, error))?;
+        copy_directory(&from.join(part), &to.join(part)).map_err(|error| about(part, error))?;
     }
     let mark = "log.watermark";
     fs::copy(from.join(mark), to.join(mark)).map_err(|error| about(mark, error))?;
     files::sync_dir(to)
 }
 
-fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
+fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         let (from, to) = (entry.path(), to.join(entry.file_name()));
         if entry.file_type()?.is_dir() {
-            copy_folder(&from, &to)?;
+            copy_directory(&from, &to)?;
         } else {
             fs::copy(&from, &to)?;
             File::open(&to)?.sync_all()?;

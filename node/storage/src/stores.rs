@@ -1,4 +1,4 @@
-//! Opening of a data folder.
+//! Opening of a data directory.
 
 use std::path::PathBuf;
 
@@ -6,18 +6,18 @@ use crate::error::Error;
 use crate::ledger_store::{LedgerMeta, LedgerStore};
 use crate::log_store::{Location, LogStore};
 
-/// Opens the log and the ledger of a node, or creates them in an empty folder. Checks that they fit
+/// Opens the log and the ledger of a node, or creates them in an empty directory. Checks that they fit
 /// together and have everything that was acknowledged.
 ///
 /// # Errors
-/// Returns an error if the folder belongs to another node, is damaged, or is in use.
+/// Returns an error if the directory belongs to another node, is damaged, or is in use.
 pub fn open(location: &Location) -> Result<(LogStore, LedgerStore), Error> {
     let log = LogStore::open(location)?;
     let ledger = LedgerStore::open(&location.data_dir, Some(log.range()));
     pair(log, ledger)
 }
 
-/// Stores of a data folder whose log is intact.
+/// Stores of a data directory whose log is intact.
 #[derive(Debug)]
 pub enum Stores {
     /// Both stores are open.
@@ -43,11 +43,11 @@ impl LostLedger {
     /// records until a snapshot replaces it.
     ///
     /// # Errors
-    /// Returns an error if the log ends before the position, or the folder cannot be written.
+    /// Returns an error if the log ends before the position, or the directory cannot be written.
     pub fn with_stand_in(self, meta: LedgerMeta) -> Result<(LogStore, LedgerStore), Error> {
         let ledger = LedgerStore::stand_in(&self.data_dir, meta, &self.cause).map_err(|error| {
-            let folder = self.data_dir.display();
-            Error::Failed(format!("open the ledger in {folder}: {error}"))
+            let directory = self.data_dir.display();
+            Error::Failed(format!("open the ledger in {directory}: {error}"))
         });
         pair(self.log, ledger)
     }
@@ -56,7 +56,7 @@ impl LostLedger {
 /// Does the same as [`open`], for a caller that can repair a damaged ledger.
 ///
 /// # Errors
-/// Returns an error if the folder belongs to another node or is in use, or if its log is damaged.
+/// Returns an error if the directory belongs to another node or is in use, or if its log is damaged.
 pub fn open_for_repair(location: &Location) -> Result<Stores, Error> {
     let log = LogStore::open(location)?;
     let data_dir = location.data_dir.clone();

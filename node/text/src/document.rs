@@ -67,9 +67,9 @@ mod tests {
 
     #[test]
     fn documents_are_read_as_people_save_them() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let read = |name: &str, bytes: &[u8]| {
-            let path = folder.path().join(name);
+            let path = directory.path().join(name);
             std::fs::write(&path, bytes).unwrap();
             let read = if is(&path, "toml") {
                 read_toml(&path)

@@ -38,7 +38,7 @@ pub fn is_picture(path: &str) -> bool {
 pub struct Picture {
     /// Its path or address in the statement.
     pub source: String,
-    /// Paths at which it can be, from the statement's folder. Each has the name by which the console
+    /// Paths at which it can be, from the statement's directory. Each has the name by which the console
     /// then finds it.
     pub places: Vec<(String, String)>,
 }
@@ -62,8 +62,8 @@ pub fn pictures(text: &str, format: Option<&str>) -> Vec<Picture> {
     let text = without_comments(text, format);
     let listed = fixed(r"\\graphicspath\s*\{((?:\s*\{[^{}]*\})*)").captures(&text);
     let listed = listed.as_ref().map_or("", |found| &found[1]);
-    let mut folders = Vec::from_iter(listed.split(['{', '}']).map(str::trim).take(16));
-    folders.dedup();
+    let mut directories = Vec::from_iter(listed.split(['{', '}']).map(str::trim).take(16));
+    directories.dedup();
     let mut pictures = Vec::new();
     let patterns = Vec::from_iter(patterns.iter().copied().map(fixed));
     for found in patterns.iter().flat_map(|own| own.captures_iter(&text)) {
@@ -85,8 +85,8 @@ pub fn pictures(text: &str, format: Option<&str>) -> Vec<Picture> {
             &PICTURES
         };
         let mut places = Vec::new();
-        for folder in folders.iter().filter(|_| !path.contains(':')) {
-            let place = |end| (format!("{folder}{path}{end}"), format!("{name}{end}"));
+        for directory in directories.iter().filter(|_| !path.contains(':')) {
+            let place = |end| (format!("{directory}{path}{end}"), format!("{name}{end}"));
             places.extend(ends.iter().map(place));
         }
         let source = source.to_owned();

@@ -1,4 +1,4 @@
-"""Gives the machine's Python what that of the standard image has. Python imports this module at its start."""
+"""Gives the host's Python what that of the standard image has. Python imports this module at its start."""
 
 import os
 import site
@@ -19,18 +19,18 @@ class MatplotlibSetup:
         if "MPLCONFIGDIR" not in os.environ and os.path.isdir(fonts):
             import shutil
 
-            # Matplotlib uses only a folder that it can write.
+            # Matplotlib uses only a directory that it can write.
             own = os.environ["MPLCONFIGDIR"] = "/tmp/.matplotlib"
             if not os.path.exists(own):
                 shutil.copytree(fonts, own, ignore=shutil.ignore_patterns("*lock"), copy_function=shutil.copyfile, dirs_exist_ok=True)
 
 
 def use_home_for_packages() -> None:
-    """Lets pip install into the home folder, as it does by itself outside of a virtual environment."""
+    """Lets pip install into the home directory, as it does by itself outside of a virtual environment."""
     site.ENABLE_USER_SITE = True
-    folder = site.getusersitepackages()
-    sys.path.append(folder)
-    site.addsitedir(folder)
+    directory = site.getusersitepackages()
+    sys.path.append(directory)
+    site.addsitedir(directory)
 
 
 def import_that_of_the_machine() -> None:

@@ -1,4 +1,4 @@
-// Node's modules and globals without their types, for a machine that lacks the package @types/node.
+// Node's modules and globals without their types, for a host that lacks the package @types/node.
 /* eslint-disable no-var, @typescript-eslint/no-explicit-any */
 declare module "node:*";
 declare module "assert";

@@ -16,13 +16,13 @@ use quorun_warden::protocol::archive::Entry;
 use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags};
 use rustix::io::Errno;
 
-use crate::files::{self, WriteError, folder_at};
+use crate::files::{self, WriteError, directory_at};
 use crate::memory;
 
-/// Maximum number of files, folders and links in an archive.
+/// Maximum number of files, directories and links in an archive.
 const MAX_ENTRIES: usize = 10_000;
 
-/// Maximum depth of nested folders in an archive.
+/// Maximum depth of nested directories in an archive.
 const MAX_DEPTH: usize = 64;
 
 /// Maximum length of an encoded entry, in bytes: the kernel's longest path, and room for the other
@@ -41,10 +41,10 @@ pub(crate) struct Archive {
 pub(crate) enum ArchiveError {
     /// The content exceeds the size limit, in bytes.
     TooLarge(u64),
-    /// There are more than [`MAX_ENTRIES`] entries, folders deeper than [`MAX_DEPTH`], or paths
+    /// There are more than [`MAX_ENTRIES`] entries, directories deeper than [`MAX_DEPTH`], or paths
     /// that are too long.
     TooMany,
-    /// An item is neither a file nor a folder nor a link.
+    /// An item is neither a file nor a directory nor a link.
     Special(String),
     /// The content cannot be read or copied.
     Io(io::Error),
@@ -56,9 +56,9 @@ impl fmt::Display for ArchiveError {
             Self::TooLarge(limit) => write!(f, "the files take more than {} KiB", limit / 1024),
             Self::TooMany => write!(
                 f,
-                "more than {MAX_ENTRIES} files, folders more than {MAX_DEPTH} deep, or paths that are too long"
+                "more than {MAX_ENTRIES} files, directories more than {MAX_DEPTH} deep, or paths that are too long"
             ),
-            Self::Special(name) => write!(f, "{name} is neither a file nor a folder nor a link"),
+            Self::Special(name) => write!(f, "{name} is neither a file nor a directory nor a link"),
             Self::Io(error) => error.fmt(f),
         }
     }
@@ -92,13 +92,13 @@ impl Archive {
     /// size in bytes.
     pub(crate) fn of(root: &Path, limit: u64) -> Result<Self, ArchiveError> {
         let mut archive = Self::new()?;
-        let fd = folder_at(CWD, root)?;
+        let fd = directory_at(CWD, root)?;
         let mut walk = Walk {
             archive: &mut archive,
             limit,
             entries: 0,
         };
-        walk.folder(&fd, &mut Vec::new(), 0)?;
+        walk.directory(&fd, &mut Vec::new(), 0)?;
         Ok(archive)
     }
 
@@ -148,14 +148,15 @@ impl Archive {
 
     /// Restores one entry and returns the length of its content, in bytes.
     fn make(&mut self, root: &OwnedFd, entry: &Entry) -> Result<u64, WriteError> {
-        let (Entry::Folder { path } | Entry::File { path, .. } | Entry::Link { path, .. }) = entry;
+        let (Entry::Directory { path } | Entry::File { path, .. } | Entry::Link { path, .. }) =
+            entry;
         let parts = files::parts(path)
             .map_err(|reason| WriteError::Sandbox(format!("the archive of the box: {reason}")))?;
         let failed =
             |error: Errno| files::write_error(&String::from_utf8_lossy(path), &error.into());
         match entry {
-            Entry::Folder { .. } => {
-                files::make_folders(root, &parts).map_err(failed)?;
+            Entry::Directory { .. } => {
+                files::make_directories(root, &parts).map_err(failed)?;
                 Ok(0)
             }
             Entry::Link { target, .. } => {
@@ -198,13 +199,13 @@ struct Walk<'a> {
 }
 
 impl Walk<'_> {
-    fn folder(
+    fn directory(
         &mut self,
-        folder: &OwnedFd,
+        directory: &OwnedFd,
         path: &mut Vec<u8>,
         depth: usize,
     ) -> Result<(), ArchiveError> {
-        let mut names = files::entries(folder.as_fd())?;
+        let mut names = files::entries(directory.as_fd())?;
         // Sort the names, so that equal boxes give equal archives.
         names.sort();
         let base = path.len();
@@ -217,7 +218,7 @@ impl Walk<'_> {
                 path.push(b'/');
             }
             path.extend_from_slice(name.as_bytes());
-            self.one(folder.as_fd(), &name, path, depth)?;
+            self.one(directory.as_fd(), &name, path, depth)?;
             path.truncate(base);
         }
         Ok(())
@@ -233,9 +234,10 @@ impl Walk<'_> {
         let stat = rustix::fs::statat(parent, name, AtFlags::SYMLINK_NOFOLLOW)?;
         match FileType::from_raw_mode(stat.st_mode) {
             FileType::Directory => {
-                self.archive.push(&Entry::Folder { path: path.clone() })?;
-                let folder = folder_at(parent, name)?;
-                self.folder(&folder, path, depth + 1)?;
+                self.archive
+                    .push(&Entry::Directory { path: path.clone() })?;
+                let directory = directory_at(parent, name)?;
+                self.directory(&directory, path, depth + 1)?;
             }
             FileType::RegularFile => {
                 let length = u64::try_from(stat.st_size).unwrap_or(u64::MAX);
@@ -365,11 +367,11 @@ mod tests {
         assert!(matches!(special, Err(ArchiveError::Special(name)) if name == "fifo"));
         // The depth is allowed, but the path does not fit into an entry.
         let long = tempfile::tempdir().unwrap();
-        let mut folder = folder_at(CWD, long.path()).unwrap();
+        let mut directory = directory_at(CWD, long.path()).unwrap();
         let name = "n".repeat(255);
         for _ in 0..MAX_DEPTH {
-            rustix::fs::mkdirat(&folder, &name, Mode::from_raw_mode(0o700)).unwrap();
-            folder = folder_at(&folder, &name).unwrap();
+            rustix::fs::mkdirat(&directory, &name, Mode::from_raw_mode(0o700)).unwrap();
+            directory = directory_at(&directory, &name).unwrap();
         }
         let held = Archive::of(long.path(), 1 << 20);
         assert!(matches!(held, Err(ArchiveError::TooMany)), "{held:?}");
@@ -398,7 +400,7 @@ mod tests {
         short.append(b"only this").unwrap();
         assert!(short.restore(to.path()).is_err());
         let mut out = Archive::new().unwrap();
-        out.push(&Entry::Folder {
+        out.push(&Entry::Directory {
             path: b"../out".to_vec(),
         })
         .unwrap();

@@ -55,7 +55,7 @@ enum Format {
 
 impl Cgroup {
     /// Opens the counters of the container that this process is in, for cgroup version 2 or 1. Do
-    /// not call it outside a container, where it could open the counters of the whole machine.
+    /// not call it outside a container, where it could open the counters of the whole host.
     pub(crate) fn open() -> Self {
         let own = own_paths();
         let unified = |name: &str| {

@@ -23,7 +23,7 @@ pub const MAX_PATH: usize = 4096;
 pub const MAX_CHUNK: usize = 256 << 10;
 const MIN_CHUNK: usize = 16 << 10;
 const USUAL_CHUNK: usize = 64 << 10;
-/// Stands for the owner and the group of the home folder.
+/// Stands for the owner and the group of the home directory.
 pub const HOME_OWNER: u32 = u32::MAX;
 
 /// Names in the root that are not part of the disk.
@@ -35,8 +35,8 @@ pub const LAYER_LIST: &str = "/.session/.layer";
 pub const TYPE: u32 = 0o170_000;
 /// Type of a regular file.
 pub const REGULAR: u32 = 0o100_000;
-/// Type of a folder.
-pub const FOLDER: u32 = 0o040_000;
+/// Type of a directory.
+pub const DIRECTORY: u32 = 0o040_000;
 /// Type of a symbolic link.
 pub const LINK: u32 = 0o120_000;
 /// Type of a named pipe.
@@ -76,18 +76,19 @@ pub struct Record {
 /// Difference between a path and the image.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum State {
-    /// There is none any more, or the path has gone with its folder.
+    /// There is none any more, or the path has gone with its directory.
     Reverted,
     /// The image has it, and the session does not.
     Removed {
-        /// True if it is a folder in the image.
-        is_folder: bool,
+        /// True if it is a directory in the image.
+        #[serde(rename = "is_folder")]
+        is_directory: bool,
     },
     /// It is new or has changed.
     Present(Inode),
 }
 
-/// A file, folder, symbolic link or named pipe.
+/// A file, directory, symbolic link or named pipe.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inode {
     /// Type and permissions, as in `stat`.
@@ -121,7 +122,7 @@ impl Inode {
         let filled = self.extents.iter().try_fold(0, follows);
         let is_whole = match self.mode & TYPE {
             REGULAR => filled == Some(self.size),
-            FOLDER | LINK => filled == Some(0),
+            DIRECTORY | LINK => filled == Some(0),
             _ => false,
         };
         let is_plain = self.links == 0 && self.attributes.is_empty() && self.modified.0 > 0;
@@ -218,7 +219,7 @@ pub fn encode_layer_list(list: &LayerList) -> io::Result<Vec<u8>> {
     postcard::to_stdvec(list).map_err(io::Error::other)
 }
 
-/// Returns the folder and the name of a path.
+/// Returns the directory and the name of a path.
 #[must_use]
 pub fn split(path: &[u8]) -> (&[u8], &[u8]) {
     path.iter()

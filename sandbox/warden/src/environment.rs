@@ -10,7 +10,7 @@ pub(crate) const USER_NAME: &str = "quorun";
 /// Name and value of a variable.
 pub(crate) type Variable = (String, Vec<u8>);
 
-/// Variables that are not taken from the image, because they describe a folder or a user that jobs
+/// Variables that are not taken from the image, because they describe a directory or a user that jobs
 /// do not have. The warden sets them for each program as needed. The engine adds `HOSTNAME` by
 /// itself.
 const JOB_SPECIFIC: [&str; 8] = [
@@ -33,7 +33,7 @@ pub(crate) fn image_variables() -> Vec<Variable> {
 }
 
 /// Returns the variables of a native sandbox: those of the toolchains, which the node passes on, and
-/// the folders and the user under the names that they have in a container.
+/// the directories and the user under the names that they have in a container.
 pub(crate) fn native_variables() -> Vec<Variable> {
     let own = [
         ("HOME", "/box"),

@@ -1,7 +1,7 @@
 //! Files of a job: writes the submitted files and removes everything that the job made.
 //!
 //! Both happen under the job's own user id. This needs no capability and gives no more rights than
-//! the job had. Paths are walked folder by folder from an open descriptor, and links are never
+//! the job had. Paths are walked directory by directory from an open descriptor, and links are never
 //! followed.
 
 use std::ffi::{CStr, CString};
@@ -17,13 +17,16 @@ use rustix::io::Errno;
 
 use crate::user::User;
 
-/// Opens a folder, but not a link to one.
-pub(crate) fn folder_at(parent: impl AsFd, name: impl rustix::path::Arg) -> Result<OwnedFd, Errno> {
+/// Opens a directory, but not a link to one.
+pub(crate) fn directory_at(
+    parent: impl AsFd,
+    name: impl rustix::path::Arg,
+) -> Result<OwnedFd, Errno> {
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     if !crate::gvisor::is_kernel() {
         return rustix::fs::openat(parent, name, flags | OFlags::DIRECTORY, Mode::empty());
     }
-    // gVisor follows a link if it is asked for a folder.
+    // gVisor follows a link if it is asked for a directory.
     let found = rustix::fs::openat(parent, name, flags | OFlags::PATH, Mode::empty())?;
     match FileType::from_raw_mode(rustix::fs::fstat(&found)?.st_mode) {
         FileType::Directory => rustix::fs::openat(found, ".", flags, Mode::empty()),
@@ -31,15 +34,15 @@ pub(crate) fn folder_at(parent: impl AsFd, name: impl rustix::path::Arg) -> Resu
     }
 }
 
-/// Opens a folder for a listing that leaves its time of access as it is.
+/// Opens a directory for a listing that leaves its time of access as it is.
 pub(crate) fn quiet_listing(parent: impl AsFd, name: impl rustix::path::Arg) -> Result<Dir, Errno> {
-    let folder = folder_at(parent, name)?;
-    // Linux refuses this for a folder whose owner is outside the user namespace.
-    let _ = rustix::fs::fcntl_setfl(&folder, OFlags::NOATIME);
-    Dir::new(folder)
+    let directory = directory_at(parent, name)?;
+    // Linux refuses this for a directory whose owner is outside the user namespace.
+    let _ = rustix::fs::fcntl_setfl(&directory, OFlags::NOATIME);
+    Dir::new(directory)
 }
 
-/// Returns a mode with which the owner can read a file, or list and enter a folder.
+/// Returns a mode with which the owner can read a file, or list and enter a directory.
 pub(crate) fn readable_mode(mode: Mode, kind: FileType) -> Mode {
     match kind {
         FileType::Directory => mode | Mode::RUSR | Mode::XUSR,
@@ -108,9 +111,9 @@ pub(crate) enum WriteError {
     Sandbox(String),
 }
 
-/// Opens the folder into which a job's files are written.
+/// Opens the directory into which a job's files are written.
 pub(crate) fn open_root(root: &Path) -> Result<OwnedFd, WriteError> {
-    folder_at(CWD, root)
+    directory_at(CWD, root)
         .map_err(|error| WriteError::Sandbox(format!("{}: {error}", root.display())))
 }
 
@@ -118,7 +121,7 @@ pub(crate) fn open_root(root: &Path) -> Result<OwnedFd, WriteError> {
 pub(crate) fn write_error(name: &str, error: &io::Error) -> WriteError {
     let message = format!("file {name:?}: {error}");
     match Errno::from_io_error(error) {
-        Some(Errno::NOSPC) if crate::supervision::shares_machine() => WriteError::Sandbox(message),
+        Some(Errno::NOSPC) if crate::supervision::shares_host() => WriteError::Sandbox(message),
         Some(Errno::EXIST | Errno::NOTDIR | Errno::NAMETOOLONG | Errno::NOSPC | Errno::FBIG) => {
             WriteError::Submission(message)
         }
@@ -173,37 +176,37 @@ pub(crate) fn open(root: &Path, name: &str) -> Result<(OwnedFd, u64), String> {
     let absent = |error: Errno| match error {
         Errno::NOENT => "there is no such file".to_owned(),
         Errno::LOOP | Errno::NOTDIR => {
-            "it is reached by a link, or below what is no folder".to_owned()
+            "it is reached by a link, or below what is no directory".to_owned()
         }
         error => error.to_string(),
     };
-    let Some((name, folders)) = parts.split_last() else {
+    let Some((name, directories)) = parts.split_last() else {
         return Err("the name is empty".into());
     };
-    let folder = open_folder(root, folders).map_err(absent)?;
+    let directory = open_directory(root, directories).map_err(absent)?;
     let is_file = |stat: &rustix::fs::Stat| match FileType::from_raw_mode(stat.st_mode) {
         FileType::RegularFile => Ok(u64::try_from(stat.st_size).unwrap_or_default()),
         FileType::Symlink => Err("it is a link".to_owned()),
-        FileType::Directory => Err("it is a folder".to_owned()),
+        FileType::Directory => Err("it is a directory".to_owned()),
         _ => Err("it is no regular file".to_owned()),
     };
     // Check the type before opening, because opening alone can have an effect on special files.
     // Check it again afterwards, because only the open file cannot change any more.
     let flags = AtFlags::SYMLINK_NOFOLLOW;
-    is_file(&rustix::fs::statat(&folder, name, flags).map_err(absent)?)?;
+    is_file(&rustix::fs::statat(&directory, name, flags).map_err(absent)?)?;
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    let file = rustix::fs::openat(&folder, name, flags, Mode::empty()).map_err(absent)?;
+    let file = rustix::fs::openat(&directory, name, flags, Mode::empty()).map_err(absent)?;
     let size = is_file(&rustix::fs::fstat(&file).map_err(absent)?)?;
     Ok((file, size))
 }
 
-/// Opens a folder below `root`.
-fn open_folder(root: &Path, parts: &[CString]) -> Result<OwnedFd, Errno> {
-    let mut folder = folder_at(CWD, root)?;
+/// Opens a directory below `root`.
+fn open_directory(root: &Path, parts: &[CString]) -> Result<OwnedFd, Errno> {
+    let mut directory = directory_at(CWD, root)?;
     for part in parts {
-        folder = folder_at(&folder, part)?;
+        directory = directory_at(&directory, part)?;
     }
-    Ok(folder)
+    Ok(directory)
 }
 
 /// Splits a name into its parts. Rejects every name that could lead out of the box.
@@ -223,50 +226,53 @@ pub(crate) fn parts(name: &[u8]) -> Result<Vec<CString>, &'static str> {
         .collect()
 }
 
-/// Creates the missing folders of a path and opens the last one. Returns `None` if `parts` is
+/// Creates the missing directories of a path and opens the last one. Returns `None` if `parts` is
 /// empty.
-pub(crate) fn make_folders(root: &OwnedFd, parts: &[CString]) -> Result<Option<OwnedFd>, Errno> {
-    let mut folder: Option<OwnedFd> = None;
+pub(crate) fn make_directories(
+    root: &OwnedFd,
+    parts: &[CString],
+) -> Result<Option<OwnedFd>, Errno> {
+    let mut directory: Option<OwnedFd> = None;
     for part in parts {
-        let parent = folder.as_ref().unwrap_or(root).as_fd();
+        let parent = directory.as_ref().unwrap_or(root).as_fd();
         match rustix::fs::mkdirat(parent, part, Mode::from_raw_mode(0o755)) {
             Ok(()) | Err(Errno::EXIST) => {}
             Err(error) => return Err(error),
         }
-        let child = folder_at(parent, part)?;
-        folder = Some(child);
+        let child = directory_at(parent, part)?;
+        directory = Some(child);
     }
-    Ok(folder)
+    Ok(directory)
 }
 
-/// Creates a new file and its missing parent folders. Fails if the file exists.
+/// Creates a new file and its missing parent directories. Fails if the file exists.
 pub(crate) fn create(root: &OwnedFd, parts: &[CString]) -> Result<OwnedFd, Errno> {
-    let (name, folders) = parts.split_last().ok_or(Errno::INVAL)?;
-    let folder = make_folders(root, folders)?;
+    let (name, directories) = parts.split_last().ok_or(Errno::INVAL)?;
+    let directory = make_directories(root, directories)?;
     let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     rustix::fs::openat(
-        folder.as_ref().unwrap_or(root),
+        directory.as_ref().unwrap_or(root),
         name,
         flags,
         Mode::from_raw_mode(0o644),
     )
 }
 
-/// Creates a symbolic link and its missing parent folders.
+/// Creates a symbolic link and its missing parent directories.
 pub(crate) fn link(root: &OwnedFd, parts: &[CString], target: &CStr) -> Result<(), Errno> {
-    let (name, folders) = parts.split_last().ok_or(Errno::INVAL)?;
-    let folder = make_folders(root, folders)?;
-    rustix::fs::symlinkat(target, folder.as_ref().unwrap_or(root), name)
+    let (name, directories) = parts.split_last().ok_or(Errno::INVAL)?;
+    let directory = make_directories(root, directories)?;
+    rustix::fs::symlinkat(target, directory.as_ref().unwrap_or(root), name)
 }
 
 /// Removes everything below `root`, regardless of depth and permissions.
 ///
-/// It never works deeper than two levels: before a folder is removed, the folders in it are moved
-/// up to `root`. So neither the depth of the job's folders nor the length of its paths matters.
+/// It never works deeper than two levels: before a directory is removed, the directories in it are moved
+/// up to `root`. So neither the depth of the job's directories nor the length of its paths matters.
 pub(crate) fn wipe(root: &Path) -> io::Result<()> {
-    let root_fd = match folder_at(CWD, root) {
+    let root_fd = match directory_at(CWD, root) {
         Ok(fd) => fd,
-        // A folder that the job's user cannot read contains nothing of the job.
+        // A directory that the job's user cannot read contains nothing of the job.
         Err(Errno::ACCESS | Errno::NOENT) => return Ok(()),
         Err(error) => return Err(error.into()),
     };
@@ -290,26 +296,26 @@ pub(crate) fn wipe(root: &Path) -> io::Result<()> {
     }
 }
 
-/// Returns the names in a job's folder, without the mounts that lead to a toolchain below it.
-fn own_entries(folder: BorrowedFd<'_>) -> Result<Vec<CString>, Errno> {
-    let mut names = entries(folder)?;
+/// Returns the names in a job's directory, without the mounts that lead to a toolchain below it.
+fn own_entries(directory: BorrowedFd<'_>) -> Result<Vec<CString>, Errno> {
+    let mut names = entries(directory)?;
     if !names.is_empty() && crate::supervision::has_namespaces() {
-        let device = rustix::fs::fstat(folder)?.st_dev;
+        let device = rustix::fs::fstat(directory)?.st_dev;
         names.retain(|name| {
-            let found = rustix::fs::statat(folder, name, AtFlags::SYMLINK_NOFOLLOW);
+            let found = rustix::fs::statat(directory, name, AtFlags::SYMLINK_NOFOLLOW);
             !found.is_ok_and(|found| found.st_dev != device)
         });
     }
     Ok(names)
 }
 
-/// Returns the names in a folder.
-pub(crate) fn entries(folder: BorrowedFd<'_>) -> Result<Vec<CString>, Errno> {
+/// Returns the names in a directory.
+pub(crate) fn entries(directory: BorrowedFd<'_>) -> Result<Vec<CString>, Errno> {
     let mut names = Vec::new();
     // The descriptor may have been read before.
-    rustix::fs::seek(folder, SeekFrom::Start(0))?;
+    rustix::fs::seek(directory, SeekFrom::Start(0))?;
     let mut buffer = [MaybeUninit::uninit(); 2048];
-    let mut entries = RawDir::new(folder, &mut buffer);
+    let mut entries = RawDir::new(directory, &mut buffer);
     while let Some(entry) = entries.next() {
         let entry = entry?;
         let name = entry.file_name();
@@ -333,22 +339,22 @@ fn remove(parent: BorrowedFd<'_>, name: &CStr, moved: &mut u64) -> Result<(), Er
     if rustix::fs::unlinkat(parent, name, AtFlags::REMOVEDIR).is_ok() {
         return Ok(());
     }
-    // No process of the job is left, so the folder cannot have been replaced, and chmod follows no
+    // No process of the job is left, so the directory cannot have been replaced, and chmod follows no
     // link.
     rustix::fs::chmodat(parent, name, Mode::from_raw_mode(0o700), AtFlags::empty())?;
-    let folder = folder_at(parent, name)?;
-    for child in entries(folder.as_fd())? {
-        match rustix::fs::unlinkat(&folder, &child, AtFlags::empty()) {
+    let directory = directory_at(parent, name)?;
+    for child in entries(directory.as_fd())? {
+        match rustix::fs::unlinkat(&directory, &child, AtFlags::empty()) {
             Ok(()) | Err(Errno::NOENT) => continue,
             Err(Errno::ISDIR | Errno::PERM) => {}
             Err(error) => return Err(error),
         }
-        if rustix::fs::unlinkat(&folder, &child, AtFlags::REMOVEDIR).is_ok() {
+        if rustix::fs::unlinkat(&directory, &child, AtFlags::REMOVEDIR).is_ok() {
             continue;
         }
-        // Moving a folder changes its `..` entry, which needs write permission for the folder.
+        // Moving a directory changes its `..` entry, which needs write permission for the directory.
         rustix::fs::chmodat(
-            &folder,
+            &directory,
             &child,
             Mode::from_raw_mode(0o700),
             AtFlags::empty(),
@@ -357,7 +363,7 @@ fn remove(parent: BorrowedFd<'_>, name: &CStr, moved: &mut u64) -> Result<(), Er
             *moved += 1;
             let target = format!(".quorun-wipe-{moved}");
             let flags = rustix::fs::RenameFlags::NOREPLACE;
-            match rustix::fs::renameat_with(&folder, &child, parent, target.as_str(), flags) {
+            match rustix::fs::renameat_with(&directory, &child, parent, target.as_str(), flags) {
                 Ok(()) => break,
                 Err(Errno::EXIST) => {}
                 Err(error) => return Err(error),
@@ -367,9 +373,9 @@ fn remove(parent: BorrowedFd<'_>, name: &CStr, moved: &mut u64) -> Result<(), Er
     rustix::fs::unlinkat(parent, name, AtFlags::REMOVEDIR)
 }
 
-/// Returns `true` if the folder is empty or does not exist.
+/// Returns `true` if the directory is empty or does not exist.
 pub(crate) fn is_empty(root: &Path) -> io::Result<bool> {
-    match folder_at(CWD, root) {
+    match directory_at(CWD, root) {
         Ok(fd) => Ok(own_entries(fd.as_fd())?.is_empty()),
         Err(Errno::NOENT) => Ok(true),
         Err(error) => Err(error.into()),
@@ -465,7 +471,7 @@ mod tests {
     }
 
     #[test]
-    fn write_creates_folders() {
+    fn write_creates_directories() {
         let root = tempfile::tempdir().unwrap();
         write(
             root.path(),
@@ -519,17 +525,17 @@ mod tests {
             0,
         )
         .unwrap();
-        // The path is longer than the kernel allows, and each level has a folder without
+        // The path is longer than the kernel allows, and each level has a directory without
         // permissions.
-        let mut folder = folder_at(CWD, &base).unwrap();
+        let mut directory = directory_at(CWD, &base).unwrap();
         for _ in 0..600 {
-            rustix::fs::mkdirat(&folder, "ddddddd", Mode::from_raw_mode(0o700)).unwrap();
-            rustix::fs::mkdirat(&folder, "other", Mode::from_raw_mode(0o000)).unwrap();
-            let child = folder_at(&folder, "ddddddd").unwrap();
+            rustix::fs::mkdirat(&directory, "ddddddd", Mode::from_raw_mode(0o700)).unwrap();
+            rustix::fs::mkdirat(&directory, "other", Mode::from_raw_mode(0o000)).unwrap();
+            let child = directory_at(&directory, "ddddddd").unwrap();
             rustix::fs::symlinkat("/", &child, "root").unwrap();
-            folder = child;
+            directory = child;
         }
-        drop(folder);
+        drop(directory);
         assert!(!is_empty(&base).unwrap());
         wipe(&base).unwrap();
         assert!(is_empty(&base).unwrap());
@@ -561,8 +567,8 @@ mod tests {
             ("missing", "no such file"),
             ("a/missing", "no such file"),
             ("a/b/c/d", "link"),
-            ("a", "folder"),
-            ("a/b", "folder"),
+            ("a", "directory"),
+            ("a/b", "directory"),
             ("link", "link"),
             ("inside", "link"),
             ("loop", "link"),

@@ -53,8 +53,8 @@ const JOB_SOCKETS: [(libc::c_int, &[libc::c_int]); 2] = [
     (libc::AF_INET, INTERNET),
 ];
 
-/// Further sockets of a session's machine. The C library asks netlink for its addresses.
-const MACHINE_SOCKETS: [(libc::c_int, &[libc::c_int]); 2] = [
+/// Further sockets of a session's container. The C library asks netlink for its addresses.
+const CONTAINER_SOCKETS: [(libc::c_int, &[libc::c_int]); 2] = [
     (libc::AF_INET6, INTERNET),
     (
         libc::AF_NETLINK,
@@ -65,7 +65,7 @@ const MACHINE_SOCKETS: [(libc::c_int, &[libc::c_int]); 2] = [
 /// Bits of a socket's type that are not flags.
 const SOCKET_TYPE: u64 = 0xf;
 
-/// Flags for huge pages. These come from a reserve of the whole machine, and no memory limit counts
+/// Flags for huge pages. These come from a reserve of the whole container, and no memory limit counts
 /// them.
 const HUGE_MAP: libc::c_int = libc::MAP_HUGETLB;
 const HUGE_FILE: libc::c_uint = libc::MFD_HUGETLB;
@@ -96,10 +96,10 @@ impl Filter {
         Ok(filter)
     }
 
-    /// Builds the filters for a session's machine, whose programs may be root.
-    pub(crate) fn of_machine() -> Result<Self, seccompiler::Error> {
-        let sockets = other_sockets(&[JOB_SOCKETS, MACHINE_SOCKETS].concat())?;
-        let mut filter = Self::build(Profile::Machine, sockets)?;
+    /// Builds the filters for a session's container, whose programs may be root.
+    pub(crate) fn of_container() -> Result<Self, seccompiler::Error> {
+        let sockets = other_sockets(&[JOB_SOCKETS, CONTAINER_SOCKETS].concat())?;
+        let mut filter = Self::build(Profile::Container, sockets)?;
         // These would reserve space past the warden.
         let by_ioctl = RESERVING_IOCTLS
             .iter()
@@ -135,7 +135,7 @@ impl Filter {
         Ok(Self { programs })
     }
 
-    /// Builds the filter for the programs of a machine in gVisor. There, a tracer could change a call after
+    /// Builds the filter for the programs of a container in gVisor. There, a tracer could change a call after
     /// the filters have seen it.
     pub(crate) fn without_tracing() -> Result<Self, seccompiler::Error> {
         let tracing = always(&TRACING.map(libc::c_long::from));
@@ -143,7 +143,7 @@ impl Filter {
         Ok(Self { programs })
     }
 
-    /// Builds the filter of a machine whose warden cannot [`intercept`] calls. Reserving space would fill
+    /// Builds the filter of a container whose warden cannot [`intercept`] calls. Reserving space would fill
     /// the host's disk faster than it can notice. The C library writes zeros instead.
     pub(crate) fn without_reserving() -> Result<Self, seccompiler::Error> {
         let rules = [(libc::SYS_fallocate, vec![reserving()?])];
@@ -239,7 +239,7 @@ fn reserving() -> Result<SeccompRule, seccompiler::Error> {
     rule(vec![argument(1, punches, 0)?])
 }
 
-/// Returns rules that match the calls that wait for the warden of a machine.
+/// Returns rules that match the calls that wait for the warden of a container.
 fn intercepted() -> Result<Rules, seccompiler::Error> {
     /// Size of the mask that the C library asks for whenever a thread looks for its stack.
     const STACK_QUERY: u64 = 32;

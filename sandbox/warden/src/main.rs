@@ -6,12 +6,13 @@
 //! process can: the job runs as the same user, and its processes are found by descent.
 //! [`quorun_warden::protocol`] describes its requests and events.
 //!
-//! The same program is the warden of a session, which works differently: see `machine`. It is
+//! The same program is the warden of a session, which works differently: see `container`. It is
 //! also the `supervisor`, which stands in for the container of either (the `native` executor).
 
 mod archive;
 mod cgroup;
 mod confinement;
+mod container;
 mod environment;
 mod files;
 mod filter;
@@ -19,7 +20,6 @@ mod gvisor;
 mod intercepted;
 mod kernel_file;
 mod largest_process;
-mod machine;
 mod memory;
 mod options;
 mod output_pace;
@@ -47,7 +47,7 @@ mod zygote;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    if let Some(code) = supervisor::main().or_else(machine::main) {
+    if let Some(code) = supervisor::main().or_else(container::main) {
         return code;
     }
     memory::bound_free_blocks();

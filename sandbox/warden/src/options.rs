@@ -17,9 +17,9 @@ pub(crate) const FIRST_UID: u32 = 10_000;
 /// Settings of the warden.
 #[derive(Debug)]
 pub(crate) struct Options {
-    /// Working folder of a job.
+    /// Working directory of a job.
     pub(crate) work: PathBuf,
-    /// Folder for temporary files of a job.
+    /// Directory for temporary files of a job.
     pub(crate) tmp: PathBuf,
     /// `true` if the warden is PID 1 of a container. Only then may it kill all other processes.
     pub(crate) contained: bool,
@@ -40,11 +40,11 @@ impl Options {
         let contained = std::process::id() == 1;
         let (flags, arguments): (Vec<_>, Vec<_>) = arguments
             .partition(|argument| argument == NETWORK_OPTION || argument == CONFINED_OPTION);
-        let (work, tmp) = folders(arguments.into_iter())?;
+        let (work, tmp) = directories(arguments.into_iter())?;
         let (work, tmp) = match (work, tmp, contained) {
             (Some(work), Some(tmp), _) => (work, tmp),
             (None, None, true) => (PathBuf::from("/box"), PathBuf::from("/tmp")),
-            // Without its own folders the warden would wipe the machine's /tmp.
+            // Without its own directories the warden would wipe the host's /tmp.
             _ => {
                 return Err(
                     "outside a container both --box DIR and --tmp DIR are needed".to_owned(),
@@ -76,7 +76,7 @@ impl Options {
     }
 }
 
-fn folders(
+fn directories(
     mut arguments: impl Iterator<Item = OsString>,
 ) -> Result<(Option<PathBuf>, Option<PathBuf>), String> {
     let (mut work, mut tmp) = (None, None);
@@ -93,7 +93,7 @@ fn folders(
         };
         let value = arguments
             .next()
-            .ok_or_else(|| format!("{} needs a folder", argument.to_string_lossy()))?;
+            .ok_or_else(|| format!("{} needs a directory", argument.to_string_lossy()))?;
         *target = Some(PathBuf::from(OsString::from_vec(value.into_vec())));
     }
     Ok((work, tmp))
@@ -102,7 +102,7 @@ fn folders(
 /// Returns the user ids above [`FIRST_UID`] that exist in this user namespace.
 ///
 /// RLIMIT_NPROC counts the processes of a user over all containers that share a user namespace.
-/// With Docker that is the whole machine. Two sandboxes must therefore not use the same id at the
+/// With Docker that is the whole host. Two sandboxes must therefore not use the same id at the
 /// same time, and the range is as wide as possible.
 fn usable_uids(map: &str) -> Result<std::ops::Range<u32>, String> {
     map.lines()
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn folders_are_required_outside_container() {
+    fn directories_are_required_outside_container() {
         assert!(Options::from_command_line(std::iter::empty()).is_err());
         let one = ["--box", "/x"].map(OsString::from);
         assert!(Options::from_command_line(one.into_iter()).is_err());

@@ -1,9 +1,9 @@
 //! File names that match a shell pattern.
 //!
-//! `*`, `?` and `[a-z]` match characters within one part of a path, and `**` matches any folders. A
+//! `*`, `?` and `[a-z]` match characters within one part of a path, and `**` matches any directories. A
 //! name that begins with a dot is matched only by a pattern that begins with one.
 //!
-//! The folders belong to the job. The search therefore starts from an open descriptor, follows no
+//! The directories belong to the job. The search therefore starts from an open descriptor, follows no
 //! link, and is limited by [`ENTRIES`] and [`DEPTH`].
 
 use std::collections::BTreeMap;
@@ -13,11 +13,11 @@ use std::path::Path;
 use quorun_warden::protocol::is_pattern;
 use rustix::fs::{AtFlags, CWD, FileType};
 
-use crate::files::{self, entries, folder_at};
+use crate::files::{self, directory_at, entries};
 
-/// Maximum number of folder entries examined for one pattern.
+/// Maximum number of directory entries examined for one pattern.
 const ENTRIES: usize = 10_000;
-/// Maximum depth of nested folders that are searched.
+/// Maximum depth of nested directories that are searched.
 const DEPTH: usize = 32;
 
 /// Files by name, each with its version.
@@ -42,8 +42,8 @@ pub(crate) fn find(root: &Path, pattern: &str) -> Found {
         found: Found::new(),
         left: ENTRIES,
     };
-    if let Ok(root) = folder_at(CWD, root) {
-        walk.folder(&root, "", &parts, 0);
+    if let Ok(root) = directory_at(CWD, root) {
+        walk.directory(&root, "", &parts, 0);
     }
     walk.found
 }
@@ -54,17 +54,17 @@ struct Walk {
 }
 
 impl Walk {
-    fn folder(&mut self, folder: &OwnedFd, path: &str, parts: &[&str], depth: usize) {
+    fn directory(&mut self, directory: &OwnedFd, path: &str, parts: &[&str], depth: usize) {
         let Some((part, behind)) = parts.split_first() else {
             return;
         };
-        let any_folders = *part == "**";
-        if any_folders {
-            self.folder(folder, path, behind, depth);
+        let any_directories = *part == "**";
+        if any_directories {
+            self.directory(directory, path, behind, depth);
         }
         let names = if is_pattern(part) {
-            // Skip folders that cannot be read, because their files cannot be read either.
-            entries(folder.as_fd()).unwrap_or_default()
+            // Skip directories that cannot be read, because their files cannot be read either.
+            entries(directory.as_fd()).unwrap_or_default()
         } else {
             files::parts(part.as_bytes()).unwrap_or_default()
         };
@@ -74,10 +74,10 @@ impl Walk {
             }
             self.left -= 1;
             let Ok(text) = name.to_str() else { continue };
-            if !matches(if any_folders { "*" } else { part }, text) {
+            if !matches(if any_directories { "*" } else { part }, text) {
                 continue;
             }
-            let Ok(stat) = rustix::fs::statat(folder, &name, AtFlags::SYMLINK_NOFOLLOW) else {
+            let Ok(stat) = rustix::fs::statat(directory, &name, AtFlags::SYMLINK_NOFOLLOW) else {
                 continue;
             };
             let path = format!("{path}{text}");
@@ -91,9 +91,9 @@ impl Walk {
                     self.found.insert(path, version);
                 }
                 FileType::Directory if !behind.is_empty() && depth < DEPTH => {
-                    let below = if any_folders { parts } else { behind };
-                    if let Ok(folder) = folder_at(folder, &name) {
-                        self.folder(&folder, &format!("{path}/"), below, depth + 1);
+                    let below = if any_directories { parts } else { behind };
+                    if let Ok(directory) = directory_at(directory, &name) {
+                        self.directory(&directory, &format!("{path}/"), below, depth + 1);
                     }
                 }
                 _ => {}

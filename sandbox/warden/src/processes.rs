@@ -249,7 +249,7 @@ fn parse_proportional(text: &str) -> Option<u64> {
         .ok()
 }
 
-/// Returns the number of processors of the machine. A job cannot use more CPU time per second than
+/// Returns the number of processors of the host. A job cannot use more CPU time per second than
 /// that.
 pub(crate) fn processors() -> u32 {
     u32::try_from(setting(libc::_SC_NPROCESSORS_ONLN)).unwrap_or(u32::MAX)

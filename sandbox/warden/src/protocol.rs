@@ -23,7 +23,7 @@
 //! ← Output(run) …
 //! ← File …                      only if the run asked for files that the program leaves
 //! ← Done                        no process of the job is left, and its output is complete
-//! ← Clean                       every writable folder is empty: the next Run may come
+//! ← Clean                       every writable directory is empty: the next Run may come
 //! ```
 //!
 //! A job with several test cases consists of several runs. The first run brings the source,
@@ -44,9 +44,9 @@
 pub mod archive;
 pub mod build;
 pub mod channels;
+pub mod container;
 mod frame;
 pub mod handover;
-pub mod machine;
 pub mod native;
 pub mod network;
 pub mod relay;
@@ -567,7 +567,7 @@ pub enum LimitHit {
     Cancelled,
     /// Not a limit of the job: the step has waited for a processor for more than [`most_delay_us`].
     Delay,
-    /// Size or number of files. Reported only in a [`native`] sandbox, whose folders cannot be full.
+    /// Size or number of files. Reported only in a [`native`] sandbox, whose directories cannot be full.
     Disk,
 }
 

@@ -1,4 +1,4 @@
-//! Resources that the kernel still holds for a job after its processes have ended and its folders
+//! Resources that the kernel still holds for a job after its processes have ended and its directories
 //! are empty.
 //!
 //! Unix sockets that were sent over each other outlive all processes, together with every file that
@@ -9,7 +9,7 @@
 //!
 //! The kernel also caches an entry for each path that a job has looked up, at the container's
 //! expense: 100 MiB after a walk over the image. It drops them when memory is short, but their memory
-//! returns only after an RCU grace period. On a busy machine the kernel gives up before that, and
+//! returns only after an RCU grace period. On a busy host the kernel gives up before that, and
 //! kills a job that is far below its limit. The warden cannot empty this cache, so it reports the
 //! sandbox as *worn*.
 
@@ -66,11 +66,11 @@ struct Room {
 
 impl InitialResources {
     /// Records the current state of a container that no job has used.
-    pub(crate) fn now(folders: &[PathBuf], cgroup: &Cgroup) -> io::Result<Self> {
+    pub(crate) fn now(directories: &[PathBuf], cgroup: &Cgroup) -> io::Result<Self> {
         let mut rooms = Vec::new();
-        for folder in folders {
-            if let Some(room) = Room::of(folder)? {
-                rooms.push((folder.clone(), room));
+        for directory in directories {
+            if let Some(room) = Room::of(directory)? {
+                rooms.push((directory.clone(), room));
             }
         }
         Ok(Self {
@@ -135,14 +135,14 @@ impl InitialResources {
                 missing.push(format!("{} sockets in flight", sockets - self.sockets));
             }
         }
-        for (folder, room) in &self.rooms {
-            match Room::of(folder) {
+        for (directory, room) in &self.rooms {
+            match Room::of(directory) {
                 Ok(Some(now)) if now.blocks <= room.blocks && now.inodes <= room.inodes => {}
                 Ok(now) => missing.push(format!(
                     "room in {}: {now:?} in use instead of {room:?}",
-                    folder.display()
+                    directory.display()
                 )),
-                Err(error) => missing.push(format!("{}: {error}", folder.display())),
+                Err(error) => missing.push(format!("{}: {error}", directory.display())),
             }
         }
         let excess = |own| {
@@ -164,9 +164,9 @@ impl InitialResources {
 
 impl Room {
     /// Returns `None` for a file system that is not in memory, because others use the same disk.
-    fn of(folder: &Path) -> io::Result<Option<Self>> {
-        let stat = rustix::fs::statfs(folder)?;
-        // The type of the field differs between machines; the number has 32 bits.
+    fn of(directory: &Path) -> io::Result<Option<Self>> {
+        let stat = rustix::fs::statfs(directory)?;
+        // The type of the field differs between hosts; the number has 32 bits.
         Ok((stat.f_type as u32 == TMPFS).then_some(Self {
             blocks: stat.f_blocks - stat.f_bfree,
             inodes: stat.f_files - stat.f_ffree,
@@ -198,7 +198,7 @@ mod tests {
         limit.current = limit.maximum;
         setrlimit(Resource::Nofile, limit).unwrap();
 
-        // Other tests of this process and other processes of this machine may have sockets, too.
+        // Other tests of this process and other processes of this host may have sockets, too.
         let pairs: Vec<_> = (0..1000).map(|_| UnixStream::pair().unwrap()).collect();
         let with = sockets();
         drop(pairs);
@@ -209,8 +209,12 @@ mod tests {
     fn only_memory_file_systems_are_checked() {
         let cgroup = Cgroup::default();
         let initial = InitialResources::now(&["/proc".into(), "/dev/shm".into()], &cgroup).unwrap();
-        let folders: Vec<_> = initial.rooms.iter().map(|(folder, _)| folder).collect();
-        assert_eq!(folders, [&PathBuf::from("/dev/shm")]);
+        let directories: Vec<_> = initial
+            .rooms
+            .iter()
+            .map(|(directory, _)| directory)
+            .collect();
+        assert_eq!(directories, [&PathBuf::from("/dev/shm")]);
         assert!(InitialResources::now(&["/no/such/folder".into()], &cgroup).is_err());
     }
 }

@@ -26,11 +26,11 @@ pub(crate) struct Series {
     ended: File,
     resume: File,
     collected: Vec<File>,
-    /// All other files and folders, as they were before the first case.
+    /// All other files and directories, as they were before the first case.
     versions: Vec<(PathBuf, Version)>,
 }
 
-/// Inode of a file or folder, and the time of its last change, which no program can set.
+/// Inode of a file or directory, and the time of its last change, which no program can set.
 type Version = (u64, i64, i64);
 
 fn version(metadata: &Metadata) -> Version {
@@ -38,15 +38,15 @@ fn version(metadata: &Metadata) -> Version {
 }
 
 impl Series {
-    /// Adds its files to the box `work`, which is one of the writable `folders`. Call it as the
+    /// Adds its files to the box `work`, which is one of the writable `directories`. Call it as the
     /// job's user, while the job has no process.
     pub(crate) fn create(
         work: &Path,
-        folders: &[PathBuf],
+        directories: &[PathBuf],
         collected: &[String],
         first_input: &[u8],
     ) -> io::Result<Self> {
-        let root = files::folder_at(CWD, work)?;
+        let root = files::directory_at(CWD, work)?;
         let create_file = |name: &str| -> io::Result<File> {
             let parts = files::parts(name.as_bytes()).map_err(io::Error::other)?;
             Ok(files::create(&root, &parts)?.into())
@@ -69,7 +69,7 @@ impl Series {
             ended: create_pipe(ENDED)?,
             resume: create_pipe(RESUME)?,
             collected: collected.map(create_file).collect::<io::Result<_>>()?,
-            versions: record_versions(folders, &own)?,
+            versions: record_versions(directories, &own)?,
         })
     }
 
@@ -91,7 +91,7 @@ impl Series {
         Some(text.parse().unwrap_or(0))
     }
 
-    /// Returns whether the folders are as before the first case. A new file changes its folder.
+    /// Returns whether the directories are as before the first case. A new file changes its directory.
     pub(crate) fn has_same_files(&self) -> bool {
         self.versions.iter().all(|(path, before)| {
             fs::symlink_metadata(path).is_ok_and(|now| version(&now) == *before)
@@ -115,12 +115,15 @@ impl Series {
     }
 }
 
-/// Returns the versions of these folders and of all that is in them, but for the `own` files.
-fn record_versions(folders: &[PathBuf], own: &[PathBuf]) -> io::Result<Vec<(PathBuf, Version)>> {
+/// Returns the versions of these directories and of all that is in them, but for the `own` files.
+fn record_versions(
+    directories: &[PathBuf],
+    own: &[PathBuf],
+) -> io::Result<Vec<(PathBuf, Version)>> {
     let written = clock_gettime(ClockId::Realtime);
     let mut versions = Vec::new();
-    let mut waiting = folders.to_vec();
-    waiting.retain(|folder| folder.exists());
+    let mut waiting = directories.to_vec();
+    waiting.retain(|directory| directory.exists());
     while let Some(path) = waiting.pop() {
         let metadata = fs::symlink_metadata(&path)?;
         if metadata.is_dir() {

@@ -267,8 +267,8 @@ impl ExecArguments {
         let searched = !program.contains('/');
         let candidates = if searched {
             path.split(|byte| *byte == b':')
-                .filter(|folder| !folder.is_empty())
-                .map(|folder| text(&[folder, b"/", program.as_bytes()].concat()))
+                .filter(|directory| !directory.is_empty())
+                .map(|directory| text(&[directory, b"/", program.as_bytes()].concat()))
                 .collect::<Result<_, _>>()?
         } else {
             vec![text(program.as_bytes())?]

@@ -15,7 +15,7 @@ use rustix::fs::{CWD, Mode, OFlags, SealFlags};
 
 use crate::memory;
 
-/// Path of the file, in a folder that belongs to root and is in memory. Only one such file exists
+/// Path of the file, in a directory that belongs to root and is in memory. Only one such file exists
 /// at a time.
 const NAME: &str = "/dev/quorun-stdin";
 

@@ -41,7 +41,7 @@ const ANNOUNCE_EVERY: Duration = Duration::from_millis(500);
 /// A process serves no further case of a series once it keeps this fraction of the memory limit.
 const REUSED_MEMORY_DIVISOR: u64 = 4;
 
-/// Sources of measurements, and properties of the machine.
+/// Sources of measurements, and properties of the host.
 #[derive(Debug)]
 pub(crate) struct Meters {
     pub(crate) cgroup: Cgroup,

@@ -91,9 +91,9 @@ pub(crate) fn has_namespaces() -> bool {
     *ANSWER == Some(1)
 }
 
-/// Returns whether it has one without namespaces. The sandbox then shares the machine's file system
+/// Returns whether it has one without namespaces. The sandbox then shares the host's file system
 /// and network, and the warden has no more rights than its programs.
-pub(crate) fn shares_machine() -> bool {
+pub(crate) fn shares_host() -> bool {
     is_on() && !has_namespaces()
 }
 

@@ -44,7 +44,7 @@ const WORN: u32 = 1000;
 const IDLE: Duration = Duration::from_secs(1);
 
 /// Time that a template may take for an answer. Most imports need less than a hundredth of it, but the
-/// machine may be busy.
+/// host may be busy.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Maximum size in bytes of the command and the environment of a forked program.
@@ -293,13 +293,13 @@ impl Template {
     /// Forks a program. Returns `None` if that fails. Processes may be left then.
     pub(crate) fn fork(&mut self, context: &SpawnContext<'_>, step: &Step) -> Option<Started> {
         let launch = Launch::new(context, step).ok()?;
-        let folder = [context.work.as_os_str().as_encoded_bytes(), b"\0"].concat();
+        let directory = [context.work.as_os_str().as_encoded_bytes(), b"\0"].concat();
         let [arguments, environment] = launch.strings().map(|strings| {
             let strings = strings.iter().map(|string| string.as_bytes_with_nul());
             strings.collect::<Vec<_>>().concat()
         });
-        let sizes = [folder.len(), arguments.len(), environment.len()];
-        let text = [folder, arguments, environment].concat();
+        let sizes = [directory.len(), arguments.len(), environment.len()];
+        let text = [directory, arguments, environment].concat();
         let user = context.user.map_or(0, |User(uid)| uid.into());
         let mut numbers = vec![user, launch.has_terminal().into()];
         for limit in rlimits(&step.limits, context.user.is_some()) {

@@ -55,7 +55,7 @@ pub(crate) fn resize(warden: &OwnedFd, size: WindowSize) -> io::Result<()> {
 }
 
 /// Prevents programs from making terminals. The warden makes the terminal of a run that needs one.
-/// The machine has a limited number of terminals for all containers together. A runtime with its
+/// The host has a limited number of terminals for all containers together. A runtime with its
 /// own kernel, and so its own terminals, may refuse the change.
 pub(crate) fn forbid_new_terminals() {
     match rustix::fs::chmod("/dev/pts/ptmx", Mode::from_raw_mode(0o600)) {

@@ -62,8 +62,8 @@ const END_PATIENCE: Duration = Duration::from_secs(5);
 pub(crate) struct Warden {
     options: Options,
     meters: Meters,
-    /// Folders that are wiped after a job.
-    folders: Vec<PathBuf>,
+    /// Directories that are wiped after a job.
+    directories: Vec<PathBuf>,
     initial: InitialResources,
     /// Variables that the image sets in every program's environment.
     image: Vec<Variable>,
@@ -166,7 +166,7 @@ impl Warden {
             rustix::thread::set_thread_groups(&[])?;
         }
         if !options.contained {
-            // Make orphaned processes children of the warden instead of the machine's init.
+            // Make orphaned processes children of the warden instead of the host's init.
             rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
         }
         // A supervisor has done both in its own way.
@@ -180,7 +180,7 @@ impl Warden {
         let signals = signal_descriptor()?;
         rustix::io::ioctl_fionbio(stdio::stdin(), true)?;
         rustix::io::ioctl_fionbio(stdio::stdout(), true)?;
-        let mut folders = vec![options.work.clone(), options.tmp.clone()];
+        let mut directories = vec![options.work.clone(), options.tmp.clone()];
         let mut cgroup = Cgroup::default();
         let mut initial = InitialResources::default();
         let mut image = Vec::new();
@@ -189,21 +189,21 @@ impl Warden {
             image = environment::image_variables();
             cgroup = Cgroup::open();
             for mount in files::writable_mounts() {
-                if !folders.contains(&mount) {
-                    folders.push(mount);
+                if !directories.contains(&mount) {
+                    directories.push(mount);
                 }
             }
-            initial = InitialResources::now(&folders, &cgroup)?;
+            initial = InitialResources::now(&directories, &cgroup)?;
         }
         let restriction = Restriction::of_sandbox()?;
         if restriction.is_some() {
             image = environment::native_variables();
         }
         if supervision::has_namespaces() {
-            folders.push("/dev/shm".into());
-            initial = InitialResources::now(&folders, &cgroup)?;
+            directories.push("/dev/shm".into());
+            initial = InitialResources::now(&directories, &cgroup)?;
         } else if restriction.is_some() {
-            folders.push(options.tmp.with_file_name(protocol::native::SHARED_MEMORY));
+            directories.push(options.tmp.with_file_name(protocol::native::SHARED_MEMORY));
         }
         if let Some(network) = &network {
             image.extend(network.variables()?);
@@ -229,7 +229,7 @@ impl Warden {
                 templates: Vec::new(),
             },
             options,
-            folders,
+            directories,
             initial,
             image,
             next_uid,

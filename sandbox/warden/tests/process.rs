@@ -2,7 +2,7 @@
 //! up.
 //!
 //! `QUORUN_WARDEN_RUNNER=PROGRAM` runs the warden with another program, such as an emulator if the
-//! warden was built for another machine (`tests/scripts/warden_arm64.sh`). An emulator of single
+//! warden was built for another host (`tests/scripts/warden_arm64.sh`). An emulator of single
 //! processes cannot install a system call filter. The job then fails, and the test reports this and
 //! only checks that the warden ends in order.
 
@@ -30,12 +30,12 @@ struct Warden {
 }
 
 impl Warden {
-    fn start(folder: &std::path::Path) -> Self {
-        Self::start_with(folder, "")
+    fn start(directory: &std::path::Path) -> Self {
+        Self::start_with(directory, "")
     }
 
     /// Starts a warden that is offered this socket, unless it is empty.
-    fn start_with(folder: &std::path::Path, socket: &str) -> Self {
+    fn start_with(directory: &std::path::Path, socket: &str) -> Self {
         let program = env!("CARGO_BIN_EXE_quorun-warden");
         let mut command = match std::env::var_os("QUORUN_WARDEN_RUNNER") {
             Some(runner) => {
@@ -45,7 +45,7 @@ impl Warden {
             }
             None => Command::new(program),
         };
-        let (work, tmp) = (folder.join("box"), folder.join("tmp"));
+        let (work, tmp) = (directory.join("box"), directory.join("tmp"));
         std::fs::create_dir(&work).unwrap();
         std::fs::create_dir(&tmp).unwrap();
         if !socket.is_empty() {
@@ -66,7 +66,7 @@ impl Warden {
         }
     }
 
-    /// Returns the next event. Skips reports of delays, which any step has on a busy machine.
+    /// Returns the next event. Skips reports of delays, which any step has on a busy host.
     fn event(&mut self) -> Event {
         let mut buffer = [0; 4096];
         loop {
@@ -134,8 +134,8 @@ fn job() -> Run {
 
 #[test]
 fn warden_runs_job() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut warden = Warden::start(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let mut warden = Warden::start(directory.path());
     let Event::Ready(ready) = warden.event() else {
         panic!("not ready");
     };
@@ -196,10 +196,10 @@ fn warden_runs_job() {
 fn cancellation_hides_no_exceeded_limit() {
     use rustix::process::{Pid, Signal, kill_process};
 
-    let folder = tempfile::tempdir().unwrap();
-    let mut warden = Warden::start(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let mut warden = Warden::start(directory.path());
     assert!(matches!(warden.event(), Event::Ready(_)));
-    let fifo = folder.path().join("fifo");
+    let fifo = directory.path().join("fifo");
     assert!(
         Command::new("mkfifo")
             .arg(&fifo)
@@ -235,8 +235,8 @@ fn cancellation_hides_no_exceeded_limit() {
 
 #[test]
 fn output_limit_holds_for_program_that_ends_at_once() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut warden = Warden::start(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let mut warden = Warden::start(directory.path());
     assert!(matches!(warden.event(), Event::Ready(_)));
     // The end of the program races with its output.
     for _ in 0..200 {
@@ -257,8 +257,8 @@ fn output_limit_holds_for_program_that_ends_at_once() {
 
 /// Runs a script with room for its output, and returns the output as it arrives.
 fn outputs_of(script: &str) -> (Vec<(Stream, Vec<u8>)>, Report) {
-    let folder = tempfile::tempdir().unwrap();
-    let mut warden = Warden::start(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let mut warden = Warden::start(directory.path());
     let mut run = job();
     let step = run.run.as_mut().unwrap();
     step.argv = vec!["/bin/bash".into(), "-c".into(), script.into()];
@@ -295,8 +295,8 @@ fn stderr_does_not_overtake_collected_stdout() {
 
 /// Returns a run of a bash program that also starts a waiting interpreter. Its hook records the
 /// process id of the interpreter.
-fn bash_job(folder: &std::path::Path, program: &str, hook: &str) -> Run {
-    let path = folder.join("hook.sh");
+fn bash_job(directory: &std::path::Path, program: &str, hook: &str) -> Run {
+    let path = directory.join("hook.sh");
     std::fs::write(&path, hook).unwrap();
     let mut run = job();
     run.program = Program::Files(vec![File {
@@ -305,7 +305,7 @@ fn bash_job(folder: &std::path::Path, program: &str, hook: &str) -> Run {
         rest: 0,
         executable: false,
     }]);
-    let waited = folder.join("waited").display().to_string();
+    let waited = directory.join("waited").display().to_string();
     let step = Step {
         argv: vec!["/bin/bash".into(), "main.sh".into()],
         env: vec![("WAITED".into(), waited)],
@@ -352,10 +352,10 @@ impl Warden {
 
 /// Returns the process ids of the interpreters that have waited, as soon as there are `number` of
 /// them.
-fn waited(folder: &std::path::Path, number: usize) -> Vec<String> {
+fn waited(directory: &std::path::Path, number: usize) -> Vec<String> {
     let deadline = Instant::now() + PATIENCE;
     loop {
-        let text = std::fs::read_to_string(folder.join("waited")).unwrap_or_default();
+        let text = std::fs::read_to_string(directory.join("waited")).unwrap_or_default();
         let pids: Vec<String> = text.lines().map(str::to_owned).collect();
         if pids.len() >= number && text.ends_with('\n') {
             return pids;
@@ -374,10 +374,10 @@ fn no_runner() -> Result<(), String> {
 
 #[test]
 fn socket_replaces_stdin_and_stdout() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("socket");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("socket");
     let listener = UnixListener::bind(&path).unwrap();
-    let mut warden = Warden::start_with(folder.path(), &format!("secret {}", path.display()));
+    let mut warden = Warden::start_with(directory.path(), &format!("secret {}", path.display()));
     let (mut caller, _) = listener.accept().unwrap();
     let mut token = [0; 6];
     caller.read_exact(&mut token).unwrap();
@@ -404,19 +404,19 @@ fn socket_replaces_stdin_and_stdout() {
 #[test]
 fn unreachable_socket_leaves_stdin_and_stdout() {
     for socket in ["secret /no/such/socket", "no-path"] {
-        let folder = tempfile::tempdir().unwrap();
-        let mut warden = Warden::start_with(folder.path(), socket);
+        let directory = tempfile::tempdir().unwrap();
+        let mut warden = Warden::start_with(directory.path(), socket);
         assert!(matches!(warden.event(), Event::Ready(_)), "{socket}");
     }
 }
 
 #[test(needs = no_runner())]
 fn zygote_serves_one_matching_run() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut warden = Warden::start(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let mut warden = Warden::start(directory.path());
     assert!(matches!(warden.event(), Event::Ready(_)));
     let job = bash_job(
-        folder.path(),
+        directory.path(),
         "echo $$ $(ls -A) ${QUORUN_ZYGOTE-none} ${BASH_ENV-none} $(ls /proc/self/fd); read a; echo $a",
         HOOK,
     );
@@ -424,7 +424,7 @@ fn zygote_serves_one_matching_run() {
     assert!(!ahead);
     let (pid, rest) = first.split_once(' ').unwrap();
     for number in 1..=3 {
-        let pids = waited(folder.path(), number);
+        let pids = waited(directory.path(), number);
         assert!(!pids.iter().any(|waited| waited == pid));
         let (ahead, printed, report) = warden.run(job.clone());
         assert!(ahead);
@@ -434,9 +434,9 @@ fn zygote_serves_one_matching_run() {
     }
 
     // A run with another step does not use the interpreter and finds it gone.
-    let pids = waited(folder.path(), 4);
+    let pids = waited(directory.path(), 4);
     let mut other = bash_job(
-        folder.path(),
+        directory.path(),
         "for pid in $(cat $WAITED); do [ -d /proc/$pid ] && echo $pid; done; echo end",
         HOOK,
     );
@@ -446,12 +446,12 @@ fn zygote_serves_one_matching_run() {
     assert_eq!((ahead, printed.as_str()), (false, "end\n"), "{pids:?}");
 
     // The same holds for a run without a zygote, and no interpreter is started after it.
-    waited(folder.path(), 5);
+    waited(directory.path(), 5);
     let mut other = job.clone();
     other.zygote = None;
     assert!(!warden.run(other).0);
     assert!(!warden.run(job).0);
-    let pids = waited(folder.path(), 6);
+    let pids = waited(directory.path(), 6);
     assert_eq!(pids.len(), 6);
 
     // The waiting interpreter ends with the warden.
@@ -462,17 +462,17 @@ fn zygote_serves_one_matching_run() {
 
 #[test(needs = no_runner())]
 fn zygote_can_rewind_stdin() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut warden = Warden::start(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let mut warden = Warden::start(directory.path());
     assert!(matches!(warden.event(), Event::Ready(_)));
     let program =
         "cat; cat /dev/stdin; stat -L -c %s /dev/fd/0; echo x 2>&- >/dev/stdin || echo sealed";
-    let mut job = bash_job(folder.path(), program, HOOK);
+    let mut job = bash_job(directory.path(), program, HOOK);
     for number in 1..=2 {
         let (ahead, printed, _) = warden.run(job.clone());
         assert_eq!(ahead, number == 2);
         assert_eq!(printed, "hello\nhello\n6\nsealed\n");
-        waited(folder.path(), number);
+        waited(directory.path(), number);
     }
 
     // An input that would take too much of the program's memory is passed through a pipe.
@@ -490,8 +490,8 @@ fn zygote_can_rewind_stdin() {
 
 #[test(needs = no_runner())]
 fn run_without_program_ends_after_compile() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut warden = Warden::start(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let mut warden = Warden::start(directory.path());
     assert!(matches!(warden.event(), Event::Ready(_)));
     let mut compiled = job();
     compiled.program = Program::Files(Vec::new());
@@ -528,10 +528,10 @@ fn broken_zygote_disables_zygotes() {
         "[ \"$QUORUN_ZYGOTE\" ] && exec 4>&- && exec sleep 1000",
         "",
     ] {
-        let folder = tempfile::tempdir().unwrap();
-        let mut warden = Warden::start(folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let mut warden = Warden::start(directory.path());
         assert!(matches!(warden.event(), Event::Ready(_)));
-        let job = bash_job(folder.path(), "echo right", hook);
+        let job = bash_job(directory.path(), "echo right", hook);
         for _ in 0..4 {
             let (ahead, printed, report) = warden.run(job.clone());
             assert_eq!((ahead, printed.as_str()), (false, "right\n"), "{hook}");
@@ -546,8 +546,8 @@ fn main() -> std::process::ExitCode {
 
 #[test(needs = no_runner())]
 fn files_follow_the_run() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut warden = Warden::start(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let mut warden = Warden::start(directory.path());
     assert!(matches!(warden.event(), Event::Ready(_)));
     let late = |name: &str, content: &[u8], rest| File {
         name: name.into(),

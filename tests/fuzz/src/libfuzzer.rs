@@ -30,26 +30,26 @@ extern "C" fn check(data: *const u8, size: usize) -> c_int {
     0
 }
 
-/// Fuzzes in the folder `QUORUN_FUZZ` with the options `QUORUN_FUZZ_OPTIONS`, and ends the process.
-/// Returns if no folder is named.
+/// Fuzzes in the directory `QUORUN_FUZZ` with the options `QUORUN_FUZZ_OPTIONS`, and ends the process.
+/// Returns if no directory is named.
 pub fn run_if_asked(inputs: &Inputs<'_>, property: Property<'_>) {
-    let Ok(folder) = env::var("QUORUN_FUZZ") else {
+    let Ok(directory) = env::var("QUORUN_FUZZ") else {
         return;
     };
-    fs::create_dir_all(format!("{folder}/corpus")).expect("the corpus");
+    fs::create_dir_all(format!("{directory}/corpus")).expect("the corpus");
     for (n, example) in inputs.examples.iter().enumerate() {
-        fs::write(format!("{folder}/corpus/example-{n}"), example).expect("an example");
+        fs::write(format!("{directory}/corpus/example-{n}"), example).expect("an example");
     }
     let words = inputs.words.iter().map(|word| {
         let bytes = word.bytes().map(|byte| format!("\\x{byte:02x}"));
         format!("\"{}\"\n", bytes.collect::<String>())
     });
-    fs::write(format!("{folder}/words"), words.collect::<String>()).expect("the words");
+    fs::write(format!("{directory}/words"), words.collect::<String>()).expect("the words");
     let own = [
         "fuzz".to_owned(),
-        format!("{folder}/corpus"),
-        format!("-dict={folder}/words"),
-        format!("-artifact_prefix={folder}/"),
+        format!("{directory}/corpus"),
+        format!("-dict={directory}/words"),
+        format!("-artifact_prefix={directory}/"),
     ];
     let options = env::var("QUORUN_FUZZ_OPTIONS").unwrap_or_default();
     let arguments = own.iter().map(String::as_str);

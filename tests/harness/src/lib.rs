@@ -1,4 +1,4 @@
-//! Test harness whose tests are ignored on machines that lack what they need.
+//! Test harness whose tests are ignored on hosts that lack what they need.
 //!
 //! The harness of `rustc` decides at compile time which tests are ignored. Here a test names a
 //! condition, which returns the reason as an error: `#[test(needs = etcd())]`. The harness checks it
@@ -42,7 +42,7 @@ pub struct Test {
     pub name: &'static str,
     /// Whether it has the mark `long`.
     pub is_long: bool,
-    /// Returns the reason why this machine cannot run the test.
+    /// Returns the reason why this host cannot run the test.
     pub needs: fn() -> Result<(), String>,
     pub run: fn(),
 }
@@ -155,7 +155,7 @@ pub fn linux(reason: &str) -> Result<(), String> {
 }
 
 /// Variable with which the attacks run in native sandboxes. Set it only in a container or a virtual
-/// machine, because they aim at whatever is around them.
+/// host, because they aim at whatever is around them.
 pub const NATIVE_VARIABLE: &str = "QUORUN_TEST_NATIVE";
 
 /// Returns what the executor makes an attack expect.
@@ -243,7 +243,7 @@ impl Test {
         }
     }
 
-    /// Returns whether this machine lacks what the test needs, and records the reason.
+    /// Returns whether this host lacks what the test needs, and records the reason.
     fn is_ignored(&self) -> bool {
         let Err(reason) = (self.needs)() else {
             return false;

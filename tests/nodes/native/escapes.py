@@ -87,7 +87,7 @@ def change_program_of_supervisor() -> None:
     tracer = next(line.split()[1] for line in Path("/proc/self/status").read_text().splitlines() if line.startswith("TracerPid"))
     if tracer == "0":
         return SECRET.chmod(0o777)
-    # With this link, the program's path on the machine leads to it in the sandbox too.
+    # With this link, the program's path on the host leads to it in the sandbox too.
     for line in Path("/proc/self/mountinfo").read_text().splitlines():
         source, target = line.split()[3:5]
         if target == "/.quorun" and source.startswith("/tmp/"):

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs a program of the host in the container of serve.sh: enter.sh USER_ID:GROUP_ID GROUP_IDS FOLDER COMMAND...
+# Runs a program of the host in the container of serve.sh: enter.sh USER_ID:GROUP_ID GROUP_IDS DIRECTORY COMMAND...
 # It needs a mount namespace of its own. The program sees the host's files, but this container's processes, network and /run.
 set -euo pipefail
 
@@ -14,9 +14,9 @@ export PATH=/run/client/bin:$PATH DOCKER_CONFIG=/run/client
 install -d -m 1777 /run/tmp
 export TMPDIR=${TMPDIR:-/run/tmp}
 
-for folder in dev proc run sys; do
-    umount --lazy "/host/$folder" 2> /dev/null || true
-    mount --rbind "/$folder" "/host/$folder"
+for directory in dev proc run sys; do
+    umount --lazy "/host/$directory" 2> /dev/null || true
+    mount --rbind "/$directory" "/host/$directory"
 done
 
 # The host's name server may listen on the host's loopback.

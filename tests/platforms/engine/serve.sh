@@ -20,11 +20,11 @@ if [[ -e /sys/fs/cgroup/cgroup.controllers ]]; then
     sed -E 's/[^ ]+/+&/g' /sys/fs/cgroup/cgroup.controllers > /sys/fs/cgroup/cgroup.subtree_control
 fi
 
-# Clients name folders for bind mounts by their paths on the host.
-for folder in /host/* /host/var/tmp; do
-    case ${folder#/host/} in
+# Clients name directories for bind mounts by their paths on the host.
+for directory in /host/* /host/var/tmp; do
+    case ${directory#/host/} in
         bin | dev | etc | host | lib* | proc | run | sbin | sys | usr | var) ;;
-        *) [[ ! -d $folder ]] || mount --mkdir --rbind "$folder" "${folder#/host}" ;;
+        *) [[ ! -d $directory ]] || mount --mkdir --rbind "$directory" "${directory#/host}" ;;
     esac
 done
 

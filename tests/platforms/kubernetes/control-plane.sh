@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs a control plane of Kubernetes on loopback, with its files in the working folder, until one of its programs ends.
+# Runs a control plane of Kubernetes on loopback, with its files in the working directory, until one of its programs ends.
 set -euo pipefail
 trap 'kill $(jobs -p)' EXIT
 

@@ -28,8 +28,8 @@ def write(path: Path, content: bytes) -> None:
 
 def layer(programs: list[str], files: dict[str, str]) -> bytes:
     """Returns a tar archive with BusyBox, the programs, their libraries and the files."""
-    with tempfile.TemporaryDirectory() as folder:
-        root = Path(folder)
+    with tempfile.TemporaryDirectory() as directory:
+        root = Path(directory)
         root.chmod(0o755)
         for name in ["busybox", *programs]:
             path = Path(shutil.which(name) or name)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Makes this machine a node of Kubernetes, with a private registry and the cluster's DNS. Nothing undoes it.
-# The working folder has `kubeconfig` and the storage `registry`. Periods are long, because the machine may be emulated.
+# The working directory has `kubeconfig` and the storage `registry`. Periods are long, because the machine may be emulated.
 set -euo pipefail
 readonly ADDRESS=10.99.0.1 PODS=10.244.0.0/24 SOCKET=/run/test-containerd/containerd.sock
 

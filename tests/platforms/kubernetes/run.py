@@ -65,7 +65,7 @@ def containers(pod: str) -> dict[str, Any]:
 
 
 def control_group(pod: str, container: str) -> str:
-    """Returns the folder of a container's control group, which is below that of its pod."""
+    """Returns the directory of a container's control group, which is below that of its pod."""
     identifier = containers(pod)[container]["containerID"].split("/")[-1]
     return on_machine(f"ls -d /sys/fs/cgroup/kubepods.slice/*/*/*{identifier}.scope")
 

@@ -64,8 +64,8 @@ struct Args {
     /// Time for which nodes keep content that nothing needs, in seconds; commands outlast it if it is at most four times the pause
     #[arg(long, default_value_t = 30)]
     sweep_s: u64,
-    /// Add PostgreSQL under pgbench to the writers in sessions, from this folder of its programs
-    #[arg(long, value_name = "FOLDER", conflicts_with = "containers")]
+    /// Add PostgreSQL under pgbench to the writers in sessions, from this directory of its programs
+    #[arg(long, value_name = "DIR", conflicts_with = "containers")]
     postgres: Option<PathBuf>,
     /// Additional option for every node (repeatable)
     #[arg(long, allow_hyphen_values = true)]
@@ -79,7 +79,7 @@ struct Args {
     /// Write the report to this file, as JSON
     #[arg(long)]
     json: Option<PathBuf>,
-    /// Keep the data folders and logs of the nodes
+    /// Keep the data directories and logs of the nodes
     #[arg(long)]
     keep: bool,
     /// Print the fault plan and exit

@@ -163,9 +163,9 @@ impl<'a> Caller<'a> {
         Some(self.send(request.key(key).body(body)).await?.json())
     }
 
-    /// Creates a session with a machine. Returns its path.
+    /// Creates a session with a host. Returns its path.
     pub(super) async fn session(self, key: &str, files: &[Value]) -> Option<String> {
-        // A new cluster refuses `disk_mb` until its sessions have machines.
+        // A new cluster refuses `disk_mb` until its sessions have hosts.
         let body = json!({ "language": "bash", "files": files, "limits": { "disk_mb": 512 } });
         Some(path_of(&self.post("/v1/sessions", key, &body).await?["id"]))
     }
@@ -178,7 +178,7 @@ impl<'a> Caller<'a> {
 
     /// Runs a command that may act twice, until no fault keeps it from ending and being saved.
     pub(super) async fn insist(self, session: &str, command: &str) -> Option<Value> {
-        // The machine may be busy.
+        // The host may be busy.
         let body = json!({ "command": command, "limits": { "wall_ms": 180_000 } });
         let mut since = Instant::now();
         loop {

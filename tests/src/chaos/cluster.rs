@@ -1,7 +1,7 @@
 //! The cluster under test: its nodes, the network between them, and the nodes that a fault has
 //! reserved.
 //!
-//! A place is a fixed position in the cluster with its ports and its folder. It is numbered like
+//! A place is a fixed position in the cluster with its ports and its directory. It is numbered like
 //! its first node. A node that replaces another one gets a new id in the same place.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +24,7 @@ use crate::proxy::Network;
 use crate::shim::Shim;
 use crate::{LONG, eventually, ports, say, settle};
 
-/// Part of the folder's name of a node that was restored from a backup. It is another cluster, so its
+/// Part of the directory's name of a node that was restored from a backup. It is another cluster, so its
 /// executions do not count.
 pub(super) const TWIN: &str = "restored-twin-";
 /// Free space that a node finds on a disk without a fault, in MiB.
@@ -101,7 +101,7 @@ pub struct ChaosCluster {
     /// End of the last pause in each place.
     resumed: Mutex<BTreeMap<u64, Instant>>,
     peers: BTreeMap<u64, u16>,
-    folder: Option<TempDir>,
+    directory: Option<TempDir>,
     is_kept: AtomicBool,
 }
 
@@ -111,10 +111,10 @@ impl ChaosCluster {
     /// # Panics
     /// Panics if it does not become ready.
     pub async fn start(shape: &Shape, history: Arc<History>) -> Arc<Self> {
-        let folder = tempfile::Builder::new()
+        let directory = tempfile::Builder::new()
             .prefix("quorun-chaos-")
             .tempdir()
-            .expect("a folder for the nodes");
+            .expect("a directory for the nodes");
         let first = ports::free(2 * shape.nodes, &[]);
         let peers: BTreeMap<u64, u16> = (0..shape.nodes)
             .map(|n| (u64::from(n) + 1, first + shape.nodes + n))
@@ -134,15 +134,18 @@ impl ChaosCluster {
                 "--dial-override".to_owned(),
                 network.dial_override(id, &peers),
                 format!("--label={}", label_of(id)),
-                format!("--free-mb-file={}", free_path(folder.path(), id).display()),
+                format!(
+                    "--free-mb-file={}",
+                    free_path(directory.path(), id).display()
+                ),
             ]);
-            let data = folder.path().join(format!("node{id}"));
-            let shim = Shim::new(&folder.path().join(format!("node{id}.shim")), &data);
+            let data = directory.path().join(format!("node{id}"));
+            let shim = Shim::new(&directory.path().join(format!("node{id}.shim")), &data);
             let mut env = shape.env.clone();
             env.extend(shim.env());
             shims.insert(id, shim);
             if shape.executor == Executor::Docker {
-                let engine = EngineProxy::new(&folder.path().join(format!("engine{id}.sock")));
+                let engine = EngineProxy::new(&directory.path().join(format!("engine{id}.sock")));
                 env.push(engine.env());
                 engines.insert(id, engine);
             }
@@ -160,7 +163,7 @@ impl ChaosCluster {
                 env,
                 token: None,
             };
-            let node = Node::new(settings, log_path(folder.path(), id));
+            let node = Node::new(settings, log_path(directory.path(), id));
             clients.insert(id, node.client().clone());
             nodes.insert(id, Mutex::new(node));
         }
@@ -177,7 +180,7 @@ impl ChaosCluster {
             resumed: Mutex::default(),
             node_ids: Mutex::new(peers.keys().map(|id| (*id, vec![*id])).collect()),
             peers,
-            folder: Some(folder),
+            directory: Some(directory),
             is_kept: AtomicBool::new(std::env::var_os("QUORUN_KEEP").is_some()),
         });
         for id in cluster.ids() {
@@ -214,19 +217,19 @@ impl ChaosCluster {
         cluster
     }
 
-    /// Returns the folder with the nodes' data and logs.
+    /// Returns the directory with the nodes' data and logs.
     ///
     /// # Panics
-    /// Never panics, because the folder exists as long as this value.
+    /// Never panics, because the directory exists as long as this value.
     #[must_use]
-    pub fn folder(&self) -> &Path {
-        self.folder.as_ref().expect("the folder").path()
+    pub fn directory(&self) -> &Path {
+        self.directory.as_ref().expect("the directory").path()
     }
 
     /// Returns the log file of a place.
     #[must_use]
     pub fn log_path(&self, place: u64) -> PathBuf {
-        log_path(self.folder(), place)
+        log_path(self.directory(), place)
     }
 
     /// Ends the pause of a node.
@@ -243,7 +246,7 @@ impl ChaosCluster {
         resumed.get(&place).copied()
     }
 
-    /// Keeps the folder when this value is dropped.
+    /// Keeps the directory when this value is dropped.
     pub fn keep(&self) {
         self.is_kept.store(true, Ordering::Relaxed);
     }
@@ -271,7 +274,7 @@ impl ChaosCluster {
     /// Sets the free space that a node finds on its disk, in MiB.
     pub(super) fn set_free_mb(&self, place: u64, free_mb: u64) {
         // The node must never read half a file.
-        let path = free_path(self.folder(), place);
+        let path = free_path(self.directory(), place);
         let fresh = path.with_extension("new");
         std::fs::write(&fresh, free_mb.to_string()).expect("write the free space");
         std::fs::rename(fresh, path).expect("replace the free space");
@@ -311,7 +314,7 @@ impl ChaosCluster {
     }
 
     /// Replaces the node of a place, which is permanently down, with a new one that has an empty
-    /// folder. Returns the new node's id once it is ready and votes.
+    /// directory. Returns the new node's id once it is ready and votes.
     ///
     /// # Errors
     /// Returns an error if the new node does not get that far in time.
@@ -597,7 +600,7 @@ impl ChaosCluster {
         }
     }
 
-    /// Copies a node's folder, to be restored later.
+    /// Copies a node's directory, to be restored later.
     ///
     /// # Panics
     /// Panics if it cannot be copied.
@@ -605,20 +608,20 @@ impl ChaosCluster {
     pub fn copy_of(&self, id: u64) -> TempDir {
         let copy = tempfile::Builder::new()
             .prefix("copy-")
-            .tempdir_in(self.folder())
-            .expect("a folder for a copy");
-        copy_all(self.node(id).data(), copy.path()).expect("copy a node's folder");
+            .tempdir_in(self.directory())
+            .expect("a directory for a copy");
+        copy_all(self.node(id).data(), copy.path()).expect("copy a node's directory");
         copy
     }
 
-    /// Restores a copy of a node's folder.
+    /// Restores a copy of a node's directory.
     ///
     /// # Panics
     /// Panics if it cannot be put back.
     pub fn put_back(&self, id: u64, copy: &TempDir) {
         let data = self.node(id).data().to_owned();
-        std::fs::remove_dir_all(&data).expect("remove a node's folder");
-        copy_all(copy.path(), &data).expect("put a node's folder back");
+        std::fs::remove_dir_all(&data).expect("remove a node's directory");
+        copy_all(copy.path(), &data).expect("put a node's directory back");
     }
 }
 
@@ -634,13 +637,13 @@ impl Drop for ChaosCluster {
         self.engines.clear();
         drop(self.sweep.take());
 
-        let Some(folder) = self.folder.take() else {
+        let Some(directory) = self.directory.take() else {
             return;
         };
-        let path = folder.keep();
+        let path = directory.keep();
         if *self.is_kept.get_mut() {
             return say(&format!(
-                "the nodes' folders and logs are in {}",
+                "the nodes' directories and logs are in {}",
                 path.display()
             ));
         }
@@ -656,15 +659,15 @@ impl Drop for ChaosCluster {
     }
 }
 
-fn free_path(folder: &Path, place: u64) -> PathBuf {
-    folder.join(format!("node{place}.free"))
+fn free_path(directory: &Path, place: u64) -> PathBuf {
+    directory.join(format!("node{place}.free"))
 }
 
-fn log_path(folder: &Path, place: u64) -> PathBuf {
-    folder.join(format!("node{place}.log"))
+fn log_path(directory: &Path, place: u64) -> PathBuf {
+    directory.join(format!("node{place}.log"))
 }
 
-/// Copies a folder without the files that jobs left in their sandboxes.
+/// Copies a directory without the files that jobs left in their sandboxes.
 pub fn copy_all(from: &Path, to: &Path) -> std::io::Result<()> {
     std::fs::create_dir_all(to)?;
     for entry in std::fs::read_dir(from)? {

@@ -33,7 +33,7 @@ pub(super) async fn run(caller: Caller<'_>, mut random: fastrand::Rng) -> Option
 }
 
 async fn session(caller: Caller<'_>, name: &str, random: &mut fastrand::Rng) -> Option<usize> {
-    // A new cluster refuses `disk_mb` until its sessions have machines.
+    // A new cluster refuses `disk_mb` until its sessions have containers.
     let body = json!({ "language": "bash", "limits": { "disk_mb": 64 } });
     let created = caller.post("/v1/sessions", name, &body).await?;
     let session = Session::open(caller, &created, BTreeSet::new()).await?;

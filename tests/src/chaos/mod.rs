@@ -84,7 +84,7 @@ pub struct Settings {
     pub long: bool,
     /// Time for which nodes keep content that nothing needs, in seconds.
     pub sweep_s: u64,
-    /// Folder with the programs of PostgreSQL, which is then among the writers in sessions.
+    /// Directory with the programs of PostgreSQL, which is then among the writers in sessions.
     pub postgres: Option<PathBuf>,
     /// Additional options for every node.
     pub args: Vec<String>,
@@ -92,7 +92,7 @@ pub struct Settings {
     pub env: Vec<(String, String)>,
     /// Invariants whose violation ends the run immediately.
     pub until: Vec<String>,
-    /// Keeps the folders and logs of the nodes.
+    /// Keeps the directories and logs of the nodes.
     pub keep: bool,
 }
 
@@ -162,7 +162,7 @@ pub async fn run(settings: &Settings) -> Report {
     let execution_log = if cluster.has_sandboxes() {
         PathBuf::from("/dev/null")
     } else {
-        cluster.folder().join("executions")
+        cluster.directory().join("executions")
     };
     std::fs::write(&execution_log, "").expect("the file that programs write to");
     let workload = Workload {

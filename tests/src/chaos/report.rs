@@ -143,7 +143,7 @@ impl Report {
         } = &self.settings;
         let postgres = postgres
             .as_ref()
-            .map(|folder| format!(" --postgres {}", folder.display()));
+            .map(|directory| format!(" --postgres {}", directory.display()));
         let mut names: Vec<_> = kinds.iter().map(|kind| kind.name()).collect();
         if names.is_empty() {
             names.push("none");

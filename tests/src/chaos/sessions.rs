@@ -75,7 +75,7 @@ impl Clients<'_> {
         let body = json!({
             "files": [{ "name": "last", "content": NO_NAME }],
             "ttl_s": TTL_S,
-            // The machine may be busy.
+            // The host may be busy.
             "limits": { "cpu_ms": 20_000, "wall_ms": 60_000 },
         });
         let created = self.0.post("/v1/sessions", &name, &body);

@@ -178,8 +178,8 @@ fn build() -> Result<PathBuf, String> {
 /// Executes one run in its own process, because the program under test is a setting of the process.
 /// Returns the report.
 fn run(scenario: &Scenario, bug: Option<&str>, program: &Path) -> Result<Value, String> {
-    let folder = tempfile::tempdir().map_err(|error| error.to_string())?;
-    let json = folder.path().join("report.json");
+    let directory = tempfile::tempdir().map_err(|error| error.to_string())?;
+    let json = directory.path().join("report.json");
     let own = std::env::current_exe().map_err(|error| error.to_string())?;
     let mut command = Command::new(&own);
     command

@@ -173,7 +173,7 @@ pub fn body(name: &str, program: Program, execution_log: &Path) -> Value {
     let limits = if program == Program::Endless {
         json!({ "cpu_ms": 300, "wall_ms": 60_000 })
     } else {
-        // The highest limits that the API accepts, because the machine may be busy.
+        // The highest limits that the API accepts, because the host may be busy.
         json!({ "cpu_ms": 20_000, "wall_ms": 60_000 })
     };
     json!({
@@ -254,7 +254,7 @@ pub(super) fn was_lost(shown: &Value) -> bool {
     has_given_up(shown) || shown["verdict"] == "internal_error" && is_interrupted
 }
 
-/// Returns whether a run has ended with its machine: that was lost, given up, or stopped in order.
+/// Returns whether a run has ended with its host: that was lost, given up, or stopped in order.
 pub(super) fn was_cut_short(shown: &Value) -> bool {
     const SIGTERM: i32 = 15;
     was_lost(shown)

@@ -3,9 +3,9 @@
 //! It is the test program, started again. It ends when no test has a lease and either the run has
 //! ended or [`IDLE`] has passed. It also ends if a node has, so that later tests get a new cluster.
 //!
-//! Its parent is a janitor, which owns the temporary folder. If the keeper is killed, the nodes stop
+//! Its parent is a janitor, which owns the temporary directory. If the keeper is killed, the nodes stop
 //! because their input closes, and the janitor then removes their data. If the janitor is killed,
-//! the keeper removes the folder.
+//! the keeper removes the directory.
 
 use std::fs::File;
 use std::io;
@@ -72,7 +72,7 @@ pub fn run_child() -> bool {
         Ok("janitor") => clean_up_after_keeper(),
         Ok("keeper") => {
             quorun_harness::block_on(LocalSet::new().run_until(keep()));
-            // It is empty, unless the nodes' folders are to be kept.
+            // It is empty, unless the nodes' directories are to be kept.
             let _ = std::fs::remove_dir(std::env::temp_dir());
         }
         _ => return false,
@@ -83,12 +83,14 @@ pub fn run_child() -> bool {
 fn clean_up_after_keeper() {
     // The nodes of a killed keeper become children of this process.
     set_child_subreaper(Some(getpid())).expect("adopt orphans");
-    let folder = tempfile::Builder::new()
+    let directory = tempfile::Builder::new()
         .prefix("shared-")
         .disable_cleanup(std::env::var_os("QUORUN_KEEP").is_some())
         .tempdir()
-        .expect("a folder for the keeper");
-    let keeper = own_program("keeper").env("TMPDIR", folder.path()).spawn();
+        .expect("a directory for the keeper");
+    let keeper = own_program("keeper")
+        .env("TMPDIR", directory.path())
+        .spawn();
     let keeper = Pid::from_child(&keeper.expect("start the keeper"));
     while wait(WaitOptions::empty()).is_ok_and(|ended| ended.is_some_and(|(pid, _)| pid != keeper))
     {
@@ -168,7 +170,7 @@ async fn start_cluster(tokens: &Tokens, is_docker: bool) -> Cluster {
     Cluster::start(plan).await
 }
 
-/// Writes the standard languages with long time limits for their compilers, because the machine may
+/// Writes the standard languages with long time limits for their compilers, because the host may
 /// be busy.
 fn write_patient_languages(path: &Path) {
     let file = include_str!("../../../sandbox/image/languages.toml");

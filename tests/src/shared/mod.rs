@@ -40,7 +40,7 @@ impl SharedCluster {
         Self::with_processes().await
     }
 
-    /// Joins the cluster of processes in every profile, for programs that need files of this machine.
+    /// Joins the cluster of processes in every profile, for programs that need files of this host.
     pub async fn with_processes() -> Self {
         Self::of(Executor::Process).await
     }

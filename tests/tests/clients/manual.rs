@@ -38,9 +38,9 @@ const PAGES: [&str; 18] = [
 ];
 /// Reference page whose examples need a cluster with tokens.
 const AUTHENTICATION: &str = "docs/reference/authentication.md";
-/// Folder whose pages are all run.
+/// Directory whose pages are all run.
 const GUIDES: &str = "docs/guides";
-/// Script that writes the guides of the last release into a folder.
+/// Script that writes the guides of the last release into a directory.
 const RELEASED_GUIDES: &str = "tests/scripts/released_guides.sh";
 /// Marks the rest of a section, or in the introduction the whole guide.
 const NEEDS_DOCKER: &str = "**Needs Docker:**";
@@ -73,12 +73,12 @@ fn repository(file: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(file)
 }
 
-/// Returns the pages in a folder of the repository and below it.
-fn pages(folder: &str) -> BTreeSet<String> {
+/// Returns the pages in a directory of the repository and below it.
+fn pages(directory: &str) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
-    for entry in std::fs::read_dir(repository(folder)).expect("a folder") {
+    for entry in std::fs::read_dir(repository(directory)).expect("a directory") {
         let entry = entry.expect("an entry");
-        let path = format!("{folder}/{}", entry.file_name().to_string_lossy());
+        let path = format!("{directory}/{}", entry.file_name().to_string_lossy());
         if entry.path().is_dir() {
             found.extend(pages(&path));
         } else if Path::new(&path).extension() == Some("md".as_ref()) {
@@ -158,18 +158,18 @@ fn continue_with(found: &mut [Example], line: &str, open: &mut bool) {
 
 /// Runs all commands in one shell, in order. Returns the output and exit code of each.
 async fn run(examples: &[Example], url: &str) -> Vec<(String, i32)> {
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     let mut script = String::new();
     for Example { command, .. } in examples {
         let _ = writeln!(script, "{command}printf '{MARK}%s{MARK}' $?");
     }
-    let file = folder.path().join("script");
+    let file = directory.path().join("script");
     std::fs::write(&file, script).expect("write");
     let path = std::env::var("PATH").unwrap_or_default();
-    let beside = program::quorun().parent().expect("a folder").display();
+    let beside = program::quorun().parent().expect("a directory").display();
     let child = tokio::process::Command::new("bash")
         .arg(&file)
-        .current_dir(folder.path())
+        .current_dir(directory.path())
         .env("PATH", format!("{beside}:{path}"))
         .env("QUORUN", url)
         .stdin(Stdio::null())
@@ -494,10 +494,10 @@ fn transcript(page: &str) -> Vec<(String, String)> {
 #[test(long, needs = released_guides("--available"))]
 async fn guides_of_the_last_release_still_work() {
     require_tools();
-    let folder = tempfile::tempdir().expect("a folder");
-    let folder = folder.path().to_str().expect("a path");
-    released_guides(folder).unwrap_or_else(|complaint| panic!("{complaint}"));
-    let guides = pages(folder);
+    let directory = tempfile::tempdir().expect("a directory");
+    let directory = directory.path().to_str().expect("a path");
+    released_guides(directory).unwrap_or_else(|complaint| panic!("{complaint}"));
+    let guides = pages(directory);
     assert!(!guides.is_empty(), "the guides are not found");
 
     let current = Vec::from_iter(pages(GUIDES).iter().map(|guide| transcript(guide)));

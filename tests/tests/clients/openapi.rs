@@ -80,7 +80,7 @@ async fn give_work_again(admin: &Client) {
 #[test(long)]
 async fn schemathesis_finds_nothing() {
     let python = Python::find();
-    let folder = TempDir::new().expect("a folder");
+    let directory = TempDir::new().expect("a directory");
     let file = Tokens::new();
     let tokens = [
         file.draw("root", "admin", &[]),
@@ -98,8 +98,8 @@ async fn schemathesis_finds_nothing() {
     for (n, token) in tokens.iter().enumerate().step_by(by_profile(2, 1)) {
         let mut command = python.command(&["-m", "schemathesis.cli"]);
         command
-            // Schemathesis stores its findings in the current folder.
-            .current_dir(folder.path())
+            // Schemathesis stores its findings in the current directory.
+            .current_dir(directory.path())
             .env("SCHEMATHESIS_HOOKS", Python::scripts().join("hooks.py"))
             .arg("--config-file")
             .arg(Python::scripts().join("schemathesis.toml"))
@@ -134,7 +134,7 @@ async fn schemathesis_finds_nothing() {
 #[test]
 async fn a_generated_client_runs_jobs() {
     let python = Python::find();
-    let folder = TempDir::new().expect("a folder");
+    let directory = TempDir::new().expect("a directory");
     let tokens = Tokens::new();
     let token = tokens.draw("course", "submit", &[]);
     let cluster = Cluster::start(tokens.plan().nodes(1)).await;
@@ -143,7 +143,7 @@ async fn a_generated_client_runs_jobs() {
     generator
         .args(["--meta", "none", "--url", &format!("{url}/openapi.json")])
         .arg("--output-path")
-        .arg(folder.path().join("quorun_client"));
+        .arg(directory.path().join("quorun_client"));
     let said = done(generator, "openapi-python-client").await.stderr;
     let said = String::from_utf8_lossy(&said);
     // A program can be sent as text or as bytes, and the generator only supports bytes. It does not know
@@ -159,7 +159,7 @@ async fn a_generated_client_runs_jobs() {
     );
     let mut client = python.command(&[]);
     client
-        .env("PYTHONPATH", folder.path())
+        .env("PYTHONPATH", directory.path())
         .arg(Python::scripts().join("openapi_client.py"))
         .args([url, &token]);
     let output = done(client, "the client").await;
@@ -180,11 +180,11 @@ async fn typescript_example_compiles_and_runs() {
     assert_eq!(example.matches("http://127.0.0.1:8080").count(), 1);
     let example = example.replace("http://127.0.0.1:8080", url);
 
-    let folder = TempDir::new().expect("a folder");
-    typescript.lay_out(folder.path());
+    let directory = TempDir::new().expect("a directory");
+    typescript.lay_out(directory.path());
     let document = format!("{url}/openapi.json");
     let mut generator = typescript.command("openapi-typescript", &[&document, "-o", "quorun.ts"]);
-    generator.current_dir(folder.path());
+    generator.current_dir(directory.path());
     done(generator, "openapi-typescript").await;
     // The compiler rejects what the document does not define.
     let mistakes = [
@@ -193,7 +193,7 @@ async fn typescript_example_compiles_and_runs() {
         ("job.verdict", "job.judgement"),
         ("\"/v1/jobs\"", "\"/v1/job\""),
     ];
-    let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text);
+    let write = |name: &str, text: &str| std::fs::write(directory.path().join(name), text);
     write("example.ts", &example).expect("write");
     for (n, (right, wrong)) in mistakes.iter().enumerate() {
         let changed = example.replace(right, wrong);
@@ -207,7 +207,7 @@ async fn typescript_example_compiles_and_runs() {
     let mut compiler = typescript.command("tsc", &options);
     // The declarations of Node.js take longer to check than the example.
     compiler.args(by_profile(Some("--skipLibCheck"), None));
-    compiler.current_dir(folder.path());
+    compiler.current_dir(directory.path());
     let output = compiler.output().expect("tsc");
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(!said.contains("example.ts"), "{said}");
@@ -217,7 +217,7 @@ async fn typescript_example_compiles_and_runs() {
     }
     let mut client = Command::new("node");
     client
-        .arg(folder.path().join("made/example.js"))
+        .arg(directory.path().join("made/example.js"))
         .env("QUORUN_TOKEN", &token);
     let output = done(client, "the client").await;
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -225,7 +225,7 @@ async fn typescript_example_compiles_and_runs() {
     // The same with an invalid token: the error has its type.
     let mut stranger = Command::new("node");
     stranger
-        .arg(folder.path().join("made/example.js"))
+        .arg(directory.path().join("made/example.js"))
         .env("QUORUN_TOKEN", "quorun_unknown");
     let output = stranger.output().expect("node");
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -357,8 +357,8 @@ async fn job_answers_match_openapi_schema() {
     ));
     let seen: std::collections::BTreeSet<_> = answers.iter().map(|answer| answer.0).collect();
     assert_eq!(seen.len(), 22, "{seen:?}");
-    let folder = TempDir::new().expect("a folder");
-    let file = folder.path().join("answers.json");
+    let directory = TempDir::new().expect("a directory");
+    let file = directory.path().join("answers.json");
     std::fs::write(&file, json!(answers).to_string()).expect("write the answers");
     let mut validator = python.command(&[]);
     validator

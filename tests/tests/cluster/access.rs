@@ -815,7 +815,7 @@ async fn tls_serves_newest_certificate() {
     let tokens = Tokens::new();
     let admin = tokens.draw("root", "admin", &[]);
     // The harness checks readiness without TLS, so this node is started directly.
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     let port = quorun_tests::ports::free(2, &[]);
     let settings = quorun_tests::node::Settings {
         id: 1,
@@ -825,7 +825,7 @@ async fn tls_serves_newest_certificate() {
         cluster: "tls".to_owned(),
         executor: Executor::Process,
         slots: 1,
-        data: folder.path().join("data"),
+        data: directory.path().join("data"),
         program: None,
         args: vec![
             option("tls-cert", &cert),
@@ -835,7 +835,7 @@ async fn tls_serves_newest_certificate() {
         env: Vec::new(),
         token: None,
     };
-    let mut node = quorun_tests::Node::new(settings, folder.path().join("log"));
+    let mut node = quorun_tests::Node::new(settings, directory.path().join("log"));
     node.start();
     let run = |args: &[&str]| {
         let output = program::command()
@@ -863,13 +863,13 @@ async fn tls_serves_newest_certificate() {
     let ports = quorun_tests::ports::free(2, &[]);
     let mut settings = node.settings().clone();
     settings.http = ports;
-    settings.data = folder.path().join("joining");
+    settings.data = directory.path().join("joining");
     settings.join = Some(quorun_tests::node::Join {
         urls: format!("https://localhost:{port}"),
         peer: ports + 1,
     });
     settings.env = vec![("QUORUN_TOKEN".to_owned(), admin.clone())];
-    let mut joining = quorun_tests::Node::new(settings, folder.path().join("joining.log"));
+    let mut joining = quorun_tests::Node::new(settings, directory.path().join("joining.log"));
     for logged in ["--ca-file for a private CA", "admitted id="] {
         joining.start();
         eventually(logged, async || {
@@ -885,7 +885,7 @@ async fn tls_serves_newest_certificate() {
             .push(option("ca-file", &ca.path("ca.pem")));
     }
 
-    let program = folder.path().join("hello.sh");
+    let program = directory.path().join("hello.sh");
     std::fs::write(&program, "echo over TLS").expect("write");
     let (ran, said) = run(&["run", &program.display().to_string()]);
     assert!(ran && said.contains("over TLS"), "{said}");

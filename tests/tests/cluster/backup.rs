@@ -1,4 +1,4 @@
-//! Backup of a running cluster, and recovery from the backup or from the folder of the only node
+//! Backup of a running cluster, and recovery from the backup or from the directory of the only node
 //! left.
 
 mod salvage;
@@ -18,11 +18,11 @@ use tokio::process::Command;
 
 use crate::cluster::files::{content, has, put, sha256};
 
-fn folder() -> TempDir {
+fn directory() -> TempDir {
     tempfile::Builder::new()
         .prefix("quorun-backup-")
         .tempdir()
-        .expect("a folder")
+        .expect("a directory")
 }
 
 async fn quorun(arguments: &[&str]) -> Output {
@@ -68,7 +68,7 @@ async fn save(client: &Client, file: &Path) {
     succeeds(&["cluster", "backup", text(file), "--url", client.url()]).await;
 }
 
-/// Moves the folders of all nodes away, creates new ones from `source`, and starts the nodes with
+/// Moves the directories of all nodes away, creates new ones from `source`, and starts the nodes with
 /// them.
 pub(crate) async fn restore(cluster: &mut Cluster, source: &Path, old: &Path) {
     restore_with(cluster, source, old, &[]).await;
@@ -85,7 +85,8 @@ async fn restore_with(
     cluster.kill_all();
     for node in cluster.nodes() {
         if node.data().exists() {
-            fs::rename(node.data(), old.join(format!("node{}", node.id()))).expect("move a folder");
+            fs::rename(node.data(), old.join(format!("node{}", node.id())))
+                .expect("move a directory");
         }
     }
     for node in cluster.nodes() {
@@ -106,10 +107,10 @@ async fn restore_with(
     printed
 }
 
-/// Returns the files of a folder with their contents.
-fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+/// Returns the files of a directory with their contents.
+fn contents(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
-    for entry in fs::read_dir(folder).expect("a folder") {
+    for entry in fs::read_dir(directory).expect("a directory") {
         let path = entry.expect("an entry").path();
         if path.is_dir() {
             found.extend(contents(&path));
@@ -132,7 +133,7 @@ async fn keyed(client: &Client, key: &str) -> String {
 async fn backup_under_load_begins_a_new_cluster() {
     let plan = Plan::new(Executor::Process).arg("--callback-allow-private");
     let mut cluster = Cluster::start(plan).await;
-    let files = folder();
+    let files = directory();
     let recorder = ExecutionRecorder::new();
     let leader = cluster.leader().await;
     let follower = if leader == 1 { 2 } else { 1 };
@@ -199,9 +200,9 @@ async fn backup_under_load_begins_a_new_cluster() {
 }
 
 #[test]
-async fn cluster_recovers_from_one_folder() {
+async fn cluster_recovers_from_one_directory() {
     let mut cluster = Cluster::of_processes().await;
-    let files = folder();
+    let files = directory();
     let mut finished = Vec::new();
     for _ in 0..4 {
         let job = json!({ "language": "bash", "source": "echo kept" });
@@ -213,14 +214,17 @@ async fn cluster_recovers_from_one_folder() {
     let (survivor, cut_off) = (files.path().join("survivor"), files.path().join("cut-off"));
     for node in cluster.nodes() {
         match node.id() {
-            1 => fs::remove_dir_all(node.data()).expect("lose a folder"),
-            2 => fs::rename(node.data(), &survivor).expect("move a folder"),
-            _ => fs::rename(node.data(), &cut_off).expect("move a folder"),
+            1 => fs::remove_dir_all(node.data()).expect("lose a directory"),
+            2 => fs::rename(node.data(), &survivor).expect("move a directory"),
+            _ => fs::rename(node.data(), &cut_off).expect("move a directory"),
         }
     }
     let before = contents(&survivor);
     restore(&mut cluster, &survivor, files.path()).await;
-    assert!(contents(&survivor) == before, "the old folder has changed");
+    assert!(
+        contents(&survivor) == before,
+        "the old directory has changed"
+    );
     cluster.settle().await;
     cluster.all_show(&finished).await;
     cluster.run_job_on_each_node().await;
@@ -229,8 +233,8 @@ async fn cluster_recovers_from_one_folder() {
     // the same.
     let old = cluster.node(3);
     old.kill();
-    fs::remove_dir_all(old.data()).expect("remove a folder");
-    fs::rename(&cut_off, old.data()).expect("put the old folder back");
+    fs::remove_dir_all(old.data()).expect("remove a directory");
+    fs::rename(&cut_off, old.data()).expect("put the old directory back");
     old.start();
     assert!(!old.ends().await.success());
     assert_eq!(cluster.join().await, 4);
@@ -240,7 +244,7 @@ async fn cluster_recovers_from_one_folder() {
 #[test]
 async fn files_and_problems_survive_with_the_jobs_that_need_them() {
     let mut cluster = Cluster::of_processes().await;
-    let folder = folder();
+    let directory = directory();
     let numbers = "7 ".repeat(1_000_000).into_bytes();
     let files = [content(1, 700_000), Vec::new(), numbers];
     for file in &files {
@@ -262,10 +266,10 @@ async fn files_and_problems_survive_with_the_jobs_that_need_them() {
     let job = json!({ "problem": "sum", "language": "python", "source": source });
     let waiting = cluster.client(3).submit(&job).await;
     assert_eq!(cluster.client(3).job(&waiting).await["state"], "queued");
-    let backup = folder.path().join("backup");
+    let backup = directory.path().join("backup");
     save(cluster.client(3), &backup).await;
 
-    restore(&mut cluster, &backup, folder.path()).await;
+    restore(&mut cluster, &backup, directory.path()).await;
     for client in cluster.clients() {
         for file in &files {
             has(client, file).await;
@@ -277,12 +281,12 @@ async fn files_and_problems_survive_with_the_jobs_that_need_them() {
     let listed = client.get("/v1/problems").await.expect(200);
     assert_eq!(listed["problems"][0]["title"], "Sum", "{listed}");
 
-    // The folder of a stopped node has the files, too.
+    // The directory of a stopped node has the files, too.
     cluster.kill_all();
-    let survivor = folder.path().join("survivor");
-    fs::rename(cluster.node(2).data(), &survivor).expect("move a folder");
-    let others = folder.path().join("others");
-    fs::create_dir(&others).expect("a folder");
+    let survivor = directory.path().join("survivor");
+    fs::rename(cluster.node(2).data(), &survivor).expect("move a directory");
+    let others = directory.path().join("others");
+    fs::create_dir(&others).expect("a directory");
     restore(&mut cluster, &survivor, &others).await;
     for file in &files {
         has(cluster.any(), file).await;
@@ -293,14 +297,14 @@ async fn files_and_problems_survive_with_the_jobs_that_need_them() {
 #[test]
 async fn file_that_is_lost_is_named_and_left_out_on_demand() {
     let mut cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
-    let folder = folder();
+    let directory = directory();
     let (kept, lost) = (content(1, 1_000), content(2, 300_000));
     for file in [&kept, &lost] {
         put(cluster.any(), file).await.expect(201);
     }
     let name = sha256(&lost);
     fs::remove_file(cluster.node(1).data().join("files").join(&name)).expect("lose a file");
-    let backup = folder.path().join("backup");
+    let backup = directory.path().join("backup");
     let url = cluster.any().url().to_owned();
     let command = ["cluster", "backup", text(&backup), "--url", &url];
     let said = fails(&command).await;
@@ -312,9 +316,9 @@ async fn file_that_is_lost_is_named_and_left_out_on_demand() {
 
     // A client that does not check the answer gets a backup that cannot be restored.
     let cut = cluster.any().get("/v1/cluster/backup").await;
-    let unchecked = folder.path().join("unchecked");
+    let unchecked = directory.path().join("unchecked");
     fs::write(&unchecked, &cut.body).expect("write a file");
-    let data = folder.path().join("data");
+    let data = directory.path().join("data");
     let said = fails(&restoring(&unchecked, &data)).await;
     assert!(said.contains("cut short") && said.contains(&name), "{said}");
     assert!(!data.exists());
@@ -331,7 +335,7 @@ async fn file_that_is_lost_is_named_and_left_out_on_demand() {
     assert!(output.status.success() && said.contains(&name), "{said}");
 
     // Without files, the ledger alone is restored.
-    fs::remove_dir_all(&data).expect("remove a folder");
+    fs::remove_dir_all(&data).expect("remove a directory");
     let more = ["--files=none", "--force"];
     let said = succeeds(&[&command[..], &more].concat()).await;
     assert!(said.contains(" 0 stored files"), "{said}");
@@ -341,14 +345,14 @@ async fn file_that_is_lost_is_named_and_left_out_on_demand() {
 
 #[test]
 async fn object_storage_keeps_the_files_unless_the_backup_shall_have_them() {
-    let storage = folder();
+    let storage = directory();
     let store = format!("--file-store=file://{}", text(storage.path()));
     let plan = Plan::new(Executor::Process).nodes(1).arg(store);
     let cluster = Cluster::start(plan).await;
     let file = content(3, 400_000);
     put(cluster.any(), &file).await.expect(201);
-    let folder = folder();
-    let backup = folder.path().join("backup");
+    let directory = directory();
+    let backup = directory.path().join("backup");
     let url = cluster.any().url().to_owned();
     let command = ["cluster", "backup", text(&backup), "--force", "--url", &url];
     let output = quorun(&command).await;
@@ -360,7 +364,7 @@ async fn object_storage_keeps_the_files_unless_the_backup_shall_have_them() {
     assert!(said.contains(text(storage.path())), "{said}");
 
     succeeds(&[&command[..], &["--files=all"]].concat()).await;
-    let data = folder.path().join("data");
+    let data = directory.path().join("data");
     let said = succeeds(&restoring(&backup, &data)).await;
     assert!(said.contains(" 1 stored files"), "{said}");
     let restored = fs::read(data.join("files").join(sha256(&file))).expect("the file");
@@ -401,7 +405,7 @@ async fn damaged_backup_is_refused_and_leaves_nothing() {
     let stored = content(4, 600_000);
     put(cluster.any(), &stored).await.expect(201);
     let stored = sha256(&stored);
-    let files = folder();
+    let files = directory();
     let good = files.path().join("good");
     save(cluster.any(), &good).await;
     let url = cluster.any().url().to_owned();
@@ -489,10 +493,10 @@ async fn damaged_backup_is_refused_and_leaves_nothing() {
     }
     let first_format = with("first", &ledger_of(&bytes));
     succeeds(&restoring(&first_format, &data)).await;
-    fs::remove_dir_all(&data).expect("remove a folder");
+    fs::remove_dir_all(&data).expect("remove a directory");
     let said = refused(&good, &["--id=2"]).await;
     assert!(!data.exists() && !said.is_empty(), "{said}");
-    fs::create_dir(&data).expect("a folder");
+    fs::create_dir(&data).expect("a directory");
     fs::write(data.join("mine"), "").expect("a file");
     let said = refused(&good, &[]).await;
     assert!(said.contains("not empty"), "{said}");
@@ -500,9 +504,9 @@ async fn damaged_backup_is_refused_and_leaves_nothing() {
 }
 
 #[test]
-async fn executor_node_joins_the_restored_cluster() {
+async fn worker_node_joins_the_restored_cluster() {
     let mut cluster = Cluster::start(Plan::new(Executor::Noop).nodes(1)).await;
-    let files = folder();
+    let files = directory();
     let mut settings = cluster.joining();
     settings
         .args

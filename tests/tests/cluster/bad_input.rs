@@ -350,14 +350,14 @@ async fn wrong_method_lists_allowed_ones() {
 
 /// Settings of nodes outside a cluster of the harness.
 struct Lone {
-    folder: TempDir,
+    directory: TempDir,
     first: u16,
 }
 
 impl Lone {
     fn new() -> Self {
         Self {
-            folder: tempfile::tempdir().expect("a folder"),
+            directory: tempfile::tempdir().expect("a directory"),
             first: ports::free(6, &[]),
         }
     }
@@ -373,7 +373,7 @@ impl Lone {
             cluster: "lone".to_owned(),
             executor: Executor::Process,
             slots: 1,
-            data: self.folder.path().join(format!("data{id}")),
+            data: self.directory.path().join(format!("data{id}")),
             args: Vec::new(),
             env: Vec::new(),
             token: None,
@@ -386,7 +386,7 @@ impl Lone {
     }
 
     fn start(&self, name: &str, settings: Settings) -> Node {
-        let mut node = Node::new(settings, self.folder.path().join(format!("{name}.log")));
+        let mut node = Node::new(settings, self.directory.path().join(format!("{name}.log")));
         node.start();
         node
     }
@@ -448,7 +448,7 @@ async fn invalid_configuration_exits_with_2() {
         let node = lone.start(&words.replace(['/', ' '], "_"), settings);
         refuses(node, 2, &[words]).await;
     }
-    let file = lone.folder.path().join("quorun.toml");
+    let file = lone.directory.path().join("quorun.toml");
     std::fs::write(&file, "slotz = 3\n").expect("write");
     let mut settings = lone.settings(1);
     settings.args = vec![format!("--config={}", file.display())];
@@ -464,7 +464,7 @@ async fn duplicate_node_id_is_detected() {
     answers(&mut first).await;
 
     let mut same_address = lone.settings(1);
-    same_address.data = lone.folder.path().join("second");
+    same_address.data = lone.directory.path().join("second");
     same_address.http = lone.first + 2;
     let peer = format!("127.0.0.1:{}", lone.first + 3);
     let node = lone.start("same-address", same_address.clone());
@@ -478,9 +478,9 @@ async fn duplicate_node_id_is_detected() {
     let node = lone.start("hidden", hidden);
     refuses(node, 1, &["two nodes were started with --id 1", &peer]).await;
 
-    let mut same_folder = lone.settings(1);
-    same_folder.http = lone.first + 2;
-    let node = lone.start("same-folder", same_folder);
+    let mut same_directory = lone.settings(1);
+    same_directory.http = lone.first + 2;
+    let node = lone.start("same-folder", same_directory);
     refuses(node, 1, &["in use by another process", "data1"]).await;
 
     assert!(first.ended().is_none(), "the first one goes on");
@@ -501,7 +501,7 @@ async fn node_with_other_peer_list_exits() {
     let third = format!("3=127.0.0.1:{}", lone.first + 5);
     let moved = format!("3=localhost:{}", lone.first + 5);
     wrong.peers = wrong.peers.replace(&third, &moved);
-    wrong.data = lone.folder.path().join("wrong");
+    wrong.data = lone.directory.path().join("wrong");
     let node = lone.start("wrong", wrong);
     refuses(
         node,
@@ -510,7 +510,7 @@ async fn node_with_other_peer_list_exits() {
     )
     .await;
     let mut named = lone.settings(3);
-    named.data = lone.folder.path().join("named");
+    named.data = lone.directory.path().join("named");
     named.cluster = "another".to_owned();
     let node = lone.start("named", named);
     refuses(node, 1, &["the peers refuse this node", "--cluster"]).await;
@@ -522,14 +522,14 @@ async fn node_with_other_peer_list_exits() {
 }
 
 #[test]
-async fn foreign_data_folder_is_refused() {
+async fn foreign_data_directory_is_refused() {
     let lone = Lone::new();
     let mut first = lone.start("first", lone.settings(1));
     answers(&mut first).await;
     first.stop().await;
     let files = |dir: &Path| {
         let text = std::fs::read_to_string(dir.join("identity.json"));
-        text.expect("the folder says whose it is")
+        text.expect("the directory says whose it is")
     };
     let before = files(first.data());
 

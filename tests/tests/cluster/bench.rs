@@ -12,30 +12,30 @@ use tokio::process::Command;
 /// A mix of all programs, so that each verdict occurs.
 const MIX: &str = "hello=8,lines=3,cpu=2,memory=1,random=4,endless=1,compile=1";
 
-async fn bench(arguments: &[&str], folder: &Path) -> Output {
+async fn bench(arguments: &[&str], directory: &Path) -> Output {
     let mut command = program::command();
     command
         .env("PATH", node::PATH)
-        .env("TMPDIR", folder)
+        .env("TMPDIR", directory)
         .arg("bench")
         .args(arguments)
-        .args(["--json".as_ref(), folder.join("bench.json").as_os_str()])
-        .args(["--html".as_ref(), folder.join("bench.html").as_os_str()])
+        .args(["--json".as_ref(), directory.join("bench.json").as_os_str()])
+        .args(["--html".as_ref(), directory.join("bench.html").as_os_str()])
         .stdin(Stdio::null());
     let mut command = Command::from(command);
     let output = command.kill_on_drop(true).output().await;
     output.expect("run quorun bench")
 }
 
-fn figures(folder: &Path) -> Value {
-    let text = std::fs::read_to_string(folder.join("bench.json")).expect("the figures");
+fn figures(directory: &Path) -> Value {
+    let text = std::fs::read_to_string(directory.join("bench.json")).expect("the figures");
     serde_json::from_str(&text).expect("figures in JSON")
 }
 
 /// Checks that all elements of the HTML report are closed in the right order, and that it loads
 /// nothing from elsewhere. Returns the page.
-fn page(folder: &Path) -> String {
-    let page = std::fs::read_to_string(folder.join("bench.html")).expect("the page");
+fn page(directory: &Path) -> String {
+    let page = std::fs::read_to_string(directory.join("bench.html")).expect("the page");
     let mut open = Vec::new();
     for part in page.split('<').skip(2) {
         let (tag, _) = part.split_once('>').expect("a tag that ends");
@@ -61,7 +61,7 @@ fn count(value: &Value) -> u64 {
 #[test]
 async fn mix_finishes_without_errors() {
     let cluster = Cluster::start(Plan::new(Executor::Process)).await;
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     let urls: Vec<_> = cluster
         .clients()
         .iter()
@@ -77,9 +77,9 @@ async fn mix_finishes_without_errors() {
         "--mix",
         MIX,
     ];
-    let output = bench(&[&urls[..], &closed].concat(), folder.path()).await;
+    let output = bench(&[&urls[..], &closed].concat(), directory.path()).await;
     assert!(output.status.success(), "{output:?}");
-    let body = figures(folder.path());
+    let body = figures(directory.path());
     assert_eq!(body["passed"], true);
     let jobs = &body["jobs"];
     assert_eq!(
@@ -111,7 +111,7 @@ async fn mix_finishes_without_errors() {
         .map(|second| count(&second["correct"]))
         .sum();
     assert_eq!(on_it, 40);
-    let page = page(folder.path());
+    let page = page(directory.path());
     for words in [
         "everything as it must be",
         "Throughput",
@@ -130,9 +130,9 @@ async fn mix_finishes_without_errors() {
         "--warmup=0s",
         "--mix=hello",
     ];
-    let output = bench(&[&urls[..], &open].concat(), folder.path()).await;
+    let output = bench(&[&urls[..], &open].concat(), directory.path()).await;
     assert!(output.status.success(), "{output:?}");
-    let body = figures(folder.path());
+    let body = figures(directory.path());
     let (jobs, late) = (&body["jobs"], &body["ms"]["late"]);
     let (sent, overflow) = (count(&jobs["sent"]), count(&jobs["overflow"]));
     assert_eq!(sent + overflow, 30, "{jobs}");
@@ -150,20 +150,20 @@ async fn mix_finishes_without_errors() {
 #[test]
 async fn wrong_answers_fail_the_run() {
     // A cluster that executes nothing prints nothing, so every answer is wrong.
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     let mut cluster = Cluster::start(Plan::new(Executor::Noop)).await;
     let url = format!("--url={}", cluster.any().url());
     let arguments = [&*url, "--jobs=3", "--warmup=0s", "--mix=hello"];
-    let output = bench(&arguments, folder.path()).await;
+    let output = bench(&arguments, directory.path()).await;
     assert_eq!(output.status.code(), Some(1));
-    let body = figures(folder.path());
+    let body = figures(directory.path());
     assert_eq!(
         (&body["passed"], count(&body["jobs"]["wrong"])),
         (&false.into(), 3)
     );
     let example = body["wrong_examples"][0].as_str().expect("an example");
     assert!(example.contains("it printed \"\""), "{example}");
-    assert!(page(folder.path()).contains("NOT as it must be"));
+    assert!(page(directory.path()).contains("NOT as it must be"));
     // The job and the log of such a node say so.
     let done = cluster
         .any()
@@ -175,9 +175,9 @@ async fn wrong_answers_fail_the_run() {
 
     // Measures submissions alone, with drained nodes, and reverts everything afterwards.
     let arguments = ["accept", &*url, "--jobs=50", "--clients=8", "--warmup=0s"];
-    let output = bench(&arguments, folder.path()).await;
+    let output = bench(&arguments, directory.path()).await;
     assert!(output.status.success(), "{output:?}");
-    let body = figures(folder.path());
+    let body = figures(directory.path());
     assert_eq!(
         count(&body["jobs"]["accepted_only"]),
         50,
@@ -247,18 +247,18 @@ async fn invalid_options_print_one_line() {
     }
 }
 
-/// Returns the path of an etcd that is installed on this machine.
+/// Returns the path of an etcd that is installed on this host.
 fn etcd() -> Result<PathBuf, String> {
     std::env::split_paths(node::PATH)
-        .map(|folder| folder.join("etcd"))
+        .map(|directory| directory.join("etcd"))
         .find(|program| program.is_file())
         .ok_or_else(|| "there is no etcd".to_owned())
 }
 
 /// Returns what a benchmark has left behind: files next to its report, and processes that refer to
-/// its folder.
-fn left_behind(folder: &Path) -> Vec<String> {
-    let files = std::fs::read_dir(folder).expect("the folder");
+/// its directory.
+fn left_behind(directory: &Path) -> Vec<String> {
+    let files = std::fs::read_dir(directory).expect("the directory");
     let mut left: Vec<_> = files
         .map(|file| file.expect("a file").file_name().display().to_string())
         .filter(|name| !name.starts_with("bench."))
@@ -267,7 +267,7 @@ fn left_behind(folder: &Path) -> Vec<String> {
         // Another process may exit while it is inspected.
         let line = std::fs::read(process.path().join("cmdline")).unwrap_or_default();
         let line = String::from_utf8_lossy(&line).replace('\0', " ");
-        if line.contains(&*folder.to_string_lossy()) {
+        if line.contains(&*directory.to_string_lossy()) {
             left.push(line);
         }
     }
@@ -280,12 +280,12 @@ const ROUND: [&str; 4] = ["accept", "--local", "--clients=8", "--warmup=0s"];
 #[test(needs = etcd())]
 async fn etcd_comparison_alternates_rounds() {
     let etcd = etcd().expect("etcd");
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     let etcd = format!("--etcd={}", etcd.display());
     let more = [&*etcd, "--rounds=2", "--jobs=60", "--etcd-connections=2"];
-    let output = bench(&[&ROUND[..], &more].concat(), folder.path()).await;
+    let output = bench(&[&ROUND[..], &more].concat(), directory.path()).await;
     assert!(output.status.success(), "{output:?}");
-    let body = figures(folder.path());
+    let body = figures(directory.path());
     assert_eq!(body["passed"], true);
     assert_eq!(count(&body["verified"]["accepted"]), 120, "{body}");
     assert_eq!(count(&body["verified"]["listed"]), 120, "{body}");
@@ -321,17 +321,17 @@ async fn etcd_comparison_alternates_rounds() {
         // So few jobs may take less than a clock tick of CPU time.
         assert!(figure("max") > 0.0 || name.ends_with("_us"), "{name}: {of}");
     }
-    let page = page(folder.path());
+    let page = page(directory.path());
     for words in ["everything as it must be", "accepted / puts", "round 2"] {
         assert!(page.contains(words), "{words}");
     }
-    assert_eq!(left_behind(folder.path()), [""; 0]);
+    assert_eq!(left_behind(directory.path()), [""; 0]);
 }
 
 #[test]
 async fn failed_etcd_start_shows_its_log() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let elsewhere = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
+    let elsewhere = tempfile::tempdir().expect("a directory");
     let program = elsewhere.path().join("etcd");
     let script = "#!/bin/sh\n\
         [ \"$1\" = --version ] && echo 'etcd Version: 3.9' && exit\n\
@@ -342,7 +342,7 @@ async fn failed_etcd_start_shows_its_log() {
     std::fs::set_permissions(&program, executable).expect("make it executable");
     let etcd = format!("--etcd={}", program.display());
     let more = [&*etcd, "--nodes=1", "--jobs=8"];
-    let output = bench(&[&ROUND[..], &more].concat(), folder.path()).await;
+    let output = bench(&[&ROUND[..], &more].concat(), directory.path()).await;
     assert_eq!(output.status.code(), Some(1));
     let said = String::from_utf8_lossy(&output.stderr);
     for words in [
@@ -351,16 +351,16 @@ async fn failed_etcd_start_shows_its_log() {
     ] {
         assert!(said.contains(words), "{words} is missing in:\n{said}");
     }
-    assert_eq!(left_behind(folder.path()), [""; 0]);
+    assert_eq!(left_behind(directory.path()), [""; 0]);
 }
 
 #[test]
 async fn rounds_of_submissions_need_no_etcd() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     let more = ["--rounds=2", "--nodes=1", "--jobs=20"];
-    let output = bench(&[&ROUND[..], &more].concat(), folder.path()).await;
+    let output = bench(&[&ROUND[..], &more].concat(), directory.path()).await;
     assert!(output.status.success(), "{output:?}");
-    let body = figures(folder.path());
+    let body = figures(directory.path());
     assert_eq!(count(&body["verified"]["accepted"]), 40, "{body}");
     let rounds = body["accept"]["per_second"]["rounds"].as_array();
     assert_eq!(rounds.map(Vec::len), Some(2), "{body}");
@@ -368,5 +368,5 @@ async fn rounds_of_submissions_need_no_etcd() {
         (&body["etcd"], &body["accept"]["p3_ratio"]),
         (&Value::Null, &Value::Null)
     );
-    assert_eq!(left_behind(folder.path()), [""; 0]);
+    assert_eq!(left_behind(directory.path()), [""; 0]);
 }

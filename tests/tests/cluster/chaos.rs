@@ -23,7 +23,7 @@ pub(crate) fn usual() -> Settings {
         executor: Executor::Process,
         kinds: FaultPlan::usual(Executor::Process),
         pause: Duration::from_millis(1500),
-        // The machine may be busy.
+        // The host may be busy.
         rate: 8.0,
         mix_rate: 2.0,
         jobs: u64::MAX,
@@ -110,7 +110,7 @@ async fn invariants_hold_on_native_nodes() {
     passes(&settings, &["git after a fork", "mmap after a backup"]).await;
 }
 
-/// Returns the folder in which Debian has the programs of PostgreSQL.
+/// Returns the directory in which Debian has the programs of PostgreSQL.
 fn postgres() -> Result<PathBuf, String> {
     long_run()?;
     // The server refuses root, which therefore starts it in a user namespace.
@@ -126,7 +126,7 @@ fn postgres() -> Result<PathBuf, String> {
         .flatten();
     versions
         .map(|version| version.path().join("bin"))
-        .find(|folder| folder.join("pg_amcheck").exists())
+        .find(|directory| directory.join("pg_amcheck").exists())
         .ok_or_else(|| "needs PostgreSQL 14 or newer: apt-get install postgresql".to_owned())
 }
 

@@ -18,7 +18,7 @@ struct Dev {
     child: Child,
     said: Arc<Mutex<Vec<String>>>,
     http: u16,
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
 }
 
 impl Dev {
@@ -31,12 +31,12 @@ impl Dev {
     }
 
     async fn start_at(http: u16, more: &[&str]) -> Self {
-        // The program creates its own temporary folder there.
-        let folder = tempfile::tempdir().expect("a folder");
+        // The program creates its own temporary directory there.
+        let directory = tempfile::tempdir().expect("a directory");
         let mut command = program::command();
         command
             .env("PATH", node::PATH)
-            .env("TMPDIR", folder.path())
+            .env("TMPDIR", directory.path())
             .envs([quorun_tests::cluster::ELECTION_MS])
             .args(["dev", "--executor", "process", "--nodes", "3"])
             .args(["--http", &http.to_string()])
@@ -60,7 +60,7 @@ impl Dev {
             child,
             said,
             http,
-            folder,
+            directory,
         }
     }
 
@@ -125,7 +125,7 @@ fn lives(pid: i32) -> bool {
 #[test]
 async fn temporary_cluster_has_another_id_than_a_kept_one() {
     let http = ports::free(3, &[PEERS_ABOVE]);
-    let data = tempfile::tempdir().expect("a folder");
+    let data = tempfile::tempdir().expect("a directory");
     let id_with = async |options: &[&str]| {
         let mut dev = Dev::start_at(http, options).await;
         let pids = dev.all_pids().await;
@@ -186,8 +186,8 @@ async fn dev_cluster_restarts_killed_node() {
     let status = dev.child.wait().await.expect("wait for it");
     assert!(status.success(), "{status}");
     dev.all_end(&after).await;
-    let left: Vec<_> = std::fs::read_dir(dev.folder.path())
-        .expect("its folder")
+    let left: Vec<_> = std::fs::read_dir(dev.directory.path())
+        .expect("its directory")
         .flatten()
         .map(|entry| entry.path())
         .collect();
@@ -250,10 +250,10 @@ async fn invalid_option_starts_no_node() {
         (&["--", "--id", "7"], "--id"),
         (&["--nodes", "9"], "--nodes 9"),
     ] {
-        let folder = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
         let mut command = program::command();
         command
-            .env("TMPDIR", folder.path())
+            .env("TMPDIR", directory.path())
             .args(["dev", "--executor", "process"])
             .args(wrong);
         let output = Command::from(command).output().await.expect("run quorun");
@@ -264,15 +264,15 @@ async fn invalid_option_starts_no_node() {
             "{wrong:?}: {said}"
         );
         assert_eq!(output.stdout, b"", "{output:?}");
-        let left = std::fs::read_dir(folder.path()).expect("its folder");
+        let left = std::fs::read_dir(directory.path()).expect("its directory");
         assert_eq!(left.count(), 0, "{wrong:?}");
     }
 }
 
 #[test]
 async fn missing_engine_points_to_native_executor() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let host = format!("unix://{}/none.sock", folder.path().display());
+    let directory = tempfile::tempdir().expect("a directory");
+    let host = format!("unix://{}/none.sock", directory.path().display());
     let mut command = Command::from(program::command());
     command.arg("dev").env("DOCKER_HOST", host);
 

@@ -150,7 +150,7 @@ async fn node_with_low_disk_takes_no_jobs() {
     cluster.settle().await;
 
     say(100);
-    let reason = "the disk of the data folder has only 100 MiB left";
+    let reason = "the disk of the data directory has only 100 MiB left";
     eventually(
         "the node is not ready and says why",
         async || match cluster.node(id).ready().await {

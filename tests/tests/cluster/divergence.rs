@@ -1,4 +1,4 @@
-//! After operator errors with data folders, two nodes never disagree silently. A node that cannot
+//! After operator errors with data directories, two nodes never disagree silently. A node that cannot
 //! agree exits and reports the reason.
 
 use std::path::{Path, PathBuf};
@@ -36,7 +36,7 @@ fn copy(from: &Path, to: &Path) {
     assert!(status.expect("start cp").success());
 }
 
-/// Copies the folder of a paused node, which is a consistent snapshot.
+/// Copies the directory of a paused node, which is a consistent snapshot.
 fn copy_of(cluster: &mut Cluster, id: u64) -> PathBuf {
     let data = cluster.node(id).data().to_owned();
     let copied = data.with_extension("copy");
@@ -71,7 +71,7 @@ async fn shows(cluster: &Cluster, id: u64, what: &str, is_so: impl Fn(&Value) ->
     .await
 }
 
-/// Returns three stopped nodes with copies of their folders from different times. Node 3 has the
+/// Returns three stopped nodes with copies of their directories from different times. Node 3 has the
 /// newest copy, with jobs that the others do not know.
 async fn with_copies(plan: Plan) -> Cluster {
     let mut cluster = Cluster::start(plan).await;
@@ -84,7 +84,7 @@ async fn with_copies(plan: Plan) -> Cluster {
     cluster.stop().await;
     for (id, copied) in &copies {
         let data = cluster.node(*id).data().to_owned();
-        std::fs::remove_dir_all(&data).expect("remove the folder");
+        std::fs::remove_dir_all(&data).expect("remove the directory");
         std::fs::rename(copied, &data).expect("put the copy back");
     }
     cluster
@@ -145,7 +145,7 @@ async fn empty_nodes_wait_for_node_with_data() {
     cluster.stop().await;
     for id in [2, 3] {
         let data = cluster.node(id).data().to_owned();
-        std::fs::remove_dir_all(data).expect("lose the folder");
+        std::fs::remove_dir_all(data).expect("lose the directory");
         cluster.node(id).start();
     }
     for id in [2, 3] {
@@ -173,7 +173,7 @@ async fn empty_nodes_wait_for_node_with_data() {
     cluster.node(1).stop().await;
     for id in [2, 3] {
         let data = cluster.node(id).data().to_owned();
-        std::fs::remove_dir_all(data).expect("remove the folder");
+        std::fs::remove_dir_all(data).expect("remove the directory");
     }
     cluster
         .node(2)

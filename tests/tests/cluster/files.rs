@@ -193,10 +193,10 @@ async fn wrong_uploads_leave_nothing() {
         .expect("send a half");
     drop(raw);
     client.get(&path(&whole)).await.problem(404, "unknown-file");
-    let folder = cluster.node(1).data().join("files");
+    let directory = cluster.node(1).data().join("files");
     eventually("nothing is left of the uploads", async || {
-        let left: Vec<_> = std::fs::read_dir(&folder)
-            .expect("the folder")
+        let left: Vec<_> = std::fs::read_dir(&directory)
+            .expect("the directory")
             .map(|entry| entry.expect("an entry").file_name())
             .collect();
         if left.is_empty() {
@@ -268,8 +268,8 @@ async fn files_survive_lost_nodes_and_reach_new_ones() {
 async fn node_gets_its_vote_with_all_files() {
     let mut cluster = Cluster::start(plan()).await;
     // A learner without room for files.
-    let folder = tempfile::tempdir().expect("a folder");
-    let free = folder.path().join("free");
+    let directory = tempfile::tempdir().expect("a directory");
+    let free = directory.path().join("free");
     std::fs::write(&free, "1000").expect("write");
     let mut settings = cluster.joining();
     let option = format!("--free-mb-file={}", free.display());
@@ -542,9 +542,9 @@ async fn jobs_refer_to_stored_files() {
 #[test]
 async fn uploads_need_room_on_a_majority() {
     let mut cluster = Cluster::start(plan()).await;
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     for id in [1, 2] {
-        let free = folder.path().join(id.to_string());
+        let free = directory.path().join(id.to_string());
         std::fs::write(&free, "1").expect("write");
         let option = format!("--free-mb-file={}", free.display());
         cluster.node(id).settings().args.push(option);
@@ -572,7 +572,7 @@ async fn uploads_need_room_on_a_majority() {
         .get(&path(&file))
         .await
         .problem(404, "unknown-file");
-    std::fs::write(folder.path().join("2"), "1000").expect("write");
+    std::fs::write(directory.path().join("2"), "1000").expect("write");
     eventually("there is room on two nodes", async || {
         let answer = put(cluster.client(3), &file).await;
         if answer.status == 201 {
@@ -589,14 +589,16 @@ async fn uploads_need_room_on_a_majority() {
 #[test]
 async fn command_line_stores_and_returns_files() {
     let cluster = Cluster::start(plan()).await;
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("data.bin");
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("data.bin");
     let whole = content(60, 2_500_000);
     std::fs::write(&file, &whole).expect("write");
     let file = file.display().to_string();
     let quorun = async |args: &[&str]| {
         let mut command = program::command();
-        command.env("PATH", node::PATH).env("HOME", folder.path());
+        command
+            .env("PATH", node::PATH)
+            .env("HOME", directory.path());
         command
             .arg("files")
             .args(args)
@@ -617,7 +619,7 @@ async fn command_line_stores_and_returns_files() {
     }
     let (_, said, errors) = quorun(&["get", &hash]).await;
     assert!(said == whole, "{errors}");
-    let copy = folder.path().join("copy").display().to_string();
+    let copy = directory.path().join("copy").display().to_string();
     let (code, _, errors) = quorun(&["get", &hash, "-o", &copy]).await;
     assert_eq!(code, Some(0), "{errors}");
     assert!(std::fs::read(&copy).expect("the copy") == whole);
@@ -645,9 +647,9 @@ async fn unreadable_file_is_named_in_the_status() {
     use std::os::unix::fs::PermissionsExt as _;
 
     // Root reads any file.
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     let as_user = "exec unshare --map-user=1234 --map-group=1234";
-    let behind = quorun_tests::toolchains::program_behind(as_user, folder.path());
+    let behind = quorun_tests::toolchains::program_behind(as_user, directory.path());
     let mut cluster = Cluster::start(plan().nodes(1).program(behind)).await;
     let client = cluster.any().clone();
     put(&client, b"only copy").await.expect(201);

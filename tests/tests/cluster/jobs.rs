@@ -41,7 +41,7 @@ fn job(language: &str, source: &str) -> Value {
     json!({ "language": language, "source": source })
 }
 
-/// Sets the limits of a job to the maximum, for a busy machine.
+/// Sets the limits of a job to the maximum, for a busy host.
 fn patient(mut job: Value) -> Value {
     job["limits"]["cpu_ms"] = 20_000.into();
     job["limits"]["wall_ms"] = 60_000.into();
@@ -782,9 +782,9 @@ fn text(bytes: &[u8]) -> String {
 async fn run_forwards_output_and_exit_code() {
     let cluster = Cluster::of_processes().await;
     let url = cluster.client(2).url();
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     let file = |name: &str, content: &str| {
-        let path = folder.path().join(name);
+        let path = directory.path().join(name);
         let mut file = std::fs::File::create(&path).expect("a file");
         file.write_all(content.as_bytes()).expect("write");
         path.display().to_string()

@@ -82,7 +82,7 @@ async fn nodes_join_and_five_of_them_vote() {
     cluster.settle().await;
     cluster.all_show(&[before]).await;
 
-    // Their folders contain the cluster's members, so the nodes that they joined through need not
+    // Their directories contain the cluster's members, so the nodes that they joined through need not
     // exist.
     for id in [4, 6] {
         cluster.node(id).kill();
@@ -294,8 +294,8 @@ async fn node_without_data_rejoins_as_new() {
     let log = cluster.node(broken).log();
     assert!(log.contains("has lost what was written to it"), "{log}");
 
-    // Follow the error message: move the folder away, and join from the same address.
-    std::fs::rename(&data, data.with_extension("damaged")).expect("move the folder away");
+    // Follow the error message: move the directory away, and join from the same address.
+    std::fs::rename(&data, data.with_extension("damaged")).expect("move the directory away");
     let mut settings = cluster.joining();
     let old = cluster.node(broken).settings().clone();
     let address = old
@@ -323,13 +323,13 @@ async fn node_without_data_rejoins_as_new() {
     assert_eq!(refused.status, 409, "{}", refused.text());
 }
 
-/// Copies a folder as a backup would.
+/// Copies a directory as a backup would.
 pub fn copy(from: &Path, to: &Path) {
     let status = Command::new("cp").arg("-a").args([from, to]).status();
     assert!(status.expect("start cp").success());
 }
 
-/// Asserts that a node refuses to start with its current folder, because other nodes know newer
+/// Asserts that a node refuses to start with its current directory, because other nodes know newer
 /// data of it.
 async fn is_refused(cluster: &mut Cluster, node: u64, words: &str) {
     cluster.node(node).start();
@@ -337,11 +337,11 @@ async fn is_refused(cluster: &mut Cluster, node: u64, words: &str) {
     let log = cluster.node(node).log();
     let last = log.lines().last().unwrap_or_default();
     assert!(last.contains(words), "{last}");
-    assert!(last.contains("move the data folder away"), "{last}");
+    assert!(last.contains("move the data directory away"), "{last}");
 }
 
 #[test]
-async fn outdated_data_folder_is_refused() {
+async fn outdated_data_directory_is_refused() {
     let mut cluster = Cluster::of_processes().await;
     let job = json!({ "language": "bash", "source": "true" });
     cluster.any().run(&job).await;
@@ -380,7 +380,7 @@ async fn outdated_data_folder_is_refused() {
     .await;
     cluster.node(node).kill();
     let right = data.with_extension("right");
-    std::fs::rename(&data, &right).expect("move the folder away");
+    std::fs::rename(&data, &right).expect("move the directory away");
 
     copy(&old, &data);
     is_refused(&mut cluster, node, "knows of start").await;
@@ -388,15 +388,15 @@ async fn outdated_data_folder_is_refused() {
     copy(&backup, &data);
     is_refused(&mut cluster, node, "its log ends after").await;
     std::fs::remove_dir_all(&data).expect("remove the copy");
-    // An empty folder for an existing id.
+    // An empty directory for an existing id.
     is_refused(&mut cluster, node, "knows of start").await;
-    std::fs::remove_dir_all(&data).expect("remove the empty folder");
+    std::fs::remove_dir_all(&data).expect("remove the empty directory");
 
     assert_eq!(
         cluster.client(leader).run(&job).await["verdict"],
         "accepted"
     );
-    std::fs::rename(&right, &data).expect("put the folder back");
+    std::fs::rename(&right, &data).expect("put the directory back");
     cluster.node(node).restart().await;
     cluster.settle().await;
     cluster.all_show(&jobs).await;

@@ -74,7 +74,7 @@ fn assert_needs_docker(answer: &Answer, field: &str) {
 }
 
 #[test]
-async fn languages_have_the_versions_of_the_machine() {
+async fn languages_have_the_versions_of_the_host() {
     let cluster = Cluster::start(native()).await;
     let mut command = Command::new("python3");
     command.env("PATH", node::PATH).arg("--version");
@@ -87,10 +87,10 @@ async fn languages_have_the_versions_of_the_machine() {
 
 #[test]
 async fn only_working_languages_are_offered() {
-    let folder = tempfile::tempdir().unwrap();
-    let root = folder.path().display();
+    let directory = tempfile::tempdir().unwrap();
+    let root = directory.path().display();
     for name in ["granted", "private"] {
-        std::fs::copy("/bin/sh", folder.path().join(name)).unwrap();
+        std::fs::copy("/bin/sh", directory.path().join(name)).unwrap();
     }
     let languages = format!(
         r#"image = "quorun/sandbox"
@@ -101,7 +101,7 @@ async fn only_working_languages_are_offered() {
             {{ name = "dialect", source = "a", compile = ["sh", "a"], run = ["true"], example = "echo too old; exit 1" }},
         ]"#
     );
-    std::fs::write(folder.path().join("languages.toml"), languages).unwrap();
+    std::fs::write(directory.path().join("languages.toml"), languages).unwrap();
     let plan = native()
         .arg(format!("--languages={root}/languages.toml"))
         .arg(format!("--native-read={root}/granted"));

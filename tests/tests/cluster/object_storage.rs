@@ -20,8 +20,8 @@ pub(crate) fn plan() -> Plan {
 
 /// Returns the contents of a file's objects.
 fn objects(s3: &S3, file: &[u8]) -> Vec<(std::path::PathBuf, Vec<u8>)> {
-    let folder = s3.path(PREFIX).join(sha256(file));
-    let entries = std::fs::read_dir(folder).into_iter().flatten();
+    let directory = s3.path(PREFIX).join(sha256(file));
+    let entries = std::fs::read_dir(directory).into_iter().flatten();
     let paths = entries.map(|entry| entry.expect("an object").path());
     paths
         .filter_map(|path| Some((path.clone(), std::fs::read(path).ok()?)))
@@ -51,7 +51,7 @@ async fn bucket_has_the_files_and_nodes_have_caches() {
     ];
     for name in &others {
         let path = s3.path(name);
-        std::fs::create_dir_all(path.parent().expect("a folder")).expect("a folder");
+        std::fs::create_dir_all(path.parent().expect("a directory")).expect("a directory");
         std::fs::write(path, "of others").expect("an object");
     }
     let mut cluster = Cluster::start(s3.used_by(plan())).await;
@@ -268,7 +268,7 @@ async fn cache_is_bounded() {
 async fn refusal(s3: &S3, store: &str, variables: &[(&str, &str)]) -> String {
     let mut command = quorun_tests::program::command();
     let port = quorun_tests::ports::free(2, &[]);
-    let data = tempfile::tempdir().expect("a folder");
+    let data = tempfile::tempdir().expect("a directory");
     command
         .env("PATH", quorun_tests::node::PATH)
         .envs(s3.variables())
@@ -314,7 +314,11 @@ async fn start_with_a_wrong_setting_says_what_is_wrong() {
         ),
         ("http://files", &[], "should begin with s3://"),
         ("files", &[], "it is not a URL"),
-        ("file:///no/such/folder", &[], "no folder /no/such/folder"),
+        (
+            "file:///no/such/folder",
+            &[],
+            "no directory /no/such/folder",
+        ),
     ] {
         let said = refusal(&s3, store, variables).await;
         let last = said.lines().last().unwrap_or_default();

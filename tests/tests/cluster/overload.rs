@@ -334,7 +334,7 @@ async fn tenfold_load_keeps_leader_and_accepted_jobs() {
     const MEMORY: f64 = 512e6;
     let tries = quorun_harness::by_profile(500, 1_500);
     let plan = Plan::new(Executor::Process).slots(1);
-    // The machine may be busy, and this test is not about elections.
+    // The host may be busy, and this test is not about elections.
     let plan = plan
         .arg("--election-ms=3000")
         .arg("--node-timeout-ms=20000");
@@ -361,7 +361,7 @@ async fn tenfold_load_keeps_leader_and_accepted_jobs() {
                 };
                 let job = json!({
                     "language": "bash",
-                    // The pause keeps the cluster slower than clients that a busy machine holds up.
+                    // The pause keeps the cluster slower than clients that a busy host holds up.
                     "source": format!("echo {number}; wc -c; sleep 0.5"),
                     "stdin": "x".repeat(stdin),
                     "limits": { "cpu_ms": 20_000, "wall_ms": 60_000 },

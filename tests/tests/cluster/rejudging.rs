@@ -255,8 +255,8 @@ async fn node_without_a_majority_does_not_vouch_for_a_verdict() {
 async fn rejudging_waits_for_a_submission_that_is_running() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
     let client = cluster.any();
-    let folder = tempfile::tempdir().unwrap();
-    let gate = folder.path().join("open");
+    let directory = tempfile::tempdir().unwrap();
+    let gate = directory.path().join("open");
     put(client, "4").await;
     let mut job = submission(true);
     let wait = format!("until [ -e {} ]; do sleep 0.1; done", gate.display());

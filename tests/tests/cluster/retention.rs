@@ -128,21 +128,21 @@ async fn last_runs_count_towards_the_quota() {
 #[test]
 async fn node_beside_restored_data_forms_no_cluster() {
     let cluster = Cluster::start(single()).await;
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     let text = |path: &Path| path.to_str().expect("a path in UTF-8").to_owned();
-    let backup = text(&folder.path().join("backup"));
+    let backup = text(&directory.path().join("backup"));
     let (saved, printed) =
         quorun(&["cluster", "backup", &backup, "--url", cluster.any().url()]).await;
     assert!(saved, "{printed}");
     let place = ["--id=1", "--peers=1=127.0.0.1:9009", "--data"];
-    let restored = folder.path().join("outer/restored");
+    let restored = directory.path().join("outer/restored");
     let data = text(&restored);
     let (done, printed) = quorun(&[&["restore", &backup], &place[..], &[&data]].concat()).await;
     assert!(done, "{printed}");
     for (data, starts) in [
         (restored.join("single"), false),
-        (folder.path().join("outer"), false),
-        (folder.path().join("outer/another"), true),
+        (directory.path().join("outer"), false),
+        (directory.path().join("outer/another"), true),
         (restored.clone(), true),
     ] {
         let data = text(&data);

@@ -26,8 +26,8 @@ const LISTED: [(&str, &str); 2] = [
 
 #[test]
 fn peer_port_beyond_loopback_needs_a_secret() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let secret = format!("{}/secret", folder.path().display());
+    let directory = tempfile::tempdir().expect("a directory");
+    let secret = format!("{}/secret", directory.path().display());
     std::fs::write(&secret, "s".repeat(32)).expect("a file");
     for public in [
         ("QUORUN_PEERS", "1=a:7000,2=b:7000"),
@@ -92,10 +92,10 @@ fn wrong_and_unknown_variables_are_named() {
 
 #[test]
 fn check_rejects_what_would_stop_the_node() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = |name: &str| format!("{}/{name}", folder.path().display());
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = |name: &str| format!("{}/{name}", directory.path().display());
     std::fs::write(path("config.json"), r#"{"currentContext": "other"}"#).expect("a file");
-    std::fs::create_dir(path("store")).expect("a folder");
+    std::fs::create_dir(path("store")).expect("a directory");
     let data = path("data");
     let audit_log = path("data/audit");
     let secret = path("secrets/cluster");
@@ -113,7 +113,7 @@ fn check_rejects_what_would_stop_the_node() {
     ];
     let (is_valid, output) = check(&valid);
     assert!(is_valid, "{output}");
-    let count = |name| std::fs::read_dir(path(name)).expect("a folder").count();
+    let count = |name| std::fs::read_dir(path(name)).expect("a directory").count();
     assert_eq!((count(""), count("store")), (2, 0), "nothing is created");
 
     // All the other mistakes are found before this one.

@@ -20,7 +20,7 @@ const DIR: &str = "SHIM_TEST_DIR";
 fn child(what: &str, dir: &Path) -> io::Result<String> {
     let old = dir.join("old");
     match what {
-        // Calls: create 1, write 2, sync 3, write 4, rename 5, sync of the folder 6, unlink 7,
+        // Calls: create 1, write 2, sync 3, write 4, rename 5, sync of the directory 6, unlink 7,
         // mkdir 8.
         "steps" => {
             let mut file = File::create(dir.join("new"))?;
@@ -93,22 +93,22 @@ pub fn run_child() -> bool {
 }
 
 struct Case {
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
     shim: Shim,
 }
 
 impl Case {
     fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let data = folder.path().join("data");
-        let shim = Shim::new(&folder.path().join("control"), &data);
+        let directory = tempfile::tempdir().unwrap();
+        let data = directory.path().join("data");
+        let shim = Shim::new(&directory.path().join("control"), &data);
         fs::create_dir(&data).unwrap();
         fs::write(data.join("old"), [b'0'; 4096]).unwrap();
-        Self { folder, shim }
+        Self { directory, shim }
     }
 
     fn data(&self) -> PathBuf {
-        self.folder.path().join("data")
+        self.directory.path().join("data")
     }
 
     fn run(&self, what: &str) -> (ExitStatus, String) {
@@ -123,7 +123,7 @@ impl Case {
         (output.status, text.trim_end().to_owned())
     }
 
-    /// Returns every name in the folder with its size. Names of folders end with a slash.
+    /// Returns every name in the directory with its size. Names of directories end with a slash.
     fn names(&self) -> Vec<(String, usize)> {
         let mut names: Vec<_> = fs::read_dir(self.data())
             .unwrap()
@@ -166,7 +166,7 @@ fn without_faults_it_only_counts() {
     assert_eq!(case.shim.faults(), 0);
     assert_eq!(case.shim.fired(), None);
     case.run("outside");
-    assert_eq!(case.shim.calls(), 0, "other folders are left alone");
+    assert_eq!(case.shim.calls(), 0, "other directories are left alone");
     assert_eq!(
         case.run("preload").1,
         "None",

@@ -11,8 +11,8 @@ async fn passes_files_on(plan: Plan) {
     let mut cluster = Cluster::start(plan.nodes(1).arg("--min-free-mb=100")).await;
     let file = content(1, 3_000_000);
     put(cluster.any(), &file).await.expect(201);
-    let folder = tempfile::tempdir().expect("a folder");
-    let free = folder.path().join("free");
+    let directory = tempfile::tempdir().expect("a directory");
+    let free = directory.path().join("free");
     std::fs::write(&free, "101").expect("write");
     let mut settings = cluster.joining();
     let option = format!("--free-mb-file={}", free.display());
@@ -56,7 +56,7 @@ async fn files_of_other_nodes_are_passed_on() {
 
 #[test]
 async fn files_of_the_object_storage_are_passed_on() {
-    let storage = tempfile::tempdir().expect("a folder");
+    let storage = tempfile::tempdir().expect("a directory");
     let store = format!("--file-store=file://{}", storage.path().display());
     passes_files_on(Plan::new(Executor::Process).arg(store)).await;
 }
@@ -76,8 +76,8 @@ async fn becomes_unready(client: &Client, probe: &str, reason: &str) {
 #[test]
 async fn full_disks_leave_nodes_ready_for_requests() {
     const PROBE: &str = "/readyz?for=requests";
-    let folder = tempfile::tempdir().expect("a folder");
-    let free = folder.path().join("free");
+    let directory = tempfile::tempdir().expect("a directory");
+    let free = directory.path().join("free");
     std::fs::write(&free, "1000").expect("write");
     let plan = Plan::new(Executor::Noop).nodes(2).arg("--min-free-mb=100");
     let mut cluster = Cluster::start(plan.arg(format!("--free-mb-file={}", free.display()))).await;

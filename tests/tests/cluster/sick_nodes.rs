@@ -130,8 +130,8 @@ async fn failing_file_store_loses_no_files_and_its_node_returns() {
 async fn disk_that_fills_during_a_run_loses_no_files() {
     run(processes(), async |cluster, caller| {
         let mut session = Session::on(caller, SICK).await?;
-        let began = cluster.folder().join("began");
-        let gate = cluster.folder().join("gate");
+        let began = cluster.directory().join("began");
+        let gate = cluster.directory().join("gate");
         let wait = format!("touch {began:?}; until [ -e {gate:?} ]; do sleep 0.05; done");
 
         let fill = async {

@@ -8,8 +8,8 @@ async fn cancellation_frees_the_slot_of_a_frozen_sandbox() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1).slots(1)).await;
     let client = cluster.client(1);
     // Without a container, a program can stop its own warden, which then ignores the cancellation.
-    let folder = tempfile::tempdir().expect("a folder");
-    let note = folder.path().join("warden");
+    let directory = tempfile::tempdir().expect("a directory");
+    let note = directory.path().join("warden");
     let source = format!("kill -STOP $PPID && echo $PPID > {}", note.display());
     let job = json!({ "language": "bash", "source": source, "limits": { "wall_ms": 60_000 } });
     let id = client.submit(&job).await;

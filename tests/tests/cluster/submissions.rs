@@ -208,10 +208,10 @@ async fn scores_of_a_year_equal_the_model() {
     let token = tokens.draw("site", "admin", &[]);
     let plan = tokens.plan().nodes(3).arg("--retention-s=1");
     let mut cluster = Cluster::start(plan.bearing(&token)).await;
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     let mut site = Site {
         client: cluster.any().clone(),
-        hold: folder.path().join("hold"),
+        hold: directory.path().join("hold"),
         problems: BTreeMap::new(),
         submissions: Vec::new(),
     };
@@ -291,13 +291,13 @@ async fn scores_of_a_year_equal_the_model() {
     let deleted = site.submissions.remove(0).id;
     quorun(&site.client, &["submissions", "delete", &deleted]).await;
     site.check().await;
-    let backup = folder.path().join("backup");
+    let backup = directory.path().join("backup");
     quorun(
         &site.client,
         &["cluster", "backup", backup.to_str().expect("a path")],
     )
     .await;
-    restore(&mut cluster, &backup, folder.path()).await;
+    restore(&mut cluster, &backup, directory.path()).await;
     site.submit("eve", "twice", 0).await;
     site.check().await;
 }

@@ -1,4 +1,4 @@
-//! Verdicts on a machine whose processors are busy.
+//! Verdicts on a host whose processors are busy.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! Executor nodes: they run jobs and answer clients without a log or a ledger of their own.
+//! Worker nodes: they run jobs and answer clients without a log or a ledger of their own.
 
 use quorun_tests::node::Node;
 use quorun_tests::{Client, Cluster, ExecutionRecorder, Tokens, eventually};
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::cluster::files::{content, has, put, sha256};
 use crate::cluster::membership::{ids, members, works};
 
-/// Starts an executor node with the label `far`.
+/// Starts a worker node with the label `far`.
 async fn join(cluster: &mut Cluster, more: &[&str]) -> u64 {
     let mut settings = cluster.joining();
     let options = ["--executor-only", "--label=far"].iter().chain(more);
@@ -17,7 +17,7 @@ async fn join(cluster: &mut Cluster, more: &[&str]) -> u64 {
     cluster.start_joining(settings).await
 }
 
-/// Returns a job that only executor nodes run.
+/// Returns a job that only worker nodes run.
 fn far(mut job: Value) -> Value {
     job["requires"] = json!(["far"]);
     job
@@ -48,7 +48,7 @@ async fn shown(client: &Client, node: u64, field: &str, value: Value) {
 }
 
 #[test]
-async fn executor_runs_jobs_and_answers_clients_without_a_ledger() {
+async fn worker_node_runs_jobs_and_answers_clients_without_a_ledger() {
     let mut cluster = Cluster::of_processes().await;
     let before = json!({ "language": "bash", "source": "echo before" });
     let before = cluster.any().run(&before).await;
@@ -88,7 +88,7 @@ async fn executor_runs_jobs_and_answers_clients_without_a_ledger() {
 
     let refused = client.get("/v1/cluster/backup").await;
     let problem = refused.problem(503, "node-failing");
-    assert!(problem["detail"].to_string().contains("executor node"));
+    assert!(problem["detail"].to_string().contains("worker node"));
     for part in ["log", "ledger"] {
         assert!(!cluster.node(first).data().join(part).exists(), "{part}");
     }
@@ -96,12 +96,12 @@ async fn executor_runs_jobs_and_answers_clients_without_a_ledger() {
 }
 
 #[test]
-async fn executor_keeps_only_files_that_it_has_used() {
+async fn worker_node_keeps_only_files_that_it_has_used() {
     let mut cluster = Cluster::of_processes().await;
     let node = join(&mut cluster, &["--file-cache-mb=1"]).await;
     let files = [1, 2, 3].map(|seed| content(seed, 700_000));
-    let folder = cluster.node(node).data().join("files");
-    let cached = |file: &[u8]| folder.join(sha256(file)).exists();
+    let directory = cluster.node(node).data().join("files");
+    let cached = |file: &[u8]| directory.join(sha256(file)).exists();
     for file in &files[..2] {
         put(cluster.client(1), file).await.expect(201);
     }
@@ -123,7 +123,7 @@ async fn executor_keeps_only_files_that_it_has_used() {
 }
 
 #[test]
-async fn running_job_outlives_the_member_that_its_executor_follows() {
+async fn running_job_outlives_the_member_that_its_worker_node_follows() {
     let mut cluster = Cluster::of_processes().await;
     let node = join(&mut cluster, &[]).await;
     let client = cluster.client(node).clone();
@@ -157,7 +157,7 @@ async fn running_job_outlives_the_member_that_its_executor_follows() {
 }
 
 #[test]
-async fn job_of_a_killed_executor_runs_elsewhere() {
+async fn job_of_a_killed_worker_node_runs_elsewhere() {
     let mut cluster = Cluster::of_processes().await;
     let node = join(&mut cluster, &[]).await;
     let recorder = ExecutionRecorder::new();
@@ -173,7 +173,7 @@ async fn job_of_a_killed_executor_runs_elsewhere() {
         (&json!(other), &json!(2))
     );
 
-    // Its folder says what the node is.
+    // Its directory says what the node is.
     let arguments = cluster.node(node).settings().args.clone();
     cluster
         .node(node)
@@ -226,7 +226,7 @@ async fn leave_with_several_urls_needs_the_id() {
 }
 
 #[test]
-async fn executor_leaves_after_its_jobs() {
+async fn worker_node_leaves_after_its_jobs() {
     let mut cluster = Cluster::of_processes().await;
     let node = join(&mut cluster, &[]).await;
     let client = cluster.client(node).clone();
@@ -256,14 +256,14 @@ async fn executor_leaves_after_its_jobs() {
 }
 
 #[test]
-async fn executor_is_not_ready_without_a_majority() {
+async fn worker_node_is_not_ready_without_a_majority() {
     let mut cluster = Cluster::of_processes().await;
     let node = join(&mut cluster, &[]).await;
     let leader = cluster.leader().await;
     for follower in (1..=3).filter(|id| *id != leader) {
         cluster.node(follower).kill();
     }
-    eventually("the executor node is not ready", async || {
+    eventually("the worker node is not ready", async || {
         let answer = cluster.client(node).get("/readyz").await;
         (answer.status == 503)
             .then_some(())
@@ -278,7 +278,7 @@ async fn executor_is_not_ready_without_a_majority() {
 }
 
 #[test]
-async fn executor_reports_all_jobs_and_its_oldest_attempt() {
+async fn worker_node_reports_all_jobs_and_its_oldest_attempt() {
     let mut cluster = Cluster::of_processes().await;
     let node = join(&mut cluster, &[]).await;
     let (client, member) = (cluster.client(node), cluster.client(1));

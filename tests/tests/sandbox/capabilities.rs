@@ -148,8 +148,8 @@ async fn check_declaration(setting: &str, plan: Plan) {
     }
 }
 
-fn native(isolation: &str, folder: &Path) -> Plan {
-    plan_with(&["python"], &[], folder).env("QUORUN_NATIVE_ISOLATION", isolation)
+fn native(isolation: &str, directory: &Path) -> Plan {
+    plan_with(&["python"], &[], directory).env("QUORUN_NATIVE_ISOLATION", isolation)
 }
 
 #[test]
@@ -165,20 +165,20 @@ async fn containers_are_as_declared() {
 
 #[test(needs = namespaces())]
 async fn namespaces_are_as_declared() {
-    let folder = tempfile::tempdir().unwrap();
-    check_declaration(NAMESPACES, native("namespaces", folder.path())).await;
+    let directory = tempfile::tempdir().unwrap();
+    check_declaration(NAMESPACES, native("namespaces", directory.path())).await;
 }
 
 #[test(needs = landlock())]
 async fn landlock_is_as_declared() {
-    let folder = tempfile::tempdir().unwrap();
-    check_declaration(LANDLOCK, native("landlock", folder.path())).await;
+    let directory = tempfile::tempdir().unwrap();
+    check_declaration(LANDLOCK, native("landlock", directory.path())).await;
 }
 
 #[test(needs = namespaces())]
 async fn work_that_needs_a_loopback_reaches_the_node_that_has_one() {
-    let folder = tempfile::tempdir().unwrap();
-    let plan = native("landlock", folder.path()).nodes(2).slots(1);
+    let directory = tempfile::tempdir().unwrap();
+    let plan = native("landlock", directory.path()).nodes(2).slots(1);
     let mut cluster = Cluster::start(plan).await;
     let mut settings = cluster.joining();
     settings

@@ -181,7 +181,7 @@ async fn sandbox_has_minimal_privileges() {
         assert_eq!(log.as_deref(), Some("none"), "{name}");
 
         let mut mounts = container.mounts.unwrap_or_default();
-        // A node that is not root adds the folder of its sockets.
+        // A node that is not root adds the directory of its sockets.
         mounts.retain(|mount| {
             mount.destination.as_deref() != Some("/.quorun/private/node") || mount.rw != Some(false)
         });

@@ -1,7 +1,7 @@
 //! The engine of one node crashes or hangs. Its jobs move to other nodes, it gets no new ones, and
 //! it recovers by itself.
 //!
-//! Each node reaches the machine's engine through a socket of the test that can be cut or blocked.
+//! Each node reaches the host's engine through a socket of the test that can be cut or blocked.
 
 use quorun_tests::engine_proxy::{EngineProxy, EngineState};
 use quorun_tests::{Cluster, Engine, Executor, Plan, eventually};
@@ -13,9 +13,9 @@ fn job(source: &str) -> Value {
 
 async fn an_engine_fails(how: EngineState) {
     Engine::find().await;
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     let sockets: Vec<_> = (1..=3)
-        .map(|n| EngineProxy::new(&folder.path().join(format!("engine{n}.sock"))))
+        .map(|n| EngineProxy::new(&directory.path().join(format!("engine{n}.sock"))))
         .collect();
     let mut cluster = Cluster::start_unready(Plan::new(Executor::Docker)).await;
     cluster.settle().await;
@@ -105,8 +105,8 @@ async fn hanging_engine_disables_only_its_node() {
 #[test]
 async fn session_outlasts_an_engine_that_shows_images_slowly() {
     Engine::find().await;
-    let folder = tempfile::tempdir().expect("a folder");
-    let socket = EngineProxy::new(&folder.path().join("engine.sock"));
+    let directory = tempfile::tempdir().expect("a directory");
+    let socket = EngineProxy::new(&directory.path().join("engine.sock"));
     let (name, value) = socket.env();
     let mut cluster = Cluster::start(Plan::new(Executor::Docker).nodes(1).env(&name, &value)).await;
     let client = cluster.any().clone();
@@ -127,8 +127,8 @@ async fn session_outlasts_an_engine_that_shows_images_slowly() {
 #[test]
 async fn cancelled_run_does_not_wait_for_a_hanging_engine() {
     Engine::find().await;
-    let folder = tempfile::tempdir().expect("a folder");
-    let socket = EngineProxy::new(&folder.path().join("engine.sock"));
+    let directory = tempfile::tempdir().expect("a directory");
+    let socket = EngineProxy::new(&directory.path().join("engine.sock"));
     let (name, value) = socket.env();
     let mut cluster = Cluster::start(Plan::new(Executor::Docker).nodes(1).env(&name, &value)).await;
     let client = cluster.any().clone();

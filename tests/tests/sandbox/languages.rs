@@ -35,7 +35,7 @@ const LANGUAGES: [&str; 18] = [
     "sqlite",
 ];
 
-/// Languages available on every machine that can build Quorun.
+/// Languages available on every host that can build Quorun.
 const EVERYWHERE: [&str; 4] = ["python", "perl", "c", "bash"];
 
 /// Returns the plan of a cluster that no other test uses.
@@ -68,7 +68,7 @@ fn tools(language: &str) -> Vec<String> {
 fn on_path(program: &str) -> Option<PathBuf> {
     node::PATH
         .split(':')
-        .map(|folder| Path::new(folder).join(program))
+        .map(|directory| Path::new(directory).join(program))
         .find(|path| path.is_file())
 }
 
@@ -80,7 +80,7 @@ async fn says_hello(clients: &[&Client], name: &str) {
     let example = language["example"].as_str().expect("an example");
     for client in clients {
         let mut job = json!({ "language": name, "source": example });
-        // The machine may be busy, and this test does not check the speed.
+        // The host may be busy, and this test does not check the speed.
         job["limits"] = json!({ "cpu_ms": 20_000, "wall_ms": 60_000 });
         let done = client.run(&job).await;
         assert_eq!(done["verdict"], "accepted", "{name}: {done}");
@@ -103,7 +103,7 @@ async fn languages(client: &Client) -> Vec<Value> {
     all
 }
 
-/// Checks that this machine has the tools of a language. Those that every machine has are not
+/// Checks that this host has the tools of a language. Those that every host has are not
 /// optional, so their tests fail without them.
 fn has_tools(name: &str) -> Result<(), String> {
     let missing: Vec<_> = tools(name)

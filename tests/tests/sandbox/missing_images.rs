@@ -19,7 +19,7 @@ use crate::cluster::bad_input::assert_says;
 struct Images {
     docker: Docker,
     tag: String,
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
 }
 
 impl Images {
@@ -33,12 +33,12 @@ impl Images {
         let images = Self {
             docker: Docker::connect_with_defaults().unwrap(),
             tag,
-            folder: tempfile::tempdir().unwrap(),
+            directory: tempfile::tempdir().unwrap(),
         };
         let languages = include_str!("../../../sandbox/image/languages.toml")
             .replace(&own_images::standard(), &images.standard())
             .replace("wall_ms = 5000", "wall_ms = 30000");
-        std::fs::write(images.folder.path().join("languages.toml"), languages).unwrap();
+        std::fs::write(images.directory.path().join("languages.toml"), languages).unwrap();
         images
     }
 
@@ -51,7 +51,7 @@ impl Images {
     }
 
     fn option(&self) -> String {
-        let file = self.folder.path().join("languages.toml");
+        let file = self.directory.path().join("languages.toml");
         format!("--languages={}", file.display())
     }
 
@@ -105,7 +105,7 @@ impl Images {
             "--http=127.0.0.1:0",
             "--data",
         ]);
-        doctor.arg(self.folder.path().join("data"));
+        doctor.arg(self.directory.path().join("data"));
         let output = tokio::process::Command::from(doctor).output().await;
         String::from_utf8(output.unwrap().stdout).unwrap()
     }
@@ -391,22 +391,25 @@ async fn dev_stops_without_an_image_that_it_cannot_build() {
 
 #[test]
 async fn engine_of_the_current_context_is_used() {
-    let folder = tempfile::tempdir().unwrap();
-    let socket = folder.path().join("engine.sock");
+    let directory = tempfile::tempdir().unwrap();
+    let socket = directory.path().join("engine.sock");
     let engine = tokio::net::UnixListener::bind(&socket).unwrap();
-    let meta = folder.path().join("contexts/meta/hash");
+    let meta = directory.path().join("contexts/meta/hash");
     std::fs::create_dir_all(&meta).unwrap();
     let host = format!("unix://{}", socket.display());
     let context = json!({ "Name": "other", "Endpoints": { "docker": { "Host": host } } });
     std::fs::write(meta.join("meta.json"), context.to_string()).unwrap();
     let config = json!({ "currentContext": "other" });
-    std::fs::write(folder.path().join("config.json"), config.to_string()).unwrap();
+    std::fs::write(directory.path().join("config.json"), config.to_string()).unwrap();
     let mut doctor = tokio::process::Command::from(quorun_tests::program::command());
     doctor.args(["doctor", "--engine-only"]).kill_on_drop(true);
     doctor
         .env_remove("DOCKER_HOST")
         .env_remove("DOCKER_CONTEXT");
-    let _doctor = doctor.env("DOCKER_CONFIG", folder.path()).spawn().unwrap();
+    let _doctor = doctor
+        .env("DOCKER_CONFIG", directory.path())
+        .spawn()
+        .unwrap();
     let asked = tokio::time::timeout(Duration::from_secs(60), engine.accept()).await;
     asked.expect("the engine of the context is asked").unwrap();
 }
@@ -419,8 +422,8 @@ async fn language_without_image_takes_no_jobs() {
     let missing = format!(
         "{standard}\n[[language]]\nname = \"nowhere\"\nimage = \"{image}\"\nsource = \"x\"\nrun = [\"true\"]\nexample = \"x\"\n"
     );
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("languages.toml");
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("languages.toml");
     std::fs::write(&file, missing).expect("write");
     let plan = Plan::new(Executor::Docker)
         .nodes(1)

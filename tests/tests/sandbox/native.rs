@@ -1,7 +1,7 @@
-//! Native sandboxes on poor machines, and the attacks on them in a container with Docker's default
+//! Native sandboxes on poor hosts, and the attacks on them in a container with Docker's default
 //! rights.
 //!
-//! The container has all their tools, and keeps them from this machine. Its first process is the
+//! The container has all their tools, and keeps them from this host. Its first process is the
 //! executor, so the attacks on PID 1 aim at a node of the programs' own user.
 
 mod carried;
@@ -20,14 +20,14 @@ use std::path::Path;
 
 const INAPPLICABLE: &str = include_str!("native/inapplicable.txt");
 
-/// Returns the plan of one native node that has these folders first on its `PATH`. It knows only
-/// these standard languages, so that it tries no other compiler. `folder` gets their file.
-pub(crate) fn plan_with(languages: &[&str], tools: &[&Path], folder: &Path) -> Plan {
+/// Returns the plan of one native node that has these directories first on its `PATH`. It knows only
+/// these standard languages, so that it tries no other compiler. `directory` gets their file.
+pub(crate) fn plan_with(languages: &[&str], tools: &[&Path], directory: &Path) -> Plan {
     let standard = include_str!("../../../sandbox/image/languages.toml");
     let mut file: toml::Table = standard.parse().unwrap();
     let definitions = file["language"].as_array_mut().unwrap();
     definitions.retain(|language| languages.contains(&language["name"].as_str().unwrap()));
-    let path = folder.join("languages.toml");
+    let path = directory.join("languages.toml");
     std::fs::write(&path, file.to_string()).unwrap();
 
     let tools = String::from_iter(tools.iter().map(|bin| format!("{}:", bin.display())));

@@ -1,4 +1,4 @@
-//! Jobs with a network. All hosts are servers of the tests on this machine.
+//! Jobs with a network. All hosts are servers of the tests on this host.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -383,7 +383,7 @@ async fn session_needs_no_proxy_variables() {
         curl -s --proxytunnel http://shop.test:8000; kill $!";
     let done = run(own).await;
     assert_eq!(done["stdout"], "own".repeat(4), "{done}");
-    // There, a machine has no gateway.
+    // There, a container has no gateway.
     if quorun_harness::is_gvisor() {
         return;
     }
@@ -496,7 +496,7 @@ async fn network_that_is_added_later_keeps_the_contract_of_connect() {
     expect(has_proxy.clone(), "False\n").await;
     set_hosts(&hosts).await;
     expect(has_proxy, quorun_harness::by_kernel("False\n", "True\n")).await;
-    // There, a machine has no gateway.
+    // There, a container has no gateway.
     if quorun_harness::is_gvisor() {
         return;
     }

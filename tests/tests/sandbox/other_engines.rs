@@ -1,4 +1,4 @@
-//! Container engines that differ from the one on this machine, simulated by a server that follows
+//! Container engines that differ from the one on this host, simulated by a server that follows
 //! the sources of Docker's engine: another image store, missing limits, and TLS. The server starts
 //! no containers.
 
@@ -202,19 +202,21 @@ struct Engines {
     cluster: Cluster,
     engines: Vec<Engine>,
     registry: Registry,
-    _folder: tempfile::TempDir,
+    _directory: tempfile::TempDir,
     _tasks: JoinSet<()>,
 }
 
 impl Engines {
     async fn start() -> Self {
-        let folder = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
         let registry = Registry::default();
         let mut tasks = JoinSet::new();
         let engines: Vec<_> = (1..=3).map(|_| Engine::new(&registry)).collect();
         let urls: Vec<_> = (1..)
             .zip(&engines)
-            .map(|(n, engine)| engine.listen(&folder.path().join(format!("{n}.sock")), &mut tasks))
+            .map(|(n, engine)| {
+                engine.listen(&directory.path().join(format!("{n}.sock")), &mut tasks)
+            })
             .collect();
         let plan = Plan::new(Executor::Docker).env("DOCKER_HOST", &urls[0]);
         let mut cluster = Cluster::start(plan).await;
@@ -229,7 +231,7 @@ impl Engines {
             cluster,
             engines,
             registry,
-            _folder: folder,
+            _directory: directory,
             _tasks: tasks,
         }
     }
@@ -289,9 +291,9 @@ async fn readiness_can_include_the_image() {
 
 #[test]
 async fn jobs_leave_a_node_that_has_lost_its_image() {
-    let (folder, mut tasks) = (tempfile::tempdir().expect("a folder"), JoinSet::new());
+    let (directory, mut tasks) = (tempfile::tempdir().expect("a directory"), JoinSet::new());
     let engine = Engine::new(&Registry::default());
-    let url = engine.listen(&folder.path().join("engine.sock"), &mut tasks);
+    let url = engine.listen(&directory.path().join("engine.sock"), &mut tasks);
     // The other nodes have the real engine.
     let mut cluster = Cluster::start(Plan::new(Executor::Docker).slots(1)).await;
     cluster
@@ -388,10 +390,10 @@ async fn names_that_no_engine_takes_are_refused() {
 
 #[test]
 async fn engine_without_memory_limits_takes_no_jobs() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     let mut tasks = JoinSet::new();
     let engine = Engine::new(&Registry::default());
-    let url = engine.listen(&folder.path().join("engine.sock"), &mut tasks);
+    let url = engine.listen(&directory.path().join("engine.sock"), &mut tasks);
     engine.set("MemoryLimit", false);
     engine.set("CpuCfsQuota", false);
     let plan = Plan::new(Executor::Docker).nodes(1);
@@ -425,12 +427,12 @@ async fn engine_without_memory_limits_takes_no_jobs() {
 
 #[test]
 async fn sandbox_without_limit_is_never_started() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     let mut tasks = JoinSet::new();
     let engine = Engine::new(&Registry::default());
     let warning = "Your kernel does not support PIDs limit capabilities or the cgroup is not mounted. PIDs limit discarded.";
     lock(&engine.warnings).push(warning.to_owned());
-    let url = engine.listen(&folder.path().join("engine.sock"), &mut tasks);
+    let url = engine.listen(&directory.path().join("engine.sock"), &mut tasks);
     let plan = Plan::new(Executor::Docker).nodes(1);
     let mut cluster = Cluster::start(plan.env("DOCKER_HOST", &url)).await;
     let node = cluster.node(1);
@@ -487,8 +489,8 @@ async fn engine_with_tls_is_supported() {
         .nodes(1)
         .env("DOCKER_HOST", &url)
         .env("DOCKER_TLS_VERIFY", "1");
-    let folder = ca.path("").display().to_string();
-    let mut cluster = Cluster::start(plan.env("DOCKER_CERT_PATH", &folder)).await;
+    let directory = ca.path("").display().to_string();
+    let mut cluster = Cluster::start(plan.env("DOCKER_CERT_PATH", &directory)).await;
     // Without certificates the node does not start and reports the reason.
     let nowhere = ("DOCKER_CERT_PATH".to_owned(), "/no/such/folder".to_owned());
     cluster.node(1).stop().await;

@@ -10,8 +10,8 @@ use crate::cluster::jobs::cli::{err, out, quorun};
 
 /// Packages that together have every type of problem of the format.
 fn packages() -> Vec<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("problems");
-    let entries = std::fs::read_dir(folder).expect("the problems");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("problems");
+    let entries = std::fs::read_dir(directory).expect("the problems");
     let packages = entries.map(|entry| entry.expect("a problem").path());
     let mut packages: Vec<PathBuf> = packages.collect();
     packages.sort();
@@ -24,7 +24,7 @@ async fn reference_solutions_get_the_verdicts_of_their_packages() {
     Engine::find().await;
     let cluster = Cluster::start(Plan::new(Executor::Docker).nodes(1).slots(6)).await;
     let url = cluster.any().url();
-    let home = tempfile::tempdir().expect("a folder");
+    let home = tempfile::tempdir().expect("a directory");
     for (n, package) in packages().iter().enumerate() {
         let package = package.to_str().expect("a name");
         let run = async |command, more: &[&str]| {
@@ -54,7 +54,7 @@ async fn reference_solutions_get_the_verdicts_of_their_packages() {
 /// A package that a test writes, with a cluster that judges it.
 struct Workbench {
     cluster: Cluster,
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
 }
 
 impl Workbench {
@@ -63,7 +63,7 @@ impl Workbench {
         let cluster = Cluster::start(Plan::new(Executor::Docker).nodes(1).slots(2)).await;
         let own = Self {
             cluster,
-            folder: tempfile::tempdir().expect("a folder"),
+            directory: tempfile::tempdir().expect("a directory"),
         };
         for number in ["1", "2"] {
             own.write(&format!("data/secret/{number}.in"), number);
@@ -73,8 +73,8 @@ impl Workbench {
     }
 
     fn write(&self, name: &str, content: impl AsRef<[u8]>) {
-        let path = self.folder.path().join(name);
-        std::fs::create_dir_all(path.parent().expect("a folder")).expect("a folder");
+        let path = self.directory.path().join(name);
+        std::fs::create_dir_all(path.parent().expect("a directory")).expect("a directory");
         std::fs::write(path, content).expect("a file");
     }
 
@@ -89,9 +89,9 @@ impl Workbench {
     async fn expect(&self, command: &str, code: i32, texts: &[&str]) {
         let mut args = vec!["problem"];
         args.extend(command.split(' '));
-        let package = self.folder.path().to_str().expect("a name");
+        let package = self.directory.path().to_str().expect("a name");
         args.extend([package, "--name", "p", "--url", self.cluster.any().url()]);
-        let ended = quorun(self.folder.path(), &args).await;
+        let ended = quorun(self.directory.path(), &args).await;
         let printed = format!("{}{}", out(&ended), err(&ended));
         assert_eq!(ended.status.code(), Some(code), "{command}: {printed}");
         for text in texts {
@@ -128,7 +128,7 @@ async fn push_sets_limits_within_the_maxima() {
     assert_eq!(problem["checker"]["limits"]["cpu_ms"], 20_000);
     bench.expect("verify", 0, &["1 of 1 solutions"]).await;
     bench.write("README.md", "Print anything.");
-    let readme = format!("{}/README.md", bench.folder.path().display());
+    let readme = format!("{}/README.md", bench.directory.path().display());
     bench.expect("push --output 64", 2, &["at most 4096"]).await;
     bench
         .expect(
@@ -163,11 +163,11 @@ async fn verify_reports_inputs_margins_and_unjudged_solutions() {
         "(($(cat) <= $1)) && exit 42; echo too large",
     );
     bench.write("include/python3/main.py", "import own\nprint(input())");
-    for (folder, seconds) in [("accepted", 0.05), ("time_limit_exceeded", 0.9)] {
+    for (directory, seconds) in [("accepted", 0.05), ("time_limit_exceeded", 0.9)] {
         let source = format!(
             "from time import process_time as t\nend = t() + {seconds}\nwhile t() < end: pass"
         );
-        bench.write(&format!("submissions/{folder}/own.py"), source);
+        bench.write(&format!("submissions/{directory}/own.py"), source);
     }
     bench.write("submissions/accepted/latin.sh", b"cat # \xe9\xe8");
     bench.write("submissions/accepted/other.dart", "1");

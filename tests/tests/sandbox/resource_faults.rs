@@ -21,10 +21,10 @@ impl Resource for Engines {
 #[test(long)]
 async fn engine_returns() {
     Engine::find().await;
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let mut sockets = Vec::new();
     let cluster = start_with(plan(Executor::Docker), async |settings| {
-        let socket = EngineProxy::new(&folder.path().join(format!("{}.sock", settings.id)));
+        let socket = EngineProxy::new(&directory.path().join(format!("{}.sock", settings.id)));
         settings.env.push(socket.env());
         sockets.push(socket);
     });

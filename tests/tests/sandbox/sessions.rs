@@ -337,14 +337,14 @@ async fn archive_has_all_files_as_they_are() {
     );
     let archive = cluster.client(2).get(&format!("{session}/archive")).await;
     assert_eq!(archive.header("content-type"), "application/x-tar");
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("files.tar");
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("files.tar");
     std::fs::write(&file, &archive.body).expect("write");
     let mut tar = std::process::Command::new("tar");
-    tar.arg("-xpf").arg(&file).current_dir(folder.path());
+    tar.arg("-xpf").arg(&file).current_dir(directory.path());
     let said = tar.output().expect("tar");
     assert!(said.status.success() && said.stderr.is_empty(), "{said:?}");
-    let path = |name: &str| folder.path().join(name);
+    let path = |name: &str| directory.path().join(name);
     let about = std::fs::metadata(path("a/b/c")).expect("the file");
     assert_eq!(
         (about.mode() & 0o7777, about.mtime(), about.size()),
@@ -359,7 +359,7 @@ async fn archive_has_all_files_as_they_are() {
         203
     );
     assert_eq!(std::fs::read(path(&"d".repeat(120))).unwrap(), b"d");
-    assert!(folder.path().join(OsStr::from_bytes(b"\xff")).exists());
+    assert!(directory.path().join(OsStr::from_bytes(b"\xff")).exists());
 }
 
 #[test]

@@ -30,7 +30,7 @@ async fn rolling_upgrade_holds_work_and_requests_until_old_rules_end() {
     change(Method::PUT, problem).await.expect(201);
     let edit = || change(Method::PATCH, json!({ "title": "new" }));
 
-    // The executor node is not lost for a long time, and may be of any version until it reports.
+    // The worker node is not lost for a long time, and may be of any version until it reports.
     cluster.kill_all();
     for id in [1, 2] {
         cluster.node(id).settings().program = None;

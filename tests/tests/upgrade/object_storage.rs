@@ -3,13 +3,13 @@
 use quorun_tests::{Cluster, program};
 
 use crate::cluster::files::{content, has, path, put};
-use crate::cluster::object_storage::identity::Folder;
+use crate::cluster::object_storage::identity::Directory;
 use crate::cluster::object_storage::plan;
 
 #[test(needs = program::last_release())]
 async fn rolling_upgrade_keeps_the_storage() {
     let old = program::last_release().expect("the last release");
-    let storage = Folder::new();
+    let storage = Directory::new();
     let mut cluster = Cluster::start(storage.used_by(plan().program(old))).await;
     let files = [1, 2, 3].map(|seed| content(seed, 1_000));
     for (id, file) in (1..).zip(&files) {

@@ -128,7 +128,7 @@ containers:
     ports:
       - { name: http, containerPort: 8080 }
       - { name: peer, containerPort: 7000 }
-    # A node may convert its data folder, or wait to be admitted, before it answers.
+    # A node may convert its data directory, or wait to be admitted, before it answers.
     startupProbe:
       httpGet: { path: /healthz, port: http }
       periodSeconds: 2
@@ -185,7 +185,7 @@ volumes:
   {{- if $native }}
   - { name: sandboxes, emptyDir: {} }
   {{- else if $engine.hostSocket }}
-  # The folder, because a restarted engine has a new socket.
+  # The directory, because a restarted engine has a new socket.
   - name: engine-socket
     hostPath: { path: {{ dir $engine.hostSocket | quote }}, type: Directory }
   {{- else }}

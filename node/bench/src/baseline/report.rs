@@ -33,9 +33,9 @@ pub struct Measurement {
 }
 
 impl Measurement {
-    /// Processor time of this machine per run, in milliseconds.
+    /// Processor time of this host per run, in milliseconds.
     fn processor_ms(&self) -> Option<f64> {
-        Some(1e3 * self.spent.machine? / self.rate?)
+        Some(1e3 * self.spent.host? / self.rate?)
     }
 
     /// Processor time of the nodes per run, in milliseconds.
@@ -148,7 +148,7 @@ pub fn system_table(systems: &[(String, Vec<RoundMetric>)], program: &str, cores
         rows: systems.iter().map(row).collect(),
         note: format!(
             "medians of the rounds; \"/ bare\" is the median of the ratios within each round. \
-             The machine has {cores} cores. Processor time is of all that ran on it"
+             The host has {cores} cores. Processor time is of all that ran on it"
         ),
     }
 }
@@ -168,12 +168,12 @@ pub fn system_json(systems: &[(String, Vec<RoundMetric>)]) -> Value {
 mod tests {
     use super::*;
 
-    fn measured(ms: f64, rate: f64, machine: f64) -> Measurement {
+    fn measured(ms: f64, rate: f64, host: f64) -> Measurement {
         Measurement {
             ms,
             rate: Some(rate),
             spent: CpuUsage {
-                machine: Some(machine),
+                host: Some(host),
                 ..CpuUsage::default()
             },
         }
@@ -184,7 +184,7 @@ mod tests {
         &metric.unwrap_or_else(|| panic!("no {key}")).values
     }
 
-    /// Two rounds. The machine is half as fast in the second one.
+    /// Two rounds. The host is half as fast in the second one.
     fn rounds() -> [Round; 2] {
         [(1.0, 1.0), (2.0, 0.5)].map(|(slower, faster)| {
             Round::from([
@@ -219,7 +219,7 @@ mod tests {
             ms: 10.0,
             rate: Some(50.0),
             spent: CpuUsage {
-                machine: Some(2.0),
+                host: Some(2.0),
                 idle_percent: Some(0.0),
                 nodes: Some(1.0),
             },

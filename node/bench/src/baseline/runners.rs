@@ -14,11 +14,11 @@ pub const PRINT_INTERPRETER: &str =
 /// Origin of the bare interpreter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum InterpreterSource {
-    /// The cluster's interpreter if this machine has it, else the image's, else this machine's
+    /// The cluster's interpreter if this host has it, else the image's, else this host's
     Auto,
     /// The image's interpreter, started with chroot; needs Docker and root
     Image,
-    /// This machine's interpreter (--python)
+    /// This host's interpreter (--python)
     Host,
 }
 
@@ -67,7 +67,7 @@ impl BareInterpreter {
         image: &str,
         host: &str,
     ) -> anyhow::Result<Self> {
-        // With the process executor, the cluster uses an interpreter of this machine.
+        // With the process executor, the cluster uses an interpreter of this host.
         if source == InterpreterSource::Auto
             && Path::new(&cluster.path).is_file()
             && let Ok(bare) = Self::of_host(&cluster.path)
@@ -79,7 +79,7 @@ impl BareInterpreter {
             InterpreterSource::Host => Self::of_host(host),
             InterpreterSource::Image => Self::of_image(image),
             InterpreterSource::Auto => Self::of_image(image).or_else(|error| {
-                eprintln!("bare is the machine's interpreter: {error:#}");
+                eprintln!("bare is the host's interpreter: {error:#}");
                 Self::of_host(host)
             }),
         }
@@ -89,7 +89,7 @@ impl BareInterpreter {
         let command = vec![python.to_owned()];
         let who = Interpreter::parse(&output(&mut start(&command, PRINT_INTERPRETER))?)?;
         Ok(Self {
-            words: format!("the machine's {}", who.path),
+            words: format!("the host's {}", who.path),
             who,
             command,
             root_costs: None,
@@ -99,8 +99,10 @@ impl BareInterpreter {
 
     fn of_image(image: &str) -> anyhow::Result<Self> {
         let root = ImageRoot::of(image)?;
-        let folder = root.folder.display().to_string();
-        let command = ["chroot", &folder, "python3"].map(str::to_owned).to_vec();
+        let directory = root.directory.display().to_string();
+        let command = ["chroot", &directory, "python3"]
+            .map(str::to_owned)
+            .to_vec();
         let who = Interpreter::parse(&output(&mut start(&command, PRINT_INTERPRETER))?)
             .context("start the image's python3 by chroot")?;
         Ok(Self {
@@ -165,7 +167,7 @@ fn chroot_costs() -> anyhow::Result<Duration> {
 #[derive(Debug)]
 struct ImageRoot {
     container: String,
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl ImageRoot {
@@ -185,15 +187,15 @@ impl ImageRoot {
         // From here on, dropping `root` removes the container.
         let mut root = Self {
             container,
-            folder: PathBuf::new(),
+            directory: PathBuf::new(),
         };
         let mut inspect = Command::new("docker");
         inspect.args(["inspect", "--format", "{{.GraphDriver.Data.MergedDir}}"]);
-        root.folder = output(inspect.arg(&root.container))?.trim().into();
+        root.directory = output(inspect.arg(&root.container))?.trim().into();
         ensure!(
-            root.folder.is_dir(),
+            root.directory.is_dir(),
             "the files of the image {image} cannot be reached at {}",
-            root.folder.display()
+            root.directory.display()
         );
         Ok(root)
     }

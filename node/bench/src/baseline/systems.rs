@@ -92,7 +92,7 @@ impl Systems {
     pub async fn round(self: &Arc<Self>, size: RoundSize, number: u32) -> anyhow::Result<Round> {
         let mut systems = self.all();
         // Rotate the order, because each run may be affected by the state in which the previous one
-        // left the machine.
+        // left the host.
         let turn = usize::try_from(number).unwrap_or(0) % systems.len();
         systems.rotate_left(turn);
         let mut times: BTreeMap<System, Vec<f64>> = BTreeMap::new();

@@ -2,18 +2,18 @@
 //!
 //! A system may keep working after its last result: the cluster cleans sandboxes and starts
 //! interpreters ahead, and the kernel removes isolate's namespaces. A turn therefore lasts until the
-//! machine is idle. That work counts as the system's CPU time, and does not slow the next one down.
+//! host is idle. That work counts as the system's CPU time, and does not slow the next one down.
 
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use serde::Serialize;
 
-use crate::cpu_usage::machine_cpu_seconds;
+use crate::cpu_usage::host_cpu_seconds;
 
-/// Time for which the machine must be idle.
+/// Time for which the host must be idle.
 const IDLE_WINDOW: Duration = Duration::from_millis(200);
-/// Average number of busy cores below which the machine is idle.
+/// Average number of busy cores below which the host is idle.
 const IDLE_CORES: f64 = 0.25;
 /// Number of windows after which the load is assumed to have another cause.
 const MAX_WINDOWS: usize = 15;
@@ -23,13 +23,13 @@ const MAX_WINDOWS: usize = 15;
 pub struct Cost {
     /// Seconds until the last result.
     pub wall_s: f64,
-    /// CPU seconds of the whole machine until it was idle again.
+    /// CPU seconds of the whole host until it was idle again.
     pub cpu_s: f64,
-    /// False if the machine did not become idle.
+    /// False if the host did not become idle.
     pub settled: bool,
 }
 
-/// Runs a batch, and waits until the machine is idle.
+/// Runs a batch, and waits until the host is idle.
 pub async fn measure<T>(batch: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<Cost> {
     let cpu_before = cpu_seconds()?;
     let began = Instant::now();
@@ -43,7 +43,7 @@ pub async fn measure<T>(batch: impl Future<Output = anyhow::Result<T>>) -> anyho
     })
 }
 
-/// Waits until the machine is idle. Returns false if it stays busy.
+/// Waits until the host is idle. Returns false if it stays busy.
 pub async fn settle() -> anyhow::Result<bool> {
     for _ in 0..MAX_WINDOWS {
         let before = cpu_seconds()?;
@@ -56,5 +56,5 @@ pub async fn settle() -> anyhow::Result<bool> {
 }
 
 fn cpu_seconds() -> anyhow::Result<f64> {
-    machine_cpu_seconds().context("read /proc/stat")
+    host_cpu_seconds().context("read /proc/stat")
 }

@@ -80,7 +80,7 @@ impl Table {
         let disturbed = costs.filter(|cost| !cost.settled).count();
         if disturbed > 0 {
             text +=
-                &format!("Unreliable: the machine stayed busy after {disturbed} of the batches.\n");
+                &format!("Unreliable: the host stayed busy after {disturbed} of the batches.\n");
         }
         text
     }
@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     fn table(references: usize) -> Table {
-        // The machine is four times slower in the second round.
+        // The host is four times slower in the second round.
         let row = |name, per_core, seconds: [(f64, f64); 3]| {
             let costs = |factor: f64| {
                 let cost = |&(wall, cpu): &(f64, f64)| Cost {
@@ -184,7 +184,7 @@ Cores: 2. A ratio is Quorun's time divided by the reference's.
     }
 
     #[test]
-    fn busy_machine_is_reported() {
+    fn busy_host_is_reported() {
         let mut table = table(1);
         table.rows[1].rounds[0][1].settled = false;
         assert!(table.markdown().contains("stayed busy after 1 of"));

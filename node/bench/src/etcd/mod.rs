@@ -11,7 +11,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use quorun_cli::local::{self, Node, PEER_OFFSET, TempFolder};
+use quorun_cli::local::{self, Node, PEER_OFFSET, TempDirectory};
 use tokio::process::{Child, Command};
 
 use super::cluster::{first_end, last_lines};
@@ -153,18 +153,18 @@ pub struct LocalEtcd {
     config: EtcdConfig,
     nodes: BTreeMap<u16, Node>,
     guard: Child,
-    /// Declared after the nodes, so that it is dropped, and the folder removed, after them.
-    _folder: TempFolder,
+    /// Declared after the nodes, so that it is dropped, and the directory removed, after them.
+    _directory: TempDirectory,
 }
 
 impl LocalEtcd {
     /// Starts the nodes and waits until all of them answer, which requires a leader.
     pub async fn start(etcd: &Etcd, nodes: u16) -> anyhow::Result<Self> {
-        let folder = TempFolder::new("bench-etcd")?;
+        let directory = TempDirectory::new("bench-etcd")?;
         let config = EtcdConfig {
             nodes,
             client_port: local::free_ports(nodes)?,
-            data: folder.path().to_path_buf(),
+            data: directory.path().to_path_buf(),
         };
         eprintln!(
             "starting {nodes} nodes of etcd {} on ports from {}, data in {}",
@@ -181,7 +181,7 @@ impl LocalEtcd {
             guard: guard(&pids)?,
             config,
             nodes: started,
-            _folder: folder,
+            _directory: directory,
         };
         match cluster.ready().await {
             Ok(()) => Ok(cluster),

@@ -1,7 +1,7 @@
 //! Load of etcd puts over gRPC: the required messages of `etcdserverpb`, and the connections.
 //!
 //! Like the client of submissions, this one manages its own connections and does as little as
-//! possible for each put, because it shares the machine with the cluster that it measures.
+//! possible for each put, because it shares the host with the cluster that it measures.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -32,7 +32,7 @@ const CONNECT: Duration = Duration::from_secs(5);
 /// Default number of connections to each node. One serves etcd best, because etcd reads the
 /// requests of a connection together and answers them together.
 ///
-/// The table shows puts per second with 256 clients and etcd 3.4 on a machine with two cores, in
+/// The table shows puts per second with 256 clients and etcd 3.4 on a host with two cores, in
 /// three rounds of 3 s. The command is `bench accept --local --etcd etcd --duration 3s --warmup 1s
 /// --etcd-connections N`. It was built without optimization, so only the order of the values is
 /// meaningful.

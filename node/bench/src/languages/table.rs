@@ -1,7 +1,7 @@
 //! The benchmark's times as a table.
 //!
 //! All means are geometric. So the ratio of two columns is also the mean of the ratios within the
-//! rounds, on which the machine's changing speed has least effect.
+//! rounds, on which the host's changing speed has least effect.
 
 use super::CASES;
 use crate::report::rounds::geometric_mean;
@@ -74,7 +74,7 @@ mod tests {
 
     #[test]
     fn ratios_follow_from_the_columns() {
-        // The machine is four times slower in the second round.
+        // The host is four times slower in the second round.
         let rounds = |times: [f64; 3]| vec![times.to_vec(), times.map(|ms| 4.0 * ms).to_vec()];
         let table = Table {
             rows: vec![

@@ -26,8 +26,7 @@ pub(super) fn markdown(columns: &[&str], rows: &[Row]) -> String {
     let costs = rows.iter().flat_map(|row| &row.rounds).flatten();
     let disturbed = costs.filter(|cost| !cost.settled).count();
     if disturbed > 0 {
-        text +=
-            &format!("\nUnreliable: the machine stayed busy after {disturbed} of the batches.\n");
+        text += &format!("\nUnreliable: the host stayed busy after {disturbed} of the batches.\n");
     }
     text
 }

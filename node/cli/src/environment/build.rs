@@ -23,7 +23,7 @@ pub struct BuildArgs {
     environment: String,
     /// Build context: the directory with the files that the Dockerfile copies
     #[arg(value_name = "DIR", default_value = ".")]
-    folder: PathBuf,
+    directory: PathBuf,
     /// Path of the Dockerfile [default: DIR/Dockerfile]
     #[arg(long, short, value_name = "FILE")]
     file: Option<PathBuf>,
@@ -63,7 +63,7 @@ pub async fn build(args: &BuildArgs) -> anyhow::Result<ExitCode> {
     let file = args
         .file
         .clone()
-        .unwrap_or_else(|| args.folder.join("Dockerfile"));
+        .unwrap_or_else(|| args.directory.join("Dockerfile"));
     let text = args.text.read(&file).map_err(|error| usage(&error))?;
     let mut values = Map::new();
     for option in &args.build_arg {
@@ -71,8 +71,8 @@ pub async fn build(args: &BuildArgs) -> anyhow::Result<ExitCode> {
         values.insert(name.to_owned(), value.into());
     }
     let limits = job::limits(&args.limit)?;
-    let archive = Archive::of(&args.folder, &file, args.text).map_err(|error| usage(&error))?;
-    let label = format!("the files of {}", args.folder.display());
+    let archive = Archive::of(&args.directory, &file, args.text).map_err(|error| usage(&error))?;
+    let label = format!("the files of {}", args.directory.display());
     let context = Uploads::new(&client)
         .file_as(&archive.path, label)
         .await?

@@ -1,4 +1,4 @@
-//! The folder of a build as a tar archive. An unchanged folder gives the same bytes, so its steps stay cached.
+//! The directory of a build as a tar archive. An unchanged directory gives the same bytes, so its steps stay cached.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Read as _, Write as _};
@@ -28,7 +28,7 @@ struct Packer<'a> {
 }
 
 impl Archive {
-    /// Packs a folder, without what the `.dockerignore` of a Dockerfile or else of the folder excludes.
+    /// Packs a directory, without what the `.dockerignore` of a Dockerfile or else of the directory excludes.
     pub fn of(root: &Path, dockerfile: &Path, text: TextArgs) -> anyhow::Result<Self> {
         let mut own = dockerfile.as_os_str().to_owned();
         own.push(IGNORE_FILE);
@@ -53,7 +53,7 @@ impl Archive {
             has_own_rules,
             archive: tar::Builder::new(BufWriter::new(file)),
         };
-        packer.folder("", &made.path)?;
+        packer.directory("", &made.path)?;
         packer.archive.into_inner()?.flush()?;
         Ok(made)
     }
@@ -66,24 +66,24 @@ impl Drop for Archive {
 }
 
 impl Packer<'_> {
-    /// Adds what is in a folder, whose path is empty or ends with a slash. `own` is the archive's file.
-    fn folder(&mut self, folder: &str, own: &Path) -> anyhow::Result<()> {
-        let place = self.root.join(folder);
+    /// Adds what is in a directory, whose path is empty or ends with a slash. `own` is the archive's file.
+    fn directory(&mut self, directory: &str, own: &Path) -> anyhow::Result<()> {
+        let place = self.root.join(directory);
         let entries = fs::read_dir(&place).and_then(Iterator::collect::<io::Result<Vec<_>>>);
         let mut entries = entries.with_context(|| place.display().to_string())?;
         entries.sort_by_key(fs::DirEntry::file_name);
         for entry in entries {
             let name = entry.file_name();
-            let path = format!("{folder}{}", name.to_string_lossy());
+            let path = format!("{directory}{}", name.to_string_lossy());
             let is_excluded = self.rules.excludes(&path)
                 || self.has_own_rules && path == IGNORE_FILE
                 || Some(name.as_os_str()) == own.file_name();
             if !is_excluded {
-                let added = self.add(&entry.path(), &Path::new(folder).join(name));
+                let added = self.add(&entry.path(), &Path::new(directory).join(name));
                 added.with_context(|| entry.path().display().to_string())?;
             }
             if entry.file_type()?.is_dir() && (!is_excluded || self.rules.has_exceptions()) {
-                self.folder(&format!("{path}/"), own)?;
+                self.directory(&format!("{path}/"), own)?;
             }
         }
         Ok(())

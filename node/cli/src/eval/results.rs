@@ -79,7 +79,7 @@ impl Results {
             }
             length += line.len() as u64;
         }
-        // Without a pass, only another trial of the problems can show that the tests accept anything.
+        // Without a pass, only another validation of the problems can show that the tests accept anything.
         if !earlier.values().any(|scored: &Scored| scored.passed) {
             earlier
                 .values_mut()

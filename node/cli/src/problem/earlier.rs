@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::stale::{self, Extent, is_set};
 use crate::printable;
-use crate::run::trial::Destination;
+use crate::run::validation::Destination;
 use crate::run::visibility::{self, Visible, list, name};
 
 /// Fields whose members are kept and dropped one by one.

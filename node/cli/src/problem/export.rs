@@ -25,7 +25,7 @@ use super::stale::is_set;
 use crate::files::download;
 use crate::pages::{all_pages, escaped, problem_path};
 use crate::partial_file::{PartialFile, free};
-use crate::run::trial::Destination;
+use crate::run::validation::Destination;
 use crate::run::visibility::{Visible, hide_cases, list};
 use crate::uploads::{self, Uploads};
 
@@ -72,28 +72,28 @@ pub async fn pull(args: &PullArgs) -> anyhow::Result<ExitCode> {
         args.problems.clone()
     };
 
-    let mut folders = Vec::new();
+    let mut directories = Vec::new();
     for reference in &references {
-        let folder = args
+        let directory = args
             .output
             .join(reference.rsplit('/').next().unwrap_or(reference));
-        if folders.contains(&folder) {
+        if directories.contains(&directory) {
             return Err(usage(&anyhow!(
                 "two problems would be written to {}",
-                folder.display()
+                directory.display()
             )));
         }
-        check_destination(&folder, args.force).map_err(|error| usage(&error))?;
-        folders.push(folder);
+        check_destination(&directory, args.force).map_err(|error| usage(&error))?;
+        directories.push(directory);
     }
 
     let mut pulled = Vec::new();
-    for (reference, folder) in references.iter().zip(&folders) {
-        let problem = export(&client, reference, folder).await?;
+    for (reference, directory) in references.iter().zip(&directories) {
+        let problem = export(&client, reference, directory).await?;
         if !args.target.json {
             println!(
                 "{}: version {}, {} tests",
-                folder.display(),
+                directory.display(),
                 problem.version,
                 problem.tests
             );
@@ -116,17 +116,17 @@ async fn own_names(client: &Client) -> anyhow::Result<Vec<String>> {
 
 /// Rejects a directory with other content, such as the problem's package: `push` would ignore that
 /// beside an export.
-fn check_destination(folder: &Path, force: bool) -> anyhow::Result<()> {
-    free(&folder.join(REQUEST), force)?;
-    let files = folder.join(FILES);
+fn check_destination(directory: &Path, force: bool) -> anyhow::Result<()> {
+    free(&directory.join(REQUEST), force)?;
+    let files = directory.join(FILES);
     ensure!(
         !files.is_symlink(),
         "{} is a symbolic link",
         files.display()
     );
-    if folder.exists() && !is_export(folder) {
-        let label = folder.display();
-        for entry in fs::read_dir(folder).with_context(|| label.to_string())? {
+    if directory.exists() && !is_export(directory) {
+        let label = directory.display();
+        for entry in fs::read_dir(directory).with_context(|| label.to_string())? {
             ensure!(
                 entry?.file_name() == FILES,
                 "{label} has other files; choose a directory with --output"
@@ -136,7 +136,7 @@ fn check_destination(folder: &Path, force: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn export(client: &Client, reference: &str, folder: &Path) -> anyhow::Result<Problem> {
+async fn export(client: &Client, reference: &str, directory: &Path) -> anyhow::Result<Problem> {
     let path = problem_path(reference, "include=export");
     let mut problem: Problem = client.ask(Method::GET, &path, None).await?;
     let request = problem
@@ -147,7 +147,7 @@ async fn export(client: &Client, reference: &str, folder: &Path) -> anyhow::Resu
         eprintln!("warning: {reference} needs the environment {name}, which is not exported");
     }
 
-    let files = folder.join(FILES);
+    let files = directory.join(FILES);
     fs::create_dir_all(&files).with_context(|| format!("create {}", files.display()))?;
     let hashes = stored_files(&request)?;
     for sha256 in &hashes {
@@ -165,7 +165,7 @@ async fn export(client: &Client, reference: &str, folder: &Path) -> anyhow::Resu
     if let Some(digest) = digest_of_measured(&request) {
         replace_file(&files.join(MEASURED), &digest)?;
     }
-    replace_file(&folder.join(REQUEST), &format!("{request:#}\n"))?;
+    replace_file(&directory.join(REQUEST), &format!("{request:#}\n"))?;
 
     // An earlier export can have files that the problem no longer names.
     for entry in fs::read_dir(&files)? {
@@ -186,7 +186,7 @@ fn replace_file(path: &Path, text: &str) -> anyhow::Result<()> {
         .with_context(|| format!("write {}", path.display()))
 }
 
-/// Returns a digest of what the yardstick of a trial depends on, if the request has one.
+/// Returns a digest of what the yardstick of a validation depends on, if the request has one.
 fn digest_of_measured(request: &Value) -> Option<String> {
     request["unit_tests"]["yardstick"].get("solution_files")?;
     let measured = json!([
@@ -198,8 +198,8 @@ fn digest_of_measured(request: &Value) -> Option<String> {
 }
 
 /// Returns whether `pull` has written this directory.
-pub fn is_export(folder: &Path) -> bool {
-    folder.join(REQUEST).is_file()
+pub fn is_export(directory: &Path) -> bool {
+    directory.join(REQUEST).is_file()
 }
 
 /// Stores the problem of an export.
@@ -288,7 +288,7 @@ pub async fn import(
 /// Returns the name and the request of an export, with the options applied.
 fn read_request(args: &PackageArgs, options: &PushOptions) -> anyhow::Result<(String, Value)> {
     let PackageArgs {
-        package: folder,
+        package: directory,
         name,
         plain,
         allow_incomplete: _,
@@ -297,7 +297,7 @@ fn read_request(args: &PackageArgs, options: &PushOptions) -> anyhow::Result<(St
         language,
         text,
     } = args;
-    let path = folder.join(REQUEST);
+    let path = directory.join(REQUEST);
     let label = path.display();
     let reads_package = *plain
         || links_within.is_some()
@@ -315,9 +315,9 @@ fn read_request(args: &PackageArgs, options: &PushOptions) -> anyhow::Result<(St
         Value::Object(serde_json::from_slice(&bytes).with_context(|| label.to_string())?);
     if let Some(digest) = digest_of_measured(&request) {
         ensure!(
-            fs::read_to_string(folder.join(FILES).join(MEASURED))
+            fs::read_to_string(directory.join(FILES).join(MEASURED))
                 .is_ok_and(|own| own.trim() == digest),
-            "the tests in {label} have changed since their trial; remove unit_tests.yardstick, and add a solution"
+            "the tests in {label} have changed since their validation; remove unit_tests.yardstick, and add a solution"
         );
     }
     options.set_placement(&mut request);
@@ -326,8 +326,10 @@ fn read_request(args: &PackageArgs, options: &PushOptions) -> anyhow::Result<(St
     if let Some(name) = name {
         return Ok((name.clone(), request));
     }
-    let folder = folder.canonicalize()?;
-    let name = folder.file_name().context("name the problem with --name")?;
+    let directory = directory.canonicalize()?;
+    let name = directory
+        .file_name()
+        .context("name the problem with --name")?;
     Ok((name.to_string_lossy().into_owned(), request))
 }
 

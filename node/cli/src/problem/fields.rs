@@ -14,9 +14,9 @@ use super::earlier::{Earlier, report_visible};
 use super::stale::Extent;
 use super::task;
 use crate::run::test_files::{Purpose, TestArgs};
-use crate::run::trial::Destination;
+use crate::run::validation::Destination;
 use crate::run::visibility::{contents, list, name};
-use crate::run::{job, trial};
+use crate::run::{job, validation};
 use crate::text_files::TextArgs;
 
 /// Fields of a problem.
@@ -172,7 +172,7 @@ impl FieldArgs {
         target: &Target,
     ) -> anyhow::Result<()> {
         let client = target.client()?;
-        let stored = trial::store_problem(
+        let stored = validation::store_problem(
             &client,
             destination,
             request,
@@ -186,7 +186,7 @@ impl FieldArgs {
             version,
             owner,
             shared_with,
-            trial,
+            validation,
             warnings,
             ..
         } = parse(&stored)?;
@@ -197,7 +197,7 @@ impl FieldArgs {
             return Ok(());
         }
 
-        trial::show(&client, trial).await?;
+        validation::show(&client, validation).await?;
         match owner {
             Some(owner) if !shared_with.is_empty() => {
                 println!("{name}: version {version}, shared as {owner}/{name}");

@@ -26,7 +26,7 @@ use crate::run::job;
 use crate::run::package::contents::Contents;
 use crate::run::package::request::request;
 use crate::run::package::validators;
-use crate::run::trial::Destination;
+use crate::run::validation::Destination;
 use crate::run::visibility::Visible;
 use crate::text_files::TextArgs;
 
@@ -244,7 +244,7 @@ pub async fn push(
             TIMING_MS.min(ALL_RUNS_MS / 2 / runs(package)),
         );
         let name = temporary_name();
-        let mut trial = problem.clone();
+        let mut validation = problem.clone();
         for field in [
             "limits",
             "environment",
@@ -252,9 +252,9 @@ pub async fn push(
             "compile_args",
             "time_factors",
         ] {
-            inherit(&mut trial, earlier.kept(), field);
+            inherit(&mut validation, earlier.kept(), field);
         }
-        store(&Destination::whole(&path(&name)?), &mut trial).await?;
+        store(&Destination::whole(&path(&name)?), &mut validation).await?;
         let slowest = timing::slowest(&Judge::new(&client, package), &name).await;
         delete(&client, &name, None).await?;
         let slowest = slowest?;

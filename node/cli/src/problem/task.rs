@@ -23,7 +23,7 @@ use crate::printable;
 use crate::run::job;
 use crate::text_files::TextArgs;
 
-/// Reads a file by the path of a statement and the path from its folder. Returns nothing if there is none.
+/// Reads a file by the path of a statement and the path from its directory. Returns nothing if there is none.
 pub type Beside<'a> = &'a dyn Fn(&str, &str) -> anyhow::Result<Option<Vec<u8>>>;
 
 /// Adds the statement from the file with this path to a problem, and warns of each picture that it lacks.
@@ -72,12 +72,12 @@ fn add_picture(
     Ok(())
 }
 
-/// Reads a file of this machine. It must be within the statement's folder, so that a stranger's
+/// Reads a file of this host. It must be within the statement's directory, so that a stranger's
 /// statement cannot upload other files.
 pub fn local_file(statement: &str, path: &str) -> anyhow::Result<Option<Vec<u8>>> {
     let statement = std::path::absolute(statement)?;
-    let folder = statement.parent().unwrap_or(&statement).canonicalize()?;
-    let Some(file) = folder
+    let directory = statement.parent().unwrap_or(&statement).canonicalize()?;
+    let Some(file) = directory
         .join(path)
         .canonicalize()
         .ok()
@@ -86,8 +86,8 @@ pub fn local_file(statement: &str, path: &str) -> anyhow::Result<Option<Vec<u8>>
         return Ok(None);
     };
     ensure!(
-        file.starts_with(&folder),
-        "it is outside the statement's folder"
+        file.starts_with(&directory),
+        "it is outside the statement's directory"
     );
     job::read(&file).map(Some)
 }
@@ -107,7 +107,7 @@ pub fn check_starter<'a>(
         let Ok(whole) = secret.canonicalize() else {
             continue;
         };
-        // A refactoring can begin with its solution, which the trial refuses unless that is permitted.
+        // A refactoring can begin with its solution, which the validation refuses unless that is permitted.
         let has_it = |path: &&PathBuf| {
             path.canonicalize()
                 .is_ok_and(|own| own != whole && whole.starts_with(own))
@@ -140,7 +140,7 @@ pub struct StartArgs {
     name: String,
     /// Directory for the starter files. Existing files are not overwritten
     #[arg(default_value = ".")]
-    folder: PathBuf,
+    directory: PathBuf,
     /// Language of the starter code, for a problem with a signature
     #[arg(long, value_name = "NAME")]
     lang: Option<String>,
@@ -156,7 +156,7 @@ pub async fn start(args: &StartArgs) -> anyhow::Result<ExitCode> {
     for file in &starter_files(&client, &problem, args.lang.as_deref()).await? {
         let name = file["name"].as_str().unwrap_or_default();
         let label = printable::line(name);
-        let done = save(&args.folder, name, file).with_context(|| label.to_string())?;
+        let done = save(&args.directory, name, file).with_context(|| label.to_string())?;
         eprintln!("quorun: {label} {done}");
     }
     if args.target.json {
@@ -217,18 +217,18 @@ async fn starter_files(
 }
 
 /// Writes a starter file unless it exists, and says what has happened.
-fn save(folder: &Path, name: &str, file: &Value) -> anyhow::Result<&'static str> {
+fn save(directory: &Path, name: &str, file: &Value) -> anyhow::Result<&'static str> {
     // Editors and git run what some hidden files say.
     let is_plain = |part: Component<'_>| matches!(part, Component::Normal(own) if !own.to_string_lossy().starts_with('.'));
     if !Path::new(name).components().all(is_plain) {
-        return Ok("is left out: it is hidden, or outside the folder");
+        return Ok("is left out: it is hidden, or outside the directory");
     }
     let bytes = match file["content_base64"].as_str() {
         Some(encoded) => BASE64.decode(encoded)?,
         None => file["content"].as_str().unwrap_or_default().into(),
     };
-    let path = folder.join(name);
-    std::fs::create_dir_all(path.parent().unwrap_or(folder))?;
+    let path = directory.join(name);
+    std::fs::create_dir_all(path.parent().unwrap_or(directory))?;
     match std::fs::File::create_new(&path) {
         Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {
             Ok("already exists and was not overwritten")

@@ -22,7 +22,7 @@ use super::super::{NOT_RUN, out, printable};
 use super::grader::{Grader, earns_nothing};
 use super::layout::Project;
 use super::unfinished_jobs::UnfinishedJobs;
-use super::{RunArgs, RunExit, cases, job, shared_failure, totals, trial, unchecked};
+use super::{RunArgs, RunExit, cases, job, shared_failure, totals, unchecked, validation};
 use crate::retry::{ask, finished};
 use crate::system::Signals;
 
@@ -167,7 +167,7 @@ impl Batch<'_> {
         {
             let path = PathBuf::from(&name);
             if args.is_library && args.files.contains(&path) && path.is_file() {
-                // The tests may need the folder of a file that the command line names.
+                // The tests may need the directory of a file that the command line names.
                 files = self.grader.read(&[path]);
             }
             let project = self.grader.project(files, &mut notes);
@@ -279,7 +279,7 @@ impl Batch<'_> {
     async fn judge(&self) -> anyhow::Result<RunExit> {
         let students = self.read()?;
         let projects = Vec::from_iter(students.iter().flat_map(|student| &student.project));
-        let empty = trial::before_class(&self.grader, &projects, &self.unfinished).await?;
+        let empty = validation::before_class(&self.grader, &projects, &self.unfinished).await?;
         let empty = empty.as_ref();
 
         let count = students.len();

@@ -19,12 +19,14 @@ pub struct FileWatcher {
 }
 
 impl FileWatcher {
-    /// Watches the folders of the files, because many editors replace a file instead of writing to
+    /// Watches the directories of the files, because many editors replace a file instead of writing to
     /// it.
     pub fn of<'a>(files: impl Iterator<Item = &'a Path>) -> anyhow::Result<Self> {
         let mut names = Vec::new();
         for file in files {
-            names.push(resolve_folder(file).with_context(|| format!("watch {}", file.display()))?);
+            names.push(
+                resolve_directory(file).with_context(|| format!("watch {}", file.display()))?,
+            );
             // The file that a link leads to, or the spelling on a disk that ignores case.
             names.extend(file.canonicalize());
         }
@@ -40,13 +42,13 @@ impl FileWatcher {
                 }
             })
             .context("watch files")?;
-        let mut folders: Vec<&Path> = files.iter().filter_map(|file| file.parent()).collect();
-        folders.sort_unstable();
-        folders.dedup();
-        for folder in folders {
+        let mut directories: Vec<&Path> = files.iter().filter_map(|file| file.parent()).collect();
+        directories.sort_unstable();
+        directories.dedup();
+        for directory in directories {
             watcher
-                .watch(folder, RecursiveMode::NonRecursive)
-                .with_context(|| format!("watch {}", folder.display()))?;
+                .watch(directory, RecursiveMode::NonRecursive)
+                .with_context(|| format!("watch {}", directory.display()))?;
         }
         Ok(Self {
             changed,
@@ -66,11 +68,11 @@ impl FileWatcher {
     }
 }
 
-/// Returns the path of a file without links in its folders. That is how macOS reports changes.
-fn resolve_folder(file: &Path) -> std::io::Result<PathBuf> {
+/// Returns the path of a file without links in its directories. That is how macOS reports changes.
+fn resolve_directory(file: &Path) -> std::io::Result<PathBuf> {
     let file = std::path::absolute(file)?;
     match (file.parent(), file.file_name()) {
-        (Some(folder), Some(name)) => Ok(folder.canonicalize()?.join(name)),
+        (Some(directory), Some(name)) => Ok(directory.canonicalize()?.join(name)),
         _ => file.canonicalize(),
     }
 }
@@ -95,15 +97,15 @@ mod tests {
 
     #[tokio::test]
     async fn watcher_reports_only_watched_files() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("a.py");
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("a.py");
         std::fs::write(&file, "1").unwrap();
         let mut changes = FileWatcher::of([file.as_path()].into_iter()).unwrap();
-        std::fs::write(folder.path().join("other"), "1").unwrap();
+        std::fs::write(directory.path().join("other"), "1").unwrap();
         std::fs::write(&file, "2").unwrap();
         let timeout = Duration::from_secs(30);
         tokio::time::timeout(timeout, changes.next()).await.unwrap();
-        let new = folder.path().join("new");
+        let new = directory.path().join("new");
         std::fs::write(&new, "3").unwrap();
         std::fs::rename(&new, &file).unwrap();
         tokio::time::timeout(timeout, changes.next()).await.unwrap();

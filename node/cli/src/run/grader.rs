@@ -44,7 +44,7 @@ pub struct Grader<'a> {
     pub uploads: Uploads<'a>,
     languages: Languages,
     task: Task,
-    /// The tests and the layout of the solution, after its trial.
+    /// The tests and the layout of the solution, after its validation.
     pub yardstick: OnceLock<Yardstick>,
 }
 
@@ -87,7 +87,7 @@ impl<'a> Grader<'a> {
         };
 
         grader.task = grader.read_task();
-        // The trial says so if the solution cannot be read.
+        // The validation says so if the solution cannot be read.
         if let Ok(solution) = grader.project(grader.read(&args.solution), &mut Vec::new()) {
             let paths = solution.files.iter().map(|(path, _)| job::name_of(path));
             grader.task.layout = paths.flatten().collect();
@@ -144,7 +144,7 @@ impl<'a> Grader<'a> {
         }
     }
 
-    /// Reads files, folders and archives of the command line as one hand-in.
+    /// Reads files, directories and archives of the command line as one hand-in.
     pub fn read(&self, paths: &[PathBuf]) -> Tree {
         let mut files = Tree::new();
         for path in paths {
@@ -263,13 +263,13 @@ impl<'a> Grader<'a> {
         }
 
         let mut notes = Vec::new();
-        let (root, folder) = project.fit(&layout);
+        let (root, directory) = project.fit(&layout);
         let mut files = project.files_from(&root, &mut notes);
-        if folder != Path::new("") {
-            notes.push(format!("its files are placed in {}", folder.display()));
+        if directory != Path::new("") {
+            notes.push(format!("its files are placed in {}", directory.display()));
             for (path, _) in &mut files {
                 if layout.iter().all(|wanted| path != Path::new(wanted)) {
-                    *path = folder.join(&path);
+                    *path = directory.join(&path);
                 }
             }
         }

@@ -24,7 +24,7 @@ const UNNEEDED: [&str; 11] = [
 /// Names that several sources of one project can have.
 const COMMON_STEMS: [&str; 4] = ["__init__", "index", "main", "mod"];
 
-/// Gives sources the names that they have lost on the student's machine: Notepad adds `.txt`, browsers
+/// Gives sources the names that they have lost on the student's host: Notepad adds `.txt`, browsers
 /// number their downloads, and Windows ignores letter case. `tests` are the sources of the unit tests.
 pub fn restore_names(
     files: &mut Tree,
@@ -52,7 +52,7 @@ pub fn restore_names(
         let Some((rest, extension)) = plain.rsplit_once('.') else {
             continue;
         };
-        let (folder, stem) = rest.split_at(rest.rfind('/').map_or(0, |at| at + 1));
+        let (directory, stem) = rest.split_at(rest.rfind('/').map_or(0, |at| at + 1));
         let names_it = |(other, content): (&String, &Content)| {
             *other != path && content.iter().any(|own| searchable(own).contains(stem))
         };
@@ -62,7 +62,7 @@ pub fn restore_names(
             .copied()
             .find(|own| own.eq_ignore_ascii_case(&meant));
         let meant = meant.filter(|_| !imported.contains(&stem) && !files.iter().any(names_it));
-        let name = format!("{folder}{}.{extension}", meant.unwrap_or(stem));
+        let name = format!("{directory}{}.{extension}", meant.unwrap_or(stem));
         if is_source(plain)
             && !files.contains_key(&name)
             && let Some(content) = files.remove(&path)

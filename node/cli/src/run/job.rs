@@ -235,7 +235,7 @@ pub fn file(name: &str, content: &[u8], text: Option<&str>) -> Value {
     }
 }
 
-/// Returns files that go beside a program: a file under its name, and of a folder what is in it.
+/// Returns files that go beside a program: a file under its name, and of a directory what is in it.
 pub fn beside(paths: &[PathBuf]) -> anyhow::Result<Vec<(String, Vec<u8>)>> {
     let mut files = Vec::new();
     for path in paths {
@@ -276,8 +276,8 @@ pub fn pair<'a>(option: &str, text: &'a str) -> anyhow::Result<(&'a str, &'a str
         .ok_or_else(|| usage(&anyhow!("{option} {text}: it should be NAME=VALUE")))
 }
 
-/// Returns the name of a file in the job's folder: its relative path if that stays below the
-/// current folder, otherwise its file name.
+/// Returns the name of a file in the job's directory: its relative path if that stays below the
+/// current directory, otherwise its file name.
 pub fn name_of(path: &Path) -> anyhow::Result<String> {
     let below = path
         .components()
@@ -337,7 +337,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn file_names_are_relative_to_folder() {
+    fn file_names_are_relative_to_directory() {
         let name = |path: &str| name_of(Path::new(path)).ok();
         assert_eq!(name("main.py").as_deref(), Some("main.py"));
         assert_eq!(name("./lib/a.py").as_deref(), Some("lib/a.py"));

@@ -1,7 +1,7 @@
-//! The folder of a hand-in in which its program runs.
+//! The directory of a hand-in in which its program runs.
 //!
 //! `geometry/area.py` can be a module of a package, or a file that a student has packed with its
-//! folder. The paths of the solution or `submitted_files` tell which. With neither, only the tests
+//! directory. The paths of the solution or `submitted_files` tell which. With neither, only the tests
 //! can tell, so the next root is tried while a hand-in earns no more than an empty submission.
 
 use std::cmp::Reverse;
@@ -15,7 +15,7 @@ use super::job::{FileContent, ProgramFiles};
 /// Maximum number of roots that are tried.
 const MAX_ROOTS: usize = 5;
 
-/// Files of a hand-in, with the folders in which it can be meant to run.
+/// Files of a hand-in, with the directories in which it can be meant to run.
 pub struct Project {
     /// Files by their paths in the hand-in, the one that is run first.
     pub files: Vec<(PathBuf, Vec<u8>)>,
@@ -33,32 +33,35 @@ pub fn is_header(path: &Path) -> bool {
 }
 
 impl Project {
-    /// Finds the roots among the folders that have all `sources` and headers.
+    /// Finds the roots among the directories that have all `sources` and headers.
     pub fn new(files: Vec<(PathBuf, Vec<u8>)>, sources: &[PathBuf], has_unit_tests: bool) -> Self {
         let paths = files.iter().map(|(path, _)| path);
         let headers = paths.filter(|path| is_header(path));
         let code = Vec::from_iter(sources.iter().chain(headers));
 
-        // The innermost folder comes first.
-        let folders = sources
+        // The innermost directory comes first.
+        let directories = sources
             .iter()
             .take(1)
             .flat_map(|path| path.ancestors().skip(1));
-        let mut folders = Vec::from_iter(folders.map(Path::to_owned));
-        folders.retain(|folder| code.iter().all(|path| path.starts_with(folder)));
+        let mut directories = Vec::from_iter(directories.map(Path::to_owned));
+        directories.retain(|directory| code.iter().all(|path| path.starts_with(directory)));
 
-        let is_part_of_project = |folder: &Path| {
-            sources.contains(&folder.join("__init__.py")) || has_unit_tests && is_in_sources(folder)
+        let is_part_of_project = |directory: &Path| {
+            sources.contains(&directory.join("__init__.py"))
+                || has_unit_tests && is_in_sources(directory)
         };
-        let root = folders.iter().find(|folder| !is_part_of_project(folder));
+        let root = directories
+            .iter()
+            .find(|directory| !is_part_of_project(directory));
         let root = root.cloned().unwrap_or_default();
 
         let mut other_roots = Vec::new();
         if has_unit_tests {
-            for (index, folder) in folders.into_iter().enumerate().rev() {
-                let is_package = index > 0 && folder.parent().is_some_and(is_in_sources);
-                if folder != root && !is_package {
-                    other_roots.push(folder);
+            for (index, directory) in directories.into_iter().enumerate().rev() {
+                let is_package = index > 0 && directory.parent().is_some_and(is_in_sources);
+                if directory != root && !is_package {
+                    other_roots.push(directory);
                 }
             }
             other_roots.drain(..other_roots.len().saturating_sub(MAX_ROOTS - 1));
@@ -71,7 +74,7 @@ impl Project {
         }
     }
 
-    /// Returns the root and the new folder with which most sources get paths of `layout`.
+    /// Returns the root and the new directory with which most sources get paths of `layout`.
     pub fn fit(&self, layout: &[String]) -> (PathBuf, PathBuf) {
         let extension = self.files.first().and_then(|(path, _)| path.extension());
         let sources = || {
@@ -94,7 +97,7 @@ impl Project {
             }
         }
 
-        // In Go, for one, the names of files are free. Then only their folders can be matched.
+        // In Go, for one, the names of files are free. Then only their directories can be matched.
         let wanted = layout
             .iter()
             .map(Path::new)
@@ -105,27 +108,28 @@ impl Project {
                 .any(|other| other.file_name() == path.file_name())
         });
         if !has_known_name
-            && let (Some(root), Some(folder)) = (only_folder(sources()), only_folder(wanted))
+            && let (Some(root), Some(directory)) =
+                (only_directory(sources()), only_directory(wanted))
         {
-            return (root.to_owned(), folder.to_owned());
+            return (root.to_owned(), directory.to_owned());
         }
 
         // Of equally good places, the outer one is more likely the work than a copy of it.
         let backup = fixed(r"(?i)backup|copy|(?:^|[^a-z])(?:bak|build|old|orig)(?:$|[^a-z])");
-        let best = places.into_iter().min_by_key(|(root, folder)| {
+        let best = places.into_iter().min_by_key(|(root, directory)| {
             let inside = sources().filter_map(|path| path.strip_prefix(root).ok());
             let fitting = inside.filter(|path| {
-                let placed = folder.join(path);
+                let placed = directory.join(path);
                 layout.iter().any(|wanted| placed == Path::new(wanted))
             });
             (
                 Reverse(fitting.count()),
                 backup.find_iter(&root.to_string_lossy()).count(),
-                folder.iter().count(),
+                directory.iter().count(),
                 root.iter().count(),
             )
         });
-        best.map(|(root, folder)| (root.to_owned(), folder.to_owned()))
+        best.map(|(root, directory)| (root.to_owned(), directory.to_owned()))
             .unwrap_or_default()
     }
 
@@ -138,7 +142,7 @@ impl Project {
         for (path, content) in files {
             let name = root
                 .ancestors()
-                .find_map(|folder| path.strip_prefix(folder).ok())
+                .find_map(|directory| path.strip_prefix(directory).ok())
                 .unwrap_or(path);
             if placed.iter().any(|(other, _)| other == name) {
                 notes.push(format!(
@@ -153,12 +157,12 @@ impl Project {
     }
 }
 
-/// Returns the folder of these files, if they all have the same.
-fn only_folder<'a>(mut paths: impl Iterator<Item = &'a Path>) -> Option<&'a Path> {
-    let folder = paths.next()?.parent()?;
+/// Returns the directory of these files, if they all have the same.
+fn only_directory<'a>(mut paths: impl Iterator<Item = &'a Path>) -> Option<&'a Path> {
+    let directory = paths.next()?.parent()?;
     paths
-        .all(|path| path.parent() == Some(folder))
-        .then_some(folder)
+        .all(|path| path.parent() == Some(directory))
+        .then_some(directory)
 }
 
 /// Returns the paths in a list of JSON, which can be absent.
@@ -173,13 +177,13 @@ pub fn paths(list: &Value) -> Vec<String> {
         .collect()
 }
 
-/// Returns whether a folder is a project's folder of sources, or is within one.
-fn is_in_sources(folder: &Path) -> bool {
-    folder.iter().any(|name| name == "src" || name == "lib")
+/// Returns whether a directory is a project's directory of sources, or is within one.
+fn is_in_sources(directory: &Path) -> bool {
+    directory.iter().any(|name| name == "src" || name == "lib")
 }
 
 /// Returns the path that a file of the command line has as a hand-in. A file outside the current
-/// folder keeps only a folder of sources.
+/// directory keeps only a directory of sources.
 pub fn path_of_argument(path: &Path) -> String {
     let mut parts = Vec::from_iter(path.components().filter(|part| *part != Component::CurDir));
     if !parts
@@ -187,7 +191,7 @@ pub fn path_of_argument(path: &Path) -> String {
         .all(|part| matches!(part, Component::Normal(_)))
     {
         let kept = match parts[..] {
-            [.., folder, _] if is_in_sources(folder.as_ref()) => 2,
+            [.., directory, _] if is_in_sources(directory.as_ref()) => 2,
             _ => 1,
         };
         parts.drain(..parts.len() - kept);
@@ -223,7 +227,7 @@ mod tests {
 
     #[test]
     fn layout_places_the_handin() {
-        for (names, wanted, root, folder) in [
+        for (names, wanted, root, directory) in [
             (&["week/shapes/a.py"][..], "shapes/a.py", "week", ""),
             (&["src/a.py"], "a.py", "src", ""),
             (&["week/a.py"], "shapes/a.py", "week", "shapes"),
@@ -236,14 +240,14 @@ mod tests {
             let project = Project::new(files.collect(), &sources, true);
             assert_eq!(
                 project.fit(&[wanted.to_owned()]),
-                (root.into(), folder.into()),
+                (root.into(), directory.into()),
                 "{names:?}"
             );
         }
     }
 
     #[test]
-    fn arguments_keep_their_folders() {
+    fn arguments_keep_their_directories() {
         for (argument, path) in [
             ("./shapes/a.py", "shapes/a.py"),
             ("../ada/a.py", "a.py"),

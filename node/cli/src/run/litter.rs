@@ -8,9 +8,9 @@ use quorun_problems::handins::Tree;
 
 use super::handin_language::Task;
 
-/// Folders that only tools write.
+/// Directories that only tools write.
 const GENERATED: [&str; 3] = ["CMakeFiles", "htmlcov", "lcov-report"];
-/// Content of a virtual environment of Python, which can share its folder with the work.
+/// Content of a virtual environment of Python, which can share its directory with the work.
 const OF_ENVIRONMENT: [&str; 7] = [
     "bin/", "include/", "Include/", "lib/", "Lib/", "lib64", "Scripts/",
 ];
@@ -35,23 +35,25 @@ const MAX_BYTES: usize = 16 << 20;
 /// Maximum number of files that a note names.
 const MAX_NAMED: usize = 10;
 
-/// Removes build folders, virtual environments and coverage reports.
+/// Removes build directories, virtual environments and coverage reports.
 pub fn remove_generated(files: &mut Tree, notes: &mut Vec<String>) {
     let mut prefixes = BTreeSet::new();
     for path in files.keys() {
-        let (folder, name) = path.split_at(path.rfind('/').map_or(0, |at| at + 1));
-        let is_project = || files.contains_key(&format!("{folder}CMakeLists.txt"));
+        let (directory, name) = path.split_at(path.rfind('/').map_or(0, |at| at + 1));
+        let is_project = || files.contains_key(&format!("{directory}CMakeLists.txt"));
         match name {
             "CMakeCache.txt" if is_project() => drop(prefixes.insert(path.clone())),
-            "CACHEDIR.TAG" | "CMakeCache.txt" if !folder.is_empty() => {
-                prefixes.insert(folder.to_owned());
+            "CACHEDIR.TAG" | "CMakeCache.txt" if !directory.is_empty() => {
+                prefixes.insert(directory.to_owned());
             }
-            "pyvenv.cfg" => prefixes.extend(OF_ENVIRONMENT.map(|part| format!("{folder}{part}"))),
+            "pyvenv.cfg" => {
+                prefixes.extend(OF_ENVIRONMENT.map(|part| format!("{directory}{part}")))
+            }
             _ => {}
         }
 
         let mut length = 0;
-        for part in folder.split_terminator('/') {
+        for part in directory.split_terminator('/') {
             length += part.len() + 1;
             if GENERATED.contains(&part) {
                 prefixes.insert(path[..length].to_owned());
@@ -59,7 +61,7 @@ pub fn remove_generated(files: &mut Tree, notes: &mut Vec<String>) {
         }
     }
 
-    // An outer folder comes first, and leaves nothing of those within it.
+    // An outer directory comes first, and leaves nothing of those within it.
     for prefix in prefixes {
         let count = files.len();
         files.retain(|path, _| !path.starts_with(&prefix));
@@ -74,7 +76,7 @@ pub fn remove_generated(files: &mut Tree, notes: &mut Vec<String>) {
 enum Need {
     Code,
     Named,
-    InNamedFolder,
+    InNamedDirectory,
     StrayCode,
     Unnamed,
 }
@@ -107,25 +109,25 @@ pub fn trim(
         name.is_some_and(|name| has_word(&texts, name))
     };
 
-    // A hand-in can lie in further folders, so the names of the solution's files show where it is.
+    // A hand-in can lie in further directories, so the names of the solution's files show where it is.
     let is_wanted = |path: &&PathBuf| {
         let mut names = layout.iter().map(|name| Path::new(name).file_name());
         names.any(|name| name == path.file_name())
     };
     let wanted = files.iter().map(|(path, _)| path).filter(is_wanted);
-    let folders = BTreeSet::from_iter(wanted.filter_map(|path| path.parent()));
+    let directories = BTreeSet::from_iter(wanted.filter_map(|path| path.parent()));
     // A helper can look like a stray source, so those stay if all code fits.
     let has_too_much_code = files.iter().filter(|(path, _)| is_code(path)).count() > most;
     let is_stray = |path: &Path| {
-        let is_elsewhere = path.parent().is_some_and(|own| !folders.contains(own));
+        let is_elsewhere = path.parent().is_some_and(|own| !directories.contains(own));
         let is_unmentioned = !is_named(path) && !is_build_file(path);
-        has_too_much_code && !folders.is_empty() && is_elsewhere && is_unmentioned
+        has_too_much_code && !directories.is_empty() && is_elsewhere && is_unmentioned
     };
     let need = |path: &Path| match path {
         _ if is_code(path) && is_stray(path) => Need::StrayCode,
         _ if is_code(path) => Need::Code,
         _ if is_named(path) => Need::Named,
-        _ if path.parent().is_some_and(is_named) => Need::InNamedFolder,
+        _ if path.parent().is_some_and(is_named) => Need::InNamedDirectory,
         _ => Need::Unnamed,
     };
     let ranked = files
@@ -137,7 +139,7 @@ pub fn trim(
     for (need, size, path) in ranked.into_iter().rev() {
         let is_surplus = match need {
             Need::Code => false,
-            Need::Named | Need::InNamedFolder | Need::StrayCode => count > most,
+            Need::Named | Need::InNamedDirectory | Need::StrayCode => count > most,
             Need::Unnamed => count > most || bytes > MAX_BYTES || is_refused(path),
         };
         if is_surplus {
@@ -194,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn generated_folders_go_and_the_work_beside_them_stays() {
+    fn generated_directories_go_and_the_work_beside_them_stays() {
         let work = ["CMakeLists.txt", "calc.c", "pyvenv.cfg", "src/bin/a.rs"];
         let generated = [
             "CMakeCache.txt",

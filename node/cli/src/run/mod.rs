@@ -21,10 +21,10 @@ pub(crate) mod package;
 mod shared_failure;
 pub(crate) mod test_files;
 mod totals;
-pub(crate) mod trial;
 mod unchecked;
 mod unfinished_jobs;
 mod unit_files;
+pub(crate) mod validation;
 pub(crate) mod visibility;
 
 use std::io::IsTerminal as _;
@@ -273,9 +273,9 @@ pub fn run(mut args: RunArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode
         args.files = system::expand_wildcards(&args.files).into_owned();
         input::check(&args)?;
         args.inspect_tests(&client).await?;
-        if let Some(folder) = &args.output {
+        if let Some(directory) = &args.output {
             // Before the program runs, not after it.
-            outputs::prepare(folder)?;
+            outputs::prepare(directory)?;
         }
         let ended = if args.each {
             each::judge(&client, &args).await?
@@ -399,9 +399,9 @@ async fn run_job(
         finish(args, &request, &judging, &job)?;
     }
     let whole = match &args.output {
-        Some(folder) => {
+        Some(directory) => {
             let files = job.files.as_deref().unwrap_or_default();
-            outputs::save(client, files, folder).await?
+            outputs::save(client, files, directory).await?
         }
         None => true,
     };
@@ -415,7 +415,7 @@ async fn run_job(
     })
 }
 
-/// Judges a single file in a folder as a hand-in, because its unit tests may need that folder.
+/// Judges a single file in a directory as a hand-in, because its unit tests may need that directory.
 async fn run_handin(
     client: &Client,
     args: &RunArgs,

@@ -1,7 +1,7 @@
 //! Output files of `quorun run --output`.
 //!
 //! The file names come from a server, which has them from a program. Therefore nothing is written
-//! outside the folder, and no symbolic link is followed.
+//! outside the directory, and no symbolic link is followed.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -14,26 +14,27 @@ use quorun_client::Client;
 
 use super::super::files::download;
 use super::super::printable;
-use crate::system::{self, Folder};
+use crate::system::{self, Directory};
 
 /// Pattern that matches every file.
 pub const ALL: &str = "**";
 
-/// Creates the folder if necessary, and checks that files can be created in it.
-pub fn prepare(folder: &Path) -> anyhow::Result<()> {
-    let prepared = std::fs::create_dir_all(folder).and_then(|()| system::check_writable(folder));
-    prepared.with_context(|| format!("--output {}", folder.display()))
+/// Creates the directory if necessary, and checks that files can be created in it.
+pub fn prepare(directory: &Path) -> anyhow::Result<()> {
+    let prepared =
+        std::fs::create_dir_all(directory).and_then(|()| system::check_writable(directory));
+    prepared.with_context(|| format!("--output {}", directory.display()))
 }
 
-/// Writes the output files of a finished job into a folder, and prints their names. Returns false
+/// Writes the output files of a finished job into a directory, and prints their names. Returns false
 /// if a file that the program left could not be written. Large files are downloaded.
-pub async fn save(client: &Client, files: &[OutputFile], folder: &Path) -> anyhow::Result<bool> {
-    prepare(folder)?;
+pub async fn save(client: &Client, files: &[OutputFile], directory: &Path) -> anyhow::Result<bool> {
+    prepare(directory)?;
     let mut whole = true;
     for file in files {
         let name = file.name.as_str();
-        let label = printable::line(&folder.join(name).display().to_string());
-        let words = match write(client, folder, file).await {
+        let label = printable::line(&directory.join(name).display().to_string());
+        let words = match write(client, directory, file).await {
             Ok(Written::New) => format!("wrote {label}"),
             Ok(Written::Replaced) => format!("wrote {label}, replacing the existing file"),
             Ok(Written::Missing(_)) if name == ALL => "the program made no files".to_owned(),
@@ -56,7 +57,7 @@ enum Written {
     Missing(String),
 }
 
-async fn write(client: &Client, folder: &Path, file: &OutputFile) -> anyhow::Result<Written> {
+async fn write(client: &Client, directory: &Path, file: &OutputFile) -> anyhow::Result<Written> {
     if let Some(reason) = &file.missing {
         return Ok(Written::Missing(printable::line(reason)));
     }
@@ -78,10 +79,10 @@ async fn write(client: &Client, folder: &Path, file: &OutputFile) -> anyhow::Res
     let checked = parts.iter().copied().try_for_each(system::check_name);
     checked.map_err(anyhow::Error::msg)?;
     let name = parts.pop().unwrap_or_default();
-    let mut within = Folder::open(folder)?;
+    let mut within = Directory::open(directory)?;
     for part in parts {
         let entered = within.enter(part);
-        within = entered.with_context(|| format!("folder {}", printable::line(part)))?;
+        within = entered.with_context(|| format!("directory {}", printable::line(part)))?;
     }
     let written = if within.has(name)? {
         Written::Replaced
@@ -114,25 +115,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unusable_folder_is_rejected() {
+    fn unusable_directory_is_rejected() {
         let home = tempfile::tempdir().unwrap();
         prepare(&home.path().join("new/folder")).unwrap();
         let file = home.path().join("file");
         std::fs::write(&file, "").unwrap();
-        for folder in [file.clone(), file.join("below")] {
-            let error = format!("{:#}", prepare(&folder).unwrap_err());
-            let named = format!("--output {}: ", folder.display());
+        for directory in [file.clone(), file.join("below")] {
+            let error = format!("{:#}", prepare(&directory).unwrap_err());
+            let named = format!("--output {}: ", directory.display());
             assert!(error.starts_with(&named), "{error}");
         }
     }
 
     #[cfg(unix)]
     #[tokio::test]
-    async fn outputs_stay_in_folder() {
+    async fn outputs_stay_in_directory() {
         // Nothing is asked of it.
         let client = &Client::new("http://127.0.0.1").unwrap();
         let home = tempfile::tempdir().unwrap();
-        let folder = home.path().join("out/new");
+        let directory = home.path().join("out/new");
         let file = |name: &str, content: &str| OutputFile {
             content: Some(content.to_owned()),
             name: name.to_owned(),
@@ -152,19 +153,19 @@ mod tests {
                 ..OutputFile::default()
             },
         ];
-        assert!(save(client, &files, &folder).await.unwrap());
-        assert_eq!(std::fs::read(folder.join("a.csv")).unwrap(), b"1,2\n");
+        assert!(save(client, &files, &directory).await.unwrap());
+        assert_eq!(std::fs::read(directory.join("a.csv")).unwrap(), b"1,2\n");
         assert_eq!(
-            std::fs::read(folder.join("plots/one.png")).unwrap(),
+            std::fs::read(directory.join("plots/one.png")).unwrap(),
             b"\x89PNG"
         );
-        assert!(!folder.join("none").exists());
+        assert!(!directory.join("none").exists());
 
         let outside = home.path().join("outside");
         std::fs::create_dir(&outside).unwrap();
         std::fs::write(outside.join("secret"), "kept").unwrap();
-        std::os::unix::fs::symlink(&outside, folder.join("link")).unwrap();
-        std::os::unix::fs::symlink(outside.join("secret"), folder.join("file")).unwrap();
+        std::os::unix::fs::symlink(&outside, directory.join("link")).unwrap();
+        std::os::unix::fs::symlink(outside.join("secret"), directory.join("file")).unwrap();
         for name in [
             "../x",
             "/tmp/x",
@@ -177,23 +178,24 @@ mod tests {
             "a\0b",
             "a.csv/x",
         ] {
-            let saved = save(client, &[file(name, "x")], &folder).await.unwrap();
+            let saved = save(client, &[file(name, "x")], &directory).await.unwrap();
             assert!(!saved, "{name}");
         }
         assert!(!home.path().join("out/x").exists() && !outside.join("x").exists());
-        let written = async |name: &str| write(client, &folder, &file(name, "new")).await.unwrap();
+        let written =
+            async |name: &str| write(client, &directory, &file(name, "new")).await.unwrap();
         assert_eq!(written("file").await, Written::Replaced);
         assert_eq!(std::fs::read(outside.join("secret")).unwrap(), b"kept");
-        assert_eq!(std::fs::read(folder.join("file")).unwrap(), b"new");
+        assert_eq!(std::fs::read(directory.join("file")).unwrap(), b"new");
         assert_eq!(
             (written("a.csv").await, written("b.csv").await),
             (Written::Replaced, Written::New)
         );
         let mut cut = file("b.csv", "n");
         cut.truncated = Some(true);
-        assert!(!save(client, &[cut], &folder).await.unwrap());
-        assert_eq!(std::fs::read(folder.join("b.csv")).unwrap(), b"new");
-        let left = std::fs::read_dir(&folder).unwrap().count();
+        assert!(!save(client, &[cut], &directory).await.unwrap());
+        assert_eq!(std::fs::read(directory.join("b.csv")).unwrap(), b"new");
+        let left = std::fs::read_dir(&directory).unwrap().count();
         assert_eq!(left, 5, "no temporary file is left");
     }
 }

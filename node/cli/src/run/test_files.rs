@@ -1,4 +1,4 @@
-//! Tests as people have them: JSON, TOML, YAML, CSV, a folder of inputs and answers, or unit tests.
+//! Tests as people have them: JSON, TOML, YAML, CSV, a directory of inputs and answers, or unit tests.
 
 use std::path::{Path, PathBuf};
 
@@ -148,7 +148,7 @@ pub struct TestArgs {
 }
 
 impl TestArgs {
-    /// Returns the files and folders that have the tests.
+    /// Returns the files and directories that have the tests.
     pub fn paths(&self) -> impl Iterator<Item = &PathBuf> {
         self.tests
             .iter()
@@ -634,8 +634,8 @@ mod tests {
     use super::*;
 
     fn read(name: &str, text: &str) -> anyhow::Result<Value> {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join(name);
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join(name);
         std::fs::write(&path, text).unwrap();
         super::read(&path, &Value::Null, TextArgs::default())
     }

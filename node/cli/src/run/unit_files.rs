@@ -47,7 +47,7 @@ const MARKS: [(&[&str], &str); 8] = [
     (&["rs"], r"(?m)^([ \t]*)#\[ignore\b.*\](\r?)$"),
 ];
 
-/// Returns the files at these paths, with their names in the job's folder. `command` is the line
+/// Returns the files at these paths, with their names in the job's directory. `command` is the line
 /// that runs them, if no framework does.
 pub fn read(paths: &[PathBuf], command: Option<&str>) -> anyhow::Result<Vec<(String, Vec<u8>)>> {
     let mut all = Vec::new();
@@ -58,20 +58,20 @@ pub fn read(paths: &[PathBuf], command: Option<&str>) -> anyhow::Result<Vec<(Str
         }
 
         let whole = std::path::absolute(path)?;
-        let folder = if path.is_dir() {
+        let directory = if path.is_dir() {
             Some(&*whole)
         } else {
             whole.parent()
         };
-        let folder = folder
+        let directory = directory
             .and_then(Path::file_name)
             .unwrap_or_default()
             .to_string_lossy();
-        let is_named = command.is_some_and(|line| names_folder(line, &folder));
-        let place = if is_named && !has_folder(&files, &folder) {
-            Some(&*folder)
+        let is_named = command.is_some_and(|line| names_directory(line, &directory));
+        let place = if is_named && !has_directory(&files, &directory) {
+            Some(&*directory)
         } else {
-            place(&folder, &files)
+            place(&directory, &files)
         };
         let prefix = place.map(|name| format!("{name}/")).unwrap_or_default();
         all.extend(
@@ -83,9 +83,9 @@ pub fn read(paths: &[PathBuf], command: Option<&str>) -> anyhow::Result<Vec<(Str
     Ok(all)
 }
 
-/// Returns the hidden files beside the `files` of a folder, in which test tools keep their settings.
+/// Returns the hidden files beside the `files` of a directory, in which test tools keep their settings.
 fn settings(
-    folder: &Path,
+    directory: &Path,
     files: &[(String, Vec<u8>)],
     has_command: bool,
 ) -> anyhow::Result<Vec<(String, Vec<u8>)>> {
@@ -98,7 +98,7 @@ fn settings(
 
     let mut settings = Vec::new();
     for prefix in prefixes {
-        for entry in std::fs::read_dir(folder.join(prefix))? {
+        for entry in std::fs::read_dir(directory.join(prefix))? {
             let entry = entry?;
             let name = entry.file_name().to_string_lossy().into_owned();
             let is_setting = name.starts_with('.')
@@ -114,32 +114,32 @@ fn settings(
     Ok(settings)
 }
 
-/// Returns whether a path in a command begins with this folder.
-fn names_folder(command: &str, folder: &str) -> bool {
+/// Returns whether a path in a command begins with this directory.
+fn names_directory(command: &str, directory: &str) -> bool {
     let mut words = command.split(|sign: char| sign.is_whitespace() || "\"'=:<;&|(".contains(sign));
-    !folder.is_empty()
+    !directory.is_empty()
         && words.any(|word| {
             word.trim_start_matches("./")
-                .starts_with(&format!("{folder}/"))
+                .starts_with(&format!("{directory}/"))
         })
 }
 
-fn has_folder(files: &[(String, Vec<u8>)], folder: &str) -> bool {
+fn has_directory(files: &[(String, Vec<u8>)], directory: &str) -> bool {
     files
         .iter()
-        .any(|(name, _)| name.starts_with(&format!("{folder}/")))
+        .any(|(name, _)| name.starts_with(&format!("{directory}/")))
 }
 
-/// Returns the folder in which the files of this one must be, or nothing if they belong beside the
+/// Returns the directory in which the files of this one must be, or nothing if they belong beside the
 /// program. The files at its top show that.
-fn place<'a>(folder: &'a str, files: &[(String, Vec<u8>)]) -> Option<&'a str> {
+fn place<'a>(directory: &'a str, files: &[(String, Vec<u8>)]) -> Option<&'a str> {
     let top = || files.iter().filter(|(name, _)| !name.contains('/'));
     let has = |name: &str| top().any(|(own, _)| own == name);
     let mentions = |text: String| top().any(|(_, content)| searchable(content).contains(&text));
     let is_of_cargo =
         |name: &str| name.ends_with(".rs") && !matches!(name, "build.rs" | "lib.rs" | "main.rs");
     let is_apart =
-        |name: &str, content: &[u8]| folder == "tests" || inline_tests(name, content).is_none();
+        |name: &str, content: &[u8]| directory == "tests" || inline_tests(name, content).is_none();
     if top().any(|(name, content)| is_of_cargo(name) && is_apart(name, content))
         && !has("Cargo.toml")
     {
@@ -149,10 +149,10 @@ fn place<'a>(folder: &'a str, files: &[(String, Vec<u8>)]) -> Option<&'a str> {
     let names_itself = || {
         has("__init__.py")
             || [
-                format!("from {folder}."),
-                format!("import {folder}."),
-                format!("\"{folder}/"),
-                format!("'{folder}/"),
+                format!("from {directory}."),
+                format!("import {directory}."),
+                format!("\"{directory}/"),
+                format!("'{directory}/"),
             ]
             .into_iter()
             .any(mentions)
@@ -165,9 +165,9 @@ fn place<'a>(folder: &'a str, files: &[(String, Vec<u8>)]) -> Option<&'a str> {
             let text = searchable(content);
             text.contains("\"../") || text.contains("'../")
         });
-    let needs_name = looks_up || is_library || is_test_file(folder) && names_itself();
-    if needs_name && !folder.is_empty() && !has_folder(files, folder) {
-        Some(folder)
+    let needs_name = looks_up || is_library || is_test_file(directory) && names_itself();
+    if needs_name && !directory.is_empty() && !has_directory(files, directory) {
+        Some(directory)
     } else {
         None
     }
@@ -190,8 +190,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn folder_keeps_its_name_if_the_tests_need_it() {
-        for (folder, name, text, expected) in [
+    fn directory_keeps_its_name_if_the_tests_need_it() {
+        for (directory, name, text, expected) in [
             ("hidden", "add.rs", "", Some("tests")),
             ("test", "a.test.js", "require('../calc')", Some("test")),
             ("helpers", "__init__.py", "", Some("helpers")),
@@ -214,7 +214,7 @@ mod tests {
             ),
         ] {
             assert_eq!(
-                place(folder, &[(name.to_owned(), text.into())]),
+                place(directory, &[(name.to_owned(), text.into())]),
                 expected,
                 "{name}"
             );
@@ -223,11 +223,11 @@ mod tests {
 
     #[test]
     fn framework_gets_only_its_hidden_configuration() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         for name in ["a.js", ".mocharc.json", ".env", ".secrets.yml"] {
-            std::fs::write(folder.path().join(name), "1").unwrap();
+            std::fs::write(directory.path().join(name), "1").unwrap();
         }
-        let found = settings(folder.path(), &[], false).unwrap();
+        let found = settings(directory.path(), &[], false).unwrap();
         assert_eq!(found, [(".mocharc.json".to_owned(), b"1".to_vec())]);
     }
 

@@ -219,16 +219,16 @@ async fn created(
 async fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
     let session = path(&args.session)?;
     let client = args.target.client()?;
-    if let Some(folder) = &args.images {
-        outputs::prepare(folder)?;
+    if let Some(directory) = &args.images {
+        outputs::prepare(directory)?;
     }
     let request = json!({ "code": code(args).await?, "limits": job::limits(&args.limit)? });
     let begun = begin(&client, &session, &request).await?;
     let (json, id) = (args.target.json, begun.job.id.to_string());
     let (_, signal) = watch_from_queue(&client, &id, json).await?;
     let run = report(&client, &session, begun.run, json).await?;
-    if let Some(folder) = &args.images {
-        outputs::save(&client, &images(&run), folder).await?;
+    if let Some(directory) = &args.images {
+        outputs::save(&client, &images(&run), directory).await?;
     }
     Ok(exit_code(&run, signal))
 }

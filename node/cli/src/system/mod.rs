@@ -37,10 +37,10 @@ impl Signal {
     }
 }
 
-/// Rejects a name from a sandbox that would not name one ordinary file of a folder on this system.
+/// Rejects a name from a sandbox that would not name one ordinary file of a directory on this system.
 pub fn check_name(name: &str) -> Result<(), &'static str> {
     if matches!(name, "" | "." | "..") || name.contains('/') {
-        Err("its name leads out of the folder")
+        Err("its name leads out of the directory")
     } else if cfg!(windows) && !is_plain_on_windows(name) {
         Err("Windows does not allow its name")
     } else {

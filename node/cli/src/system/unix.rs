@@ -118,8 +118,8 @@ pub fn create_private_file(path: &Path) -> io::Result<File> {
     options.write(true).create_new(true).mode(0o600).open(path)
 }
 
-/// Creates a folder that only this user can enter.
-pub fn create_private_folder(path: &Path) -> io::Result<()> {
+/// Creates a directory that only this user can enter.
+pub fn create_private_directory(path: &Path) -> io::Result<()> {
     fs::DirBuilder::new().mode(0o700).create(path)
 }
 
@@ -128,49 +128,54 @@ pub fn create_link(target: &str, path: &Path) -> io::Result<()> {
     std::os::unix::fs::symlink(target, path)
 }
 
-/// Returns the mode of a file or a folder.
+/// Returns the mode of a file or a directory.
 pub fn mode(_path: &Path, found: &Metadata) -> io::Result<u32> {
     Ok(found.mode())
 }
 
-/// Sets the mode of a file or a folder.
+/// Sets the mode of a file or a directory.
 pub fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
     fs::set_permissions(path, Permissions::from_mode(mode))
 }
 
-/// Writes the entries of a folder to disk.
-pub fn sync_folder(path: &Path) -> io::Result<()> {
+/// Writes the entries of a directory to disk.
+pub fn sync_directory(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-/// Checks that files can be created in a folder.
-pub fn check_writable(folder: &Path) -> io::Result<()> {
+/// Checks that files can be created in a directory.
+pub fn check_writable(directory: &Path) -> io::Result<()> {
     let access = Access::WRITE_OK | Access::EXEC_OK;
-    Ok(rustix::fs::accessat(CWD, folder, access, AtFlags::EACCESS)?)
+    Ok(rustix::fs::accessat(
+        CWD,
+        directory,
+        access,
+        AtFlags::EACCESS,
+    )?)
 }
 
-/// An open folder. Its methods take plain names, and follow no links.
-pub struct Folder(OwnedFd);
+/// An open directory. Its methods take plain names, and follow no links.
+pub struct Directory(OwnedFd);
 
-impl Folder {
+impl Directory {
     const FLAGS: OFlags = OFlags::RDONLY
         .union(OFlags::DIRECTORY)
         .union(OFlags::CLOEXEC);
 
     pub fn open(path: &Path) -> io::Result<Self> {
-        let folder = rustix::fs::openat(CWD, path, Self::FLAGS, Mode::empty())?;
-        Ok(Self(folder))
+        let directory = rustix::fs::openat(CWD, path, Self::FLAGS, Mode::empty())?;
+        Ok(Self(directory))
     }
 
-    /// Opens a subfolder, and creates it if necessary.
+    /// Opens a subdirectory, and creates it if necessary.
     pub fn enter(&self, name: &str) -> io::Result<Self> {
         match rustix::fs::mkdirat(&self.0, name, Mode::from_raw_mode(0o777)) {
             Ok(()) | Err(Errno::EXIST) => {}
             Err(error) => return Err(error.into()),
         }
         let flags = Self::FLAGS | OFlags::NOFOLLOW;
-        let folder = rustix::fs::openat(&self.0, name, flags, Mode::empty())?;
-        Ok(Self(folder))
+        let directory = rustix::fs::openat(&self.0, name, flags, Mode::empty())?;
+        Ok(Self(directory))
     }
 
     pub fn has(&self, name: &str) -> io::Result<bool> {

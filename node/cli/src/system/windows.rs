@@ -204,13 +204,13 @@ pub fn expand_wildcards(arguments: &[PathBuf]) -> Cow<'_, [PathBuf]> {
     arguments.iter().flat_map(files).collect()
 }
 
-/// Creates a file. It inherits the permissions of its folder.
+/// Creates a file. It inherits the permissions of its directory.
 pub fn create_private_file(path: &Path) -> io::Result<File> {
     File::create_new(path)
 }
 
-/// Creates a folder. It inherits the permissions of its parent.
-pub fn create_private_folder(path: &Path) -> io::Result<()> {
+/// Creates a directory. It inherits the permissions of its parent.
+pub fn create_private_directory(path: &Path) -> io::Result<()> {
     fs::create_dir(path)
 }
 
@@ -221,7 +221,7 @@ pub fn create_link(_target: &str, _path: &Path) -> io::Result<()> {
     Err(io::Error::new(ErrorKind::Unsupported, reason))
 }
 
-/// Returns the mode that a file or a folder would have on Unix. Scripts and Linux programs are
+/// Returns the mode that a file or a directory would have on Unix. Scripts and Linux programs are
 /// executable.
 pub fn mode(path: &Path, found: &Metadata) -> io::Result<u32> {
     let mut start = Vec::new();
@@ -237,27 +237,27 @@ pub const fn set_mode(_path: &Path, _mode: u32) -> io::Result<()> {
     Ok(())
 }
 
-/// Does nothing, because Windows does not open a folder as a file.
-pub const fn sync_folder(_path: &Path) -> io::Result<()> {
+/// Does nothing, because Windows does not open a directory as a file.
+pub const fn sync_directory(_path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Checks that files can be created in a folder.
-pub fn check_writable(folder: &Path) -> io::Result<()> {
-    let probe = folder.join(format!(".quorun-{}", uuid::Uuid::now_v7()));
+/// Checks that files can be created in a directory.
+pub fn check_writable(directory: &Path) -> io::Result<()> {
+    let probe = directory.join(format!(".quorun-{}", uuid::Uuid::now_v7()));
     File::create_new(&probe)?;
     fs::remove_file(probe)
 }
 
-/// A folder. Its methods take plain names, and follow no links or junctions.
-pub struct Folder(PathBuf);
+/// A directory. Its methods take plain names, and follow no links or junctions.
+pub struct Directory(PathBuf);
 
-impl Folder {
+impl Directory {
     pub fn open(path: &Path) -> io::Result<Self> {
         Ok(Self(path.to_owned()))
     }
 
-    /// Opens a subfolder, and creates it if necessary.
+    /// Opens a subdirectory, and creates it if necessary.
     pub fn enter(&self, name: &str) -> io::Result<Self> {
         let path = self.0.join(name);
         if !self.has(name)? {

@@ -39,7 +39,7 @@ const FIXED_WAITS: [&str; 2] = ["sleep 20", "sleep 20.0"];
 /// Scripts of the steps that E2B adds: on another image than its own, before a `USER`, and at the end.
 const INSTALL_TOOLS: &str = include_str!("template/tools.sh");
 const CREATE_USER: &str = include_str!("template/user.sh");
-const OPEN_FOLDERS: &str = include_str!("template/folders.sh");
+const OPEN_DIRECTORIES: &str = include_str!("template/directories.sh");
 
 pub fn routes() -> Router<App> {
     Router::new()
@@ -213,7 +213,7 @@ impl TemplateStep {
                     .map(|pair| (pair[0].clone(), pair[1].clone()))
                     .collect(),
             ),
-            ("WORKDIR", [folder]) => Instruction::Workdir(folder.clone()),
+            ("WORKDIR", [directory]) => Instruction::Workdir(directory.clone()),
             ("USER", [user, ..]) => Instruction::User(user.clone()),
             _ => return None,
         })
@@ -336,7 +336,7 @@ async fn recipe(
     }
     recipe.steps.push(added(
         "open /home/user, /usr/local and /code to the user",
-        OPEN_FOLDERS,
+        OPEN_DIRECTORIES,
         "",
     ));
     Ok(recipe)

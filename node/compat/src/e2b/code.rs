@@ -325,17 +325,17 @@ pub async fn create_context(
         cwd: request.cwd.unwrap_or_else(|| HOME.to_owned()),
     };
     quorun_sessions::check_language(&context.language).map_err(quorun_sessions::Error::from)?;
-    let folder = Disk::new(&client, &found.session, Account(None))
+    let directory = Disk::new(&client, &found.session, Account(None))
         .describe(&absolute(&context.cwd))
         .await;
-    let folder = folder.map_err(|failure| match failure {
+    let directory = directory.map_err(|failure| match failure {
         Failure::Other(_, why) => Failure::new(StatusCode::BAD_REQUEST, format!("cwd: {why}")),
         failure @ Failure::Error(_) => failure,
     })?;
-    if !entry::is_folder(&folder) {
+    if !entry::is_directory(&directory) {
         return Err(Failure::new(
             StatusCode::BAD_REQUEST,
-            format!("cwd: {} is not a folder", quoted(&folder.path)),
+            format!("cwd: {} is not a directory", quoted(&directory.path)),
         ));
     }
     let add = |settings: &mut SessionSettings| {

@@ -72,8 +72,10 @@ impl<'a> Disk<'a> {
     }
 
     pub async fn list(&self, path: &str, depth: u32) -> Result<Vec<FileInfo>, Failure> {
-        self.read(path, |place| self.client.sessions.list_folder(place, depth))
-            .await
+        self.read(path, |place| {
+            self.client.sessions.list_directory(place, depth)
+        })
+        .await
     }
 
     async fn stat(&self, path: &str) -> Result<FileInfo, Failure> {

@@ -2,7 +2,7 @@
 
 use quorun_http::render::values;
 use quorun_sessions::FileInfo;
-use quorun_sessions::checkpoint::{FIFO, FOLDER, LINK, TYPE};
+use quorun_sessions::checkpoint::{DIRECTORY, FIFO, LINK, TYPE};
 use serde_json::{Map, Value, json};
 
 use super::disk;
@@ -10,8 +10,8 @@ use super::disk;
 /// Beginning of the names of the extended attributes that are a file's metadata.
 pub const METADATA: &str = "e2b.";
 
-pub const fn is_folder(file: &FileInfo) -> bool {
-    file.mode & TYPE == FOLDER
+pub const fn is_directory(file: &FileInfo) -> bool {
+    file.mode & TYPE == DIRECTORY
 }
 
 /// Returns what the answer to an upload says of a file.
@@ -30,7 +30,7 @@ pub fn brief(path: &str, attributes: &[(String, String)]) -> Value {
 pub fn render(file: &FileInfo) -> Value {
     let (kind, letter) = match file.mode & TYPE {
         LINK => ("FILE_TYPE_SYMLINK", 'L'),
-        FOLDER => ("FILE_TYPE_DIRECTORY", 'd'),
+        DIRECTORY => ("FILE_TYPE_DIRECTORY", 'd'),
         FIFO => ("FILE_TYPE_FILE", 'p'),
         _ => ("FILE_TYPE_FILE", '-'),
     };

@@ -32,12 +32,12 @@ struct Request {
     watcher_id: String,
 }
 
-/// Returns a path that is to be moved or removed. A missing one would mean the home folder.
+/// Returns a path that is to be moved or removed. A missing one would mean the home directory.
 fn removable(path: &str) -> Result<String, Failure> {
     let path = absolute(path);
     if std::path::Path::new(HOME).starts_with(&path) {
         let text = format!(
-            "{} cannot be moved or removed, because the home folder would go with it",
+            "{} cannot be moved or removed, because the home directory would go with it",
             quoted(&path)
         );
         return Err(Failure::new(StatusCode::BAD_REQUEST, text));
@@ -72,7 +72,7 @@ pub async fn call(
         }
         "Stat" => described(disk.describe(&path).await?),
         "MakeDir" => {
-            change(path.clone(), FileAction::MakeFolder).await?;
+            change(path.clone(), FileAction::MakeDirectory).await?;
             described(disk.describe(&path).await?)
         }
         "Move" => {

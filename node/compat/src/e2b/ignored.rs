@@ -13,7 +13,7 @@ const HARMLESS: [&str; 6] = [
     // The cluster's tokens guard every sandbox, and decide its owner.
     "secure",
     "teamID",
-    // A pause always fails if the machine does not answer.
+    // A pause always fails if the container does not answer.
     "requireHealthyGuest",
     // Clients apply these options of a step themselves.
     "forceUpload",

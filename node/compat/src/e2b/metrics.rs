@@ -27,7 +27,7 @@ pub struct Range {
     end: Option<u64>,
 }
 
-/// Returns the state of a sandbox's machine, which it restores if needed.
+/// Returns the state of a sandbox's container, which it restores if needed.
 async fn status(client: &SessionClient, found: &Found) -> Result<Status, Error> {
     let SessionClient { sessions, user, .. } = client;
     if let Some(status) = sessions.status(&found.session).await? {
@@ -39,7 +39,7 @@ async fn status(client: &SessionClient, found: &Found) -> Result<Status, Error> 
     sessions
         .status(&found.session)
         .await?
-        .ok_or_else(|| Error::Machine("it was parked again at once".to_owned()))
+        .ok_or_else(|| Error::Container("it was parked again at once".to_owned()))
 }
 
 pub async fn show(

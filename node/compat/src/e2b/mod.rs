@@ -134,7 +134,7 @@ impl Failure {
 impl<E: Into<ApiError>> From<E> for Failure {
     fn from(error: E) -> Self {
         let mut error = error.into();
-        // Clients take the status 409 to mean that a folder exists, or that a sandbox is paused.
+        // Clients take the status 409 to mean that a directory exists, or that a sandbox is paused.
         if error.is(ErrorType::SessionBusy) {
             error = ApiError::new(ErrorType::ClientBusy, error.detail()).retry();
         }

@@ -279,7 +279,7 @@ async fn start(runs: &Runs, client: SessionClient, found: &Found, plan: RunPlan)
         )
         .await?;
     let pid = sessions.pid(session, run).await?;
-    // Clients expect an error for a missing folder, and a failed command for any other reason.
+    // Clients expect an error for a missing directory, and a failed command for any other reason.
     if let (None, Some(path)) = (pid, &cwd) {
         let place = Place {
             user: &client.user,

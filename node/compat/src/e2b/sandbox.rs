@@ -29,8 +29,8 @@ use crate::Api;
 
 /// Maximum number of copies in a request.
 const MAX_COPIES: usize = 100;
-/// Folders in which all users of E2B's own templates can write, each with whether the standard image has it.
-const OPEN_FOLDERS: [(&str, bool); 10] = [
+/// Directories in which all users of E2B's own templates can write, each with whether the standard image has it.
+const OPEN_DIRECTORIES: [(&str, bool); 10] = [
     ("/code", false),
     ("/usr/local", true),
     ("/usr/local/bin", true),
@@ -193,7 +193,7 @@ pub async fn create(client: SessionClient, headers: HeaderMap, body: Body, defau
                 .await?
         }
         None => {
-            let opened = sessions.with_open_folders(&OPEN_FOLDERS)?;
+            let opened = sessions.with_open_directories(&OPEN_DIRECTORIES)?;
             first.from = sessions.may_be_root(user).then_some(opened);
             sessions.create(user, settings, first).await?
         }

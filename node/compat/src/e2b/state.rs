@@ -31,11 +31,12 @@ pub struct Context {
     pub cwd: String,
 }
 
-/// A folder that is watched.
+/// A directory that is watched.
 #[derive(Clone, Deserialize, Serialize)]
 pub struct Watcher {
     pub id: String,
-    pub folder: String,
+    #[serde(rename = "folder")]
+    pub directory: String,
     pub recursive: bool,
     pub include_entry: bool,
     /// Last run whose events the client has.

@@ -1,4 +1,4 @@
-//! Watching folders.
+//! Watching directories.
 //!
 //! Events are the differences between two checkpoints. A client either keeps a stream open, which
 //! remembers the first of them, or asks a watcher. That is kept with the sandbox, and names a run.
@@ -34,20 +34,23 @@ const READ_EVERY: Duration = Duration::from_millis(100);
 const SAVE_EVERY: Duration = Duration::from_secs(1);
 
 impl Watcher {
-    pub fn new(folder: FileInfo, recursive: bool, include_entry: bool) -> Result<Self, Failure> {
-        let is_folder = entry::is_folder(&folder);
-        let folder = folder.target.unwrap_or(folder.path);
-        if !is_folder
+    pub fn new(directory: FileInfo, recursive: bool, include_entry: bool) -> Result<Self, Failure> {
+        let is_directory = entry::is_directory(&directory);
+        let directory = directory.target.unwrap_or(directory.path);
+        if !is_directory
             || ["/dev", "/proc", "/sys"]
                 .iter()
-                .any(|other| Path::new(&folder).starts_with(other))
+                .any(|other| Path::new(&directory).starts_with(other))
         {
-            let text = format!("{} is not a folder on the sandbox's disk", quoted(&folder));
+            let text = format!(
+                "{} is not a directory on the sandbox's disk",
+                quoted(&directory)
+            );
             return Err(Failure::new(StatusCode::BAD_REQUEST, text));
         }
         Ok(Self {
             id: Uuid::now_v7().to_string(),
-            folder,
+            directory,
             recursive,
             include_entry,
             seen: 0,
@@ -61,13 +64,13 @@ impl Watcher {
         old: Checkpoint,
         new: Checkpoint,
     ) -> Result<Vec<Value>, Failure> {
-        let (changes, folder) = (
+        let (changes, directory) = (
             Box::pin(client.sessions.compare(old, new)).await?,
-            absolute(&self.folder),
+            absolute(&self.directory),
         );
         let watched = Vec::from_iter(changes.iter().filter_map(|change| {
             let path = Path::new(HOME).join(&change.entry.path);
-            let name = path.strip_prefix(&folder).ok()?.to_str()?;
+            let name = path.strip_prefix(&directory).ok()?.to_str()?;
             (!name.is_empty() && (self.recursive || !name.contains('/')))
                 .then(|| (name.to_owned(), change))
         }));
@@ -103,7 +106,7 @@ impl Watcher {
 }
 
 fn lost(why: &str) -> Failure {
-    let text = format!("events are lost, because {why}; list the folder to see what it has now");
+    let text = format!("events are lost, because {why}; list the directory to see what it has now");
     Failure::new(StatusCode::GONE, text)
 }
 
@@ -201,7 +204,7 @@ pub async fn remove(client: &SessionClient, found: &Found, id: &str) -> Result<V
     Ok(json!({}))
 }
 
-/// Answers with the events of a folder, until the client leaves, its timeout is over, or the sandbox stops
+/// Answers with the events of a directory, until the client leaves, its timeout is over, or the sandbox stops
 /// running.
 pub async fn stream(
     shutdown: Shutdown,
@@ -227,7 +230,7 @@ pub async fn stream(
         let (shutdown, mut watch, waits) = state?;
         let frames = tokio::select! {
             frames = watch.next() => frames,
-            () = shutdown.grace_over() => Err(ended("this node is shutting down; watch the folder again")),
+            () = shutdown.grace_over() => Err(ended("this node is shutting down; watch the directory again")),
             () = tokio::time::sleep(timeout.saturating_sub(begun.elapsed())) => {
                 Err(Failure::new(StatusCode::GATEWAY_TIMEOUT, "the timeout of the watch is over"))
             }
@@ -270,7 +273,7 @@ impl Watch {
                 session => session?,
             };
             if self.saved.elapsed() >= SAVE_EVERY {
-                // If the machine is lost, the stream goes on with the next one.
+                // If the container is lost, the stream goes on with the next one.
                 let _ = sessions.save_background(&session).await;
                 self.saved = Instant::now();
             }

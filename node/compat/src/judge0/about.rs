@@ -1,4 +1,4 @@
-//! What Judge0 tells about itself: languages, statuses, settings and the machine.
+//! What Judge0 tells about itself: languages, statuses, settings and the host.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

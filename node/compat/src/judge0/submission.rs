@@ -301,7 +301,7 @@ fn unzip(archive: Vec<u8>, files: &mut Vec<(String, Vec<u8>)>) -> Result<(), Str
     let mut room = MAX_EXTRACTED;
     for index in 0..archive.len() {
         let member = archive.by_index(index).map_err(|error| not_zip(&error))?;
-        // Names that leave the folder are skipped.
+        // Names that leave the directory are skipped.
         let Some(path) = member.enclosed_name().filter(|_| member.is_file()) else {
             continue;
         };
@@ -448,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn archives_do_not_replace_files_or_leave_folder() {
+    fn archives_do_not_replace_files_or_leave_directory() {
         let content = |text: &'static str| bytes::Bytes::from_static(text.as_bytes());
         let archive = zip(&[
             ("script.py".to_owned(), content("other")),

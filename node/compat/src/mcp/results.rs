@@ -135,7 +135,7 @@ pub fn of_job(details: &Details, note: Option<String>) -> Value {
 pub fn of_process(run: &RunReport, details: &Details) -> Value {
     let mut notes = Vec::new();
     if details.job.is_repeated() {
-        notes.push("the command was started again, because its machine was lost; this is the output since then".to_owned());
+        notes.push("the command was started again, because its container was lost; this is the output since then".to_owned());
     }
     notes.push(match details.job.outcome {
         Some(_) => "it has ended".to_owned(),

@@ -99,7 +99,7 @@ const TOOLS: [(Tool, &str, &str); 14] = [
     (
         Tool::RunCommand,
         "run_command",
-        "Run a command in Bash, in the folder of a session, and wait for its end. Files are kept. Use start_process for a server or for long work.",
+        "Run a command in Bash, in the directory of a session, and wait for its end. Files are kept. Use start_process for a server or for long work.",
     ),
     (
         Tool::StartProcess,
@@ -167,15 +167,16 @@ impl Tool {
     fn schema(self, languages: &[&str], maxima: &Limits) -> Value {
         let text = |about: &str| json!({ "type": "string", "description": about });
         let session = || text("The id that create_session has returned");
-        let path =
-            || text("Path of the file: absolute, or relative to the session's folder /home/user");
+        let path = || {
+            text("Path of the file: absolute, or relative to the session's directory /home/user")
+        };
         let (properties, required): (Value, &[&str]) = match self {
             Self::RunCode => (
                 json!({
                     "language": { "type": "string", "enum": languages },
                     "code": text("The whole program"),
                     "stdin": text("Standard input"),
-                    "files": { "type": "object", "additionalProperties": { "type": "string" }, "description": "Text files in the program's folder, by name" },
+                    "files": { "type": "object", "additionalProperties": { "type": "string" }, "description": "Text files in the program's directory, by name" },
                     "timeout_ms": timeouts::schema_for_job(maxima),
                 }),
                 &["language", "code"],

@@ -36,7 +36,7 @@ use crate::{Answer, Refusal};
 /// Maximum time to wait for a program.
 const TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Returns the routes. The public server has them in the folder `piston`.
+/// Returns the routes. The public server has them in the directory `piston`.
 pub fn routes() -> Router<App> {
     let all = || {
         Router::new()

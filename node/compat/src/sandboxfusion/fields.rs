@@ -196,7 +196,7 @@ impl Fields {
                     files.push(DraftFile::spill(path, base64_text::decode(&content)));
                 }
                 (content @ Value::String(_), None) => {
-                    let message = "Value error, the file should be in the folder of the program";
+                    let message = "Value error, the file should be in the directory of the program";
                     let place = [name(), path.as_str().into()];
                     self.wrong("value_error", &place, message, &content);
                 }

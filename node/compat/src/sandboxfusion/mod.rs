@@ -52,8 +52,8 @@ const PAUSE: Duration = Duration::from_millis(250);
 const MEMORY_KB: u64 = 1 << 20;
 /// Time that a notebook has beyond its `total_timeout`, in seconds.
 const NOTEBOOK_EXTRA_S: f64 = 10.0;
-/// Folder of the program.
-const FOLDER: &str = "/box/";
+/// Directory of the program.
+const DIRECTORY: &str = "/box/";
 
 /// State of the handlers.
 #[derive(Clone)]
@@ -82,9 +82,9 @@ pub fn routes() -> Router<App> {
         .route("/v1/ping", get(async || Json("pong")))
 }
 
-/// Returns the path of a file in the folder of the program, or `None` if it is elsewhere.
+/// Returns the path of a file in the directory of the program, or `None` if it is elsewhere.
 fn local(name: &str) -> Option<String> {
-    let name = name.strip_prefix(FOLDER).unwrap_or(name);
+    let name = name.strip_prefix(DIRECTORY).unwrap_or(name);
     let mut path = Vec::new();
     for part in name.split('/').enumerate() {
         match part {
@@ -424,7 +424,7 @@ async fn fetch(
             let file = details.output.files.iter().find(|file| file.name == local);
             file.and_then(|file| file.not_stored.as_deref())
         } else {
-            Some("it is outside the folder of the program")
+            Some("it is outside the directory of the program")
         };
         if let (Some(why), Value::String(message)) = (why, &mut answer["message"]) {
             let separator = if message.is_empty() { "" } else { "; " };

@@ -71,7 +71,7 @@ pub(super) enum Purpose {
     /// Snapshots are separate, because heartbeats on the same connection would wait behind them.
     Snapshot,
     Peer,
-    /// Feed and reads of an executor node, which unread output must not hold up.
+    /// Feed and reads of a worker node, which unread output must not hold up.
     Ledger,
     /// Contents of files, which are as large as snapshots.
     Files,

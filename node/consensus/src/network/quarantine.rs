@@ -1,6 +1,6 @@
 //! Quarantine of a member that no peer has vouched for since its start.
 //!
-//! Its data folder may be an old copy, which only a peer can tell
+//! Its data directory may be an old copy, which only a peer can tell
 //! ([`startup_check`](crate::startup_check)). Until one has answered, the node proposes nothing and
 //! takes no part in elections or replication. Raft runs meanwhile, so that the node can show its state.
 

@@ -86,7 +86,7 @@ async fn outlive_cancelled_calls(requests: &Direction, replies: &Direction, held
     });
     let (cluster, access) = (ClusterId([1; 16]), PeerAccess::default());
     let peers = Peers::new(cluster, 1, Handle::current(), BTreeMap::new(), access);
-    // The pings of this connection have the most time, which a busy machine may need.
+    // The pings of this connection have the most time, which a busy host may need.
     let client = peers.consensus_in(Purpose::Snapshot, 2, &address).unwrap();
     let calls = async {
         call(client.clone()).await?;

@@ -194,7 +194,7 @@ impl Proposer {
 /// Dependencies of a proposer.
 pub(crate) struct Dependencies {
     pub(crate) id: NodeId,
-    /// `None` on an executor node.
+    /// `None` on a worker node.
     pub(crate) raft: Option<Raft>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) status: watch::Receiver<Status>,

@@ -29,7 +29,7 @@ use quorun_model::NodeId;
 use quorun_proto::v1;
 use quorun_storage::{
     LedgerMeta, LedgerSnapshot, LedgerStore, Member, Received, SnapshotReader, blocking, failure,
-    free_bytes, next_index, snapshot_folder,
+    free_bytes, next_index, snapshot_directory,
 };
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -184,8 +184,8 @@ impl Repairer {
 
         // The copy is received, and then unpacked.
         let needed = offer.bytes.saturating_mul(2).saturating_add(RESERVE);
-        let folder = self.guard.data_dir.clone();
-        if blocking(move || free_bytes(&folder)).await?? < needed {
+        let directory = self.guard.data_dir.clone();
+        if blocking(move || free_bytes(&directory)).await?? < needed {
             return Err(io::Error::other(format!(
                 "its copy needs {} MiB of free space here",
                 needed >> 20
@@ -194,7 +194,7 @@ impl Repairer {
 
         self.copies += 1;
         let name = format!("{}.repair", self.copies);
-        let received = Received::at(snapshot_folder(&self.guard.data_dir).join(name));
+        let received = Received::at(snapshot_directory(&self.guard.data_dir).join(name));
         let chunks = offer.chunks.timeout(TIMEOUT).map(|chunk| {
             chunk.unwrap_or_else(|_| Err(tonic::Status::deadline_exceeded("the copy has stalled")))
         });
@@ -257,10 +257,10 @@ impl Handle {
     /// on the disk.
     ///
     /// # Errors
-    /// Returns an error if the ledger is damaged or cannot be read, or on an executor node.
+    /// Returns an error if the ledger is damaged or cannot be read, or on a worker node.
     pub async fn scrub(&self) -> io::Result<SnapshotReader> {
         let ledger = self.shared.ledger().cloned();
-        let ledger = ledger.ok_or_else(|| io::Error::other("an executor node has no ledger"))?;
+        let ledger = ledger.ok_or_else(|| io::Error::other("a worker node has no ledger"))?;
         blocking(move || ledger.scrub()).await?
     }
 }

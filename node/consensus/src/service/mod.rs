@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use openraft::raft::{TransferLeaderRequest, VoteRequest};
 use quorun_proto::v1;
-use quorun_storage::{LedgerSnapshot, Received, blocking, of_part, snapshot_folder};
+use quorun_storage::{LedgerSnapshot, Received, blocking, of_part, snapshot_directory};
 use tokio::sync::{Semaphore, watch};
 use tonic::{Request, Response, Status, Streaming};
 
@@ -67,7 +67,7 @@ impl Service {
             peer_progress,
             confirmer,
             metrics,
-            snapshots: snapshot_folder(&guard.data_dir),
+            snapshots: snapshot_directory(&guard.data_dir),
             guard,
             receiving: Arc::new(Semaphore::new(1)),
             received: AtomicU64::new(0),

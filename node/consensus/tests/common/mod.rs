@@ -25,7 +25,7 @@ use tokio::time::Instant;
 use tonic::service::Routes;
 use tonic::{Request, Response};
 
-/// Time limit for any single step, sufficient even on a busy machine.
+/// Time limit for any single step, sufficient even on a busy host.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub const CLUSTER: ClusterId = ClusterId([0xc1; 16]);
@@ -102,7 +102,7 @@ pub fn complete(number: u64, attempt: u32, node: NodeId) -> Command {
 
 pub const COMMITTED: Reply = Reply::Completed(Completion::Committed);
 
-/// Node that can be stopped and started again with the same folder and port.
+/// Node that can be stopped and started again with the same directory and port.
 pub struct Node {
     pub id: NodeId,
     pub handle: Handle,
@@ -308,7 +308,7 @@ pub fn init_logs() {
 }
 
 impl Cluster {
-    /// Reserves ports and folders without starting any node.
+    /// Reserves ports and directories without starting any node.
     pub fn new(size: u64) -> Self {
         init_logs();
         let address = own_address();
@@ -353,7 +353,7 @@ impl Cluster {
         self.leader().await;
     }
 
-    pub fn folder(&self, id: NodeId) -> PathBuf {
+    pub fn directory(&self, id: NodeId) -> PathBuf {
         self.dir.path().join(id.to_string())
     }
 
@@ -362,8 +362,8 @@ impl Cluster {
     }
 
     pub fn options(&self, id: NodeId) -> Options {
-        let mut options = Options::new(id, CLUSTER, self.members.clone(), self.folder(id));
-        // Tests assume that a leader stays until they stop it, even on a busy machine.
+        let mut options = Options::new(id, CLUSTER, self.members.clone(), self.directory(id));
+        // Tests assume that a leader stays until they stop it, even on a busy host.
         options.election_min = Duration::from_millis(750);
         options.election_max = Duration::from_millis(1500);
         options.snapshot_after = self.snapshot_after;

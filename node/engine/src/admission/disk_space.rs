@@ -1,4 +1,4 @@
-//! Monitoring of the free space on the disk of the data folder.
+//! Monitoring of the free space on the disk of the data directory.
 //!
 //! A node whose disk is full has to shut down, because it can no longer store what it acknowledges.
 //! To avoid this, a node with little free space stops accepting jobs and submissions. The remaining
@@ -24,7 +24,7 @@ const SHORT_FOR: Duration = Duration::from_secs(300);
 /// Error for a disk with too little free space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the disk of the data folder has only {left_mib} MiB left; free some, or lower --min-free-mb"
+    "the disk of the data directory has only {left_mib} MiB left; free some, or lower --min-free-mb"
 )]
 pub struct Low {
     /// Free space, in MiB.
@@ -103,7 +103,7 @@ pub struct Guard {
 
 /// Source of the free space value.
 enum Source {
-    /// The file system that contains this folder.
+    /// The file system that contains this directory.
     FileSystem(PathBuf),
     /// A file that contains the number of free MiB. Tests use it to set the value.
     File(PathBuf),
@@ -173,8 +173,8 @@ impl Guard {
 impl Source {
     fn free_mib(&self) -> io::Result<u64> {
         match self {
-            Self::FileSystem(folder) => {
-                let found = rustix::fs::statvfs(folder)?;
+            Self::FileSystem(directory) => {
+                let found = rustix::fs::statvfs(directory)?;
                 // Space reserved for the superuser does not count, because a node does not need to
                 // run as superuser.
                 Ok(found.f_bavail.saturating_mul(found.f_frsize) >> 20)
@@ -195,10 +195,10 @@ mod tests {
 
     #[test]
     fn a_disk_is_low_below_the_reserve_and_no_longer_above() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("free");
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("free");
         std::fs::write(&file, "99\n").unwrap();
-        let (guard, space) = Guard::new(folder.path(), 100, Some(&file));
+        let (guard, space) = Guard::new(directory.path(), 100, Some(&file));
         assert_eq!(space.low(), Some(Low { left_mib: 99 }));
         // An unreadable source does not change the result.
         std::fs::write(&file, "").unwrap();
@@ -208,16 +208,16 @@ mod tests {
         guard.measure();
         assert_eq!((space.low(), space.free_mib()), (None, 100));
         std::fs::write(&file, "0").unwrap();
-        let (_, off) = Guard::new(folder.path(), 0, Some(&file));
+        let (_, off) = Guard::new(directory.path(), 0, Some(&file));
         assert_eq!(off.low(), None);
     }
 
     #[test]
     fn disk_is_short_until_a_refused_file_fits() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("free");
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("free");
         std::fs::write(&file, "110").unwrap();
-        let (guard, space) = Guard::new(folder.path(), 100, Some(&file));
+        let (guard, space) = Guard::new(directory.path(), 100, Some(&file));
         assert!(space.admits(10 << 20) && !space.is_short());
         assert!(!space.admits(11 << 20));
         assert!(space.admits(1) && space.is_short() && space.low().is_none());
@@ -228,11 +228,11 @@ mod tests {
 
     #[test]
     fn the_file_system_says_what_is_free() {
-        let folder = tempfile::tempdir().unwrap();
-        let real = Source::FileSystem(folder.path().to_owned());
+        let directory = tempfile::tempdir().unwrap();
+        let real = Source::FileSystem(directory.path().to_owned());
         let free = real.free_mib().unwrap();
         assert!(free > 0, "{free}");
-        let (_, space) = Guard::new(folder.path(), u64::MAX, None);
+        let (_, space) = Guard::new(directory.path(), u64::MAX, None);
         assert!(space.low().is_some());
         let nowhere = Source::FileSystem(PathBuf::from("/nowhere/at/all"));
         nowhere.free_mib().unwrap_err();

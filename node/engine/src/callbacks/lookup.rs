@@ -1,6 +1,6 @@
 //! Name lookups in which an unresponsive name server only delays deliveries to its own names.
 //!
-//! Lookups use the system's resolver, which respects the configuration of the machine
+//! Lookups use the system's resolver, which respects the configuration of the host
 //! (`/etc/hosts`, `resolv.conf`, `nsswitch.conf`). The resolver blocks, for half a minute if its
 //! servers are silent, and cannot be cancelled. Each lookup therefore runs in a thread of its own.
 //! The number of threads is limited in total, per owner and per name. The caller waits for a

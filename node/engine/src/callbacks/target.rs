@@ -1,4 +1,4 @@
-//! Check of receiver addresses: deliveries must not go to this machine or to networks that are only
+//! Check of receiver addresses: deliveries must not go to this host or to networks that are only
 //! reachable from here.
 //!
 //! Anyone who may submit a job can choose the URL of a callback, but the node that sends it may
@@ -8,8 +8,8 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Suffixes of names that do not exist on the public internet. They stand for this machine (RFC
-/// 6761), for a machine on the local network (RFC 6762 with its appendix G, RFC 8375), or for
+/// Suffixes of names that do not exist on the public internet. They stand for this host (RFC
+/// 6761), for a host on the local network (RFC 6762 with its appendix G, RFC 8375), or for
 /// internal names of a cloud or a cluster.
 const LOCAL_NAMES: [&str; 11] = [
     "localhost",
@@ -25,8 +25,8 @@ const LOCAL_NAMES: [&str; 11] = [
     "intranet",
 ];
 
-/// Returns whether a host name can only refer to this machine or to a private address. A name
-/// without a dot is that of a machine on the local network, or of a container next to this one.
+/// Returns whether a host name can only refer to this host or to a private address. A name
+/// without a dot is that of a host on the local network, or of a container next to this one.
 #[must_use]
 pub fn is_local_name(name: &str) -> bool {
     let name = name.trim_end_matches('.').to_ascii_lowercase();

@@ -15,7 +15,7 @@ use quorun_proto::v1::{NodeReport, PeerReport, StateAt};
 use tokio::sync::watch;
 use tracing::{error, info};
 
-/// Name of the file in the data folder that contains the reason why the node must not serve again.
+/// Name of the file in the data directory that contains the reason why the node must not serve again.
 const MARKER: &str = "diverged";
 
 /// Reason why this node does not serve clients.
@@ -137,14 +137,14 @@ impl Difference {
             nodes.join(", "),
             self.index
         );
-        let folder = marker.parent().unwrap_or(marker).display();
+        let directory = marker.parent().unwrap_or(marker).display();
         if self.from_most {
             format!(
-                "{what}, and these are most of the voters. Remove this node from the cluster, keep {folder} aside, and let a node with a new id join (--join)"
+                "{what}, and these are most of the voters. Remove this node from the cluster, keep {directory} aside, and let a node with a new id join (--join)"
             )
         } else {
             format!(
-                "{what}, and there is no majority of the voters that agrees. Start the other voters; if none of them decides it, start a new cluster from the folder of the node that is right (quorun restore)"
+                "{what}, and there is no majority of the voters that agrees. Start the other voters; if none of them decides it, start a new cluster from the directory of the node that is right (quorun restore)"
             )
         }
     }

@@ -3,7 +3,7 @@
 //!
 //! This state is not persistent. A leader only uses reports that it received in its current term,
 //! and gives every node one full timeout before it declares it lost. It does the same after it was
-//! suspended itself (a laptop that slept, a machine without CPU time), because the apparent silence
+//! suspended itself (a laptop that slept, a host without CPU time), because the apparent silence
 //! of the other nodes was then its own, and after it has not heard from a majority of the voters.
 //!
 //! A node that reports being [stalled](Health::is_stalled) counts as silent.

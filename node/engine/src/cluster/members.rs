@@ -30,7 +30,7 @@ pub struct Candidate {
     /// Address at which clients reach it. It may be empty.
     pub http: String,
     /// True if it only executes jobs.
-    pub executor: bool,
+    pub worker_node: bool,
 }
 
 impl Candidate {
@@ -80,7 +80,7 @@ impl Cluster {
                 peer: candidate.peer.clone(),
                 http: candidate.http.clone(),
                 floor: floor.ok_or(jobs::Error::NoLeader)?,
-                executor: candidate.executor,
+                worker_node: candidate.worker_node,
             };
             match propose(&inner.consensus, command).await? {
                 Reply::Admitted { node } => {
@@ -190,7 +190,7 @@ impl Inner {
         // A node that was admitted but has not joined yet is the one that asks now. A node that was
         // removed may still be a member for a moment, but has no claim to the address.
         let waits = admitted && record.is_none();
-        let is_same_role = status.executors.contains_key(&node) == candidate.executor;
+        let is_same_role = status.worker_nodes.contains_key(&node) == candidate.worker_node;
         if removed || waits && is_same_role {
             return Ok(());
         }

@@ -165,9 +165,9 @@ impl Cluster {
             }
             let id = inner.membership.id();
             let own = ledger::read_few(&inner.consensus, move |view| view.node(id));
-            // Without a leader, an executor node may wait in vain. So may a stalled member.
+            // Without a leader, a worker node may wait in vain. So may a stalled member.
             let can_read = !health.is_stalled()
-                && (!inner.consensus.is_executor() || inner.liveness.in_touch());
+                && (!inner.consensus.is_worker_node() || inner.liveness.in_touch());
             if can_read && matches!(own.await, Ok(Some(own)) if own.draining) {
                 reasons.push("this node takes no work: it was drained by request".to_owned());
             }

@@ -1,7 +1,7 @@
 //! Membership reconciler: a loop on the leader that adapts the members of the consensus to the
 //! ledger and to the liveness of the nodes.
 //!
-//! - A node that the ledger has admitted becomes a learner, unless it is an executor node.
+//! - A node that the ledger has admitted becomes a learner, unless it is a worker node.
 //! - A node that the ledger has removed loses its vote and then its membership.
 //! - Among the nodes that are alive and have caught up, an odd number votes, up to [`MAX_VOTERS`].
 //!   An even number would need one more vote for every decision without tolerating more failures.
@@ -261,7 +261,7 @@ impl MembershipReconciler {
             changing: status.changing,
             admitted: admitted
                 .into_iter()
-                .filter(|(_, known)| !known.executor)
+                .filter(|(_, known)| !known.worker_node)
                 .map(|(id, known)| {
                     let (peer, http) = (known.peer, known.http);
                     (id, Member { peer, http })

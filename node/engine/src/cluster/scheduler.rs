@@ -9,10 +9,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use quorun_consensus::{EXECUTOR_FINDS_LEADER, Handle};
+use quorun_consensus::{Handle, WORKER_NODE_FINDS_LEADER};
 use quorun_ledger::{Command, Node, Reply, next_rules};
 use quorun_model::NodeId;
-use quorun_model::job::MACHINE;
+use quorun_model::job::CONTAINER;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
@@ -121,17 +121,17 @@ impl Scheduler {
             .iter()
             .filter(|n| judgement.eligible.contains(&n.id) && n.has_room());
         let can_run = |node: &Node| needed.iter().any(|(needs, _)| node.can_run(needs));
-        let has_runs = needed.iter().any(|(needs, _)| needs.starts_with(MACHINE));
+        let has_runs = needed.iter().any(|(needs, _)| needs.starts_with(CONTAINER));
         // A run may have waited long enough for a draining node to park its session.
         let is_left = |node: &Node| node.draining && node.hosting.reserved_mb > 0;
         let has_held_runs =
-            nodes.iter().any(is_left) && needed.iter().any(|(needs, _)| needs == MACHINE);
+            nodes.iter().any(is_left) && needed.iter().any(|(needs, _)| needs == CONTAINER);
         if has_runs && changed || has_held_runs || free.into_iter().any(can_run) {
             // A job waits although a node could run it. The node became free without a command,
             // because it reports again.
             self.consensus.schedule();
         }
-        let is_new = self.liveness.leading_for() < EXECUTOR_FINDS_LEADER + self.node_timeout;
+        let is_new = self.liveness.leading_for() < WORKER_NODE_FINDS_LEADER + self.node_timeout;
         let mut losses = Vec::new();
         for (node, incarnation) in judgement.silent {
             let command = Command::NodeSilent { node, incarnation };
@@ -145,9 +145,9 @@ impl Scheduler {
             losses.push((node, Command::NodeLost { node, incarnation }));
         }
 
-        // An executor node may still report to the former leader.
+        // A worker node may still report to the former leader.
         losses.retain(|(node, _)| {
-            !is_new || !status.executors.contains_key(node) || self.liveness.has_reported(*node)
+            !is_new || !status.worker_nodes.contains_key(node) || self.liveness.has_reported(*node)
         });
         let declared = losses.into_iter().map(|(node, command)| async move {
             warn!(node, ?command, "node lost");

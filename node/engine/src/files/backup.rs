@@ -30,8 +30,8 @@ impl Files {
     pub fn back_up(&self, cluster: ClusterId) -> BoxFuture<'_, Result<BackedUp, Error>> {
         Box::pin(async move {
             let inner = &self.inner;
-            if inner.consensus.is_executor() {
-                let reason = "an executor node has no copy of them".to_owned();
+            if inner.consensus.is_worker_node() {
+                let reason = "a worker node has no copy of them".to_owned();
                 return Err(ReadFailed::Store(StoreError::Io(reason)).into());
             }
             inner.linearize().await?;

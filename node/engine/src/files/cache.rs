@@ -1,4 +1,4 @@
-//! The files on a node's disk as a cache: with an object storage, and on an executor node. The files
+//! The files on a node's disk as a cache: with an object storage, and on a worker node. The files
 //! that were used least recently leave it when it is full.
 
 use std::collections::BTreeSet;
@@ -18,7 +18,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(60);
 impl Files {
     /// Returns whether this node keeps only files that it has used.
     pub(super) fn is_cache(&self) -> bool {
-        self.inner.objects.is_some() || self.inner.consensus.is_executor()
+        self.inner.objects.is_some() || self.inner.consensus.is_worker_node()
     }
 
     /// Removes files from the cache while it is too large.

@@ -339,7 +339,7 @@ impl Files {
 
     /// Finds the files on this node's disk that no record names, and those that it lacks.
     async fn compare(&self) -> Result<(), Error> {
-        if self.inner.consensus.is_executor() {
+        if self.inner.consensus.is_worker_node() {
             // Its cache has few of the files, and each read of the ledger is a call.
             self.inner.changed().extend(self.inner.store.list());
             return Ok(());

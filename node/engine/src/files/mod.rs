@@ -7,7 +7,7 @@
 //! # The way of a file
 //!
 //! 1. **Upload.** [`Files::upload`] checks the disk and the owner's [`Quota`]. The API writes the
-//!    body in pieces to this node's folder (the crate `quorun-files`), which computes the hash and a
+//!    body in pieces to this node's directory (the crate `quorun-files`), which computes the hash and a
 //!    checksum for each block. The file is never in memory as a whole.
 //! 2. **Copies.** [`Files::add`] asks the voters to fetch the file from this node, and waits for a
 //!    majority, as for a log entry (`copies`; `service` answers the other nodes). With an object
@@ -19,7 +19,7 @@
 //!    a vote only when it has all files (`voting`), so every majority keeps a copy. On an executor
 //!    node, and on all nodes with an object storage, the disk is only a `cache`.
 //! 5. **Use.** A job holds hashes. The executing node opens them (`content`), copying first what it
-//!    lacks, and `job_executor` streams them into the sandbox. Each read from the disk verifies the
+//!    lacks, and `job_runner` streams them into the sandbox. Each read from the disk verifies the
 //!    checksums, and a damaged copy is replaced. Test data then stays in memory. While the storage
 //!    fails, jobs wait without a slot (`outage`). A job uses only files of its owner; `owners` and
 //!    `inherited` pass files on.

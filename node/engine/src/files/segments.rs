@@ -1,5 +1,5 @@
-//! Segments that a session's machine writes. They get their records only when a checkpoint is committed.
-//! Until then, this node counts them towards the owner's quota, and keeps those that the machine builds on.
+//! Segments that a session's container writes. They get their records only when a checkpoint is committed.
+//! Until then, this node counts them towards the owner's quota, and keeps those that the container builds on.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,7 +13,7 @@ use quorun_sandbox::{NewFile, OutputStore};
 
 use super::{Error, Files};
 
-/// Place for the segments of one machine. Cheap to clone.
+/// Place for the segments of one container. Cheap to clone.
 #[derive(Clone)]
 pub struct Segments {
     files: Files,
@@ -23,7 +23,7 @@ pub struct Segments {
 }
 
 impl Files {
-    /// Returns the place for the segments of a new machine.
+    /// Returns the place for the segments of a new container.
     pub fn segments(&self, owner: String) -> Segments {
         Segments {
             files: self.clone(),

@@ -74,7 +74,7 @@ pub enum Error {
         /// Maximum size, in bytes.
         limit: u64,
     },
-    /// The disk of this node's data folder has too little free space.
+    /// The disk of this node's data directory has too little free space.
     #[error(transparent)]
     DiskFull(#[from] Low),
     /// An admin has disabled the language.

@@ -1,5 +1,5 @@
 //! Recent throughput of the cluster. Every member applies every log entry, so it can count started and
-//! finished jobs. An executor node gets the numbers from its member. The counts are not persistent:
+//! finished jobs. A worker node gets the numbers from its member. The counts are not persistent:
 //! they start empty when the node starts.
 
 use std::sync::{Arc, Mutex, PoisonError};

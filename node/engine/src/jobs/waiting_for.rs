@@ -10,7 +10,7 @@ const MAX_NAMED: usize = 4;
 /// Returns what a queued job with these needs waits for, and why no node provides it. Returns
 /// `None` if the job has no requirements and only waits for its turn.
 pub(super) fn waiting_for(needs: &str, nodes: &[Node]) -> Option<String> {
-    if needs == quorun_model::job::MACHINE {
+    if needs == quorun_model::job::CONTAINER {
         return Some(
             "a node that takes jobs and has the language of the session's image".to_owned(),
         );

@@ -41,7 +41,7 @@ impl Notifications {
 #[derive(Clone, Debug, Default)]
 pub struct Watchers {
     jobs: Arc<Mutex<HashMap<JobId, WatchedJob>>>,
-    /// Set on an executor node, which gets the events only of jobs that it asks for.
+    /// Set on a worker node, which gets the events only of jobs that it asks for.
     subscriptions: Arc<OnceLock<Subscriptions>>,
 }
 

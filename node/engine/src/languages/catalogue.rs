@@ -40,8 +40,8 @@ pub struct Parts {
     pub registry: LanguageRegistry,
     /// Images on this node.
     pub images: ImageManager,
-    /// Executor, which finds the digests of images.
-    pub executor: Judge,
+    /// Judge, which finds the digests of images.
+    pub judge: Judge,
     /// True if this node pulls the missing images of languages that are defined in the ledger.
     pub pulls: bool,
     /// Highest limits that a language may have.

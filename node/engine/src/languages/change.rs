@@ -192,19 +192,19 @@ impl Catalogue {
     /// Returns the image's name with its digest, or `None` if no registry confirms the digest.
     ///
     /// The digest is that of the image in this node's Docker or, if the image is still to be pulled,
-    /// that of the registry. No registry confirms an image that was built on the machine: other
+    /// that of the registry. No registry confirms an image that was built on the host: other
     /// nodes could not pull it by that digest, and the next build would have another one.
     async fn digest(&self, language: &Language) -> Option<String> {
         if language.image.contains('@') {
             return None;
         }
-        let executor = &self.parts.executor;
-        let image = match executor.presence(language).await {
+        let judge = &self.parts.judge;
+        let image = match judge.presence(language).await {
             Presence::Present(image) => image.digest?,
             Presence::Missing(_) if self.parts.pulls => language.image.clone(),
             Presence::Missing(_) | Presence::Unknown(_) => return None,
         };
-        let asked = executor.image_store()?.digest_in_registry(&image);
+        let asked = judge.image_store()?.digest_in_registry(&image);
         tokio::time::timeout(REGISTRY_TIMEOUT, asked).await.ok()?
     }
 

@@ -246,7 +246,7 @@ impl Snapshot {
     }
 
     /// Returns the languages that are named to clients which cannot read their states. An image may
-    /// still arrive, but a machine's toolchain does not.
+    /// still arrive, but a host's toolchain does not.
     pub fn advertised(&self) -> impl Iterator<Item = &RegisteredLanguage> {
         let has_images = self.has(Capability::Images);
         self.all()

@@ -142,7 +142,7 @@ impl std::ops::Deref for Metrics {
 pub struct Inner {
     /// Time from the head of a submission until it is proposed.
     pub http: Histogram,
-    /// Time from the assignment of an attempt in this node's ledger until the executor receives it.
+    /// Time from the assignment of an attempt in this node's ledger until the judge receives it.
     pub start: Histogram,
     /// Wall-clock time of programs.
     pub program: Histogram,

@@ -26,7 +26,7 @@ const MAX_COUNTED: usize = 20_000;
 /// Number of attempts among which the oldest is sought. Those of the earliest jobs come first, so one
 /// that is stuck is soon among them.
 const MAX_ATTEMPTS: usize = 16;
-/// Time after which an executor node answers without the values that it reads from a member.
+/// Time after which a worker node answers without the values that it reads from a member.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Parts of a node that have metrics. Cheap to clone.
@@ -38,8 +38,8 @@ pub struct Exporter {
     pub admission: AdmissionControl,
     /// Handle of the consensus.
     pub consensus: Handle,
-    /// Executor of this node's jobs.
-    pub executor: Judge,
+    /// Judge of this node's jobs.
+    pub judge: Judge,
     /// Stored files.
     pub files: Files,
     /// Membership of this node.
@@ -57,7 +57,7 @@ impl Exporter {
     /// Returns an error if this node's own ledger cannot be read, or the node shuts down.
     pub fn text(&self) -> BoxFuture<'_, Result<String, Error>> {
         Box::pin(async move {
-            let ledger = if self.consensus.is_executor() {
+            let ledger = if self.consensus.is_worker_node() {
                 let read = timeout(MEMBER_TIMEOUT, self.read_ledger()).await;
                 read.ok().and_then(Result::ok)
             } else {
@@ -73,7 +73,7 @@ impl Exporter {
                 metrics: self.metrics.clone(),
                 admission: self.admission.clone(),
                 consensus: self.consensus.clone(),
-                executor: self.executor.clone(),
+                judge: self.judge.clone(),
                 id: self.membership.id(),
                 status: self.consensus.status().borrow().clone(),
                 health: self.membership.health(),

@@ -1,7 +1,7 @@
 //! Recent history of the cluster: the throughput and latency of the last hour by minute, and the
 //! attempts that were lost.
 //!
-//! Every member applies every log entry, so it can observe this. An executor node counts all jobs,
+//! Every member applies every log entry, so it can observe this. A worker node counts all jobs,
 //! but knows only the latency of those that its clients wait for. The history is not persistent: it
 //! starts empty when the node starts.
 

@@ -30,8 +30,8 @@ pub(super) struct Scrape {
     pub admission: AdmissionControl,
     /// Handle of the consensus, which has metrics of its own.
     pub consensus: Handle,
-    /// Executor, which counts the sandboxes.
-    pub executor: Judge,
+    /// Judge, which counts the sandboxes.
+    pub judge: Judge,
     /// Id of this node.
     pub id: NodeId,
     /// Consensus status of this node.
@@ -44,7 +44,7 @@ pub(super) struct Scrape {
     pub scrub: Arc<Scrub>,
     /// Expiry of the certificates, by their purpose.
     pub expiries: Vec<(&'static str, Option<der::DateTime>)>,
-    /// Values from the ledger. `None` if they are damaged, and on an executor node that
+    /// Values from the ledger. `None` if they are damaged, and on a worker node that
     /// reaches no member.
     pub ledger: Option<LedgerFigures>,
 }
@@ -201,7 +201,7 @@ impl Scrape {
             ("reply", &consensus.reply),
             ("read", &consensus.read),
             ("start", &self.metrics.start),
-            ("sandbox", self.executor.waits()),
+            ("sandbox", self.judge.waits()),
             ("program", &self.metrics.program),
             ("result", &self.metrics.result),
             ("notify", &self.metrics.notify),
@@ -215,7 +215,7 @@ impl Scrape {
              commit: from handing a batch to Raft until a majority has it (leader); \
              apply: applying a group of entries; \
              reply: from the commit of a batch until its replies are there (leader); \
-             read: one read from the ledger of a member (executor nodes); \
+             read: one read from the ledger of a member (worker nodes); \
              start: from an assignment in the ledger to the executor; \
              sandbox: waiting for a sandbox; \
              program: the program itself; \
@@ -274,7 +274,7 @@ impl Scrape {
             ),
             (
                 "quorun_disk_free_bytes",
-                "Free space on the disk of this node's data folder",
+                "Free space on the disk of this node's data directory",
                 disk_free_bytes,
             ),
         ] {
@@ -471,7 +471,7 @@ impl Scrape {
     }
 
     fn sandboxes(&self, page: &mut Page<'_>) -> fmt::Result {
-        let counts = self.executor.sandboxes();
+        let counts = self.judge.sandboxes();
         let states = ["warm", "busy", "starting", "sessions"];
         let count = |state: &str| counts.get(state).copied().unwrap_or(0);
         page.family(
@@ -490,7 +490,7 @@ impl Scrape {
             discarded,
         )?;
 
-        let caches = self.executor.containers().cache_sizes();
+        let caches = self.judge.containers().cache_sizes();
         page.gauge(
             "quorun_session_layers",
             "Layers from which sessions start on this node",

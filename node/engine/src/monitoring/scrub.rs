@@ -66,7 +66,7 @@ impl Scrub {
     }
 
     async fn scrub_ledger(&self, consensus: &Handle) {
-        while !consensus.is_executor() {
+        while !consensus.is_worker_node() {
             // The consensus verifies the ledger after each start.
             sleep(self.pause).await;
             if let Err(error) = self.read_ledger(consensus).await

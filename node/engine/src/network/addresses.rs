@@ -67,7 +67,7 @@ pub fn is_allowed(address: IpAddr, private: &[AddressRange]) -> bool {
 }
 
 /// Returns whether an address is that of a cloud's metadata service, which gives every program on the
-/// machine the machine's credentials.
+/// host the host's credentials.
 fn is_metadata(address: IpAddr) -> bool {
     let inner = match address {
         IpAddr::V4(address) => Some(address),

@@ -143,9 +143,9 @@ struct Refusal {
 }
 
 impl JobNetwork {
-    /// Returns the network for the executor.
+    /// Returns the network for the judge.
     #[must_use]
-    pub fn for_executor(&self) -> Network {
+    pub fn for_sandbox(&self) -> Network {
         let network = self.clone();
         Network::new(move |stream| Box::pin(proxy::serve(network.clone(), stream)))
             .with_implied_hosts(self.implied_hosts())
@@ -195,7 +195,7 @@ impl JobNetwork {
     }
 
     /// Returns the loopback hosts that mean the sandbox: all but those at which the job has asked
-    /// for the node's machine. `*` asks for it only where the operator allows its address.
+    /// for the node's host. `*` asks for it only where the operator allows its address.
     fn own_hosts(&self) -> String {
         let is_any = self.hosts.iter().any(HostPattern::is_any_host);
         let own = LOOPBACK.iter().filter(|(host, address)| {

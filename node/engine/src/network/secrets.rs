@@ -108,8 +108,8 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<Secrets, String> {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("secrets.toml");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("secrets.toml");
         std::fs::write(&path, text).unwrap();
         Secrets::read(&path).map_err(|error| format!("{error:#}"))
     }

@@ -26,7 +26,7 @@ pub(super) const fn port_for(port: u16) -> u16 {
 pub(super) struct Tls(Arc<ClientConfig>);
 
 impl Tls {
-    /// Trusts the CAs of browsers, those of this machine, and those in a file.
+    /// Trusts the CAs of browsers, those of this host, and those in a file.
     pub(super) fn new(ca_file: Option<&Path>) -> anyhow::Result<Self> {
         let option = "ca_file";
         let file = ca_file.map(|path| CaFile { option, path });

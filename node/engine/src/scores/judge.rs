@@ -10,7 +10,7 @@ use super::rows::{Part, Plan, Tests};
 use super::runner::{Runner, Sharing};
 use crate::submission::{self, Data, Draft, DraftFile, DraftTest, Invalid, InvalidKind};
 
-/// Ways of judging, from the strongest to the weakest. Only the row's trial chooses a weaker one.
+/// Ways of judging, from the strongest to the weakest. Only the row's validation chooses a weaker one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
     /// As the row and the options say.

@@ -6,15 +6,15 @@
 //!    lacks. The result is a `problem` and the drafts of its jobs, whose large contents are stored files.
 //! 2. `judge` validates these drafts once, and adds each program that an answer can stand for.
 //! 3. `runner` submits the jobs of all answers at once, so that they share their commits.
-//! 4. If an answer fails, `trial` runs the row's own programs. They can show that the row needs a
+//! 4. If an answer fails, `validation` runs the row's own programs. They can show that the row needs a
 //!    weaker way of judging, or that it is bad.
 //!
 //! # No state but jobs
 //!
 //! Each job has an idempotency key that is derived from its content. A repeated request takes the same
 //! steps on any node, and joins the jobs that exist. So a request can end at any time, with its node or
-//! its client. The keys of a trial do not depend on the request: all nodes and requests of an owner share
-//! one trial of a row, and the retention of jobs bounds its memory.
+//! its client. The keys of a validation do not depend on the request: all nodes and requests of an owner share
+//! one validation of a row, and the retention of jobs bounds its memory.
 //!
 //! # Invariants
 //!
@@ -29,7 +29,7 @@ mod problem;
 mod python_values;
 mod rows;
 mod runner;
-mod trial;
+mod validation;
 
 use std::sync::Arc;
 
@@ -57,9 +57,9 @@ pub use self::rows::{ReadJob, Row};
 
 /// Number of a request's answers that are judged at a time.
 const AT_ONCE: usize = 64;
-/// Length of the periods in which a row has one trial, in milliseconds. After that, a library that was
+/// Length of the periods in which a row has one validation, in milliseconds. After that, a library that was
 /// installed on a native node takes effect.
-const TRIAL_PERIOD_MS: u64 = 60 * 60 * 1000;
+const VALIDATION_PERIOD_MS: u64 = 60 * 60 * 1000;
 
 /// Services that scoring needs.
 pub struct Parts {
@@ -164,7 +164,7 @@ impl Scores {
                 Err(Stop::BadRow(fault)) => scored.fault.insert(*fault).result(),
             };
 
-            // Without its trial, only a pass says something about an answer.
+            // Without its validation, only a pass says something about an answer.
             if request.kind == AnswerKind::Check {
                 scored.results.clear();
             }
@@ -265,8 +265,8 @@ async fn score_answers(
         return Ok(());
     }
 
-    let of_trial = judge.with_sharing(Sharing::Period(now_ms() / TRIAL_PERIOD_MS));
-    let solved = trial::try_solutions(of_trial, &problem.solutions).await?;
+    let of_validation = judge.with_sharing(Sharing::Period(now_ms() / VALIDATION_PERIOD_MS));
+    let solved = validation::try_solutions(of_validation, &problem.solutions).await?;
     if let Some(solved) = solved.as_ref().filter(|solved| solved.best.has_earned()) {
         scored.passed |= solved.best.has_passed();
         if solved.mode != Mode::AsGiven {
@@ -285,7 +285,7 @@ async fn score_answers(
         return Ok(());
     }
 
-    trial::require_decision(&trial::try_stand_in(of_trial, false).await?)?;
+    validation::require_decision(&validation::try_stand_in(of_validation, false).await?)?;
     if request.trust_tests {
         return Ok(());
     }
@@ -293,7 +293,7 @@ async fn score_answers(
         .as_ref()
         .filter(|_| !is_reference)
         .map(|solved| &solved.best);
-    trial::require_passable(of_trial, solution).await
+    validation::require_passable(of_validation, solution).await
 }
 
 /// Judges answers side by side. One whose job is lost does not affect the others.
@@ -363,8 +363,8 @@ async fn check(judge: Judge<'_>, request: &Request, scored: &mut Scored) -> Resu
     let given = request.answers.first().map(|answer| answer.to_string());
     let solution = given.or_else(|| judge.problem().solutions.first().cloned());
 
-    let solved = trial::try_solutions(judge, solution.as_slice()).await?;
-    if let Some(trial::Solved { mode, best }) = solved {
+    let solved = validation::try_solutions(judge, solution.as_slice()).await?;
+    if let Some(validation::Solved { mode, best }) = solved {
         scored.passed = best.has_passed();
         scored.doubt = match mode {
             _ if !scored.passed => Some(format!("its solution fails: {}", best.detail())),
@@ -384,18 +384,18 @@ async fn check(judge: Judge<'_>, request: &Request, scored: &mut Scored) -> Resu
     }
 
     for (is_equal, name) in [(false, "an empty"), (true, "an always equal")] {
-        let judged = trial::try_stand_in(judge, is_equal).await?;
+        let judged = validation::try_stand_in(judge, is_equal).await?;
         if judged.has_passed() {
             scored.doubt = Some(format!("{name} program passes"));
             return Ok(());
         }
         if !is_equal && !scored.passed {
-            trial::require_decision(&judged)?;
+            validation::require_decision(&judged)?;
         }
     }
     if !scored.passed {
-        trial::try_prompt(judge).await?;
-        trial::require_no_doubt(judge)?;
+        validation::try_prompt(judge).await?;
+        validation::require_no_doubt(judge)?;
     }
     Ok(())
 }

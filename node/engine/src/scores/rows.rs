@@ -61,7 +61,7 @@ pub struct Tests {
     pub digest: [u8; 32],
     /// The jobs of each reading.
     pub plans: Vec<Plan>,
-    /// The tests may run in the process of the program, if the row's trial shows that they must.
+    /// The tests may run in the process of the program, if the row's validation shows that they must.
     pub can_share_process: bool,
     /// The tests may become plain assertions, likewise.
     pub can_become_plain: bool,

@@ -1,6 +1,6 @@
 //! Output logs of the running attempts, which followers read while the programs print.
 //!
-//! The executor writes the log of an attempt. Followers read it from any position and at their own
+//! The judge writes the log of an attempt. Followers read it from any position and at their own
 //! pace, on this node directly and on other nodes through [`Watch`](quorun_proto::v1). A log is kept
 //! until the report of its attempt is settled. Its size is bounded by the output limits of the jobs
 //! that run here.
@@ -74,7 +74,7 @@ mod tests {
         let attempt = (JobId::new(uuid::Uuid::now_v7()), 1);
         let start = Position::default();
         assert!(outputs.read(attempt, start).is_none());
-        // The executor may hold the log longer.
+        // The judge may hold the log longer.
         let log = OutputLog::default();
         let open = outputs.open(attempt, log.clone());
         let mut reader = outputs.read(attempt, start).unwrap();

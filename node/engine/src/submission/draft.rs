@@ -37,7 +37,7 @@ pub struct Draft {
     pub custom_tests: Option<Vec<DraftTest>>,
     /// Test cases, and how they are judged.
     pub judging: DraftJudging,
-    /// Names or patterns of files in the job's folder to return with the result.
+    /// Names or patterns of files in the job's directory to return with the result.
     pub outputs: Vec<String>,
     /// Arguments of the program.
     pub args: Vec<String>,
@@ -93,10 +93,10 @@ impl Draft {
     }
 }
 
-/// A file in the folder of a program.
+/// A file in the directory of a program.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DraftFile {
-    /// Relative path in the folder.
+    /// Relative path in the directory.
     pub name: String,
     /// Content of the file.
     pub data: Data,
@@ -274,7 +274,7 @@ pub struct DraftTest {
     pub group: Option<String>,
     /// Arguments of the program that follow those of the job.
     pub args: Vec<String>,
-    /// Files that the program finds in its folder in this test case.
+    /// Files that the program finds in its directory in this test case.
     pub files: Vec<DraftFile>,
     /// Arguments of the checker or interactor, in place of its own and those of the group.
     pub checker_args: Option<Vec<String>>,

@@ -1,6 +1,6 @@
 //! Edits of stored problems: read the problem, apply the edit, and store the result.
 //!
-//! A trial can take minutes, so nothing is locked meanwhile. The ledger stores the result only if the
+//! A validation can take minutes, so nothing is locked meanwhile. The ledger stores the result only if the
 //! problem is still the one that was read. Otherwise the edit is applied again, to the newer problem.
 
 use std::sync::Arc;
@@ -48,7 +48,7 @@ pub trait ProblemEdit: Sync {
         manifest: &Arc<Manifest>,
     ) -> Result<(ProblemDraft, Change), Self::Error>;
 
-    /// Returns a permit for each job of the problem's [trial](CheckedProblem::trials).
+    /// Returns a permit for each job of the problem's [validation](CheckedProblem::validations).
     fn admit<'a>(
         &'a self,
         checked: &'a CheckedProblem,

@@ -19,7 +19,7 @@ pub enum Error {
     /// No node can get the image of the job's language.
     #[error(transparent)]
     Language(languages::Error),
-    /// A job of a problem's trial has no result, and the problem is not to blame.
+    /// A job of a problem's validation has no result, and the problem is not to blame.
     #[error("the cluster could not try the problem: {0}")]
     NotTried(String),
     /// A file or a problem cannot be stored or read.

@@ -69,7 +69,7 @@ pub(super) fn check_measured(tests: &UnitTests, has_solution: bool) -> Result<()
     Err(Invalid::new("unit_tests.yardstick", detail))
 }
 
-/// Rejects an edit without a solution that would lose the yardstick from the trial of the problem.
+/// Rejects an edit without a solution that would lose the yardstick from the validation of the problem.
 pub(super) fn check_keeps_yardstick(stored: &Checker, edited: &Checker) -> Result<(), Invalid> {
     let measured = stored
         .unit_tests()

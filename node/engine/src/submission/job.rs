@@ -222,7 +222,7 @@ impl Rules<'_> {
 
     /// Rejects a job whose feature all nodes with its language have withdrawn.
     fn check_feature(&self, known: &RegisteredLanguage, feature: Feature) -> Result<(), Invalid> {
-        // With other commands, a trial can fail where a job would pass.
+        // With other commands, a validation can fail where a job would pass.
         if !self.languages.lack(&known.needs(), feature) || !has_standard_commands(&known.language)
         {
             return Ok(());

@@ -94,7 +94,7 @@ impl Rules<'_> {
                 let least = LEAST.file_kb.unwrap_or_default();
                 Some(limit("file_kb", asked.file_kb, most, least, most)?)
             }
-            // Without a limit, a file can fill the job's folder, whose size follows from the memory
+            // Without a limit, a file can fill the job's directory, whose size follows from the memory
             // limit.
             None => own.file_kb.or_else(|| (room > most).then_some(most)),
         };

@@ -4,7 +4,7 @@
 //!
 //! A job has three forms before it runs: the client's request, a [`Draft`], and a
 //! [`JobSpec`](quorun_model::JobSpec). It only moves forward. The last form is what the Raft log,
-//! the ledger and the executor hold.
+//! the ledger and the judge hold.
 //!
 //! 1. **Admission** (`quorun_http::request`). Before a handler reads a body, it takes a
 //!    [`SubmissionPermit`](crate::jobs::SubmissionPermit). An overloaded node thus rejects a request
@@ -36,8 +36,8 @@
 //!    when another job ends. The client has its answer, or waits for the job's end.
 //!
 //! 6. **Execution** ([`crate::worker`], `quorun_judge`, the warden). The worker of that node
-//!    finds the attempt in its copy of the ledger. [`crate::job_executor`] adds the test cases of the
-//!    problem and fetches stored files. The executor compiles the program, runs it in a sandbox
+//!    finds the attempt in its copy of the ledger. [`crate::job_runner`] adds the test cases of the
+//!    problem and fetches stored files. The judge compiles the program, runs it in a sandbox
 //!    once or for each test case, and judges the output. Live output goes to the clients that
 //!    [follow](crate::jobs::follow) the job, and not through the log.
 //!
@@ -48,7 +48,7 @@
 //!
 //! A problem takes steps 2 and 3 as a [`ProblemDraft`], and becomes a manifest in the file store.
 //! Jobs refer to that manifest by its hash, so a later version does not change them. Before it is
-//! stored, `trial` judges its model solution and an empty submission, and `starter_trial` its
+//! stored, `validation` judges its model solution and an empty submission, and `starter_validation` its
 //! starters. `solution` keeps the model for `custom_tests`, and lets it fill in expected values.
 //!
 //! A run of a session needs no draft of this kind: its handler builds the typed action, and `run`
@@ -66,7 +66,7 @@ mod callback;
 mod calls;
 mod capabilities;
 mod checker;
-mod checker_trial;
+mod checker_validation;
 mod custom_tests;
 mod draft;
 mod editing;
@@ -88,16 +88,16 @@ mod rules;
 mod run;
 pub mod sample;
 mod service;
-mod shared_trial;
+mod shared_validation;
 mod solution;
 mod source_files;
 mod spill;
-mod starter_trial;
+mod starter_validation;
 mod starters;
 mod stored_cases;
 mod storing;
-mod trial;
 mod unit_tests;
+mod validation;
 mod warnings;
 mod yardstick;
 
@@ -119,4 +119,4 @@ pub use run::{LONGEST_RUN_MS, RunDraft, adding};
 pub use service::{Parts, Submissions};
 pub use source_files::{empty_source, file_name};
 pub use storing::{Change, CheckedProblem, StoredProblem};
-pub use trial::Trial;
+pub use validation::Validation;

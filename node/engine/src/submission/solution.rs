@@ -13,7 +13,7 @@ use super::error::{Error, Invalid};
 use super::judging::inline_size;
 use super::rules::Rules;
 use super::service::Submissions;
-use super::trial::{TIMEOUT, of_solution};
+use super::validation::{TIMEOUT, of_solution};
 use crate::caller::Principal;
 use crate::jobs::SubmissionPermit;
 

@@ -149,7 +149,7 @@ pub fn empty_source() -> Invalid {
     Invalid::of_kind(InvalidKind::EmptySource, "source", detail)
 }
 
-/// Validates a file name: it must be a relative path that stays inside the job's folder.
+/// Validates a file name: it must be a relative path that stays inside the job's directory.
 pub fn file_name(field: &str, name: &str) -> Result<(), Invalid> {
     let sound = !name.is_empty()
         && !name.starts_with('-') // an interpreter would take it for an option
@@ -169,8 +169,8 @@ pub fn file_name(field: &str, name: &str) -> Result<(), Invalid> {
     .with_limit(MAX_FILE_NAME))
 }
 
-/// Returns whether `path` is inside `folder`, so that the two cannot both be files.
-pub fn is_below(path: &str, folder: &str) -> bool {
-    path.strip_prefix(folder)
+/// Returns whether `path` is inside `directory`, so that the two cannot both be files.
+pub fn is_below(path: &str, directory: &str) -> bool {
+    path.strip_prefix(directory)
         .is_some_and(|rest| rest.starts_with('/'))
 }

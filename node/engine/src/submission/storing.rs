@@ -1,4 +1,4 @@
-//! The steps by which a problem is stored: validation, its trial, and its record.
+//! The steps by which a problem is stored: the check of its fields, its validation, and its record.
 
 use std::sync::Arc;
 
@@ -13,8 +13,8 @@ use super::evidence::{
 };
 use super::job::check_labels;
 use super::service::Submissions;
-use super::starter_trial::Starter;
-use super::trial::{Trial, TrialPlan};
+use super::starter_validation::Starter;
+use super::validation::{Validation, ValidationPlan};
 use super::yardstick;
 use crate::caller::Principal;
 use crate::jobs::SubmissionPermit;
@@ -37,7 +37,7 @@ pub struct CheckedProblem {
     base: Base,
     content: ProblemContent,
     manifest: Arc<Manifest>,
-    trial: TrialPlan,
+    validation: ValidationPlan,
     /// True if the solution must first fill in expected values. That takes another job.
     is_unfilled: bool,
     /// False if an edit leaves the unit tests as they are stored, which can be without a yardstick.
@@ -46,13 +46,13 @@ pub struct CheckedProblem {
 }
 
 impl CheckedProblem {
-    /// Returns the number of jobs that its trial takes.
+    /// Returns the number of jobs that its validation takes.
     #[must_use]
-    pub const fn trials(&self) -> usize {
-        self.trial.specs.len()
-            + self.trial.starters.len()
-            + self.trial.of_checker.is_some() as usize
-            + self.trial.in_shared_process.is_some() as usize
+    pub const fn validations(&self) -> usize {
+        self.validation.specs.len()
+            + self.validation.starters.len()
+            + self.validation.of_checker.is_some() as usize
+            + self.validation.in_shared_process.is_some() as usize
             + self.is_unfilled as usize
     }
 }
@@ -65,9 +65,9 @@ pub struct StoredProblem {
     pub is_new: bool,
     /// How its submissions are judged.
     pub manifest: Arc<Manifest>,
-    /// Its trial, if it has had one.
-    pub trial: Option<Trial>,
-    /// Its fields that have no effect, and what its trial could not show.
+    /// Its validation, if it has had one.
+    pub validation: Option<Validation>,
+    /// Its fields that have no effect, and what its validation could not show.
     pub warnings: Vec<String>,
 }
 
@@ -141,7 +141,7 @@ impl Submissions {
                 };
             }
             let is_unfilled = fills && !manifest.judging.unanswered().is_empty();
-            let needs_trial = match &change {
+            let needs_validation = match &change {
                 Change::Whole => true,
                 Change::Settings(stored) => {
                     is_unfilled
@@ -156,17 +156,19 @@ impl Submissions {
             let content = problems
                 .upload(caller.owner_name(), title, labels, shared_with, &manifest)
                 .await?;
-            let mut trial = TrialPlan::default();
-            if needs_trial {
-                trial = self
-                    .trial_jobs(caller, &content, Arc::clone(&manifest), solution)
+            let mut validation = ValidationPlan::default();
+            if needs_validation {
+                validation = self
+                    .validation_jobs(caller, &content, Arc::clone(&manifest), solution)
                     .await?;
             }
-            if let Some(solution) = trial.specs.get(1) {
+            if let Some(solution) = validation.specs.get(1) {
                 check_solution_is_secret(&solution.files, &manifest, starter_may_pass)?;
             }
             if starter_may_pass {
-                trial.starters.retain(|(origin, _)| *origin != Starter::Own);
+                validation
+                    .starters
+                    .retain(|(origin, _)| *origin != Starter::Own);
             }
             let has_new_unit_tests = match &change {
                 Change::Whole => true,
@@ -179,14 +181,14 @@ impl Submissions {
                 base,
                 content,
                 manifest,
-                trial,
+                validation,
                 is_unfilled,
                 warnings,
             })
         })
     }
 
-    /// Gives a problem the yardstick from the trial of its stored version, if its tests are unchanged.
+    /// Gives a problem the yardstick from the validation of its stored version, if its tests are unchanged.
     async fn keep_yardstick(
         &self,
         caller: &Principal,
@@ -225,10 +227,10 @@ impl Submissions {
     }
 
     /// Tries a problem and stores it, or replaces the caller's problem with this name. Each job of
-    /// its [trial](CheckedProblem::trials) needs a permit.
+    /// its [validation](CheckedProblem::validations) needs a permit.
     ///
     /// # Errors
-    /// Returns an error if the trial fails, and the errors of [`Problems::store`](crate::problems::Problems::store).
+    /// Returns an error if the validation fails, and the errors of [`Problems::store`](crate::problems::Problems::store).
     pub fn store_problem<'a>(
         &'a self,
         caller: &'a Principal,
@@ -239,7 +241,7 @@ impl Submissions {
         Box::pin(async move {
             let mut manifest = checked.manifest;
             if checked.is_unfilled
-                && let Some(solution) = checked.trial.specs.last()
+                && let Some(solution) = checked.validation.specs.last()
             {
                 let Some(permit) = permits.pop() else {
                     return Err(Error::NotTried(
@@ -254,20 +256,20 @@ impl Submissions {
                     permit,
                 ))
                 .await?;
-                // The trial then also shows whether the solution agrees with itself.
-                for spec in &mut checked.trial.specs {
+                // The validation then also shows whether the solution agrees with itself.
+                for spec in &mut checked.validation.specs {
                     spec.tests = manifest.tests_in(&spec.language).into_owned();
                 }
             }
 
             let mut warnings = checked.warnings;
             warnings.extend(self.rules().warn_of_settings(&manifest));
-            let starters = std::mem::take(&mut checked.trial.starters);
+            let starters = std::mem::take(&mut checked.validation.starters);
             let starter_permits = permits.split_off(permits.len().saturating_sub(starters.len()));
-            let may_mark_cases = checked.trial.in_shared_process.is_some();
+            let may_mark_cases = checked.validation.in_shared_process.is_some();
             let judging = &mut Arc::make_mut(&mut manifest).judging;
-            let (trial, measured) = self
-                .try_problem(checked.trial, permits, judging, &mut warnings)
+            let (validation, measured) = self
+                .try_problem(checked.validation, permits, judging, &mut warnings)
                 .await?;
             if let Some(measured) = &measured {
                 yardstick::install(&mut Arc::make_mut(&mut manifest).judging, measured);
@@ -275,7 +277,7 @@ impl Submissions {
             if checked.has_new_unit_tests
                 && let Some(tests) = manifest.judging.checker.unit_tests()
             {
-                check_measured(tests, trial.is_some_and(|own| own.solution.is_some()))?;
+                check_measured(tests, validation.is_some_and(|own| own.solution.is_some()))?;
             }
             Box::pin(self.try_starters(starters, starter_permits, &manifest)).await?;
 
@@ -303,7 +305,7 @@ impl Submissions {
                 problem,
                 is_new,
                 manifest,
-                trial,
+                validation,
                 warnings,
             })
         })

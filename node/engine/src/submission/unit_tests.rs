@@ -24,12 +24,12 @@ fn is_code(file: &DraftFile, command: &[String]) -> bool {
         || matches!(&file.data, Data::Text(text) if text.starts_with("#!"))
 }
 
-/// Returns a working folder without its optional `./` and `/`. It must have a test file.
-fn start_folder(asked: &str, files: &[SourceFile]) -> Result<String, Invalid> {
-    let folder = asked.trim_start_matches("./").trim_end_matches('/');
-    let start = format!("{folder}/");
+/// Returns a working directory without its optional `./` and `/`. It must have a test file.
+fn start_directory(asked: &str, files: &[SourceFile]) -> Result<String, Invalid> {
+    let directory = asked.trim_start_matches("./").trim_end_matches('/');
+    let start = format!("{directory}/");
     if files.iter().any(|file| file.name.starts_with(&start)) {
-        return Ok(folder.to_owned());
+        return Ok(directory.to_owned());
     }
     let example = files.first().map_or("", |file| &file.name);
     let detail = format!(
@@ -178,7 +178,9 @@ impl Rules<'_> {
             }
         }
 
-        let start_in = start_in.iter().map(|folder| start_folder(folder, &files));
+        let start_in = start_in
+            .iter()
+            .map(|directory| start_directory(directory, &files));
         let start_in = start_in.collect::<Result<_, _>>()?;
 
         let yardstick = yardstick

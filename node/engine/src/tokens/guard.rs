@@ -1,6 +1,6 @@
 //! The guard that keeps a node without tokens from opening a cluster that has had them.
 //!
-//! The ledger decides, so the guard also holds for a node with an empty or restored data folder:
+//! The ledger decides, so the guard also holds for a node with an empty or restored data directory:
 //!
 //! - A node does not start if the cluster [has had tokens](View::has_had_tokens).
 //! - A node that runs already serves its clients until the cluster [has owners](View::has_owners). So

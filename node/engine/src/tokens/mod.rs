@@ -1,6 +1,6 @@
 //! API tokens of the cluster: their changes, and this node's copy of them.
 //!
-//! Every request needs its token, and an executor node has no ledger. So each node keeps all tokens
+//! Every request needs its token, and a worker node has no ledger. So each node keeps all tokens
 //! in memory, as a [`Snapshot`], and confirms with the leader that this copy is current:
 //!
 //! - every [`REFRESH_EVERY`] while it has tokens, so that a revocation arrives;

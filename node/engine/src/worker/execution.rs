@@ -1,7 +1,7 @@
 //! The three paths of an attempt: an unattended job, an interactive job, and a run of a session.
 //!
-//! Each finds its image, prepares a task and hands it to the [`JobExecutor`](super::JobExecutor). A
-//! step that ends the attempt without the executor's result returns the [`Report`] as its error.
+//! Each finds its image, prepares a task and hands it to the [`JobRunner`](super::JobRunner). A
+//! step that ends the attempt without the judge's result returns the [`Report`] as its error.
 
 use quorun_judge::{JobStreams, Work};
 use quorun_languages::features::Feature;
@@ -60,7 +60,7 @@ impl Inner {
             interaction: None,
         };
         let cancel = assignment.cancel.clone();
-        let execution = self.executor.execute_task(task, streams, cancel);
+        let execution = self.judge.execute_task(task, streams, cancel);
         let (result, was_refused_socket) = sockets::watch(execution).await;
         let result = result?;
 
@@ -103,7 +103,7 @@ impl Inner {
             interaction: Some(interaction),
         };
         let result = tokio::select! {
-            result = self.executor.execute_task(task, streams, cancel.clone()) => result?,
+            result = self.judge.execute_task(task, streams, cancel.clone()) => result?,
             never = input.close_abandoned_stdin() => match never {},
             never = self.vacate_at_prompt(*attempt, output, memory_kb) => match never {},
         };
@@ -114,8 +114,8 @@ impl Inner {
         Ok(search.add_notice(result))
     }
 
-    /// Executes a run in the machine of its session. A failure is not passed on to another node,
-    /// because the ledger moves a session whose machine does not start.
+    /// Executes a run in the container of its session. A failure is not passed on to another node,
+    /// because the ledger moves a session whose container does not start.
     async fn execute_session_run(
         &self,
         assignment: &Assignment,
@@ -138,7 +138,7 @@ impl Inner {
             interaction: Some(interaction),
         };
         let cancel = assignment.cancel.clone();
-        let result = self.executor.execute_task(task, streams, cancel).await?;
+        let result = self.judge.execute_task(task, streams, cancel).await?;
 
         if lacks_feature(&result) {
             self.images.examine_feature(&needs, Feature::Cells);
@@ -192,7 +192,7 @@ impl Inner {
         if outcome.cause()?.party != Party::Cluster {
             return None;
         }
-        self.executor.doubt();
+        self.judge.doubt();
 
         if !self.can_be_repeated(assignment, |_| true).await {
             return None;

@@ -105,7 +105,7 @@ impl<'a> ImageSearch<'a> {
         self.cancel.run_until_cancelled(pause).await.is_some() && self.worker.images.has_engine()
     }
 
-    /// Gives the language of a job its image. A missing one is left for the executor to report.
+    /// Gives the language of a job its image. A missing one is left for the judge to report.
     pub(super) async fn choose_job_image(&mut self, spec: &JobSpec, language: &mut Language) {
         if let Some(build) = spec.environment_build() {
             language.image.clone_from(&build.image);
@@ -152,7 +152,7 @@ impl<'a> ImageSearch<'a> {
             language.image = image;
         }
 
-        let live = worker.executor.image_of_machine(id);
+        let live = worker.judge.image_of_container(id);
         if let Some(image) = live.as_ref().filter(|image| !own_images::is_base(image)) {
             language.image.clone_from(image);
             return Ok(());
@@ -174,7 +174,7 @@ impl<'a> ImageSearch<'a> {
         match self.locate_image(language, fits).await {
             Some(absence) if fits(&absence, language) => self.use_base(language, absence),
             _ if self.cancel.is_cancelled() => {}
-            // An attempt that is given back would cost the session its machine.
+            // An attempt that is given back would cost the session its container.
             Some(absence) if live.is_some() => {
                 return Err(Report::internal_error(absence.reason));
             }

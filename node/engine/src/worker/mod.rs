@@ -5,7 +5,7 @@
 //!
 //! 1. `supervision` guards the next two against hangs and panics.
 //! 2. `execution` takes the path of an unattended job, an interactive job or a run of a session.
-//! 3. `preparation` makes the task that each path hands to the [`JobExecutor`].
+//! 3. `preparation` makes the task that each path hands to the [`JobRunner`].
 //! 4. `reporting` commits the result, or gives the attempt back.
 //!
 //! Every attempt ends, and its slot comes back:
@@ -89,7 +89,7 @@ impl From<Unavailable> for NotRun {
 }
 
 /// Runs jobs. The simulation of a cluster replaces the sandboxes.
-pub trait JobExecutor: Send + Sync {
+pub trait JobRunner: Send + Sync {
     /// Runs a task until it ends or is cancelled.
     fn execute_task(
         &self,
@@ -101,8 +101,8 @@ pub trait JobExecutor: Send + Sync {
     /// Makes the node probe whether it can run jobs.
     fn doubt(&self) {}
 
-    /// Returns the name of the image in which a session has a machine on this node.
-    fn image_of_machine(&self, _session: uuid::Uuid) -> Option<String> {
+    /// Returns the name of the image in which a session has a container on this node.
+    fn image_of_container(&self, _session: uuid::Uuid) -> Option<String> {
         None
     }
 
@@ -140,7 +140,7 @@ struct Inner {
     node: NodeId,
     incarnation: u64,
     consensus: Handle,
-    executor: Box<dyn JobExecutor>,
+    judge: Box<dyn JobRunner>,
     outputs: OutputLogs,
     inputs: InputChannels,
     membership: Membership,
@@ -232,8 +232,8 @@ pub struct Parts {
     pub incarnation: u64,
     /// Handle of the consensus.
     pub consensus: Handle,
-    /// Executor of the attempts.
-    pub executor: Box<dyn JobExecutor>,
+    /// Judge of the attempts.
+    pub judge: Box<dyn JobRunner>,
     /// Output logs of the attempts that run here.
     pub outputs: OutputLogs,
     /// Input channels of the interactive attempts that run here.
@@ -257,7 +257,7 @@ impl Worker {
                 node: parts.node,
                 incarnation: parts.incarnation,
                 consensus: parts.consensus,
-                executor: parts.executor,
+                judge: parts.judge,
                 outputs: parts.outputs,
                 inputs: parts.inputs,
                 membership: parts.membership,

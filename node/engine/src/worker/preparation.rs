@@ -1,6 +1,6 @@
 //! Steps from a submission to a task: its problem, its languages, and whether this node can run them.
 //!
-//! A cancellation only cuts a step short. The executor still gets the task, and reports it as
+//! A cancellation only cuts a step short. The judge still gets the task, and reports it as
 //! cancelled.
 
 use quorun_judge::{Task, Work};
@@ -40,7 +40,7 @@ impl Inner {
             None => "the problem cannot be read",
         };
 
-        let completion = self.executor.load_stored_parts(spec);
+        let completion = self.judge.load_stored_parts(spec);
         match cancel.run_until_cancelled(completion).await {
             None | Some(Ok(())) => Ok(()),
             Some(Err(error @ files::Error::NotFound(_))) => {

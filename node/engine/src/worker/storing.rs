@@ -84,7 +84,7 @@ impl Inner {
             let had_checkpoint = has_checkpoint(&result);
             let stored = tokio::select! {
                 biased;
-                stored = self.executor.store_outputs(&mut result, STORE_TIMEOUT) => stored,
+                stored = self.judge.store_outputs(&mut result, STORE_TIMEOUT) => stored,
                 never = self.vacate_while_storing((job, attempt)) => match never {},
                 () = cancelled => {
                     // In all other cases the job has ended or has another attempt.
@@ -113,7 +113,7 @@ impl Inner {
                 result: result.clone(),
                 max_bytes,
             };
-            let limit = self.executor.report_within();
+            let limit = self.judge.report_within();
             if let Ok(reported) = timeout(limit, self.commit_command(command)).await {
                 return reported;
             }

@@ -79,7 +79,7 @@ impl Inner {
     /// Logs and counts an attempt that was dropped, and returns its report.
     fn record_abort(&self, reason: Aborted) -> Report {
         warn!(%reason, "attempt aborted");
-        self.executor.doubt();
+        self.judge.doubt();
 
         match reason {
             Aborted::Deadline { has_begun } => {

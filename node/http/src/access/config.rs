@@ -60,7 +60,7 @@ pub struct Access {
     pub idle: Duration,
 }
 
-/// Returns whether only this machine can reach an address.
+/// Returns whether only this host can reach an address.
 #[must_use]
 pub fn is_loopback(address: IpAddr) -> bool {
     address.to_canonical().is_loopback()

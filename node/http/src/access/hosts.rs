@@ -1,14 +1,14 @@
 //! Names by which a node without tokens may be called.
 //!
 //! This prevents DNS rebinding: the request of a foreign page whose domain now resolves to this
-//! machine names that domain.
+//! host names that domain.
 
 use std::net::IpAddr;
 
 /// Names that a node accepts as the host of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HostNames {
-    /// All names, because other machines reach the node.
+    /// All names, because other hosts reach the node.
     Any,
     /// Addresses and `localhost`.
     Loopback,

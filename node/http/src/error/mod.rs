@@ -486,7 +486,7 @@ impl From<quorun_sessions::Error> for ApiError {
                 Self::new(kind, detail).with("path", path)
             }
             Error::PortClosed(_) => Self::new(ErrorType::PortClosed, detail),
-            Error::Machine(_) => Self::new(ErrorType::MachineFailed, detail).retry(),
+            Error::Container(_) => Self::new(ErrorType::ContainerFailed, detail).retry(),
             Error::AttemptsLost(_) => Self::new(ErrorType::AttemptsLost, detail).retry(),
             Error::Damaged(_) => Self::new(ErrorType::Internal, detail),
             Error::Overloaded(full) => full.into(),
@@ -619,10 +619,10 @@ mod tests {
     }
 
     #[test]
-    fn failed_machine_asks_for_a_retry() {
+    fn failed_container_asks_for_a_retry() {
         let broken = std::io::Error::from(std::io::ErrorKind::BrokenPipe);
         let error = ApiError::from(quorun_sessions::Error::from(broken));
-        assert!(error.is(ErrorType::MachineFailed));
+        assert!(error.is(ErrorType::ContainerFailed));
         assert_eq!(error.into_response().headers()[header::RETRY_AFTER], "1");
     }
 }

@@ -419,7 +419,7 @@ error_types! {
         example r#"{"detail": "the cluster did not confirm within 10s; the request may or may not have been applied: look for job 01900000-0000-7000-8000-000000000000, or send the request again with the same Idempotency-Key", "job": "01900000-0000-7000-8000-000000000000"}"#
 
     NodeFailing "node-failing" SERVICE_UNAVAILABLE "This node is failing"
-        means "This node cannot read its disk or keep its ledger up to date. An executor node also returns this error if it cannot reach a member, or is asked for a backup. So does a node without `--tokens` whose cluster has got tokens."
+        means "This node cannot read its disk or keep its ledger up to date. A worker node also returns this error if it cannot reach a member, or is asked for a backup. So does a node without `--tokens` whose cluster has got tokens."
         remedy "Try another node. The node's log has the cause."
         retry true
         example r#"{"detail": "the ledger could not be read: input/output error; try another node"}"#
@@ -603,11 +603,11 @@ error_types! {
         remedy "Read the server's output. For other protocols, use the tunnel."
         example r#"{"detail": "the server on port 8000 sent no HTTP response: connection closed before message completed"}"#
 
-    MachineFailed "machine-failed" SERVICE_UNAVAILABLE "The session's machine has failed"
-        means "The machine cannot be reached, or stopped during the request. The last checkpoint is intact."
+    ContainerFailed "machine-failed" SERVICE_UNAVAILABLE "The session's container has failed"
+        means "The container cannot be reached, or stopped during the request. The last checkpoint is intact."
         remedy "Try again. The next run restores the session if necessary."
         retry true
-        example r#"{"detail": "the session's machine has failed: it has not answered in time"}"#
+        example r#"{"detail": "the session's container has failed: it has not answered in time"}"#
 
     TooManySessions "too-many-sessions" CONFLICT "The owner has too many sessions"
         means "The owner has reached its limit of sessions."
@@ -647,7 +647,7 @@ error_types! {
         example r#"{"detail": "without node 1, 1 of 2 voters would be alive, which is no majority; bring nodes back or add some first", "node": 1}"#
 
     NotAVoter "not-a-voter" CONFLICT "Only a voter can lead"
-        means "The request names a learner or an executor node."
+        means "The request names a learner or a worker node."
         remedy "Name a voter: `role` in `GET /v1/cluster`."
         member "node" "the node"
         example r#"{"detail": "node 6 has no vote; only voters lead", "node": 6}"#

@@ -175,7 +175,7 @@ pub async fn authorize(app: &App, mut request: Request, next: Next) -> Response 
             check_host(access.hosts, &access.origins, &request)
         } else if app.opening_guard.is_some() {
             Err(Refusal::new(ApiError::new(ErrorType::ForeignOrigin,
-                "a proxy lets other machines use this node, and authentication is disabled; start the nodes with --tokens FILE, or with --open to give everybody full access",
+                "a proxy lets other hosts use this node, and authentication is disabled; start the nodes with --tokens FILE, or with --open to give everybody full access",
             ).with("field", FROM_PROXY)))
         } else {
             Ok(())

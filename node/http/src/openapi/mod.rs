@@ -51,7 +51,7 @@ const TAGS: [(&str, &str); 13] = [
     ("files", "Files that survive the loss of a node."),
     (
         "sessions",
-        "Machines that keep their disk and their variables between runs.",
+        "Containers that keep their disk and their variables between runs.",
     ),
     ("problems", "Test cases and checkers that submissions name."),
     (

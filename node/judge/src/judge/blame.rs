@@ -1,4 +1,4 @@
-//! Keeps the faults of this machine from becoming the verdict of a program.
+//! Keeps the faults of this host from becoming the verdict of a program.
 
 use quorun_languages::features::Feature;
 use quorun_model::Language;
@@ -12,7 +12,7 @@ use super::Judge;
 use super::trials::{TrialResult, is_rejected};
 use crate::running::task::Task;
 
-/// Limits and features that a job needs from the machine.
+/// Limits and features that a job needs from the host.
 pub(super) struct Demands {
     limits: Limits,
     feature: Option<Box<(Feature, Language)>>,
@@ -41,7 +41,7 @@ impl Judge {
         }
     }
 
-    /// Returns the result of a failed job, or one without a score if this machine can be the cause.
+    /// Returns the result of a failed job, or one without a score if this host can be the cause.
     pub(super) async fn check_blame(
         &self,
         demands: Demands,

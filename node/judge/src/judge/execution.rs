@@ -55,7 +55,7 @@ impl Judge {
         })
     }
 
-    /// Runs a task. If it fails while the folder of sandboxes without containers is full or was
+    /// Runs a task. If it fails while the directory of sandboxes without containers is full or was
     /// removed, it has no result.
     pub(super) async fn run_task(
         &self,
@@ -125,7 +125,7 @@ impl Judge {
                     Box::pin(judge_unit_tests(&runner, &self.bytecode, task, &io.cancel)).await
                 }
                 Work::SessionRun => Ok(JobResult::internal_error(
-                    "a run of a session needs its machine, not a sandbox",
+                    "a run of a session needs its container, not a sandbox",
                 )),
             }
         })
@@ -158,13 +158,13 @@ mod tests {
 
     #[tokio::test]
     async fn noop_accepts_jobs_without_sandbox() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let labels = Labels {
             cluster: "noop".into(),
             node: 1,
             incarnation: 1,
         };
-        let mut options = Options::new(Executor::Noop, 2, labels, folder.path().to_path_buf());
+        let mut options = Options::new(Executor::Noop, 2, labels, directory.path().to_path_buf());
         options.images = vec![("image:1".into(), 1024)];
         let (executor, upkeep) = crate::start(options).unwrap();
         tokio::spawn(upkeep);

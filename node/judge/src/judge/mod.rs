@@ -41,7 +41,7 @@ pub struct Judge {
 ///
 /// # Errors
 ///
-/// Returns an error if the settings are invalid or if the data folder cannot be written.
+/// Returns an error if the settings are invalid or if the data directory cannot be written.
 #[expect(
     clippy::needless_pass_by_value,
     reason = "options are given away, as to every component"
@@ -57,14 +57,14 @@ pub fn start(options: Options) -> Result<(Judge, BoxFuture<'static, ()>), StartE
 /// Like [`start`], with a back end in place of the one that the options name.
 ///
 /// # Errors
-/// Returns an error if the data folder cannot be written.
+/// Returns an error if the data directory cannot be written.
 pub fn start_with(
     backend: Box<dyn Backend>,
     options: &Options,
 ) -> Result<(Judge, BoxFuture<'static, ()>), StartError> {
-    let folder = options.data_dir.join("artefacts");
-    let artefacts = Artefacts::open(folder.clone(), options.artefact_bytes)
-        .map_err(|source| StartError::Folder { folder, source })?;
+    let directory = options.data_dir.join("artefacts");
+    let artefacts = Artefacts::open(directory.clone(), options.artefact_bytes)
+        .map_err(|source| StartError::Directory { directory, source })?;
     let expiry = artefacts.clone().expire(options.artefacts_kept_for);
     let declaration = backend.declaration();
     let sandboxes = Sandboxes::new(backend, options);
@@ -138,7 +138,7 @@ impl Judge {
     }
 
     /// Returns the number of sandboxes by state: `warm`, `busy`, `starting`, and `sessions` for the
-    /// machines of sessions. `discarded` is the
+    /// containers of sessions. `discarded` is the
     /// number of sandboxes discarded since startup, with one further entry for each reason, such as
     /// `discarded.worn`. If interpreters are started in advance, `zygotes` is the number of runs
     /// that began in one. If templates are enabled, `forks` is the number of runs whose program was
@@ -156,7 +156,7 @@ impl Judge {
         counts
     }
 
-    /// Returns the source of machines for sessions.
+    /// Returns the source of containers for sessions.
     #[must_use]
     pub const fn containers(&self) -> &ContainerSupply {
         &self.sandboxes.containers

@@ -1,4 +1,4 @@
-//! The trial of the template that a native node makes of the machine's own Python.
+//! The trial of the template that a native node makes of the host's own Python.
 
 use std::sync::atomic::Ordering;
 
@@ -40,14 +40,14 @@ impl Judge {
         Ok(())
     }
 
-    /// Stops forking the machine's Python after it has got a feature that it lacked. A template from
+    /// Stops forking the host's Python after it has got a feature that it lacked. A template from
     /// before could still fail the programs that now pass a trial.
     pub(super) fn note_mended(&self, language: &Language) {
         let starts = &self.runner.warm_starts;
         if starts.has_own_hook(language) {
             starts.has_changed_python.store(true, Ordering::Relaxed);
             tracing::info!(
-                "the machine's Python has changed, so it has no template until the node restarts"
+                "the host's Python has changed, so it has no template until the node restarts"
             );
         }
     }

@@ -37,7 +37,7 @@ const FIRST_PAUSE: Duration = Duration::from_secs(2);
 /// the example of a language would cost processor time although no job has asked for it.
 const LONGEST_PAUSE: Duration = Duration::from_secs(20);
 const LONGEST_PAUSE_OF_OTHERS: Duration = Duration::from_hours(1);
-/// Time for which a passed trial of the machine's tools counts. They can be removed.
+/// Time for which a passed trial of the host's tools counts. They can be removed.
 const PASSED_FOR: Duration = Duration::from_mins(10);
 /// Time for which a trial that has shown nothing is not repeated.
 const UNDECIDED_FOR: Duration = Duration::from_mins(1);
@@ -346,7 +346,7 @@ impl Judge {
         if is_rejected(&result) {
             let cause = find_error(&result);
             return Ok(TrialResult::Failed(format!(
-                "its example fails with this machine's toolchain: {cause}"
+                "its example fails with this host's toolchain: {cause}"
             )));
         }
         if result.outcome.verdict == Verdict::InternalError {

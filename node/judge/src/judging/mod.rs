@@ -35,7 +35,7 @@
 //!
 //! The job then takes the outcome of its first failed case, and the highest times and memory of all.
 //! [`Judged::of`](quorun_model::Judged::of) adds up scores and points, in integers, so that every
-//! machine computes the same. A problem's [`grader`] replaces these points.
+//! host computes the same. A problem's [`grader`] replaces these points.
 //!
 //! Custom tests get their expected values beforehand, from a run of the problem's [`solution`].
 //!

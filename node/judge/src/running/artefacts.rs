@@ -2,12 +2,12 @@
 //!
 //! An artefact consists of the archive of the box that the warden took after the compile step,
 //! before any of the program ran, and the report of that step. Its key is a hash of everything that
-//! the compile step can depend on. It is stored as a file in the node's data folder, to which no
+//! the compile step can depend on. It is stored as a file in the node's data directory, to which no
 //! sandbox has access.
 //!
 //! Each file contains a hash of its content, so that damaged or foreign files are not used. When
 //! the cache is full, the least recently used artefacts are removed. So are those that have not been
-//! used for some time, because their programs may have been erased. Losing the whole folder costs
+//! used for some time, because their programs may have been erased. Losing the whole directory costs
 //! only time.
 
 use std::collections::BTreeMap;
@@ -118,7 +118,7 @@ pub(crate) struct Artefacts {
 
 #[derive(Debug)]
 struct Shared {
-    folder: PathBuf,
+    directory: PathBuf,
     /// Maximum total size of all files, in bytes.
     capacity: u64,
     index: Mutex<Index>,
@@ -143,12 +143,12 @@ struct Entry {
 }
 
 impl Artefacts {
-    /// Opens the folder and loads the index of the files that it contains. A capacity of 0 disables
+    /// Opens the directory and loads the index of the files that it contains. A capacity of 0 disables
     /// the cache.
-    pub(crate) fn open(folder: PathBuf, capacity: u64) -> io::Result<Self> {
-        std::fs::create_dir_all(&folder)?;
+    pub(crate) fn open(directory: PathBuf, capacity: u64) -> io::Result<Self> {
+        std::fs::create_dir_all(&directory)?;
         let mut found = Vec::new();
-        for entry in std::fs::read_dir(&folder)? {
+        for entry in std::fs::read_dir(&directory)? {
             let entry = entry?;
             let key = entry
                 .file_name()
@@ -170,7 +170,7 @@ impl Artefacts {
         }
         let artefacts = Self {
             shared: OpaqueArc::new(Shared {
-                folder,
+                directory,
                 capacity,
                 index: Mutex::new(index),
             }),
@@ -225,8 +225,8 @@ impl Artefacts {
         let artefacts = self.clone();
         let written = tokio::task::spawn_blocking(move || artefacts.write(key, &artefact)).await;
         if let Ok(Err(error)) = written {
-            let folder = self.shared.folder.display();
-            tracing::warn!(%folder, "an artefact could not be kept: {error}");
+            let directory = self.shared.directory.display();
+            tracing::warn!(%directory, "an artefact could not be kept: {error}");
         }
     }
 
@@ -293,7 +293,7 @@ impl Shared {
     }
 
     fn path(&self, key: ArtefactKey) -> PathBuf {
-        self.folder.join(key.file_name())
+        self.directory.join(key.file_name())
     }
 }
 
@@ -405,8 +405,8 @@ mod tests {
 
     #[tokio::test]
     async fn artefact_survives_restart() {
-        let folder = tempfile::tempdir().unwrap();
-        let open = || Artefacts::open(folder.path().join("a"), 1 << 20).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let open = || Artefacts::open(directory.path().join("a"), 1 << 20).unwrap();
         let artefacts = open();
         assert_eq!(artefacts.get(key(1)).await, None);
         artefacts.put(key(1), artefact(1000)).await;
@@ -417,8 +417,8 @@ mod tests {
 
     #[tokio::test]
     async fn damaged_artefact_is_rejected() {
-        let folder = tempfile::tempdir().unwrap();
-        let artefacts = Artefacts::open(folder.path().to_path_buf(), 1 << 20).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let artefacts = Artefacts::open(directory.path().to_path_buf(), 1 << 20).unwrap();
         let path = artefacts.shared.path(key(1));
         let whole = encode(&artefact(100));
         let mut damaged: Vec<Vec<u8>> = [0, 7, 8, 40, 44, 60, whole.len() - 1]
@@ -442,8 +442,8 @@ mod tests {
 
     #[tokio::test]
     async fn least_recently_used_artefact_is_evicted() {
-        let folder = tempfile::tempdir().unwrap();
-        let open = |capacity| Artefacts::open(folder.path().to_path_buf(), capacity).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let open = |capacity| Artefacts::open(directory.path().to_path_buf(), capacity).unwrap();
         let one = encode(&artefact(1000)).len() as u64;
         let artefacts = open(3 * one);
         for number in 1..=3 {
@@ -459,9 +459,9 @@ mod tests {
         // Larger than half of the capacity.
         artefacts.put(key(5), artefact(2000)).await;
         assert!(artefacts.get(key(5)).await.is_none());
-        let files = || std::fs::read_dir(folder.path()).unwrap().count();
+        let files = || std::fs::read_dir(directory.path()).unwrap().count();
         assert_eq!(files(), 3);
-        std::fs::write(folder.path().join("rubbish.1.new"), b"x").unwrap();
+        std::fs::write(directory.path().join("rubbish.1.new"), b"x").unwrap();
         drop(open(one));
         assert_eq!(files(), 1);
         drop(open(0));

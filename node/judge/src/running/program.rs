@@ -25,7 +25,7 @@ use crate::running::work::Work;
 use crate::running::{request, verdict};
 
 /// Time that a sandbox has in addition to the limits of a job's steps before it is considered hung.
-/// It allows for a very busy machine, and for the time that the warden waits for processes that do
+/// It allows for a very busy host, and for the time that the warden waits for processes that do
 /// not die.
 pub(crate) const GRACE: Duration = Duration::from_secs(20);
 
@@ -67,11 +67,11 @@ pub(crate) struct WarmStarts {
     pub(crate) zygotes: Option<AtomicU64>,
     /// Programs that are forked from a template.
     pub(crate) forks: Option<AtomicU64>,
-    /// `false` if the interpreters are the machine's own. The node then brings a hook for Python.
+    /// `false` if the interpreters are the host's own. The node then brings a hook for Python.
     pub(crate) has_hooks: bool,
     /// The `run` commands with which that hook has failed its trial.
     pub(crate) unfit: Mutex<BTreeSet<Vec<String>>>,
-    /// `true` once the machine's Python is known to have changed. Templates would keep its old state.
+    /// `true` once the host's Python is known to have changed. Templates would keep its old state.
     pub(crate) has_changed_python: AtomicBool,
 }
 

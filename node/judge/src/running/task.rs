@@ -1,4 +1,4 @@
-//! The executor's input: a program with its tests, and all that they need on this node.
+//! The judge's input: a program with its tests, and all that they need on this node.
 
 use quorun_languages::Plan;
 use quorun_model::job;

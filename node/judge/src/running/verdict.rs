@@ -289,7 +289,7 @@ fn not_compiled(task: &Task, report: &Report) -> Outcome {
 }
 
 /// Returns the outcome for a program or a compiler that could not be started. If it is missing, the
-/// language or the machine is to blame, unless the path is relative: such a program is part of the
+/// language or the host is to blame, unless the path is relative: such a program is part of the
 /// job.
 fn not_started(task: &Task, error: &StartError, party: Party) -> Outcome {
     let job_brings_it = error.program.contains('/') && !error.program.starts_with('/');

@@ -2,7 +2,7 @@
 
 use quorun_model::job::{Checker, JobSpec};
 
-/// The kind of work of a job, which selects its path through the worker and the executor.
+/// The kind of work of a job, which selects its path through the worker and the judge.
 ///
 /// A [`JobSpec`] is the stored form, and has the options of all kinds side by side. Validation has
 /// rejected the combinations that mean nothing.
@@ -16,7 +16,7 @@ pub enum Work {
     Cases(CaseKind),
     /// Test files, which a framework runs.
     UnitTests,
-    /// A run in the machine of a session.
+    /// A run in the container of a session.
     SessionRun,
 }
 

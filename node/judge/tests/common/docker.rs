@@ -1,4 +1,4 @@
-//! Helpers for tests that use this machine's container engine.
+//! Helpers for tests that use this host's container engine.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -8,7 +8,7 @@ use quorun_judge::Judge;
 use quorun_model::Executor;
 use quorun_sandbox::{Labels, Options};
 
-use super::{IMAGE, options, ready, with_executor};
+use super::{IMAGE, options, ready, with_judge};
 
 /// Variable with the socket of the engine, in a process that [`rerun_with_engine`] has started.
 const OWN_ENGINE: &str = "QUORUN_TEST_ENGINE";
@@ -53,7 +53,7 @@ pub fn require_docker() {
     required::<()>(Err(missing));
 }
 
-/// Runs a test with an executor whose settings `change` may adjust. Checks afterwards that nothing
+/// Runs a test with a judge whose settings `change` may adjust. Checks afterwards that nothing
 /// is left on the engine.
 pub fn with_options<F>(
     change: impl FnOnce(&mut Options),
@@ -61,10 +61,10 @@ pub fn with_options<F>(
 ) where
     F: Future<Output = ()> + Send + 'static,
 {
-    with_labels(change, |executor, _| test(executor));
+    with_labels(change, |judge, _| test(judge));
 }
 
-/// Works like [`with_options`], for a test that inspects the executor's containers.
+/// Works like [`with_options`], for a test that inspects the judge's containers.
 pub fn with_labels<F>(
     change: impl FnOnce(&mut Options),
     test: impl FnOnce(Judge, Labels) -> F + Send + 'static,
@@ -72,13 +72,13 @@ pub fn with_labels<F>(
     F: Future<Output = ()> + Send + 'static,
 {
     require_docker();
-    let folder = tempfile::tempdir().expect("a folder");
-    let mut settings = options(Executor::Docker, folder.path().to_path_buf());
+    let directory = tempfile::tempdir().expect("a directory");
+    let mut settings = options(Executor::Docker, directory.path().to_path_buf());
     settings.runtime = quorun_harness::runtime();
     change(&mut settings);
     let labels = settings.labels.clone();
     let of_test = labels.clone();
-    with_executor(settings, |executor| test(executor, of_test));
+    with_judge(settings, |judge| test(judge, of_test));
     let left = containers(&labels);
     assert!(left.is_empty(), "left behind: {left:?}");
 }
@@ -91,8 +91,8 @@ pub fn with_two<F>(
     F: Future<Output = ()> + Send + 'static,
 {
     require_docker();
-    let folder = tempfile::tempdir().expect("a folder");
-    let second = options(Executor::Docker, folder.path().to_path_buf());
+    let directory = tempfile::tempdir().expect("a directory");
+    let second = options(Executor::Docker, directory.path().to_path_buf());
     with_options(change, |first| async move {
         let (second, upkeep) = quorun_judge::start(second).expect("an executor");
         let upkeep = tokio::spawn(upkeep);
@@ -104,7 +104,7 @@ pub fn with_two<F>(
             std::panic::resume_unwind(panic.into_panic());
         }
     });
-    drop(folder);
+    drop(directory);
 }
 
 /// Runs the engine's command-line client and returns its output.
@@ -138,8 +138,8 @@ pub fn containers(labels: &Labels) -> Vec<String> {
 
 /// Creates an image that contains only the static program `/hello`, which prints "hi".
 pub fn static_image(name: &str) {
-    let folder = tempfile::tempdir().unwrap();
-    let source = folder.path().join("hello.c");
+    let directory = tempfile::tempdir().unwrap();
+    let source = directory.path().join("hello.c");
     std::fs::write(
         &source,
         "#include <unistd.h>\nint main(void) { return write(1, \"hi\\n\", 3) != 3; }\n",
@@ -148,15 +148,15 @@ pub fn static_image(name: &str) {
     let compiled = Command::new("gcc")
         .arg("-static")
         .arg("-o")
-        .arg(folder.path().join("hello"))
+        .arg(directory.path().join("hello"))
         .arg(&source)
         .status()
         .unwrap();
     assert!(compiled.success());
-    let tar = folder.path().join("image.tar");
+    let tar = directory.path().join("image.tar");
     let packed = Command::new("tar")
         .arg("-C")
-        .arg(folder.path())
+        .arg(directory.path())
         .arg("-cf")
         .arg(&tar)
         .arg("hello")

@@ -1,4 +1,4 @@
-//! Helpers shared by the tests of all executors: languages, tasks, and the start of an executor.
+//! Helpers shared by the tests of all executors: languages, tasks, and the start of a judge.
 
 #![allow(
     dead_code,
@@ -62,7 +62,7 @@ pub fn language(name: &str, compile: Option<&[&str]>, run: &[&str]) -> Language 
     }
 }
 
-/// Returns limits that are generous, so that a busy machine does not change a verdict.
+/// Returns limits that are generous, so that a busy host does not change a verdict.
 pub fn limits() -> Limits {
     Limits {
         cpu_ms: 20_000,
@@ -184,10 +184,10 @@ pub fn task(language: Language, source: impl Into<Bytes>) -> Task {
 }
 
 /// Runs a task without following its output.
-pub async fn run(executor: &Judge, task: Task) -> JobResult {
+pub async fn run(judge: &Judge, task: Task) -> JobResult {
     tokio::time::timeout(
         TIMEOUT,
-        executor.execute(
+        judge.execute(
             with_work(task),
             JobStreams::default(),
             CancellationToken::new(),
@@ -198,9 +198,9 @@ pub async fn run(executor: &Judge, task: Task) -> JobResult {
     .expect("the executor is available")
 }
 
-/// Runs a task that the executor must give back, and returns the reason.
-pub async fn given_back(executor: &Judge, task: Task) -> String {
-    let run = executor.execute(
+/// Runs a task that the judge must give back, and returns the reason.
+pub async fn given_back(judge: &Judge, task: Task) -> String {
+    let run = judge.execute(
         with_work(task),
         JobStreams::default(),
         CancellationToken::new(),
@@ -214,10 +214,10 @@ pub async fn given_back(executor: &Judge, task: Task) -> String {
 
 /// Runs a task repeatedly until its artefact is cached. The artefact is only fetched after the job
 /// has its result.
-pub async fn until_cached(executor: &Judge, task: Task) -> JobResult {
+pub async fn until_cached(judge: &Judge, task: Task) -> JobResult {
     let deadline = tokio::time::Instant::now() + TIMEOUT;
     loop {
-        let result = run(executor, task.clone()).await;
+        let result = run(judge, task.clone()).await;
         if result.output.compile.as_ref().is_some_and(|c| c.cached) {
             return result;
         }
@@ -253,7 +253,7 @@ pub async fn next_output(reader: &mut OutputReader) -> Option<Chunk> {
 }
 
 /// Runs a task and collects the output that is available while it runs.
-pub async fn run_watched(executor: &Judge, task: Task) -> (JobResult, Vec<Chunk>) {
+pub async fn run_watched(judge: &Judge, task: Task) -> (JobResult, Vec<Chunk>) {
     let (streams, mut reader) = followed();
     let collect = async {
         let mut all = Vec::new();
@@ -262,7 +262,7 @@ pub async fn run_watched(executor: &Judge, task: Task) -> (JobResult, Vec<Chunk>
         }
         all
     };
-    let job = executor.execute(with_work(task), streams, CancellationToken::new());
+    let job = judge.execute(with_work(task), streams, CancellationToken::new());
     let (result, chunks) = tokio::time::timeout(TIMEOUT, async { tokio::join!(job, collect) })
         .await
         .expect("the job came to an end");
@@ -340,9 +340,9 @@ pub fn options(kind: Executor, data_dir: PathBuf) -> Options {
     }
 }
 
-/// Starts an executor and runs a test with it once it is ready. The executor is shut down whatever
+/// Starts a judge and runs a test with it once it is ready. The judge is shut down whatever
 /// the result of the test.
-pub fn with_executor<F>(options: Options, test: impl FnOnce(Judge) -> F + Send + 'static)
+pub fn with_judge<F>(options: Options, test: impl FnOnce(Judge) -> F + Send + 'static)
 where
     F: Future<Output = ()> + Send + 'static,
 {
@@ -353,11 +353,11 @@ where
         .build()
         .expect("a runtime");
     runtime.block_on(async {
-        let (executor, upkeep) = quorun_judge::start(options).expect("an executor");
+        let (judge, upkeep) = quorun_judge::start(options).expect("an executor");
         let upkeep = tokio::spawn(upkeep);
-        ready(&executor).await;
-        let result = tokio::spawn(test(executor.clone())).await;
-        tokio::time::timeout(TIMEOUT, executor.shutdown())
+        ready(&judge).await;
+        let result = tokio::spawn(test(judge.clone())).await;
+        tokio::time::timeout(TIMEOUT, judge.shutdown())
             .await
             .expect("the executor shuts down");
         upkeep.await.expect("the upkeep ends by itself");
@@ -368,8 +368,8 @@ where
 }
 
 /// Waits until jobs can run.
-pub async fn ready(executor: &Judge) {
-    let mut health = executor.health();
+pub async fn ready(judge: &Judge) {
+    let mut health = judge.health();
     tokio::time::timeout(TIMEOUT, health.wait_for(|health| *health == Health::Ready))
         .await
         .expect("the executor gets ready")
@@ -378,15 +378,15 @@ pub async fn ready(executor: &Judge) {
 
 /// Waits until the number of sandboxes in each state is as wanted. Polls, because there is no
 /// notification of every change.
-pub async fn sandboxes(executor: &Judge, wanted: impl Fn(&BTreeMap<String, u64>) -> bool) {
+pub async fn sandboxes(judge: &Judge, wanted: impl Fn(&BTreeMap<String, u64>) -> bool) {
     let wait = async {
-        while !wanted(&executor.sandboxes()) {
+        while !wanted(&judge.sandboxes()) {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
     tokio::time::timeout(TIMEOUT, wait)
         .await
-        .unwrap_or_else(|_| panic!("sandboxes: {:?}", executor.sandboxes()));
+        .unwrap_or_else(|_| panic!("sandboxes: {:?}", judge.sandboxes()));
 }
 
 fn log() {

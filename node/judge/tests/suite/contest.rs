@@ -72,7 +72,7 @@ macro_rules! contest {
 
         #[test]
         fn kattis_checker_has_its_call_and_feedback() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let checker = "cd . && test -d \"$3\" && test \"${3: -1}\" = / || exit 1\n\
                     echo \"$(cat $1) $(cat $2) $(cat) ${*:4}\" > $3judgemessage.txt\n\
                     echo try > $3teammessage.txt\n\
@@ -86,7 +86,7 @@ macro_rules! contest {
                     &[("1", Some("yes")), ("2", Some("no")), ("3", Some("half"))],
                 );
                 task.spec.tests[2].checker_args = Some(vec!["a b".into(), "c".into()]);
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 use Verdict::{Accepted, WrongAnswer};
                 assert_eq!(verdicts(&result), [Some(Accepted), Some(WrongAnswer), Some(Accepted)], "{result:?}");
                 let messages: Vec<_> = result.output.tests.iter().map(|t| t.checker.as_deref()).collect();
@@ -100,7 +100,7 @@ macro_rules! contest {
 
         #[test]
         fn other_exit_codes_of_kattis_checker_are_failures() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 for (checker, words) in [
                     ("exit 0", "the checker ended with exit code 0"),
                     ("exit 1", "the checker ended with exit code 1"),
@@ -109,7 +109,7 @@ macro_rules! contest {
                     ("echo 2 > $3nextpass.in; exit 42", "the job has no passes"),
                 ] {
                     let task = checked(common::task(common::bash(), ECHO), checker, &[("", None)]);
-                    let result = common::run(&executor, task).await;
+                    let result = common::run(&judge, task).await;
                     assert_eq!(result.outcome.verdict, Verdict::InternalError, "{result:?}");
                     let message = result.outcome.message.unwrap();
                     assert!(message.contains(words), "{message}");
@@ -119,7 +119,7 @@ macro_rules! contest {
 
         #[test]
         fn program_plays_with_interactor() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let search = "low, high = 1, 1000\n\
                     while True:\n\
                     \x20   middle = (low + high) // 2\n\
@@ -139,7 +139,7 @@ macro_rules! contest {
                     (common::bash(), one_by_one, Verdict::WrongAnswer),
                 ] {
                     let task = talking(common::task(language, source), common::python(), GAME, &["1", "7", "1000"]);
-                    let result = common::run(&executor, task).await;
+                    let result = common::run(&judge, task).await;
                     let accepted = Some(Verdict::Accepted);
                     assert_eq!(verdicts(&result), [accepted, accepted, Some(last)], "{result:?}");
                     if last == Verdict::WrongAnswer {
@@ -152,7 +152,7 @@ macro_rules! contest {
 
         #[test]
         fn interaction_ends_with_expected_verdict() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 use Verdict::{Accepted, InternalError, RuntimeError, TimeLimit, WrongAnswer};
                 let endless = "while :; do echo guess 1; done";
                 let listener = "import os, sys; os.close(1); os._exit(42 if sys.stdin.read() else 43)";
@@ -182,7 +182,7 @@ macro_rules! contest {
                     if verdict == TimeLimit {
                         task.spec.limits.wall_ms = 1500;
                     }
-                    let result = common::run(&executor, task).await;
+                    let result = common::run(&judge, task).await;
                     assert_eq!(result.outcome.verdict, verdict, "{source}: {result:?}");
                 }
             });
@@ -190,7 +190,7 @@ macro_rules! contest {
 
         #[test]
         fn interactor_that_ends_during_compilation_decides() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 use Verdict::{CompileError, InternalError, WrongAnswer};
                 for (source, interactor, verdict) in [
                     ("int main(void) { return 0; } // rejected", "exit 43", WrongAnswer),
@@ -202,7 +202,7 @@ macro_rules! contest {
                     // The compiler is slower than the interactor.
                     compile.splice(0..0, ["sh", "-c", "sleep 1; exec \"$@\"", "sh"].map(String::from));
                     let task = talking(common::task(language, source), common::bash(), interactor, &["1"]);
-                    let result = common::run(&executor, task).await;
+                    let result = common::run(&judge, task).await;
                     assert_eq!(result.outcome.verdict, verdict, "{source}: {result:?}");
                 }
             });
@@ -210,23 +210,23 @@ macro_rules! contest {
 
         #[test]
         fn interactor_that_does_not_compile_is_internal_error() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let task = talking(common::task(common::bash(), ECHO), common::c(), "int main(", &["1", "2"]);
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 assert_eq!(result.outcome.verdict, Verdict::InternalError, "{result:?}");
                 let message = result.outcome.message.unwrap();
                 assert!(message.contains("the interactor cannot be compiled"), "{message}");
                 assert!(result.output.tests[0].checker.as_ref().unwrap().contains("error"));
                 // A program that does not compile has that verdict.
                 let task = talking(common::task(common::c(), "int main("), common::python(), GAME, &["1"]);
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 assert_eq!(result.outcome.verdict, Verdict::CompileError, "{result:?}");
             });
         }
 
         #[test]
         fn large_dialogue_arrives_complete() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 // The interactor sends a megabyte before it reads, and checks that it comes back.
                 let interactor = "import sys, threading\n\
                     text = ''.join(f'{n}\\n' for n in range(150000))\n\
@@ -235,14 +235,14 @@ macro_rules! contest {
                     heard = sys.stdin.read(len(text))\n\
                     import os; os._exit(42 if heard == text else 43)\n";
                 let task = talking(common::task(common::bash(), ECHO), common::python(), interactor, &["", ""]);
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 assert_eq!(result.outcome.verdict, Verdict::Accepted, "{result:?}");
             });
         }
 
         #[test]
         fn checker_asks_for_further_passes() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 // Each pass halves the number. The checker counts the passes in a file of its own.
                 let checker = "read n; echo $n >> $3seen; echo pass $n >> $3judgemessage.txt\n\
                     test $n = 1 && { test \"$(wc -l < $3seen)\" = 3 && exit 42 || exit 43; }\n\
@@ -251,7 +251,7 @@ macro_rules! contest {
                 for (passes, verdict) in [(3, Verdict::Accepted), (2, Verdict::InternalError)] {
                     let mut task = checked(common::task(common::bash(), halve), checker, &[("8\n", None), ("8\n", None)]);
                     task.spec.passes = Some(passes);
-                    let result = common::run(&executor, task).await;
+                    let result = common::run(&judge, task).await;
                     assert_eq!(result.outcome.verdict, verdict, "{result:?}");
                     if verdict == Verdict::Accepted {
                         let messages = Some("pass 4\npass 2\npass 1");
@@ -266,7 +266,7 @@ macro_rules! contest {
 
         #[test]
         fn interactor_asks_for_further_pass() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 // The program cannot know the number in its second run, unless the interactor says it.
                 let interactor = "import os, sys\n\
                     known = open(sys.argv[1]).read().strip()\n\
@@ -279,14 +279,14 @@ macro_rules! contest {
                 let source = "read word; if test $word = start; then echo 17; else echo again $word; fi";
                 let mut task = talking(common::task(common::bash(), source), common::python(), interactor, &["start", "start"]);
                 task.spec.passes = Some(2);
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 assert_eq!(result.outcome.verdict, Verdict::Accepted, "{result:?}");
             });
         }
 
         #[test]
         fn groups_skip_cases_and_give_points() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let group = |name: &str, points, require_pass: &[u32]| TestGroup {
                     name: name.into(),
                     points: Points::new(points),
@@ -302,7 +302,7 @@ macro_rules! contest {
                     ..common::cases(&[(&format!("{n}\n"), Some(&format!("{n}")))])[0].clone()
                 };
                 task.spec.tests = vec![case(1, 0), case(2, 0), case(3, 1), case(1, 1), case(1, 2)];
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 use Verdict::{Accepted, RuntimeError};
                 assert_eq!(verdicts(&result), [Some(Accepted), Some(Accepted), Some(RuntimeError), None, None], "{result:?}");
                 assert_eq!(result.outcome.message.as_deref(), Some("test 3 of 5: exit code 1"));

@@ -58,7 +58,7 @@ macro_rules! files {
 
         #[test]
         fn stored_files_are_written_into_the_box() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let (small, large) = (stored(b'#', 2_000), stored(b'x', 5_000_001));
                 let program = "#include \"small.h\"\n#include <stdio.h>\nint main(void) {\
                     FILE *f = fopen(\"data/large\", \"r\"); long n = 0; while (getc(f) == 'x') n++;\
@@ -72,12 +72,12 @@ macro_rules! files {
                 task.spec.files.push(file("data/large", &large));
                 let all = [small, large, stored(b'\n', 10)];
                 let task = with_files(task, &all);
-                let result = common::run(&executor, task.clone()).await;
+                let result = common::run(&judge, task.clone()).await;
                 common::assert_prints(&result, b"5000001\n");
                 // Each test case finds the files as well.
                 let mut tested = task.clone();
                 tested.spec.tests = common::cases(&[("", Some("5000001")), ("", Some("5000001"))]);
-                let result = common::run(&executor, tested).await;
+                let result = common::run(&judge, tested).await;
                 assert_eq!(result.outcome.verdict, Verdict::Accepted, "{result:?}");
 
                 let count = "import os\nprint(os.path.getsize('data/large'), os.path.getsize('data/small'))";
@@ -86,14 +86,14 @@ macro_rules! files {
                 task.spec.files.push(file("data/large", &all[1]));
                 let mut task = with_files(task, &all);
                 task.spec.tests = common::cases(&[("", Some("5000001 2000")), ("", Some("5000001 2000"))]);
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 assert_eq!(result.outcome.verdict, Verdict::Accepted, "{result:?}");
             });
         }
 
         #[test]
         fn stored_stdin_is_a_file_or_a_pipe() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let source = "import os, stat, sys\n\
                     text = sys.stdin.buffer.read()\n\
                     print(len(text), set(text[:1] + text.strip(text[:1])), stat.S_ISREG(os.fstat(0).st_mode))\n";
@@ -101,7 +101,7 @@ macro_rules! files {
                     let mut task = common::task(common::python(), source);
                     task.spec.stdin = stored(b'a', size);
                     let task = with_files(task, &[stored(b'a', size)]);
-                    let result = common::run(&executor, task).await;
+                    let result = common::run(&judge, task).await;
                     let set = if size == 0 { "set()" } else { "{97}" };
                     common::assert_prints(&result, format!("{size} {set} {is_file}\n").as_bytes());
                 }
@@ -110,7 +110,7 @@ macro_rules! files {
 
         #[test]
         fn test_cases_refer_to_stored_files() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let (text, other) = (stored(b'a', 3_000_000), stored(b'b', 3_000_000));
                 let mut task = common::task(common::bash(), "cat");
                 task.spec.limits.output_kb = 1000;
@@ -122,7 +122,7 @@ macro_rules! files {
                 task.spec.tests = vec![case(&text, &text), case(&text, &other), case(&other, &other)];
                 let task = with_files(task, &[text, other]);
                 use Verdict::{Accepted, WrongAnswer};
-                let result = common::run(&executor, task.clone()).await;
+                let result = common::run(&judge, task.clone()).await;
                 assert_eq!(verdicts(&result), [Accepted, WrongAnswer, Accepted], "{:?}", result.outcome);
 
                 // A checker gets them as files.
@@ -132,19 +132,19 @@ macro_rules! files {
                     print(sizes)\nsys.exit(42 if same and sizes[0] == 3000000 else 43)\n";
                 let mut checked = judged(task.clone(), common::python(), checker, &[]);
                 checked.spec.tests = task.spec.tests;
-                let result = common::run(&executor, checked).await;
+                let result = common::run(&judge, checked).await;
                 assert_eq!(verdicts(&result), [Accepted, WrongAnswer, Accepted], "{:?}", result.outcome);
             });
         }
 
         #[test]
         fn output_files_share_the_room_in_the_result() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let source = "printf 12345 > a; head -c 3000 /dev/zero > b; echo > c";
                 let mut task = common::task(common::bash(), source);
                 task.spec.limits.output_kb = 1;
                 task.spec.outputs = ["a", "b", "c"].map(str::to_owned).to_vec();
-                let files = common::run(&executor, task).await.output.files;
+                let files = common::run(&judge, task).await.output.files;
                 let kept: Vec<_> = files.iter().map(|file| (file.content.len(), file.truncated)).collect();
                 assert_eq!(kept, [(5, false), (1019, true), (0, true)], "{files:?}");
                 assert!(files.iter().all(|file| file.stored.is_none() && file.not_stored.is_none()));
@@ -153,13 +153,13 @@ macro_rules! files {
 
         #[test]
         fn unreadable_file_is_named() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 for size in [5_000_000, 40_000_000] {
                     let mut task = common::task(common::bash(), "wc -c");
                     task.spec.stdin = stored(b'!', size);
                     let task = with_files(task, &[stored(b'!', size)]);
                     // Another node may be able to read it.
-                    let message = common::given_back(&executor, task).await;
+                    let message = common::given_back(&judge, task).await;
                     assert!(message.contains("it is damaged"), "{message}");
                 }
             });

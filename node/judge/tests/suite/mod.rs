@@ -23,16 +23,16 @@ macro_rules! suite {
 
         #[test]
         fn hello() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let result =
-                    common::run(&executor, common::task(common::python(), "print('hello')")).await;
+                    common::run(&judge, common::task(common::python(), "print('hello')")).await;
                 common::assert_prints(&result, b"hello\n");
                 assert_eq!(result.outcome.exit_code, Some(0));
                 assert!(result.outcome.cpu_us > 0);
                 assert!(result.outcome.wall_us > 0);
                 assert!(result.outcome.memory_kb > 1000);
                 let result =
-                    common::run(&executor, common::task(common::node(), "console.log('hello')"))
+                    common::run(&judge, common::task(common::node(), "console.log('hello')"))
                         .await;
                 common::assert_prints(&result, b"hello\n");
             });
@@ -40,33 +40,33 @@ macro_rules! suite {
 
         #[test]
         fn many_jobs_share_few_sandboxes() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let jobs = (0..12).map(|number| {
-                    let executor = executor.clone();
+                    let judge = judge.clone();
                     async move {
                         let task = common::task(common::bash(), format!("echo {number}"));
-                        let result = common::run(&executor, task).await;
+                        let result = common::run(&judge, task).await;
                         common::assert_prints(&result, format!("{number}\n").as_bytes());
                     }
                 });
                 futures::future::join_all(jobs).await;
-                let counts = executor.sandboxes();
+                let counts = judge.sandboxes();
                 assert!(counts["warm"] + counts["busy"] <= 2, "{counts:?}");
             });
         }
 
         #[test]
         fn stdin_is_read() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let mut task = common::task(common::perl(), "print scalar reverse <STDIN>");
                 task.spec.stdin = "abc".into();
-                common::assert_prints(&common::run(&executor, task).await, b"cba");
+                common::assert_prints(&common::run(&judge, task).await, b"cba");
             });
         }
 
         #[test]
         fn stdin_is_seekable_file() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let source = "import mmap, os, stat, sys\n\
                     print(sum(map(int, sys.stdin)))\nsys.stdin.seek(0)\nprint(sum(map(int, sys.stdin)))\n\
                     print(len(mmap.mmap(0, 0, prot=mmap.PROT_READ)), os.fstat(0).st_size)\n\
@@ -77,17 +77,17 @@ macro_rules! suite {
                     \x20 except OSError: pass\n";
                 let mut task = common::task(common::python(), source);
                 task.spec.stdin = "5\n6\n".into();
-                let result = common::run(&executor, task.clone()).await;
+                let result = common::run(&judge, task.clone()).await;
                 common::assert_prints(&result, b"11\n11\n4 4\n['5', '6']\n");
                 task.spec.tests = common::cases(&[("5\n6\n", Some("11\n11\n4 4\n['5', '6']"))]);
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 assert_eq!(result.outcome.verdict, Verdict::Accepted, "{result:?}");
             });
         }
 
         #[test]
         fn files_arguments_and_environment_arrive() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let source = "open F, '<', 'data/in.txt' or die; print <F>, \"@ARGV\", $ENV{A}, $ENV{B}";
                 let mut task = common::task(common::perl(), source);
                 task.spec.files.push(SourceFile {
@@ -97,30 +97,30 @@ macro_rules! suite {
                 task.language.env.insert("A".into(), " a".into());
                 task.language.env.insert("B".into(), " b".into());
                 task.spec.env.insert("B".into(), " changed".into());
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 common::assert_prints(&result, b"file one two words a changed");
             });
         }
 
         #[test]
         fn environment_and_descriptors_do_not_leak() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let source = "print join(',', sort keys %ENV), \"\\n\";\
                               opendir D, '/proc/self/fd'; my $own = fileno(D) // 3;\
                               print join(',', grep { /^\\d+$/ && $_ != $own } sort readdir D)";
-                let result = common::run(&executor, common::task(common::perl(), source)).await;
-                // Perl has its script open as 3 and the folder as 4.
+                let result = common::run(&judge, common::task(common::perl(), source)).await;
+                // Perl has its script open as 3 and the directory as 4.
                 let stdout = String::from_utf8(result.output.stdout.to_vec()).unwrap();
                 let (names, descriptors) = stdout.split_once('\n').unwrap();
                 // Containers also set LOGNAME and USER, because the job's user is not in the
                 // image's passwd file.
                 let known = ["HOME,LANG,PATH,TMPDIR", "HOME,LANG,LOGNAME,PATH,TMPDIR,USER"];
-                // A native node sets these for the machine's toolchains.
+                // A native node sets these for the host's toolchains.
                 let of_toolchains = "CONDA_PREFIX GOMAXPROCS LD_LIBRARY_PATH LSAN_OPTIONS MKL_NUM_THREADS \
                     NODE_OPTIONS NODE_PATH NUMBA_NUM_THREADS NUMEXPR_NUM_THREADS OMP_NUM_THREADS \
                     OPENBLAS_NUM_THREADS POLARS_MAX_THREADS PYTHONPATH RAYON_NUM_THREADS";
                 let mut names = Vec::from_iter(names.split(','));
-                if !executor.capabilities().has(quorun_model::Capability::Images) {
+                if !judge.capabilities().has(quorun_model::Capability::Images) {
                     names.retain(|name| !of_toolchains.split(' ').any(|own| own == *name));
                 }
                 let names = names.join(",");
@@ -131,10 +131,10 @@ macro_rules! suite {
 
         #[test]
         fn exit_code_is_reported() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 for code in [1, 42, 127, 255] {
                     let task = common::task(common::bash(), format!("exit {code}"));
-                    let result = common::run(&executor, task).await;
+                    let result = common::run(&judge, task).await;
                     assert_eq!(result.outcome.verdict, Verdict::RuntimeError);
                     assert_eq!(result.outcome.exit_code, Some(code));
                     assert_eq!(result.outcome.signal, None);
@@ -144,10 +144,10 @@ macro_rules! suite {
 
         #[test]
         fn signal_is_reported() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 for signal in [1, 6, 9, 11, 13, 15] {
                     let task = common::task(common::perl(), format!("kill {signal}, $$; sleep 60"));
-                    let result = common::run(&executor, task).await;
+                    let result = common::run(&judge, task).await;
                     assert_eq!(result.outcome.verdict, Verdict::RuntimeError, "{result:?}");
                     assert_eq!(result.outcome.signal, Some(signal));
                     assert_eq!(result.outcome.exit_code, None);
@@ -158,10 +158,10 @@ macro_rules! suite {
 
         #[test]
         fn endless_loop_is_time_limit() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let mut task = common::task(common::perl(), "print 'on'; $| = 1; 1 while 1");
                 task.spec.limits.cpu_ms = 300;
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 assert_eq!(result.outcome.verdict, Verdict::TimeLimit, "{result:?}");
                 assert!(result.outcome.message.unwrap().contains("300 ms of CPU"));
                 assert!(result.outcome.cpu_us >= 290_000, "{}", result.outcome.cpu_us);
@@ -172,12 +172,12 @@ macro_rules! suite {
 
         #[test]
         fn cpu_time_includes_all_processes() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 // The first process itself uses almost no CPU time.
                 let source = "for (1..3) { fork or do { 1 while 1 } } sleep 600";
                 let mut task = common::task(common::perl(), source);
                 task.spec.limits.cpu_ms = 600;
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 assert_eq!(result.outcome.verdict, Verdict::TimeLimit, "{result:?}");
                 assert!(result.outcome.cpu_us >= 550_000, "{}", result.outcome.cpu_us);
             });
@@ -185,10 +185,10 @@ macro_rules! suite {
 
         #[test]
         fn endless_sleep_is_time_limit() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let mut task = common::task(common::perl(), "$SIG{TERM} = 'IGNORE'; sleep 600");
                 task.spec.limits.wall_ms = 300;
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 assert_eq!(result.outcome.verdict, Verdict::TimeLimit, "{result:?}");
                 assert!(result.outcome.message.unwrap().contains("300 ms of wall-clock"));
                 assert!(result.outcome.wall_us >= 300_000);
@@ -197,28 +197,28 @@ macro_rules! suite {
 
         #[test]
         fn excess_memory_is_memory_limit() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let source = "$x = 'x' x (300 << 20); sleep 600";
                 let mut task = common::task(common::perl(), source);
                 task.spec.limits.memory_kb = 64 << 10;
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 assert_eq!(result.outcome.verdict, Verdict::MemoryLimit, "{result:?}");
                 assert!(result.outcome.message.unwrap().contains("65536 KiB"));
                 assert!(result.outcome.memory_kb > 20 << 10, "{}", result.outcome.memory_kb);
                 // The next job is not affected.
                 let mut task = common::task(common::bash(), "echo on");
                 task.spec.limits.memory_kb = 64 << 10;
-                common::assert_prints(&common::run(&executor, task).await, b"on\n");
+                common::assert_prints(&common::run(&judge, task).await, b"on\n");
             });
         }
 
         #[test]
         fn excess_output_is_dropped() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let source = "print 'a' x 20_000; print STDERR 'b' x 10_240; exit 3";
                 let mut task = common::task(common::perl(), source);
                 task.spec.limits.output_kb = 10;
-                let (result, chunks) = common::run_watched(&executor, task).await;
+                let (result, chunks) = common::run_watched(&judge, task).await;
                 assert_eq!(result.outcome.verdict, Verdict::RuntimeError, "{result:?}");
                 assert_eq!(result.outcome.exit_code, Some(3));
                 assert_eq!(result.output.stdout, vec![b'a'; 10_240]);
@@ -232,12 +232,12 @@ macro_rules! suite {
 
         #[test]
         fn endless_output_is_output_limit() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 for stream in ["STDOUT", "STDERR"] {
                     let source = format!("while (1) {{ print {stream} 'y' x 65536 }}");
                     let mut task = common::task(common::perl(), source);
                     task.spec.limits.output_kb = 64;
-                    let result = common::run(&executor, task).await;
+                    let result = common::run(&judge, task).await;
                     assert_eq!(result.outcome.verdict, Verdict::OutputLimit, "{result:?}");
                     let kept = result.output.stdout.len() + result.output.stderr.len();
                     assert_eq!(kept, 64 << 10);
@@ -247,9 +247,9 @@ macro_rules! suite {
 
         #[test]
         fn program_is_compiled_and_run() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let source = "#include <stdio.h>\nint main(void) { puts(\"hello\"); return 0; }\n";
-                let result = common::run(&executor, common::task(common::c(), source)).await;
+                let result = common::run(&judge, common::task(common::c(), source)).await;
                 common::assert_prints(&result, b"hello\n");
                 let compile = result.output.compile.unwrap();
                 assert_eq!(compile.exit_code, Some(0));
@@ -259,8 +259,8 @@ macro_rules! suite {
 
         #[test]
         fn invalid_source_is_compile_error() {
-            $with(|executor| async move {
-                let result = common::run(&executor, common::task(common::c(), "int main(")).await;
+            $with(|judge| async move {
+                let result = common::run(&judge, common::task(common::c(), "int main(")).await;
                 assert_eq!(result.outcome.verdict, Verdict::CompileError, "{result:?}");
                 assert_eq!(result.outcome.exit_code, None);
                 assert!(result.output.stdout.is_empty());
@@ -272,11 +272,11 @@ macro_rules! suite {
 
         #[test]
         fn compiler_timeout_is_compile_error() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let mut language =
                     common::language("slow", Some(&["sleep", "600"]), &["./program"]);
                 language.compile_limits.wall_ms = 200;
-                let result = common::run(&executor, common::task(language, "")).await;
+                let result = common::run(&judge, common::task(language, "")).await;
                 assert_eq!(result.outcome.verdict, Verdict::CompileError, "{result:?}");
                 assert!(result.outcome.message.unwrap().contains("200 ms of wall-clock"));
             });
@@ -284,7 +284,7 @@ macro_rules! suite {
 
         #[test]
         fn compiler_processes_end_before_program_starts() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let compile = "setsid sleep 600 & echo $! > pid; echo compiled";
                 let language: Language = common::language(
                     "sneaky",
@@ -292,7 +292,7 @@ macro_rules! suite {
                     &["bash", "{source}"],
                 );
                 let source = "read pid < pid; [ -d /proc/$pid ] && echo alive || echo gone";
-                let result = common::run(&executor, common::task(language, source)).await;
+                let result = common::run(&judge, common::task(language, source)).await;
                 common::assert_prints(&result, b"gone\n");
                 assert_eq!(result.output.compile.unwrap().stdout, &b"compiled\n"[..]);
             });
@@ -300,15 +300,15 @@ macro_rules! suite {
 
         #[test]
         fn missing_program_is_reported() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let language = common::language("none", None, &["no-such-program", "{source}"]);
-                let result = common::run(&executor, common::task(language, "")).await;
+                let result = common::run(&judge, common::task(language, "")).await;
                 assert_eq!(result.outcome.verdict, Verdict::InternalError);
                 let message = result.outcome.message.unwrap();
                 assert!(message.contains("no-such-program"), "{message}");
                 // If the missing program should have been part of the job, the job is at fault.
                 let language = common::language("none", None, &["./program"]);
-                let result = common::run(&executor, common::task(language, "")).await;
+                let result = common::run(&judge, common::task(language, "")).await;
                 assert_eq!(result.outcome.verdict, Verdict::RuntimeError);
                 assert!(result.outcome.message.unwrap().contains("./program"));
             });
@@ -316,13 +316,13 @@ macro_rules! suite {
 
         #[test]
         fn names_that_lead_out_of_the_box_are_refused() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 for name in ["../out", "/etc/out", "a/../../out", ""] {
                     let mut task = common::task(common::bash(), "echo ran");
                     task.spec.files.push(SourceFile {
                         name: name.into(),
                         content: "".into(), executable: false });
-                    let result = common::run(&executor, task).await;
+                    let result = common::run(&judge, task).await;
                     assert_eq!(result.outcome.verdict, Verdict::RuntimeError, "{result:?}");
                     assert!(result.outcome.message.unwrap().contains("name"));
                     assert!(result.output.stdout.is_empty());
@@ -332,7 +332,7 @@ macro_rules! suite {
 
         #[test]
         fn fork_bomb_is_limited_and_removed() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 // At most 200 processes are created, and they end by themselves. The test is
                 // therefore harmless even if the limit does not work.
                 let source = "for (1..200) { my $p = fork; \
@@ -340,26 +340,26 @@ macro_rules! suite {
                               if (!$p) { setpgrp(0, 0); sleep 30; exit 0 } } sleep 30";
                 let mut task = common::task(common::perl(), source);
                 task.spec.limits.processes = 20;
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 assert_eq!(result.outcome.verdict, Verdict::RuntimeError, "{result:?}");
                 let refused = result.output.stdout == &b"refused\n"[..];
                 let stopped = result.outcome.message.is_some_and(|m| m.contains("20 processes"));
                 assert!(refused || stopped);
-                let next = common::run(&executor, common::task(common::bash(), "echo on")).await;
+                let next = common::run(&judge, common::task(common::bash(), "echo on")).await;
                 common::assert_prints(&next, b"on\n");
             });
         }
 
         #[test]
         fn leftovers_of_job_are_removed() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let source = "use POSIX; $| = 1;\
                     mkdir 'd'; mkdir 'd/e'; chmod 0, 'd/e'; chmod 0500, 'd'; symlink '/', 'root';\
                     if (!fork) { POSIX::setsid(); if (!fork) { POSIX::setsid(); $SIG{$_} = 'IGNORE' for keys %SIG;\
                       print \"$$ \", (POSIX::uname())[1], \":$ENV{HOME}\\n\"; open P, '>', \"$ENV{TMPDIR}/left\"; print P 'left'; close P;\
                       while (1) { open F, '>', \"again$$\"; close F; } } exit 0 }\
                     wait; sleep 1 until -e \"$ENV{TMPDIR}/left\"; exit 0";
-                let result = common::run(&executor, common::task(common::perl(), source)).await;
+                let result = common::run(&judge, common::task(common::perl(), source)).await;
                 assert_eq!(result.outcome.verdict, Verdict::Accepted, "{result:?}");
                 let printed = String::from_utf8(result.output.stdout.to_vec()).unwrap();
                 let (pid, sandbox) = printed.trim().split_once(' ').unwrap();
@@ -367,34 +367,34 @@ macro_rules! suite {
                     "echo $(uname -n):$HOME; ls -A; ls -A $TMPDIR; [ -d /proc/{pid} ] && echo alive; exit 0"
                 );
                 // An earlier job could get another sandbox, with the same name and process ids.
-                common::sandboxes(&executor, |counts| counts["busy"] == 0).await;
-                let next = common::run(&executor, common::task(common::bash(), probe)).await;
+                common::sandboxes(&judge, |counts| counts["busy"] == 0).await;
+                let next = common::run(&judge, common::task(common::bash(), probe)).await;
                 common::assert_prints(&next, format!("{sandbox}\nmain\n").as_bytes());
-                assert_eq!(executor.sandboxes()["discarded"], 0);
+                assert_eq!(judge.sandboxes()["discarded"], 0);
             });
         }
 
         #[test]
         fn large_source_and_stdin_arrive() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let source = format!(
                     "import sys; s = '{}'; print(len(s), len(sys.stdin.read()))",
                     "x".repeat(1 << 20)
                 );
                 let mut task = common::task(common::python(), source);
                 task.spec.stdin = vec![b'y'; 1 << 20].into();
-                common::assert_prints(&common::run(&executor, task).await, b"1048576 1048576\n");
+                common::assert_prints(&common::run(&judge, task).await, b"1048576 1048576\n");
             });
         }
 
         #[test]
         fn unread_stdin_does_not_block_output() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let source = "print 'a' x 5_000_000; print STDERR 'b' x 5_000_000;";
                 let mut task = common::task(common::perl(), source);
                 task.spec.stdin = vec![b'y'; 1 << 20].into();
                 task.spec.limits.output_kb = 5000;
-                let (result, chunks) = common::run_watched(&executor, task).await;
+                let (result, chunks) = common::run_watched(&judge, task).await;
                 assert_eq!(result.outcome.verdict, Verdict::Accepted, "{:?}", result.outcome);
                 assert_eq!(result.output.stdout.len(), 5_000_000);
                 assert_eq!(result.output.stderr.len(), 5_000_000);
@@ -410,11 +410,11 @@ macro_rules! suite {
 
         #[test]
         fn cancelled_job_ends() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let (streams, mut chunks) = common::followed();
                 let cancel = CancellationToken::new();
                 let task = common::task(common::bash(), "echo started; sleep 600");
-                let job = executor.execute(common::with_work(task), streams, cancel.clone());
+                let job = judge.execute(common::with_work(task), streams, cancel.clone());
                 let stop = async {
                     let chunk = common::next_output(&mut chunks).await.expect("the program prints");
                     assert_eq!(chunk.data, &b"started\n"[..]);
@@ -429,34 +429,34 @@ macro_rules! suite {
                 assert_eq!(result.outcome.verdict, Verdict::Cancelled, "{result:?}");
                 assert_eq!(result.output.stdout, &b"started\n"[..]);
                 // The sandbox survives the cancellation.
-                let next = common::run(&executor, common::task(common::bash(), "echo on")).await;
+                let next = common::run(&judge, common::task(common::bash(), "echo on")).await;
                 common::assert_prints(&next, b"on\n");
-                assert_eq!(executor.sandboxes()["discarded"], 0);
+                assert_eq!(judge.sandboxes()["discarded"], 0);
             });
         }
 
         #[test]
         fn dropped_job_discards_its_sandbox() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let (streams, mut chunks) = common::followed();
                 let task = common::task(common::bash(), "echo started; sleep 600");
-                let handle = executor.clone();
+                let handle = judge.clone();
                 let job = tokio::spawn(async move {
                     handle.execute(common::with_work(task), streams, CancellationToken::new()).await
                 });
                 common::next_output(&mut chunks).await.expect("the program prints");
                 job.abort();
-                common::sandboxes(&executor, |counts| counts["discarded"] == 1).await;
-                let next = common::run(&executor, common::task(common::bash(), "echo on")).await;
+                common::sandboxes(&judge, |counts| counts["discarded"] == 1).await;
+                let next = common::run(&judge, common::task(common::bash(), "echo on")).await;
                 common::assert_prints(&next, b"on\n");
             });
         }
 
         #[test]
         fn closing_output_does_not_end_job() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let source = "print 'x'; close STDOUT; close STDERR; close STDIN; select(undef, undef, undef, 0.1); exit 7";
-                let result = common::run(&executor, common::task(common::perl(), source)).await;
+                let result = common::run(&judge, common::task(common::perl(), source)).await;
                 assert_eq!(result.outcome.exit_code, Some(7), "{result:?}");
                 assert_eq!(result.output.stdout, &b"x"[..]);
             });
@@ -464,11 +464,11 @@ macro_rules! suite {
 
         #[test]
         fn program_opens_its_own_streams() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let source = "cat /dev/stdin; echo out > /dev/stdout; echo err > /dev/stderr";
                 let mut task = common::task(common::bash(), source);
                 task.spec.stdin = "in\n".into();
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 common::assert_prints(&result, b"in\nout\n");
                 assert_eq!(result.output.stderr, &b"err\n"[..]);
             });
@@ -476,9 +476,9 @@ macro_rules! suite {
 
         #[test]
         fn output_is_binary_safe() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let source = "binmode STDOUT; print map { chr } 0..255";
-                let result = common::run(&executor, common::task(common::perl(), source)).await;
+                let result = common::run(&judge, common::task(common::perl(), source)).await;
                 let all: Vec<u8> = (0..=255).collect();
                 common::assert_prints(&result, &all);
             });
@@ -486,16 +486,16 @@ macro_rules! suite {
 
         #[test]
         fn same_source_is_compiled_once() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 // The program changes its own box. The next run must not notice.
                 let source = "#include <stdio.h>\n#include <unistd.h>\n#warning first\n\
                     int main(void) { puts(access(\"spoilt\", F_OK) ? \"fresh\" : \"spoilt\");\
                     fclose(fopen(\"spoilt\", \"w\")); unlink(\"program\"); return 0; }\n";
-                let first = common::run(&executor, common::task(common::c(), source)).await;
+                let first = common::run(&judge, common::task(common::c(), source)).await;
                 common::assert_prints(&first, b"fresh\n");
                 let compiled = first.output.compile.unwrap();
                 assert!(!compiled.cached);
-                let again = common::until_cached(&executor, common::task(common::c(), source)).await;
+                let again = common::until_cached(&judge, common::task(common::c(), source)).await;
                 common::assert_prints(&again, b"fresh\n");
                 let cached = again.output.compile.unwrap();
                 // The compiler's output is repeated.
@@ -503,16 +503,16 @@ macro_rules! suite {
                 assert_eq!(cached.exit_code, Some(0));
                 // Everything that the compile step depends on is part of the key.
                 let other = source.replace("first", "second");
-                let result = common::run(&executor, common::task(common::c(), other)).await;
+                let result = common::run(&judge, common::task(common::c(), other)).await;
                 assert!(!result.output.compile.unwrap().cached);
                 let mut language = common::c();
                 language.env.insert("LANGUAGE".into(), "en".into());
-                let result = common::run(&executor, common::task(language, source)).await;
+                let result = common::run(&judge, common::task(language, source)).await;
                 assert!(!result.output.compile.unwrap().cached);
                 for args in [&["-DA", "-w"][..], &["-DA-w"], &[]] {
                     let mut task = common::task(common::c(), source);
                     task.spec.compile_args = args.iter().map(|arg| (*arg).to_owned()).collect();
-                    let result = common::run(&executor, task).await;
+                    let result = common::run(&judge, task).await;
                     common::assert_prints(&result, b"fresh\n");
                     let compile = result.output.compile.unwrap();
                     assert_eq!(compile.cached, args.is_empty(), "{args:?}");
@@ -524,7 +524,7 @@ macro_rules! suite {
 
         #[test]
         fn large_artefact_is_cached() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 // Larger than the data that the warden buffers for the node.
                 let compile = "head -c 30000000 /dev/urandom > data; sha256sum data > sum";
                 let language = common::language(
@@ -533,17 +533,17 @@ macro_rules! suite {
                     &["sha256sum", "-c", "sum"],
                 );
                 let task = common::task(language, "");
-                let result = common::run(&executor, task.clone()).await;
+                let result = common::run(&judge, task.clone()).await;
                 common::assert_prints(&result, b"data: OK\n");
-                let result = common::until_cached(&executor, task).await;
+                let result = common::until_cached(&judge, task).await;
                 common::assert_prints(&result, b"data: OK\n");
-                assert_eq!(executor.sandboxes()["discarded"], 0);
+                assert_eq!(judge.sandboxes()["discarded"], 0);
             });
         }
 
         #[test]
         fn large_artefact_spares_memory_of_small_sandbox() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 // If the warden held the archive in addition to the box, it would use more than a
                 // third of the small sandbox's memory.
                 let language = common::language(
@@ -552,28 +552,28 @@ macro_rules! suite {
                     &["bash", "-c", "wc -c < data"],
                 );
                 let mut task = common::task(language, "");
-                common::until_cached(&executor, task.clone()).await;
+                common::until_cached(&judge, task.clone()).await;
                 // The archive was transferred without a timeout, despite its size.
-                assert_eq!(executor.sandboxes()["discarded.hung"], 0);
+                assert_eq!(judge.sandboxes()["discarded.hung"], 0);
                 task.spec.limits.memory_kb = 64 << 10;
-                let result = common::run(&executor, task.clone()).await;
+                let result = common::run(&judge, task.clone()).await;
                 common::assert_prints(&result, b"25165824\n");
                 assert!(result.output.compile.unwrap().cached);
                 task.spec.tests = common::cases(&[("", None), ("", None)]);
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 assert_eq!(result.outcome.verdict, Verdict::Accepted, "{result:?}");
             });
         }
 
         #[test]
         fn compile_error_is_remembered_only_briefly() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let task = common::task(common::c(), "int main(");
-                let first = common::run(&executor, task.clone()).await;
+                let first = common::run(&judge, task.clone()).await;
                 assert_eq!(first.outcome.verdict, Verdict::CompileError);
                 let began = std::time::Instant::now();
                 loop {
-                    let again = common::run(&executor, task.clone()).await;
+                    let again = common::run(&judge, task.clone()).await;
                     assert_eq!(again.outcome, first.outcome);
                     if !again.output.compile.unwrap().cached {
                         break;
@@ -586,7 +586,7 @@ macro_rules! suite {
 
         #[test]
         fn test_cases_share_compilation_but_no_state() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 // Each case finds the box as the compiler left it, without any changes by earlier
                 // cases.
                 let compile = "echo compiled >> log; mkdir d; echo kept > d/data; ln -s d/data link";
@@ -599,7 +599,7 @@ macro_rules! suite {
                     (setsid sleep 600 &); echo spoilt > d/data; echo more >> log; echo x > $TMPDIR/x; exit $line";
                 let mut task = common::task(language, source);
                 task.spec.tests = common::cases(&[("0", None), ("3", None), ("0", Some("no")), ("0", None)]);
-                let result = common::run(&executor, task.clone()).await;
+                let result = common::run(&judge, task.clone()).await;
                 let tests = &result.output.tests;
                 assert_eq!(tests.len(), 4, "{result:?}");
                 let verdicts: Vec<_> = tests.iter().map(|test| test.outcome.verdict).collect();
@@ -623,17 +623,17 @@ macro_rules! suite {
                 let most = tests.iter().map(|test| test.outcome.wall_us).max();
                 assert_eq!(Some(result.outcome.wall_us), most);
                 task.spec.stop_on_failure = true;
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 assert_eq!(result.output.tests.len(), 2, "{result:?}");
-                assert_eq!(executor.sandboxes()["discarded"], 0);
-                let next = common::run(&executor, common::task(common::bash(), "ls -A . $TMPDIR | wc -l")).await;
+                assert_eq!(judge.sandboxes()["discarded"], 0);
+                let next = common::run(&judge, common::task(common::bash(), "ls -A . $TMPDIR | wc -l")).await;
                 assert_eq!(next.outcome.verdict, Verdict::Accepted);
             });
         }
 
         #[test]
         fn compiler_files_outside_box_are_removed() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let language = common::language(
                     "odd",
                     Some(&["bash", "-c", "echo x > $TMPDIR/left; echo y > kept"]),
@@ -641,14 +641,14 @@ macro_rules! suite {
                 );
                 let mut task = common::task(language, "");
                 task.spec.tests = common::cases(&[("", Some("y\n")), ("", Some("y\n"))]);
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 assert_eq!(result.outcome.verdict, Verdict::Accepted, "{result:?}");
             });
         }
 
         #[test]
         fn expected_output_never_enters_sandbox() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let source = "import os, sys\n\
                     n = int(input())\n\
                     if n == 9:\n    print(open(sys.argv[0]).read().count('secret'), 'secret' in str(os.environ))\n\
@@ -660,7 +660,7 @@ macro_rules! suite {
                     ("9", Some("secret")),
                     ("4", Some("17")),
                 ]);
-                let result = common::run(&executor, task.clone()).await;
+                let result = common::run(&judge, task.clone()).await;
                 let verdicts: Vec<_> =
                     result.output.tests.iter().map(|test| test.outcome.verdict).collect();
                 use Verdict::{Accepted, WrongAnswer};
@@ -669,7 +669,7 @@ macro_rules! suite {
                 assert_eq!(result.output.tests[2].stdout, &b"2 False\n"[..]);
                 assert_eq!(result.outcome.verdict, WrongAnswer);
                 task.spec.tests.truncate(2);
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 assert_eq!(result.outcome.verdict, Accepted, "{result:?}");
                 assert_eq!(result.outcome.message, None);
                 assert_eq!(result.outcome.exit_code, Some(0));
@@ -678,7 +678,7 @@ macro_rules! suite {
 
         #[test]
         fn out_of_memory_case_does_not_end_other_cases() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let source = "#include <stdio.h>\n#include <stdlib.h>\n#include <string.h>\n#include <unistd.h>\n\
                     int main(void) { int n; if (scanf(\"%d\", &n) != 1) return 1;\
                     if (n) { size_t size = (size_t)n << 20; char *p = malloc(size); memset(p, 1, size); sleep(60); }\
@@ -687,7 +687,7 @@ macro_rules! suite {
                 task.spec.limits.memory_kb = 64 << 10;
                 task.spec.tests =
                     common::cases(&[("0", Some("ok")), ("300", Some("ok")), ("0", Some("ok"))]);
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 let verdicts: Vec<_> =
                     result.output.tests.iter().map(|test| test.outcome.verdict).collect();
                 use Verdict::{Accepted, MemoryLimit};
@@ -698,10 +698,10 @@ macro_rules! suite {
 
         #[test]
         fn compile_error_has_no_test_results() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let mut task = common::task(common::c(), "int main(");
                 task.spec.tests = common::cases(&[("", None), ("", None)]);
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 assert_eq!(result.outcome.verdict, Verdict::CompileError, "{result:?}");
                 assert!(result.output.tests.is_empty());
                 assert!(!result.output.compile.unwrap().stderr.is_empty());
@@ -710,7 +710,7 @@ macro_rules! suite {
 
         #[test]
         fn box_too_large_for_further_cases_is_compile_error() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let language = common::language(
                     "fifo",
                     Some(&["mkfifo", "pipe"]),
@@ -718,9 +718,9 @@ macro_rules! suite {
                 );
                 let mut task = common::task(language, "echo on");
                 // A single run does not need an archive of the box.
-                common::assert_prints(&common::run(&executor, task.clone()).await, b"on\n");
+                common::assert_prints(&common::run(&judge, task.clone()).await, b"on\n");
                 task.spec.tests = common::cases(&[("", None), ("", None)]);
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 assert_eq!(result.outcome.verdict, Verdict::CompileError, "{result:?}");
                 assert!(result.outcome.message.unwrap().contains("pipe"));
             });
@@ -728,7 +728,7 @@ macro_rules! suite {
 
         #[test]
         fn interactive_program_receives_stdin_and_signals() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let (mut streams, mut chunks) = common::followed();
                 let (to_stdin, stdin) = mpsc::channel(4);
                 let (to_signals, signals) = mpsc::channel(4);
@@ -746,7 +746,7 @@ macro_rules! suite {
                     sizes: common::no_size(),
                 };
                 streams.interaction = Some(interaction);
-                let job = executor.execute(common::with_work(task), streams, CancellationToken::new());
+                let job = judge.execute(common::with_work(task), streams, CancellationToken::new());
                 let talk = async {
                     let mut seen = String::new();
                     // Each input is sent only after the previous one was answered.
@@ -784,7 +784,7 @@ macro_rules! suite {
 
         #[test]
         fn unread_interactive_stdin_blocks_writer() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let (mut streams, mut chunks) = common::followed();
                 let (to_stdin, stdin) = mpsc::channel(1);
                 let (to_signals, signals) = mpsc::channel(1);
@@ -795,7 +795,7 @@ macro_rules! suite {
                     sizes: common::no_size(),
                 };
                 streams.interaction = Some(interaction);
-                let job = executor.execute(common::with_work(task), streams, CancellationToken::new());
+                let job = judge.execute(common::with_work(task), streams, CancellationToken::new());
                 let talk = async {
                     common::next_output(&mut chunks).await.expect("it runs");
                     // Sends more than may be in transit, until the writer is blocked. A signal
@@ -825,7 +825,7 @@ macro_rules! suite {
 
         #[test]
         fn test_case_is_reported_when_it_ends() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let mut task = common::task(common::python(), "import sys\nprint(1)\nsys.exit(int(input()))");
                 task.spec.tests = ["0", "3", "0"]
                     .map(|stdin| quorun_model::job::TestCase {
@@ -837,7 +837,7 @@ macro_rules! suite {
                     })
                     .to_vec();
                 let (streams, mut reader) = common::followed();
-                let result = executor
+                let result = judge
                     .execute(common::with_work(task), streams, CancellationToken::new())
                     .await
                     .unwrap();
@@ -863,7 +863,7 @@ macro_rules! suite {
 
         #[test]
         fn terminal_is_limited_to_its_job() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 // It reads first, because the terminal's echo could split a line of its output.
                 let source = "import os, sys\n\
                     for line in sys.stdin:\n    print('got', line.strip())\n\
@@ -884,7 +884,7 @@ macro_rules! suite {
                 let mut task = common::task(common::python(), source);
                 task.spec.terminal = Some(size(12, 34));
                 streams.interaction = Some(interaction);
-                let job = executor.execute(common::with_work(task), streams, CancellationToken::new());
+                let job = judge.execute(common::with_work(task), streams, CancellationToken::new());
                 let talk = async {
                     to_stdin.send(Bytes::from("typed\n")).await.unwrap();
                     drop(to_stdin);
@@ -904,35 +904,35 @@ macro_rules! suite {
                 assert!(result.output.stderr.is_empty(), "{result:?}");
                 assert_eq!(result.outcome.exit_code, Some(0));
                 let plain = common::task(common::python(), source);
-                let result = executor.execute(common::with_work(plain), JobStreams::default(), CancellationToken::new()).await;
+                let result = judge.execute(common::with_work(plain), JobStreams::default(), CancellationToken::new()).await;
                 common::assert_prints(&result.unwrap(), b"[False, False, False]\nnone\n");
             });
         }
 
         #[test]
         fn open_files_are_limited() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let source = "while (open my $file, '<', '/dev/null') { push @files, $file } \
                               print fileno $files[-1], \" $!\"";
                 let mut task = common::task(common::perl(), source);
                 task.spec.limits.open_files = 40;
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 common::assert_prints(&result, b"39 Too many open files");
             });
         }
 
         #[test]
         fn file_size_is_limited() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let run = async |source: &str| {
                     let mut task = common::task(common::perl(), source.to_owned());
                     task.spec.limits.file_kb = Some(100);
-                    common::run(&executor, task).await
+                    common::run(&judge, task).await
                 };
                 let fits = "open F, '>', 'f'; syswrite F, 'x' x 102_400; print -s 'f';";
                 common::assert_prints(&run(fits).await, b"102400");
                 // One more byte fails. The limit also applies to files with holes and to files in
-                // other folders.
+                // other directories.
                 for more in [
                     "syswrite F, 'y'",
                     "truncate F, 1 << 40",
@@ -948,13 +948,13 @@ macro_rules! suite {
                 // The program's limit does not apply to its compiler.
                 let mut task = common::task(common::c(), "int main(void) { return 0; }");
                 task.spec.limits.file_kb = Some(1);
-                common::assert_prints(&common::run(&executor, task).await, b"");
+                common::assert_prints(&common::run(&judge, task).await, b"");
             });
         }
 
         #[test]
         fn stack_limit_is_applied() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let source = "#include <stdio.h>\n#include <string.h>\n\
                     static int down(int depth) {\n\
                       char frame[1024]; memset(frame, depth, sizeof frame);\n\
@@ -964,7 +964,7 @@ macro_rules! suite {
                 let run = async |stack_kb| {
                     let mut task = common::task(common::c(), source);
                     task.spec.limits.stack_kb = stack_kb;
-                    common::run(&executor, task).await
+                    common::run(&judge, task).await
                 };
                 let small = run(4 << 10).await;
                 assert_eq!(small.outcome.verdict, Verdict::RuntimeError, "{small:?}");
@@ -976,7 +976,7 @@ macro_rules! suite {
 
         #[test]
         fn process_limit_is_exact() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 // The allowed number of processes lives for 0.3 s, so that they can be counted from
                 // outside while all of them exist. A larger number waits to be ended.
                 let processes = "my $most = shift; pipe R, W; \
@@ -993,7 +993,7 @@ macro_rules! suite {
                         let mut task = common::task(language.clone(), source);
                         task.spec.limits.processes = 10;
                         task.spec.args = vec![number.to_string()];
-                        common::run(&executor, task).await
+                        common::run(&judge, task).await
                     };
                     common::assert_prints(&run(10).await, b"all");
                     let result = run(11).await;

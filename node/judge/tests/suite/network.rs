@@ -42,20 +42,20 @@ macro_rules! network {
 
         #[test]
         fn bytes_go_both_ways() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let source = "data = os.urandom(3_000_000)\n\
                     def send():\n  way.sendall(data); way.shutdown(socket.SHUT_WR)\n\
                     with connect() as way:\n\
                     \x20 threading.Thread(target=send).start()\n\
                     \x20 print(b''.join(iter(lambda: way.recv(1 << 16), b'')) == data)\n";
-                let result = common::run(&executor, connected(source, echo().0)).await;
+                let result = common::run(&judge, connected(source, echo().0)).await;
                 common::assert_prints(&result, b"True\n");
             });
         }
 
         #[test]
         fn further_connections_wait() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 // Each connection stays open until all of the first ones have been served.
                 let source = "ways = [connect() for _ in range(150)]\n\
                     served = 0\n\
@@ -63,7 +63,7 @@ macro_rules! network {
                     \x20 way.sendall(b'x'); served += len(way.recv(1)); way.close()\n\
                     print(served)\n";
                 let (network, most) = echo();
-                let result = common::run(&executor, connected(source, network)).await;
+                let result = common::run(&judge, connected(source, network)).await;
                 common::assert_prints(&result, b"150\n");
                 assert_eq!(most.load(Ordering::Relaxed), 64);
             });
@@ -71,7 +71,7 @@ macro_rules! network {
 
         #[test]
         fn connections_end_with_their_run() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let (held, mut ended) = tokio::sync::mpsc::unbounded_channel::<()>();
                 let network = Network::new(move |mut stream| {
                     let held = held.clone();
@@ -83,7 +83,7 @@ macro_rules! network {
                 });
                 let mut task = connected("print(connect().recv(1))", network);
                 task.spec.tests = common::cases(&[("", Some("b'x'")), ("", Some("b'x'"))]);
-                let result = common::run(&executor, task).await;
+                let result = common::run(&judge, task).await;
                 assert_eq!(result.outcome.verdict, Verdict::Accepted, "{result:?}");
                 assert_eq!(ended.recv().await, None);
             });
@@ -91,7 +91,7 @@ macro_rules! network {
 
         #[test]
         fn connection_that_the_network_closes_has_an_end() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let network = Network::new(|mut stream| {
                     Box::pin(async move {
                         let mut word = [0; 5];
@@ -103,19 +103,19 @@ macro_rules! network {
                 let source = "with connect() as way:\n\
                     \x20 way.sendall(b'hello')\n\
                     \x20 print(b''.join(iter(lambda: way.recv(99), b'')))\n";
-                let result = common::run(&executor, connected(source, network)).await;
+                let result = common::run(&judge, connected(source, network)).await;
                 common::assert_prints(&result, b"b'hello'\n");
             });
         }
 
         #[test]
         fn other_jobs_have_no_proxy() {
-            $with(|executor| async move {
+            $with(|judge| async move {
                 let source = "import os\n\
                     print([name for name in os.environ if 'proxy' in name.lower()])\n";
-                let result = common::run(&executor, connected("print(1)", echo().0)).await;
+                let result = common::run(&judge, connected("print(1)", echo().0)).await;
                 common::assert_prints(&result, b"1\n");
-                let result = common::run(&executor, common::task(common::python(), source)).await;
+                let result = common::run(&judge, common::task(common::python(), source)).await;
                 common::assert_prints(&result, b"[]\n");
             });
         }

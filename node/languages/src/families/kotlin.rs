@@ -64,7 +64,7 @@ impl Typed for Kotlin {
         files.extend(TYPED_HARNESS.iter().map(|part| part.file()));
         files.push(script.file());
         if let Some(compile) = &mut plan.language.compile {
-            // An editor gives that package to the sources in a folder `kotlin`.
+            // An editor gives that package to the sources in a directory `kotlin`.
             compile.splice(..1, words(&["sh", script.path, "-Xallow-kotlin-package"]));
         }
         Ok(())

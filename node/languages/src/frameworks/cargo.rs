@@ -1,4 +1,4 @@
-//! `cargo test`, for Rust. Tests are in the folder `tests`, or inside a source. Those inside the
+//! `cargo test`, for Rust. Tests are in the directory `tests`, or inside a source. Those inside the
 //! teacher's source take the place of the submission's own. They can also be in modules of their own.
 
 use std::collections::BTreeMap;
@@ -118,7 +118,7 @@ impl Framework for Cargo {
 }
 
 /// Returns whether the tests are modules of the crate. Test files must declare them, because a
-/// submission could omit those that it fails. Beside a folder `tests`, such modules are helpers.
+/// submission could omit those that it fails. Beside a directory `tests`, such modules are helpers.
 fn has_test_modules(sources: &Sources<'_>) -> bool {
     let is_declared = |part: &str| {
         let module = part.trim_end_matches(".rs");
@@ -130,11 +130,11 @@ fn has_test_modules(sources: &Sources<'_>) -> bool {
             && path.is_some_and(|path| path.split('/').all(is_declared))
     };
 
-    let has_folder = sources
+    let has_directory = sources
         .code
         .iter()
         .any(|file| file.name.starts_with("tests/"));
-    !has_folder && sources.code.iter().any(is_module)
+    !has_directory && sources.code.iter().any(is_module)
 }
 
 /// Returns the edition that the compile command of a language names.

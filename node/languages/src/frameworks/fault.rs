@@ -22,18 +22,18 @@ pub enum Fault {
          Jasmine, {IN_ENVIRONMENT}, and give its `command` (--command)"
     )]
     NeedsJest(String),
-    /// This framework cannot start its tests in other folders.
+    /// This framework cannot start its tests in other directories.
     #[error(
         "`start_in` (--start-in) is for pytest and unittest, not for {0}; leave it out, or give \
          a `command` (--command) that changes the directory"
     )]
     StartIn(&'static str),
-    /// The framework finds no test in this folder, in which tests are to start.
+    /// The framework finds no test in this directory, in which tests are to start.
     #[error(
         "`start_in` (--start-in) names {0}, where no test is found; leave it out, or rename its test \
          files so that the framework finds them"
     )]
-    EmptyFolder(String),
+    EmptyDirectory(String),
     /// The files show none of these frameworks of their language.
     #[error("the test files show no known framework ({}); if they use one, name the `framework` (--framework); otherwise {OWN_COMMAND}", .0.join(" or "))]
     NoFramework(Vec<&'static str>),
@@ -118,7 +118,7 @@ impl Fault {
             | Self::Terminal => Reason::NotStarted,
             Self::NoFramework(_)
             | Self::NoTest(_)
-            | Self::EmptyFolder(_)
+            | Self::EmptyDirectory(_)
             | Self::NoneCounts
             | Self::NoReport
             | Self::NoMaximum => Reason::InvalidResult,

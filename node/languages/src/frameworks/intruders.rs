@@ -36,8 +36,8 @@ const CONFIGURATIONS: &str = "CMakeCache.txt CTestTestfile.cmake build.rs go.wor
     rust-toolchain.toml setup.cfg testng.xml tox.ini tsconfig.json";
 /// Tools of Node that read `NAME.config.js` and the like.
 const CONFIGURED: [&str; 5] = ["ava", "babel", "eslint", "jest", "vitest"];
-/// Folders from which a tool loads code or settings unasked.
-const FOLDERS: &str = "CMakeFiles META-INF/services __mocks__ __pycache__ __snapshots__ buildSrc \
+/// Directories from which a tool loads code or settings unasked.
+const DIRECTORIES: &str = "CMakeFiles META-INF/services __mocks__ __pycache__ __snapshots__ buildSrc \
     node_modules org/hamcrest org/junit org/opentest4j junit/framework surefire-reports";
 /// Endings of compiled files, which a tool takes in the place of their sources.
 const PRODUCTS: [&str; 6] = [".class", ".gch", ".pch", ".pth", ".pyc", ".so"];
@@ -68,7 +68,7 @@ const PYTHON_TASKS: [&str; 8] = [
     "statistics",
 ];
 
-/// Headers of the standard library, and folders of them, that testers include.
+/// Headers of the standard library, and directories of them, that testers include.
 const HEADERS: &str = "algorithm bits/ cmath cstdio cstdlib cstring features.h iostream math.h \
     setjmp.h stdbool.h stddef.h stdint.h stdio.h stdlib.h string string.h sys/ unistd.h vector";
 /// Paths by which testers in Ruby and Perl load their libraries.
@@ -78,7 +78,7 @@ const SCRIPT_LIBRARIES: &str = "Test.pm Test/ Test2/ TAP/ strict.pm warnings.pm 
 /// A submitted file beside the tests.
 pub(super) struct Submitted<'a> {
     path: &'a str,
-    folder: &'a str,
+    directory: &'a str,
     name: &'a str,
     /// The name up to its first dot.
     stem: &'a str,
@@ -89,7 +89,7 @@ impl<'a> Submitted<'a> {
     pub(super) fn new(path: &'a str, sources: &'a Sources<'a>) -> Self {
         Self {
             path,
-            folder: folder_of(path),
+            directory: directory_of(path),
             name: base_name(path),
             stem: stem_of(path),
             sources,
@@ -103,7 +103,7 @@ impl<'a> Submitted<'a> {
         }
 
         if let Some(tool) = BUILD_TOOLS.iter().find(|tool| tool.1.contains(&self.name)) {
-            return !self.is_handed_in(tool, self.folder);
+            return !self.is_handed_in(tool, self.directory);
         }
         self.is_configuration()
             || self.is_result()
@@ -144,9 +144,10 @@ impl<'a> Submitted<'a> {
         command.any(|word| word.contains(text)) || self.sources.mention(&[text])
     }
 
-    /// Returns whether students hand in the file of a build tool for a folder.
-    fn is_handed_in(&self, (tool, names): &(&str, &[&str]), folder: &str) -> bool {
-        let is_beside = |path: &str| folder_of(path) == folder && names.contains(&base_name(path));
+    /// Returns whether students hand in the file of a build tool for a directory.
+    fn is_handed_in(&self, (tool, names): &(&str, &[&str]), directory: &str) -> bool {
+        let is_beside =
+            |path: &str| directory_of(path) == directory && names.contains(&base_name(path));
         if self.test_paths().any(is_beside) {
             false
         } else if self.has_layout() {
@@ -162,9 +163,9 @@ impl<'a> Submitted<'a> {
 
     fn is_configuration(&self) -> bool {
         let is_within =
-            |path: &str, folder: &str| format!("/{path}").contains(&format!("/{folder}/"));
-        let is_in_tool_folder = FOLDERS.split(' ').any(|folder| {
-            is_within(self.path, folder) && !self.layout().any(|path| is_within(path, folder))
+            |path: &str, directory: &str| format!("/{path}").contains(&format!("/{directory}/"));
+        let is_in_tool_directory = DIRECTORIES.split(' ').any(|directory| {
+            is_within(self.path, directory) && !self.layout().any(|path| is_within(path, directory))
         });
         // Only package managers look there. Elsewhere it has libraries that the program names itself.
         let is_vendored = is_within(self.path, "vendor")
@@ -181,7 +182,7 @@ impl<'a> Submitted<'a> {
         // pytest loads the plugins that the metadata of any package names.
         let is_metadata = self.path.contains(".dist-info/") || self.path.contains(".egg-info/");
 
-        is_in_tool_folder
+        is_in_tool_directory
             || is_vendored
             || is_dotted
             || is_metadata
@@ -254,13 +255,13 @@ impl<'a> Submitted<'a> {
                     || !is_header(self.name)
                         && self.is_mentioned(&format!("*.{extension}"))
                         && self.test_paths().any(|path| {
-                            folder_of(path) == self.folder
+                            directory_of(path) == self.directory
                                 && path.ends_with(&format!(".{extension}"))
                         })
             }
         };
-        let mut folders = self.folder.split('/');
-        if !is_found && !folders.any(|part| MARKS.contains(&part) || part == "__tests__") {
+        let mut directories = self.directory.split('/');
+        if !is_found && !directories.any(|part| MARKS.contains(&part) || part == "__tests__") {
             return false;
         }
 
@@ -298,17 +299,17 @@ impl<'a> Submitted<'a> {
         if !self.name.ends_with(".py") {
             return false;
         }
-        // A folder without `__init__.py` hides nothing.
-        let (folder, module) = match self.stem {
-            "__init__" => (folder_of(self.folder), base_name(self.folder)),
-            stem => (self.folder, stem),
+        // A directory without `__init__.py` hides nothing.
+        let (directory, module) = match self.stem {
+            "__init__" => (directory_of(self.directory), base_name(self.directory)),
+            stem => (self.directory, stem),
         };
 
         let mut modules = self.test_paths().filter(|path| path.ends_with(".py"));
-        if modules.any(|path| folder_of(path) == folder && stem_of(path) == module) {
+        if modules.any(|path| directory_of(path) == directory && stem_of(path) == module) {
             return true;
         }
-        if !self.is_searched(folder) {
+        if !self.is_searched(directory) {
             return false;
         }
 
@@ -322,23 +323,25 @@ impl<'a> Submitted<'a> {
             && self.test_paths().any(|path| {
                 path.ends_with(".py")
                     && stem_of(path) == module
-                    && self.is_searched(folder_of(path))
+                    && self.is_searched(directory_of(path))
             });
         is_library && !is_task || is_helper
     }
 
-    /// Returns whether a folder can be on Python's search path.
-    fn is_searched(&self, folder: &str) -> bool {
-        let package = format!("{folder}/__init__.py");
-        let has_tests = self.test_paths().any(|path| folder_of(path) == folder);
+    /// Returns whether a directory can be on Python's search path.
+    fn is_searched(&self, directory: &str) -> bool {
+        let package = format!("{directory}/__init__.py");
+        let has_tests = self
+            .test_paths()
+            .any(|path| directory_of(path) == directory);
         let is_package = self
             .test_paths()
             .chain(self.layout())
             .any(|path| path == package);
         let is_in_command = command_words(self.sources.tests)
             .flat_map(|word| word.split(['=', ':']))
-            .any(|word| word.trim_start_matches("./").trim_end_matches('/') == folder);
-        folder.is_empty() || !is_package && (has_tests || is_in_command)
+            .any(|word| word.trim_start_matches("./").trim_end_matches('/') == directory);
+        directory.is_empty() || !is_package && (has_tests || is_in_command)
     }
 
     /// Returns whether a compiler would include the file in the place of another.
@@ -380,7 +383,7 @@ impl<'a> Submitted<'a> {
         is_library || comes_first || self.has_layout() && (is_class || self.name.ends_with(".jar"))
     }
 
-    /// Returns whether a search from the top, or from a folder there, finds the file by this path. A
+    /// Returns whether a search from the top, or from a directory there, finds the file by this path. A
     /// path that ends with a slash stands for all within it.
     fn is_at(&self, wanted: &str) -> bool {
         let below = self.path.split_once('/').map(|(_, rest)| rest);
@@ -391,8 +394,8 @@ impl<'a> Submitted<'a> {
     }
 }
 
-fn folder_of(path: &str) -> &str {
-    path.rsplit_once('/').map_or("", |(folder, _)| folder)
+fn directory_of(path: &str) -> &str {
+    path.rsplit_once('/').map_or("", |(directory, _)| directory)
 }
 
 fn stem_of(path: &str) -> &str {

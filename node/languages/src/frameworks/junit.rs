@@ -125,10 +125,10 @@ fn is_unused_test(file: &SourceFile, sources: &Sources<'_>) -> bool {
         && !sources.mention(&[class])
 }
 
-/// Adds the folders of resources to the class path, as Maven and Gradle do. Those of the tests come
+/// Adds the directories of resources to the class path, as Maven and Gradle do. Those of the tests come
 /// first, and those of the student's own tests stay out.
 fn add_resources(plan: &mut Plan, sources: &Sources<'_>) {
-    let folders = |files: &[SourceFile], name: &str| {
+    let directories = |files: &[SourceFile], name: &str| {
         BTreeSet::from_iter(files.iter().filter_map(|file| {
             let path = argument(file);
             Some(path[..path.find(name)? + name.len()].to_owned())
@@ -137,11 +137,11 @@ fn add_resources(plan: &mut Plan, sources: &Sources<'_>) {
     let classpath = plan.language.env.entry("CLASSPATH".to_owned()).or_default();
 
     // In this order, `test` ends up before `main`.
-    for folder in folders(sources.files, "/resources/") {
-        *classpath = format!("{folder}:{classpath}");
+    for directory in directories(sources.files, "/resources/") {
+        *classpath = format!("{directory}:{classpath}");
     }
-    for folder in folders(&plan.spec.files, "/main/resources/") {
-        classpath.extend([":", &folder]);
+    for directory in directories(&plan.spec.files, "/main/resources/") {
+        classpath.extend([":", &directory]);
     }
 }
 

@@ -143,7 +143,7 @@ impl Import<'_> {
     /// Returns whether the tests have the name themselves, or are in a package with it.
     fn is_beside_tests(&self, files: &[SourceFile]) -> bool {
         match self.kind {
-            // Tests can add their own folders to the search path when they run.
+            // Tests can add their own directories to the search path when they run.
             Kind::Python | Kind::Ruby | Kind::Program => {
                 files.iter().any(|file| self.can_be_in(&file.name))
             }
@@ -164,20 +164,20 @@ impl Import<'_> {
     fn can_be_in(&self, path: &str) -> bool {
         let file_name = base_name(path);
         let stem = file_name.split('.').next().unwrap_or(file_name);
-        let has_folder = |name: &str| format!("/{path}").contains(&format!("/{name}/"));
+        let has_directory = |name: &str| format!("/{path}").contains(&format!("/{name}/"));
         match self.kind {
             Kind::Library => false,
             Kind::Program | Kind::Header => file_name == base_name(self.name),
             // It can give the module any name.
-            Kind::Go => has_folder(self.name) || file_name == "go.mod" && !self.is_well_known(),
-            // A source is moved to the folder of its package, wherever it was.
+            Kind::Go => has_directory(self.name) || file_name == "go.mod" && !self.is_well_known(),
+            // A source is moved to the directory of its package, wherever it was.
             Kind::Java => {
                 path.ends_with(".jar")
-                    || has_folder(&self.name.replace('.', "/"))
+                    || has_directory(&self.name.replace('.', "/"))
                     || self.name.split('.').any(|part| part == stem)
             }
-            Kind::Node => has_folder("node_modules"),
-            Kind::Python | Kind::Ruby => stem == base_name(self.name) || has_folder(self.name),
+            Kind::Node => has_directory("node_modules"),
+            Kind::Python | Kind::Ruby => stem == base_name(self.name) || has_directory(self.name),
         }
     }
 

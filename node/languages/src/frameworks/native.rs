@@ -112,13 +112,17 @@ pub(super) fn prepare(
     }
     spec.files.append(&mut moved);
 
-    // A header in one of the solution's folders comes before its backup in another.
-    let folder_of = |name: &str| name.rsplit_once('/').unwrap_or_default().0.to_owned();
-    let known = BTreeSet::from_iter(sources.tests.layout().iter().map(|name| folder_of(name)));
-    let folders = BTreeSet::from_iter(spec.files.iter().map(|file| folder_of(&file.name)));
-    let mut folders = Vec::from_iter(folders);
-    folders.sort_by_key(|folder| !(folder.is_empty() || known.contains(folder)));
-    arguments.extend(folders.iter().map(|folder| format!("-iquote./{folder}")));
+    // A header in one of the solution's directories comes before its backup in another.
+    let directory_of = |name: &str| name.rsplit_once('/').unwrap_or_default().0.to_owned();
+    let known = BTreeSet::from_iter(sources.tests.layout().iter().map(|name| directory_of(name)));
+    let directories = BTreeSet::from_iter(spec.files.iter().map(|file| directory_of(&file.name)));
+    let mut directories = Vec::from_iter(directories);
+    directories.sort_by_key(|directory| !(directory.is_empty() || known.contains(directory)));
+    arguments.extend(
+        directories
+            .iter()
+            .map(|directory| format!("-iquote./{directory}")),
+    );
     // Optimizing the macros of these frameworks takes far longer than running them.
     arguments.push("-O0".to_owned());
     spec.compile_args.splice(..0, arguments);

@@ -17,7 +17,7 @@ use crate::{Family, Plan, TooLarge};
 const TEST_MS: u64 = 10_000;
 /// File that tells the harnesses which files belong to the tests.
 const TEST_FILES: &str = "__quorun__/test_files";
-/// File with the working folder of a run, and then the sources that run there.
+/// File with the working directory of a run, and then the sources that run there.
 const START: &str = "__quorun__/start";
 
 /// Unit tests with their framework.
@@ -137,36 +137,36 @@ impl<'a> Runner<'a> {
         Ok(Prepared { plan, left_out })
     }
 
-    /// Divides a prepared plan into one for each folder in which sources of the tests start, each
-    /// with that folder. Returns none if the tests name no such folders.
+    /// Divides a prepared plan into one for each directory in which sources of the tests start, each
+    /// with that directory. Returns none if the tests name no such directories.
     #[must_use]
-    pub fn by_folder(self, plan: &Plan) -> Vec<(String, Plan)> {
+    pub fn by_directory(self, plan: &Plan) -> Vec<(String, Plan)> {
         let named = &self.tests.start_in;
         if named.is_empty() {
             return Vec::new();
         }
         let is_in_plan = |name: &str| plan.spec.files.iter().any(|file| file.name == name);
         let sources = Sources::new(self.framework, self.tests, &self.tests.files);
-        let mut folders = BTreeMap::<&str, String>::new();
+        let mut directories = BTreeMap::<&str, String>::new();
         for file in sources.code.iter().filter(|file| is_in_plan(&file.name)) {
             let around = named
                 .iter()
-                .filter(|folder| Path::new(&file.name).starts_with(folder));
-            let innermost = around.max_by_key(|folder| folder.len());
-            let names = folders
+                .filter(|directory| Path::new(&file.name).starts_with(directory));
+            let innermost = around.max_by_key(|directory| directory.len());
+            let names = directories
                 .entry(innermost.map_or(".", String::as_str))
                 .or_default();
             names.extend([&file.name, "\n"]);
         }
 
-        let in_folder = |(folder, names): (&str, String)| {
+        let in_directory = |(directory, names): (&str, String)| {
             let mut plan = plan.clone();
             plan.spec
                 .files
-                .push(file(START, format!("{folder}\n{names}")));
-            (folder.to_owned(), plan)
+                .push(file(START, format!("{directory}\n{names}")));
+            (directory.to_owned(), plan)
         };
-        folders.into_iter().map(in_folder).collect()
+        directories.into_iter().map(in_directory).collect()
     }
 
     /// Adds the harnesses and the commands to a plan that has all other files.

@@ -47,11 +47,12 @@ pub(super) fn remove(plan: &mut Plan, sources: &Sources<'_>) {
     }
     if let Some(tests) = code_in(&[Family::Go]) {
         go::rename(&mut spec.files, &tests, |name| {
-            let mut folders = sources
+            let mut directories = sources
                 .files
                 .iter()
                 .map(|file| Path::new(&file.name).parent());
-            !name.ends_with("_test.go") && folders.any(|folder| folder == Path::new(name).parent())
+            !name.ends_with("_test.go")
+                && directories.any(|directory| directory == Path::new(name).parent())
         });
     }
     if let Some(tests) = code_in(&[Family::Java]) {

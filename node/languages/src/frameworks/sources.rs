@@ -44,12 +44,12 @@ impl<'a> Sources<'a> {
         self.code.iter().copied().map(argument).collect()
     }
 
-    /// Returns whether a file in any folder has this name.
+    /// Returns whether a file in any directory has this name.
     pub(super) fn has_file(&self, name: &str) -> bool {
         self.files.iter().any(|file| base_name(&file.name) == name)
     }
 
-    /// Returns whether a file with this name, in any folder, has a text.
+    /// Returns whether a file with this name, in any directory, has a text.
     pub(super) fn file_mentions(&self, name: &str, wanted: &str) -> bool {
         let mut named = self
             .files

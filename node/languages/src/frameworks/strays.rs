@@ -14,8 +14,8 @@ use crate::Family;
 
 impl Runner<'_> {
     /// Returns the sets of sources to leave out, each larger than the one before: copies of the
-    /// solution's files, all in other folders than these, and in C and C++ all other files. The tools of
-    /// Go and Java build every source of a folder, whereas a makefile names its sources.
+    /// solution's files, all in other directories than these, and in C and C++ all other files. The tools of
+    /// Go and Java build every source of a directory, whereas a makefile names its sources.
     #[must_use]
     pub fn strays(self, submitted: &[SourceFile]) -> Vec<Vec<String>> {
         let layout = self.tests.layout();
@@ -29,8 +29,8 @@ impl Runner<'_> {
             name.contains("CMakeFiles/") || known.iter().any(|work| is_copy_of(name, work))
         };
         let is_elsewhere = |name: &str| {
-            let mut folders = layout.iter().map(|path| Path::new(path).parent());
-            folders.all(|folder| folder != Path::new(name).parent())
+            let mut directories = layout.iter().map(|path| Path::new(path).parent());
+            directories.all(|directory| directory != Path::new(name).parent())
         };
         let is_linked = |name: &str| matches!(Family::of_file(name), Some(Family::C | Family::Cpp));
         let rules: [&dyn Fn(&str) -> bool; 3] = [&is_copy, &is_elsewhere, &is_linked];

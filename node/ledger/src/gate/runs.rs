@@ -8,7 +8,7 @@ use quorun_model::job::action::{
 use quorun_model::{RULES_ATTEMPTS, RULES_HEALTH, RULES_KEEPING, RULES_RECORDS};
 
 use super::{Gated, if_used, newest};
-use crate::session::InMachine;
+use crate::session::InContainer;
 
 impl Gated for RunSpec {
     #[rustfmt::skip] // lists of fields
@@ -73,7 +73,7 @@ impl Gated for FileAction {
                 attributes: _,
             }
             | Self::Replace
-            | Self::MakeFolder
+            | Self::MakeDirectory
             | Self::Link(_)
             | Self::Move(_)
             | Self::Remove => RULES_RECORDS,
@@ -82,7 +82,7 @@ impl Gated for FileAction {
     }
 }
 
-impl Gated for InMachine {
+impl Gated for InContainer {
     #[rustfmt::skip] // list of fields
     fn rules(&self) -> u32 {
         let Self { ordered: _, awaited_ms: _, from, rewinds: _, instant: _ } = self;

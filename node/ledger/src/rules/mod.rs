@@ -44,7 +44,7 @@ use self::jobs::{accept, callback, cancel, complete, storage_wait};
 use self::owners::{end_users, tokens, usage};
 use self::problems::{grades, rejudge};
 use self::retention::{expire, purge};
-use self::sessions::{chains, checkpoints, environments, history, machines};
+use self::sessions::{chains, checkpoints, containers, environments, history};
 use self::upgrade::begin;
 use crate::command::{Batch, Command, QueueBound, Rejection, Reply};
 use crate::event::Event;
@@ -82,7 +82,7 @@ impl<S: Store> Transaction<S> {
         }
         self.counters.begin_timeline(batch.stopwatch);
         if self.counters.queued > 0 {
-            machines::place(self, &batch.eligible)?;
+            containers::place(self, &batch.eligible)?;
         }
         placement::place(self, &batch.eligible)?;
         Ok(Applied {
@@ -176,13 +176,13 @@ fn apply<S: Store>(
             peer,
             http,
             floor,
-            executor,
+            worker_node,
         } => nodes::admit(
             tx,
             &Admission {
                 peer,
                 http,
-                executor,
+                worker_node,
             },
             floor,
         ),
@@ -315,12 +315,12 @@ fn apply<S: Store>(
             new,
             max_bytes,
         } => checkpoints::save(tx, id, epoch, *saved, &new, max_bytes),
-        Command::OfferMachines {
+        Command::OfferContainers {
             node,
             memory_mb,
             millicpus,
             cached,
-        } => Ok(machines::offer(tx, node, memory_mb, millicpus, cached)),
+        } => Ok(containers::offer(tx, node, memory_mb, millicpus, cached)),
         Command::CreateToken {
             token,
             rotation,

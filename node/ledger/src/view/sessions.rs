@@ -39,7 +39,7 @@ impl<S: Store> View<S> {
         self.read(&keys::checkpoint(session))
     }
 
-    /// Returns the node that has a session's machine, unless it is parked.
+    /// Returns the node that has a session's container, unless it is parked.
     ///
     /// # Errors
     /// Returns an error if the store cannot be read.

@@ -108,7 +108,7 @@ pub fn sample(name: &str) -> Result<Vec<u8>, Box<dyn Error>> {
         "connected-output" => encode(&connected_output()),
         "key" => encode(&view.key(None, "k")?),
         "admission" => encode(&Admission {
-            executor: false,
+            worker_node: false,
             peer: "a:1".to_owned(),
             http: "a:2".to_owned(),
         }),
@@ -303,7 +303,7 @@ fn sample_command(name: &str) -> Option<Command> {
             draining: true,
         },
         "admit" => Command::Admit {
-            executor: false,
+            worker_node: false,
             peer: "a:1".to_owned(),
             http: "a:2".to_owned(),
             floor: 3,

@@ -2,7 +2,7 @@
 
 use quorun_ledger::node::Hosting;
 use quorun_ledger::session::{
-    InMachine, InSession, Interpreter, Live, MachineRun, Recorded, Run, RunId, Session,
+    ContainerRun, InContainer, InSession, Interpreter, Live, Recorded, Run, RunId, Session,
     SessionLimits, SessionSettings,
 };
 use quorun_ledger::{Command, Rejection, Reply, Submission};
@@ -50,7 +50,7 @@ fn link() -> InSession {
             fingerprint: [3; 16],
         }),
         recorded: None,
-        machine: None,
+        container: None,
     }
 }
 
@@ -68,7 +68,7 @@ fn first() -> Submission {
             id: id_of_run,
             max_bytes: 1 << 30,
         }),
-        machine: None,
+        container: None,
     };
     let spec = JobSpec {
         session: Some(Box::new(session)),
@@ -210,7 +210,7 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
             ..RunSpec::default()
         }),
         "run-in-machine" => encode(&InSession {
-            machine: Some(InMachine {
+            container: Some(InContainer {
                 ordered: true,
                 awaited_ms: Some(5),
                 from: Some(Checkpoint::default()),
@@ -225,7 +225,7 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
             key: None,
             last: true,
             recorded: None,
-            machine: Some(MachineRun {
+            container: Some(ContainerRun {
                 epoch: 2,
                 instant: true,
                 repeats: false,
@@ -241,7 +241,7 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
             new: vec![file(7)],
             max_bytes: 1 << 30,
         }),
-        "offer-machines" => encode(&Command::OfferMachines {
+        "offer-machines" => encode(&Command::OfferContainers {
             node: 2,
             memory_mb: 1024,
             millicpus: 0,

@@ -311,7 +311,7 @@ fn restore_requeues_running_jobs() {
     ledger.batch(vec![node_up(1, 7, 1), node_up(2, 1, 2)]);
     ledger.batch((1..=4).map(submit).collect());
     let admit = |peer: &str| Command::Admit {
-        executor: false,
+        worker_node: false,
         peer: peer.to_owned(),
         http: String::new(),
         floor: 2,

@@ -248,8 +248,8 @@ fn feedback_waits_for_its_rules() {
 }
 
 #[test]
-fn machines_need_the_newest_rules() {
-    let offer = Command::OfferMachines {
+fn containers_need_the_newest_rules() {
+    let offer = Command::OfferContainers {
         node: 1,
         memory_mb: 1,
         millicpus: 0,

@@ -5,7 +5,7 @@ use quorun_ledger::{Command, Completion, Rejection, Reply, Settings};
 
 fn admit(peer: &str, floor: u64) -> Command {
     Command::Admit {
-        executor: false,
+        worker_node: false,
         peer: peer.to_owned(),
         http: String::new(),
         floor,

@@ -3,13 +3,13 @@
 mod attempts;
 mod callbacks;
 mod capabilities;
+mod containers;
 mod declines;
 mod end_users;
 mod gate;
 mod grades;
 mod identity;
 mod lists;
-mod machines;
 mod members;
 mod needed_files;
 mod notices;

@@ -46,7 +46,7 @@ fn submission(n: u8, run: RunId, has_record: bool) -> Submission {
             id: run,
             max_bytes: QUOTA,
         }),
-        machine: None,
+        container: None,
     };
     Submission {
         id: id(n),

@@ -18,7 +18,7 @@ fn run(n: u8, after: Option<u8>, interpreter: Option<Interpreter>) -> Command {
         interpreter,
         key,
         recorded: None,
-        machine: None,
+        container: None,
     };
     let spec = JobSpec {
         session: Some(Box::new(session)),

@@ -1,5 +1,5 @@
 //! What a run does in its session. A handler builds these types, the ledger stores them, and the
-//! session's machine carries them out.
+//! session's container carries them out.
 
 use std::collections::BTreeMap;
 
@@ -21,13 +21,13 @@ pub struct RunSpec {
     /// User of the calls and of a command, if it is not that of the session.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// Folder in which the run begins, if it is not that of the session.
+    /// Directory in which the run begins, if it is not that of the session.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cwd: Option<String>,
     /// Environment variables in addition to those of the session.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, String>,
-    /// Rule for a further attempt after the loss of its machine.
+    /// Rule for a further attempt after the loss of its container.
     #[serde(skip_serializing_if = "is_default")]
     pub repeat: Repeat,
     /// True if long output loses its middle, and does not end the run.
@@ -44,7 +44,7 @@ pub enum Action {
     /// Only makes the calls about files.
     #[default]
     Files,
-    /// Gives the session a machine, which stays for a call that follows.
+    /// Gives the session a container, which stays for a call that follows.
     Wake,
     /// Runs code in the kernel.
     Code(Code),
@@ -171,7 +171,7 @@ pub enum Mode {
     Unknown,
 }
 
-/// When a run whose machine was lost gets another attempt.
+/// When a run whose container was lost gets another attempt.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Repeat {
@@ -198,7 +198,7 @@ pub struct Provider {
 /// A change to a path, which follows the permissions of the run's user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileCall {
-    /// The path. A relative one is below the home folder.
+    /// The path. A relative one is below the home directory.
     pub path: String,
     /// The change.
     pub action: FileAction,
@@ -218,7 +218,7 @@ impl FileCall {
     }
 }
 
-/// Change of a [`FileCall`]. Those that create something also create its parent folders.
+/// Change of a [`FileCall`]. Those that create something also create its parent directories.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FileAction {
@@ -231,8 +231,9 @@ pub enum FileAction {
     },
     /// Like `Write`, but also writes a file that its owner has made read-only.
     Replace,
-    /// Creates a folder. It is an error if the path exists.
-    MakeFolder,
+    /// Creates a directory. It is an error if the path exists.
+    #[serde(rename = "make_folder")]
+    MakeDirectory,
     /// Creates or replaces a symbolic link with this target.
     Link(String),
     /// Gives it this path.

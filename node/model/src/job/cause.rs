@@ -34,7 +34,7 @@ pub enum Party {
     Interactor,
     /// The grader of the problem.
     Grader,
-    /// Quorun, or a machine or an image that it runs on.
+    /// Quorun, or a host or an image that it runs on.
     Cluster,
 }
 
@@ -100,7 +100,7 @@ pub enum Reason {
     InvalidResult,
     /// The problem's solution has rejected the input of a custom test, or has failed on it.
     InvalidInput,
-    /// A run lost its machine after a part of its writes was saved, and so was not repeated.
+    /// A run lost its host after a part of its writes was saved, and so was not repeated.
     Interrupted,
     /// The cluster failed.
     Internal,

@@ -6,7 +6,7 @@ use super::judging::{Score, TestCase, TestResult};
 use super::{JobSpec, Verdict};
 use crate::codec::is_false;
 
-/// Points in millionths. They are integers, so that no machine can round them differently.
+/// Points in millionths. They are integers, so that no host can round them differently.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]

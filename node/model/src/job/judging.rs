@@ -13,7 +13,7 @@ use crate::content::Content;
 use crate::file::FileHash;
 use crate::program::{Limits, SourceFile};
 
-/// Share of a whole, in millionths. It is an integer, so that no machine can round it differently.
+/// Share of a whole, in millionths. It is an integer, so that no host can round it differently.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -92,7 +92,7 @@ pub struct TestCase {
     /// Arguments of the program. They follow those of the job.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub args: Vec<String>,
-    /// Files that the program finds in its folder in this case.
+    /// Files that the program finds in its directory in this case.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<SourceFile>,
     /// Arguments that replace those of the checker program and of the group.
@@ -244,7 +244,7 @@ pub struct UnitTests {
     /// True if the result lists its tests as a yardstick.
     #[serde(skip_serializing_if = "is_false")]
     pub list_tests: bool,
-    /// Working folders. The test files within each run apart from the others.
+    /// Working directories. The test files within each run apart from the others.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub start_in: Vec<String>,
     /// Whether the tests run apart from the program. With `None`, those do that can.

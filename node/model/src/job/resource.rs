@@ -12,7 +12,7 @@ use crate::node_id::NodeId;
 pub enum Resource {
     /// The image with this name, which is being pulled or built.
     Image(String),
-    /// Memory on this node for the machine of a session.
+    /// Memory on this node for the container of a session.
     SessionMemory(NodeId),
 }
 

@@ -273,7 +273,7 @@ pub struct Output {
     /// Connections to the network, at most [`MAX_CONNECTIONS`](super::network::MAX_CONNECTIONS).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub network: Vec<Connections>,
-    /// State of the session after a run in its machine.
+    /// State of the session after a run in its container.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub saved: Option<Box<Saved>>,
     /// Name of the framework that has run the unit tests.

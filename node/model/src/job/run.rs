@@ -47,7 +47,7 @@ impl RunId {
 pub struct InSession {
     /// ID of the session.
     pub id: Uuid,
-    /// The run before this one. In a machine, only ordered runs name one another.
+    /// The run before this one. In a container, only ordered runs name one another.
     pub after: Option<JobId>,
     /// Interpreter that may still wait after that run.
     pub interpreter: Option<Interpreter>,
@@ -58,14 +58,14 @@ pub struct InSession {
     /// [`RULES_KEEPING`](crate::RULES_KEEPING).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recorded: Option<Recorded>,
-    /// Set if the run executes in the session's machine. The ledger then gives it its number.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub machine: Option<InMachine>,
+    /// Set if the run executes in the session's container. The ledger then gives it its number.
+    #[serde(rename = "machine", default, skip_serializing_if = "Option::is_none")]
+    pub container: Option<InContainer>,
 }
 
-/// What the ledger needs to know of a run in a machine.
+/// What the ledger needs to know of a run in a container.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct InMachine {
+pub struct InContainer {
     /// True if it follows the last run of this kind, as code does. Other runs execute side by side.
     #[serde(default, skip_serializing_if = "is_default")]
     pub ordered: bool,
@@ -75,7 +75,7 @@ pub struct InMachine {
     /// Checkpoint of a session that has none yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<Checkpoint>,
-    /// True if `from` replaces the session's checkpoint and its machine.
+    /// True if `from` replaces the session's checkpoint and its container.
     #[serde(default, skip_serializing_if = "is_default")]
     pub rewinds: bool,
     /// True if it has nothing to execute. It then ends in the ledger.
@@ -83,12 +83,12 @@ pub struct InMachine {
     pub instant: bool,
 }
 
-/// Part of a job's record that only runs in a machine have.
+/// Part of a job's record that only runs in a container have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MachineRun {
+pub struct ContainerRun {
     /// Epoch of the session when the run was assigned.
     pub epoch: u64,
-    /// See [`InMachine::instant`].
+    /// See [`InContainer::instant`].
     #[serde(default, skip_serializing_if = "is_default")]
     pub instant: bool,
     /// True if it is [always](crate::action::Repeat::Always) repeated.
@@ -133,9 +133,9 @@ pub struct Run {
     /// See [`InSession::recorded`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recorded: Option<Recorded>,
-    /// See [`InSession::machine`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub machine: Option<MachineRun>,
+    /// See [`InSession::container`].
+    #[serde(rename = "machine", default, skip_serializing_if = "Option::is_none")]
+    pub container: Option<ContainerRun>,
     /// Language of the [`Provider`](crate::action::Provider), if the submission has a typed run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provider: Option<String>,

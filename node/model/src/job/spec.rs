@@ -68,7 +68,7 @@ pub struct JobSpec {
     /// Maximum number of test cases that run at the same time. `None` means one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parallel: Option<u32>,
-    /// Files to return as part of the result, as paths relative to the job's folder.
+    /// Files to return as part of the result, as paths relative to the job's directory.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outputs: Vec<String>,
     /// Arguments of the program. They follow those in the language's command.

@@ -10,14 +10,14 @@ use anyhow::bail;
 use quorun_text::pattern::fixed;
 use regex_lite::Regex;
 
-/// `NAME_NUMBER_assignsubmission_PLUGIN`, with `_FILE` if the export has no folders.
+/// `NAME_NUMBER_assignsubmission_PLUGIN`, with `_FILE` if the export has no directories.
 static MOODLE: LazyLock<Regex> =
     LazyLock::new(|| fixed(r"^(.*?)_([^_]*)_assignsubmission_[^_]*_?(.*)$"));
 /// `TASK_USER_attempt_TIME_FILE`, and the receipt `TASK_USER_attempt_TIME.txt`.
 static BLACKBOARD: LazyLock<Regex> = LazyLock::new(|| {
     fixed(r"^(.+)_(?:attempt|intento|poging|tentative|Versuch)_(\d{4}(?:-\d\d){5})(?:_(.+)|\.txt)$")
 });
-/// `NUMBER-TASK - NAME - TIME`, with ` - FILE` if the export has no folders.
+/// `NUMBER-TASK - NAME - TIME`, with ` - FILE` if the export has no directories.
 static BRIGHTSPACE: LazyLock<Regex> =
     LazyLock::new(|| fixed(r"^(\d+)-\d+ - (.+?) ?- ([^-]*\d{4}[^-]*?)(?: - (.+))?$"));
 /// `NAME_[LATE_]NUMBER_ATTACHMENT_FILE`. A name can have numbers too, but short ones.
@@ -43,7 +43,7 @@ pub enum Export {
 pub(super) struct Origin {
     pub student: String,
     pub number: Option<String>,
-    /// Name of the file as it was handed in. It is empty for a folder, or a text of the platform.
+    /// Name of the file as it was handed in. It is empty for a directory, or a text of the platform.
     pub file: String,
     /// Time of the attempt as it is written; in Canvas the number of the upload.
     pub attempt: String,

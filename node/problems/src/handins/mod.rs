@@ -1,4 +1,4 @@
-//! Homework as teachers get it: files, folders and archives, and the exports of learning platforms.
+//! Homework as teachers get it: files, directories and archives, and the exports of learning platforms.
 //!
 //! What one student has handed in cannot keep the others from being read.
 
@@ -43,7 +43,7 @@ pub struct Class {
     pub exports: Vec<(Export, usize)>,
 }
 
-/// A file or folder that belongs to one student. A file has the empty path in its tree.
+/// A file or directory that belongs to one student. A file has the empty path in its tree.
 struct Entry {
     label: String,
     name: String,
@@ -51,7 +51,7 @@ struct Entry {
 }
 
 impl Reader<'_> {
-    /// Returns the hand-ins at these paths. A folder or archive has one for each of its entries if
+    /// Returns the hand-ins at these paths. A directory or archive has one for each of its entries if
     /// it is an export or the only path. Otherwise it is one itself.
     ///
     /// # Errors
@@ -233,7 +233,7 @@ fn shared_words(names: &[&str]) -> usize {
         .unwrap_or(0)
 }
 
-/// Groups files by the entries at the top, below the folders that have everything.
+/// Groups files by the entries at the top, below the directories that have everything.
 fn entries(files: Tree) -> Vec<Entry> {
     let mut parts = BTreeMap::<_, Tree>::new();
     for (path, content) in files {
@@ -244,7 +244,7 @@ fn entries(files: Tree) -> Vec<Entry> {
             .insert(rest.to_owned(), content);
     }
     let is_alone = parts.len() == 1;
-    // A file is a hand-in, and so is a folder with a project's sources.
+    // A file is a hand-in, and so is a directory with a project's sources.
     let is_handin = |files: &Tree| {
         let mut paths = files.keys();
         paths.any(|path| path.is_empty() || path.starts_with("src/") || path.starts_with("lib/"))
@@ -268,16 +268,16 @@ fn entries(files: Tree) -> Vec<Entry> {
 mod tests {
     use super::*;
 
-    /// Reads a folder with these files, each with the text after its `=`. Describes each hand-in.
+    /// Reads a directory with these files, each with the text after its `=`. Describes each hand-in.
     fn read(reader: &Reader<'_>, files: &[&str]) -> anyhow::Result<Vec<String>> {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         for file in files {
             let (name, text) = file.split_once('=').unwrap_or((file, ""));
-            let path = folder.path().join(name);
+            let path = directory.path().join(name);
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(path, text).unwrap();
         }
-        let class = reader.read(&[folder.path().to_owned()])?;
+        let class = reader.read(&[directory.path().to_owned()])?;
         let describe = |own: HandIn| {
             format!(
                 "{}: {}",

@@ -1,4 +1,4 @@
-//! Files of a folder or an archive, in memory. Nothing is unpacked to disk, and no link is followed there.
+//! Files of a directory or an archive, in memory. Nothing is unpacked to disk, and no link is followed there.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,7 +19,7 @@ const MAX_FILE: u64 = 32 << 20;
 const MAX_TOTAL: u64 = 2 << 30;
 /// Maximum number of archives around a file of a student.
 const MAX_DEPTH: usize = 4;
-/// Folders that tools fill with libraries.
+/// Directories that tools fill with libraries.
 const LIBRARIES: [&str; 3] = ["node_modules", "site-packages", "venv"];
 /// Extensions of archives. Only the first four can be unpacked.
 const ARCHIVES: [&str; 8] = [
@@ -55,9 +55,9 @@ impl fmt::Display for NoContent {
     }
 }
 
-/// A folder that is still to be listed.
+/// A directory that is still to be listed.
 struct Unread {
-    folder: PathBuf,
+    directory: PathBuf,
     /// Beginning of the paths of its files in the tree.
     prefix: String,
 }
@@ -103,9 +103,9 @@ pub(super) fn unpack_all(mut files: Tree) -> Tree {
                     continue;
                 }
             };
-            let folder = &path[..path.rfind('/').map_or(0, |at| at + 1)];
+            let directory = &path[..path.rfind('/').map_or(0, |at| at + 1)];
             for (name, content) in inside {
-                let place = format!("{folder}{name}");
+                let place = format!("{directory}{name}");
                 match files.get(&place) {
                     None => drop(files.insert(place, content)),
                     Some(known) if *known == content => {}
@@ -128,8 +128,8 @@ fn copy_linked(files: &mut Tree, mut room: u64) {
         let Err(NoContent::Link(target)) = content else {
             continue;
         };
-        let folder = path.rsplit_once('/').unwrap_or_default().0;
-        if let Some(Ok(bytes)) = join(folder, target).and_then(|end| files.get(&end))
+        let directory = path.rsplit_once('/').unwrap_or_default().0;
+        if let Some(Ok(bytes)) = join(directory, target).and_then(|end| files.get(&end))
             && let Some(left) = room.checked_sub(bytes.len() as u64)
         {
             room = left;
@@ -139,7 +139,7 @@ fn copy_linked(files: &mut Tree, mut room: u64) {
     files.extend(copies);
 }
 
-/// Returns the files of a folder or an archive, and nothing for another file.
+/// Returns the files of a directory or an archive, and nothing for another file.
 ///
 /// # Errors
 /// Returns an error if it cannot be listed, or is too large.
@@ -152,12 +152,12 @@ pub fn tree(path: &Path) -> anyhow::Result<Option<Tree>> {
     }
     let mut files = Tree::new();
     let mut pending = vec![Unread {
-        folder: path.to_owned(),
+        directory: path.to_owned(),
         prefix: String::new(),
     }];
-    while let Some(Unread { folder, prefix }) = pending.pop() {
+    while let Some(Unread { directory, prefix }) = pending.pop() {
         let before = files.len() + pending.len();
-        for entry in fs::read_dir(&folder).with_context(|| folder.display().to_string())? {
+        for entry in fs::read_dir(&directory).with_context(|| directory.display().to_string())? {
             let entry = entry?;
             let name = entry.file_name().to_string_lossy().into_owned();
             let kind = entry.file_type()?;
@@ -167,7 +167,7 @@ pub fn tree(path: &Path) -> anyhow::Result<Option<Tree>> {
                 }
                 true => {}
                 false if kind.is_dir() => pending.push(Unread {
-                    folder: entry.path(),
+                    directory: entry.path(),
                     prefix: format!("{prefix}{name}/"),
                 }),
                 false if kind.is_file() => {
@@ -181,7 +181,7 @@ pub fn tree(path: &Path) -> anyhow::Result<Option<Tree>> {
                     files.insert(format!("{prefix}{name}"), Err(reason));
                 }
             }
-            ensure!(room > 0, "the folder is too large");
+            ensure!(room > 0, "the directory is too large");
         }
         if before == files.len() + pending.len() && !prefix.is_empty() {
             files.insert(prefix, Err(NoContent::because(EMPTY)));
@@ -190,8 +190,8 @@ pub fn tree(path: &Path) -> anyhow::Result<Option<Tree>> {
     Ok(Some(files))
 }
 
-/// Reason of a folder without files. It is listed, because it can stand for a student.
-const EMPTY: &str = "the folder is empty";
+/// Reason of a directory without files. It is listed, because it can stand for a student.
+const EMPTY: &str = "the directory is empty";
 const SPECIAL: &str = "it is a link or a special file";
 const LITTER: &str = "there is only a backup or a hidden file";
 
@@ -265,7 +265,7 @@ fn tar_members(from: impl Read, room: &mut u64) -> anyhow::Result<Tree> {
     Ok(files)
 }
 
-/// Adds a member of an archive, unless it is passed over. The name of a folder ends with a slash.
+/// Adds a member of an archive, unless it is passed over. The name of a directory ends with a slash.
 fn add_member(
     files: &mut Tree,
     name: &str,

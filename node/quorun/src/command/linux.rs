@@ -19,14 +19,14 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 pub enum NodeCommand {
     /// Run one node of a cluster
     Serve(Box<serve::ServeArgs>),
-    /// Run a whole cluster on this machine, for development
+    /// Run a whole cluster on this host, for development
     Dev(dev::DevArgs),
     Restore(restore::RestoreArgs),
     /// Create, list, rotate and revoke API tokens
     #[command(subcommand)]
     Token(token::TokenCommand),
     Bench(Box<quorun_bench::BenchArgs>),
-    /// Check whether this machine can run a node, and suggest fixes. Exits with 1 if there is a
+    /// Check whether this host can run a node, and suggest fixes. Exits with 1 if there is a
     /// problem
     Doctor(doctor::DoctorArgs),
     /// Print the OpenAPI 3.1 description of the HTTP API

@@ -21,9 +21,9 @@ pub fn explain(error: &clap::Error, command: &str) -> Option<anyhow::Error> {
     } else if cfg!(target_os = "linux") || !NEED_LINUX.contains(&command) {
         return None;
     } else if cfg!(windows) {
-        "run it in WSL or on a Linux machine"
+        "run it in WSL or on a Linux host"
     } else {
-        "run it on a Linux machine, or start a cluster in Docker with `quorun up`"
+        "run it on a Linux host, or start a cluster in Docker with `quorun up`"
     };
     Some(UsageError(format!("`quorun {command}` needs Linux; {remedy}")).into())
 }

@@ -42,7 +42,7 @@ pub fn clients(settings: &Settings) -> anyhow::Result<Access> {
         .transpose()?;
     ensure!(
         tokens.is_some() || settings.open || hosts != HostNames::Any,
-        "--http {http} can be reached from other machines, and there are no --tokens: anybody there could run programs and change the cluster; enable authentication with --tokens FILE, or pass --open to accept the risk"
+        "--http {http} can be reached from other hosts, and there are no --tokens: anybody there could run programs and change the cluster; enable authentication with --tokens FILE, or pass --open to accept the risk"
     );
     let origins = origins(settings.cors_origin.as_deref().unwrap_or_default())?;
     ensure!(
@@ -62,7 +62,7 @@ pub fn clients(settings: &Settings) -> anyhow::Result<Access> {
     })
 }
 
-/// Returns `true` if a container engine publishes the HTTP port only to this machine.
+/// Returns `true` if a container engine publishes the HTTP port only to this host.
 fn published_here_only(settings: &Settings) -> anyhow::Result<bool> {
     let Some(address) = settings.publish.as_deref().filter(|a| !a.is_empty()) else {
         return Ok(false);
@@ -70,10 +70,10 @@ fn published_here_only(settings: &Settings) -> anyhow::Result<bool> {
     let ip: IpAddr = address
         .trim_matches(['[', ']'])
         .parse()
-        .with_context(|| format!("--publish \"{address}\" should be an IP address: 0.0.0.0 for all networks of this machine, 127.0.0.1 for none"))?;
+        .with_context(|| format!("--publish \"{address}\" should be an IP address: 0.0.0.0 for all networks of this host, 127.0.0.1 for none"))?;
     ensure!(
         is_loopback(ip) || settings.open || settings.tokens.is_some(),
-        "--publish {address} lets other machines use this node, and there are no --tokens: anybody there could run programs and change the cluster; enable authentication with --tokens FILE"
+        "--publish {address} lets other hosts use this node, and there are no --tokens: anybody there could run programs and change the cluster; enable authentication with --tokens FILE"
     );
     Ok(is_loopback(ip))
 }
@@ -187,18 +187,18 @@ pub fn secret_to_create(settings: &Settings) -> Option<&Path> {
     path.filter(|path| settings.cluster_secret_create && path.symlink_metadata().is_err())
 }
 
-/// Creates a file with a random cluster secret. Nodes that share a folder may do this at the same
+/// Creates a file with a random cluster secret. Nodes that share a directory may do this at the same
 /// time: the first one creates the file, and all use its secret.
 ///
 /// # Errors
-/// Returns an error if the file or its folder cannot be written.
+/// Returns an error if the file or its directory cannot be written.
 pub fn create_secret(path: &Path) -> anyhow::Result<()> {
-    let folder = match path.parent() {
-        Some(folder) if !folder.as_os_str().is_empty() => folder,
+    let directory = match path.parent() {
+        Some(directory) if !directory.as_os_str().is_empty() => directory,
         _ => Path::new("."),
     };
-    std::fs::create_dir_all(folder)?;
-    let draft = folder.join(format!(".secret-{}", uuid::Uuid::now_v7()));
+    std::fs::create_dir_all(directory)?;
+    let draft = directory.join(format!(".secret-{}", uuid::Uuid::now_v7()));
     let write = || -> anyhow::Result<()> {
         let mut file = std::fs::OpenOptions::new()
             .write(true)
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn hosts_are_checked_unless_other_machines_are_meant() {
+    fn hosts_are_checked_unless_other_hosts_are_meant() {
         for (http, publish, open, hosts) in [
             ("127.0.0.1:80", None, false, HostNames::Loopback),
             ("0.0.0.0:80", Some("127.0.0.1"), false, HostNames::Container),

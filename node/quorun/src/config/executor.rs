@@ -14,7 +14,7 @@ pub(super) const fn isolation(choice: NativeIsolation) -> Option<Isolation> {
     }
 }
 
-/// Returns the node's files outside of its data folder that programs must not read.
+/// Returns the node's files outside of its data directory that programs must not read.
 pub(super) fn private_paths(settings: &Settings) -> Vec<PathBuf> {
     let files = [
         &settings.audit_log,
@@ -32,9 +32,9 @@ pub(super) fn private_paths(settings: &Settings) -> Vec<PathBuf> {
     let mut paths: Vec<PathBuf> = files.into_iter().flatten().cloned().collect();
 
     if let Some(url) = &settings.file_store
-        && let Some(folder) = url.strip_prefix("file://")
+        && let Some(directory) = url.strip_prefix("file://")
     {
-        paths.push(folder.into());
+        paths.push(directory.into());
     }
     paths
 }

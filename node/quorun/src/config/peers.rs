@@ -23,7 +23,7 @@ pub struct PeerSettings {
 
 impl PeerSettings {
     /// Reads the settings. If they contain both a place in a list and URLs to join, the node
-    /// belongs to the list as long as its data folder exists. With an empty folder it joins a
+    /// belongs to the list as long as its data directory exists. With an empty directory it joins a
     /// cluster, at the address of its old place.
     pub fn new(settings: &Settings) -> anyhow::Result<Self> {
         let join = settings.join.as_deref().filter(|urls| !urls.is_empty());
@@ -219,7 +219,7 @@ fn default_listen(host: &str, port: u16) -> SocketAddr {
     SocketAddr::new(ip, port)
 }
 
-/// Returns the address at which other machines reach the HTTP port.
+/// Returns the address at which other hosts reach the HTTP port.
 pub fn advertised_http(settings: &Settings, own_host: &str) -> anyhow::Result<String> {
     let http = settings.http;
     let Some(address) = &settings.advertise_http else {

@@ -1,4 +1,4 @@
-//! Sizes of sessions. Those that the operator has not set follow the size of this machine.
+//! Sizes of sessions. Those that the operator has not set follow the size of this host.
 
 use quorun_sessions::Sizes;
 
@@ -11,13 +11,13 @@ const MOST_DISK_MB: u64 = 100 << 10;
 /// Sizes of the caches of images and of layers on one engine, in MiB.
 const IMAGE_CACHE_MB: u64 = 50 << 10;
 const LAYER_CACHE_MB: u64 = 20 << 10;
-/// Processes that a session can ask for: for each processor of the machine, and in all.
+/// Processes that a session can ask for: for each processor of the host, and in all.
 const PROCESSES_PER_CPU: u32 = 1024;
 const MOST_PROCESSES: u32 = 16_384;
 
 /// Returns the sizes that sessions can ask for. A maximum for jobs applies unless sessions have their own.
 pub fn sizes(settings: &Settings) -> Sizes {
-    let processors = machine_processors();
+    let processors = host_processors();
     let memory_mb = settings.max_session_memory_mb.or(settings.max_memory_mb);
     let processes = settings.max_session_processes.or(settings.max_processes);
     let part_of_disk = || (disk_mb(settings).unwrap_or(0) / 4).clamp(DISK_MB, MOST_DISK_MB);
@@ -39,11 +39,11 @@ pub fn usual_disk_mb(settings: &Settings) -> u64 {
 
 /// Returns the memory that the sessions on this node may use together, in MiB.
 pub fn total_memory_mb(settings: &Settings) -> u64 {
-    let usual = || machine_memory_mb().unwrap_or(4096) * 3 / 4;
+    let usual = || host_memory_mb().unwrap_or(4096) * 3 / 4;
     settings.session_memory_mb.unwrap_or_else(usual)
 }
 
-/// Returns the part of [`total_memory_mb`] that they may keep when the machine is short of memory.
+/// Returns the part of [`total_memory_mb`] that they may keep when the host is short of memory.
 pub fn own_memory_mb(settings: &Settings) -> u64 {
     let usual = || share(settings, total_memory_mb(settings));
     settings.session_memory_mb.unwrap_or_else(usual)
@@ -63,26 +63,26 @@ pub fn layer_cache_mb(settings: &Settings) -> u64 {
         .unwrap_or_else(|| share(settings, LAYER_CACHE_MB))
 }
 
-/// Returns this node's share of what all nodes of its machine have together.
+/// Returns this node's share of what all nodes of its host have together.
 fn share(settings: &Settings, whole: u64) -> u64 {
     whole.div_ceil(settings.machine_nodes.into())
 }
 
-/// Returns the number of the machine's processors. Limits of the node's own process do not apply to sessions.
-pub fn machine_processors() -> u32 {
+/// Returns the number of the host's processors. Limits of the node's own process do not apply to sessions.
+pub fn host_processors() -> u32 {
     let text = std::fs::read_to_string("/proc/stat").unwrap_or_default();
     // The first such line has the sums.
     let lines = text.lines().filter(|line| line.starts_with("cpu")).skip(1);
     (lines.count() as u32).max(1)
 }
 
-fn machine_memory_mb() -> Option<u64> {
+fn host_memory_mb() -> Option<u64> {
     let text = std::fs::read_to_string("/proc/meminfo").ok()?;
     let kb = text.strip_prefix("MemTotal:")?.split_whitespace().next()?;
     Some(kb.parse::<u64>().ok()? >> 10)
 }
 
-/// Returns the size of the file system with the data folder, in MiB.
+/// Returns the size of the file system with the data directory, in MiB.
 fn disk_mb(settings: &Settings) -> Option<u64> {
     let disk = rustix::fs::statvfs(&settings.data).ok()?;
     Some(disk.f_blocks.saturating_mul(disk.f_frsize) >> 20)

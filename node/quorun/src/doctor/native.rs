@@ -1,6 +1,6 @@
 //! Checks the guards and the toolchains of the native executor.
 
-use quorun_cli::local::TempFolder;
+use quorun_cli::local::TempDirectory;
 use quorun_judge::{Judge, TrialResult};
 use quorun_languages::Family;
 use quorun_languages::features::Feature;
@@ -12,7 +12,7 @@ use super::report::Report;
 use crate::config::Config;
 
 pub(super) async fn check(report: &mut Report, config: &Config) -> anyhow::Result<()> {
-    let mut options = config.executor_options(Labels::default());
+    let mut options = config.sandbox_options(Labels::default());
     let findings = match (quorun_sandbox::driver(options.executor).examine)(&options) {
         Ok(findings) => findings,
         Err(reason) => {
@@ -31,20 +31,20 @@ pub(super) async fn check(report: &mut Report, config: &Config) -> anyhow::Resul
         }
     }
 
-    // A running node may be using the data folder.
-    let folder = TempFolder::new("doctor")?;
+    // A running node may be using the data directory.
+    let directory = TempDirectory::new("doctor")?;
     options.private_paths.push(std::mem::replace(
         &mut options.data_dir,
-        folder.path().to_owned(),
+        directory.path().to_owned(),
     ));
-    let (executor, upkeep) = quorun_judge::start(options)?;
+    let (judge, upkeep) = quorun_judge::start(options)?;
     tokio::spawn(upkeep);
-    executor
+    judge
         .health()
         .wait_for(|health| *health == Health::Ready)
         .await?;
 
-    let lacks = Capabilities::ALL.without(executor.capabilities());
+    let lacks = Capabilities::ALL.without(judge.capabilities());
     report.warning(
         "features",
         &format!("native sandboxes have no {lacks}"),
@@ -55,13 +55,13 @@ pub(super) async fn check(report: &mut Report, config: &Config) -> anyhow::Resul
     let mut families = Vec::new();
     for language in &config.languages {
         let name = language.name.as_str();
-        if let Presence::Missing(_) = executor.presence(language).await {
+        if let Presence::Missing(_) = judge.presence(language).await {
             missing.push(name);
             continue;
         }
-        match executor.try_example(language).await {
+        match judge.try_example(language).await {
             Ok(TrialResult::Passed) => {
-                let version = executor.version(language).await.ok().flatten();
+                let version = judge.version(language).await.ok().flatten();
                 report.ok(
                     "language",
                     &format!("{name}: {}", version.as_deref().unwrap_or("works")),
@@ -69,7 +69,7 @@ pub(super) async fn check(report: &mut Report, config: &Config) -> anyhow::Resul
                 // The dialects of a language share its toolchain.
                 if !families.contains(&Family::of(language)) {
                     families.push(Family::of(language));
-                    check_features(report, &executor, language).await;
+                    check_features(report, &judge, language).await;
                 }
             }
             Ok(TrialResult::Failed(reason)) => {
@@ -86,16 +86,16 @@ pub(super) async fn check(report: &mut Report, config: &Config) -> anyhow::Resul
             "Put it on PATH, and if needed name its directory in QUORUN_NATIVE_READ.",
         );
     }
-    executor.shutdown().await;
+    judge.shutdown().await;
     Ok(())
 }
 
 /// Runs the trial of each feature of a language.
-async fn check_features(report: &mut Report, executor: &Judge, language: &Language) {
+async fn check_features(report: &mut Report, judge: &Judge, language: &Language) {
     let name = &language.name;
     let mut present = Vec::new();
     for feature in Feature::all_of(language) {
-        let problem = match executor.try_feature(language, feature).await {
+        let problem = match judge.try_feature(language, feature).await {
             Ok(Some(TrialResult::Passed)) => {
                 present.push(feature.name());
                 continue;

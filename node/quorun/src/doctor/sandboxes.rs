@@ -4,25 +4,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
-use quorun_cli::local::TempFolder;
+use quorun_cli::local::TempDirectory;
 use quorun_engine::languages::images::base;
 use quorun_judge::{JobStreams, Judge, Task, Work};
 use quorun_model::job::{JobId, JobResult, JobSpec, Verdict};
 use quorun_model::{Language, SourceFile};
 use quorun_sandbox::{
-    ContainerEngine, Health, JobFiles, Labels, Location, Options, StoreFolder, own_images,
+    ContainerEngine, Health, JobFiles, Labels, Location, Options, StoreDirectory, own_images,
 };
 use tokio_util::sync::CancellationToken;
 
-use super::machine::free_mib;
+use super::host::free_mib;
 use super::report::Report;
 use crate::config::Config;
 
-/// Memory that the kernel reports on a machine with 2 GiB.
+/// Memory that the kernel reports on a host with 2 GiB.
 const LEAST_MEMORY_MIB: u64 = 1800;
 /// Space for the standard image and one session of the default size.
 const LEAST_DISK_MIB: u64 = 8 << 10;
-/// Time limit of a trial program. A busy machine must not look broken.
+/// Time limit of a trial program. A busy host must not look broken.
 const TRIAL_MS: u64 = 60_000;
 /// File of the standard image with a line for each part that its build could not download.
 const MISSING_PARTS: &str = "/usr/local/lib/quorun/missing";
@@ -60,14 +60,14 @@ pub(super) async fn engine(report: &mut Report) -> bool {
             report.ok("memory", &found);
         }
     }
-    let folder = engine.folder.map(|folder| match folder {
-        StoreFolder::Engine(path) => path,
-        StoreFolder::Containerd => containerd_root(Path::new("/etc/containerd/config.toml")),
+    let directory = engine.directory.map(|directory| match directory {
+        StoreDirectory::Engine(path) => path,
+        StoreDirectory::Containerd => containerd_root(Path::new("/etc/containerd/config.toml")),
     });
-    if let Some(folder) = &folder
-        && let Some(free) = free_mib(folder)
+    if let Some(directory) = &directory
+        && let Some(free) = free_mib(directory)
     {
-        let found = format!("{free} MiB are free for {}", folder.display());
+        let found = format!("{free} MiB are free for {}", directory.display());
         if free < LEAST_DISK_MIB {
             report.warning("disk", &found, "Images and sessions may not fit. Free 8 GiB; docker system df shows what uses the space.");
         } else {
@@ -77,7 +77,7 @@ pub(super) async fn engine(report: &mut Report) -> bool {
     engine.support.is_ok()
 }
 
-/// Returns the data folder of a containerd with this configuration file.
+/// Returns the data directory of a containerd with this configuration file.
 fn containerd_root(file: &Path) -> PathBuf {
     let configured = || {
         let config: toml::Table = toml::from_str(&std::fs::read_to_string(file).ok()?).ok()?;
@@ -88,7 +88,7 @@ fn containerd_root(file: &Path) -> PathBuf {
 
 /// Runs a program in each image of the node's languages.
 pub(super) async fn programs(report: &mut Report, config: &Config) -> anyhow::Result<()> {
-    let folder = TempFolder::new("doctor")?;
+    let directory = TempDirectory::new("doctor")?;
     // With the labels of a running node, the executor would remove that node's sandboxes.
     let labels = Labels {
         cluster: uuid::Uuid::now_v7().to_string(),
@@ -99,13 +99,13 @@ pub(super) async fn programs(report: &mut Report, config: &Config) -> anyhow::Re
         config.settings.executor,
         1,
         labels,
-        folder.path().to_owned(),
+        directory.path().to_owned(),
     );
     options.runtime.clone_from(&config.settings.runtime);
     options.cores = config.settings.cores.clone().unwrap_or_default().0;
     options.templates = false;
-    let (executor, upkeep) = quorun_judge::start(options)?;
-    let mut health = executor.health();
+    let (judge, upkeep) = quorun_judge::start(options)?;
+    let mut health = judge.health();
     tokio::spawn(upkeep);
     health.changed().await?;
     let health = health.borrow().clone();
@@ -124,18 +124,18 @@ pub(super) async fn programs(report: &mut Report, config: &Config) -> anyhow::Re
         let mut seen = BTreeSet::new();
         for language in &config.languages {
             if seen.insert(&language.image) {
-                image(report, &executor, language).await;
+                image(report, &judge, language).await;
             }
         }
     }
-    executor.shutdown().await;
+    judge.shutdown().await;
     Ok(())
 }
 
 /// Reports where the image of a language is. Returns the image in which its programs run now.
-async fn locate(report: &mut Report, executor: &Judge, language: &Language) -> Option<String> {
+async fn locate(report: &mut Report, judge: &Judge, language: &Language) -> Option<String> {
     let image = &language.image;
-    let absence = match executor.locate(language).await {
+    let absence = match judge.locate(language).await {
         Location::Here { name, .. } => {
             if name == *image {
                 report.ok("image", image);
@@ -176,7 +176,7 @@ async fn locate(report: &mut Report, executor: &Judge, language: &Language) -> O
 }
 
 /// Reports the parts that the build of a standard image has left out.
-async fn parts(report: &mut Report, executor: &Judge, language: &Language) {
+async fn parts(report: &mut Report, judge: &Judge, language: &Language) {
     let script = format!("test ! -e {MISSING_PARTS} || cat {MISSING_PARTS}");
     let reader = Language {
         compile: None,
@@ -186,7 +186,7 @@ async fn parts(report: &mut Report, executor: &Judge, language: &Language) {
         ..language.clone()
     };
     // If no program runs in the image, its example says why.
-    let Ok(result) = Box::pin(run(executor, &reader)).await else {
+    let Ok(result) = Box::pin(run(judge, &reader)).await else {
         return;
     };
     for part in String::from_utf8_lossy(&result.output.stdout).lines() {
@@ -195,8 +195,8 @@ async fn parts(report: &mut Report, executor: &Judge, language: &Language) {
     }
 }
 
-async fn image(report: &mut Report, executor: &Judge, language: &Language) {
-    let Some(image) = locate(report, executor, language).await else {
+async fn image(report: &mut Report, judge: &Judge, language: &Language) {
+    let Some(image) = locate(report, judge, language).await else {
         return;
     };
     let language = &Language {
@@ -205,9 +205,9 @@ async fn image(report: &mut Report, executor: &Judge, language: &Language) {
     };
     let Language { image, name, .. } = language;
     if own_images::base_of(image).is_some() {
-        parts(report, executor, language).await;
+        parts(report, judge, language).await;
     }
-    match Box::pin(run_example(executor, language)).await {
+    match Box::pin(run_example(judge, language)).await {
         Ok(()) => report.ok("sandbox", &format!("a program in {name} has run")),
         Err(error) => report.problem(
             "sandbox",
@@ -219,7 +219,7 @@ async fn image(report: &mut Report, executor: &Judge, language: &Language) {
     }
 }
 
-async fn run(executor: &Judge, language: &Language) -> anyhow::Result<JobResult> {
+async fn run(judge: &Judge, language: &Language) -> anyhow::Result<JobResult> {
     let mut limits = language.limits;
     (limits.cpu_ms, limits.wall_ms) = (TRIAL_MS, TRIAL_MS);
     let task = Task {
@@ -245,12 +245,12 @@ async fn run(executor: &Judge, language: &Language) -> anyhow::Result<JobResult>
         files: JobFiles::default(),
         network: None,
     };
-    let run = executor.execute(task, JobStreams::default(), CancellationToken::new());
+    let run = judge.execute(task, JobStreams::default(), CancellationToken::new());
     Ok(run.await?)
 }
 
-async fn run_example(executor: &Judge, language: &Language) -> anyhow::Result<()> {
-    let outcome = run(executor, language).await?.outcome;
+async fn run_example(judge: &Judge, language: &Language) -> anyhow::Result<()> {
+    let outcome = run(judge, language).await?.outcome;
     // A language without an example gets an empty source, which need not compile.
     let is_expected = language.example.is_empty() && outcome.verdict == Verdict::CompileError;
     ensure!(

@@ -1,4 +1,4 @@
-//! Finds the settings of a machine that make the times of programs vary.
+//! Finds the settings of a host that make the times of programs vary.
 
 use std::path::Path;
 
@@ -31,7 +31,7 @@ const SWITCHES: [(&str, &str, &str, &str); 4] = [
     (
         "proc/sys/kernel/randomize_va_space",
         "2",
-        "Random addresses change what fits into the caches. They also protect the machine against attacks.",
+        "Random addresses change what fits into the caches. They also protect the host against attacks.",
         "0",
     ),
 ];
@@ -50,7 +50,7 @@ pub(super) fn causes(root: &Path, pinned: Option<&Cores>) -> anyhow::Result<Vec<
         list("online").with_context(|| format!("/{CPU}/online does not list the cores"))?;
     let cores = pinned.map_or(&online, |pinned| &pinned.0);
     if let Some(core) = cores.iter().find(|core| !online.contains(core)) {
-        bail!("--cores: this machine has no core {core}");
+        bail!("--cores: this host has no core {core}");
     }
     let mut found = Vec::new();
     let mut check = |applies, cause: &str, remedy: &str| {
@@ -108,7 +108,7 @@ pub(super) fn causes(root: &Path, pinned: Option<&Cores>) -> anyhow::Result<Vec<
     check(
         has("proc/cpuinfo", "hypervisor"),
         "This is a virtual machine: other guests share its caches, and the settings of its host cannot be seen.",
-        "Judge on a machine of your own, or rent dedicated cores.",
+        "Judge on a host of your own, or rent dedicated cores.",
     );
     Ok(found)
 }

@@ -36,7 +36,7 @@ pub fn state(
         metrics: services.metrics.clone(),
         admission: admission.clone(),
         consensus: base.consensus.clone(),
-        executor: base.executor.clone(),
+        judge: base.judge.clone(),
         files: services.files.clone(),
         membership: services.membership.clone(),
         scrub: services.scrub.clone(),

@@ -1,4 +1,4 @@
-//! Lower half of a node: the executor, the consensus, and the service on the peer port.
+//! Lower half of a node: the judge, the consensus, and the service on the peer port.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::TcpListener;
@@ -37,11 +37,11 @@ pub type Notices = mpsc::UnboundedReceiver<LedgerChange>;
 
 /// Parts that the engine's services are built on.
 pub struct Base {
-    /// Number of this process among those that have used the data folder.
+    /// Number of this process among those that have used the data directory.
     pub incarnation: u64,
     /// Random identifier of this process.
     pub process: String,
-    pub executor: Judge,
+    pub judge: Judge,
     pub consensus: Handle,
     pub store: FileStore,
     pub disk: DiskSpace,
@@ -64,7 +64,7 @@ pub struct PeerState {
 }
 
 impl Base {
-    /// Starts the executor and the consensus.
+    /// Starts the judge and the consensus.
     pub async fn start(
         config: &Config,
         incarnation: u64,
@@ -78,19 +78,19 @@ impl Base {
             upstreams: upstreams(config, stop).await?,
             ..consensus_options(config)
         };
-        let executor = start_executor(config, incarnation, tasks)?;
+        let judge = start_judge(config, incarnation, tasks)?;
         let free_mb_file = settings.free_mb_file.as_deref();
         let (guard, disk) =
             disk_space::Guard::new(&settings.data, settings.min_free_mb, free_mb_file);
         tasks.spawn(guard.run());
         let store = FileStore::open(&settings.data.join("files"), settings.min_free_mb << 20)
-            .context("open the folder of stored files")?;
+            .context("open the directory of stored files")?;
 
         let process = uuid::Uuid::now_v7().to_string();
         let peers = PeerState::new(config.node_timeout());
         let routes = {
             let (id, process, peers) = (config.id, process.clone(), peers.clone());
-            let compiled = executor.compilations().clone();
+            let compiled = judge.compilations().clone();
             move |consensus: &Handle| {
                 let shared =
                     compilations::share(id, compiled, consensus.clone(), peers.liveness.clone());
@@ -113,7 +113,7 @@ impl Base {
         let base = Self {
             incarnation,
             process,
-            executor,
+            judge,
             consensus,
             store,
             disk,
@@ -153,7 +153,7 @@ impl PeerState {
     }
 }
 
-/// Asks the cluster for its members, if this is an executor node.
+/// Asks the cluster for its members, if this is a worker node.
 async fn upstreams(
     config: &Config,
     stop: &CancellationToken,
@@ -214,14 +214,14 @@ fn known_members(config: &Config) -> BTreeMap<NodeId, Member> {
     BTreeMap::from([(config.id, own)])
 }
 
-fn start_executor(config: &Config, incarnation: u64, tasks: &mut Tasks) -> anyhow::Result<Judge> {
+fn start_judge(config: &Config, incarnation: u64, tasks: &mut Tasks) -> anyhow::Result<Judge> {
     let labels = Labels {
         cluster: config.cluster.to_string(),
         node: config.id,
         incarnation,
     };
-    let options = config.executor_options(labels);
-    let (executor, upkeep) = quorun_judge::start(options).context("start the executor")?;
+    let options = config.sandbox_options(labels);
+    let (judge, upkeep) = quorun_judge::start(options).context("start the executor")?;
     tasks.spawn(upkeep);
-    Ok(executor)
+    Ok(judge)
 }

@@ -107,14 +107,14 @@ fn is_cheap(counts: Counts) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn plain_job_stays_cheap() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let port = quorun_tests::ports::free(2, &[]);
     let http = SocketAddr::from(([127, 0, 0, 1], port));
     let settings = Settings {
         id: Some(1),
         peers: Some(format!("1=127.0.0.1:{}", port + 1)),
         http,
-        data: folder.path().to_owned(),
+        data: directory.path().to_owned(),
         executor: Executor::Noop,
         ..Settings::default()
     };

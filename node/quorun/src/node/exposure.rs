@@ -1,7 +1,7 @@
 //! Refusals of a start that would open the cluster by accident.
 //!
 //! The ledger tells whether a cluster has had tokens, but only a running node can read it. So the data
-//! folder has a note of that too, by which a check finds the mistake before a node is stopped.
+//! directory has a note of that too, by which a check finds the mistake before a node is stopped.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use quorun_http::access::config::is_loopback;
 
 use crate::config::Config;
 
-/// Name of the note in the data folder.
+/// Name of the note in the data directory.
 const NOTE: &str = "had-tokens";
 const LACKS_TOKENS: &str = "this cluster has had tokens, and without them every client of this node could read and change the data of all owners; start it with --tokens FILE (QUORUN_TOKENS), or pass --open (QUORUN_OPEN=true) to accept that";
 
@@ -26,7 +26,7 @@ pub fn check(config: &Config) -> anyhow::Result<()> {
     let peers = &config.peer_access;
     ensure!(
         is_loopback(config.peer.ip()) || !peers.secrets.is_empty() || peers.tls.is_some(),
-        "the peer port {} can be reached from other machines, and anybody there could read and change the cluster; give all nodes the same --cluster-secret-file FILE (openssl rand -hex 32), and add --cluster-secret-optional while other nodes still run without it",
+        "the peer port {} can be reached from other hosts, and anybody there could read and change the cluster; give all nodes the same --cluster-secret-file FILE (openssl rand -hex 32), and add --cluster-secret-optional while other nodes still run without it",
         config.peer
     );
     if needs_guard(config) && config.settings.data.join(NOTE).exists() {
@@ -35,7 +35,7 @@ pub fn check(config: &Config) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Notes in a data folder that its cluster has had tokens.
+/// Notes in a data directory that its cluster has had tokens.
 pub fn note_tokens(data: &Path) -> anyhow::Result<()> {
     let path = data.join(NOTE);
     if path.exists() {

@@ -1,4 +1,4 @@
-//! Checks of the settings against this machine, with which every start and `serve --check` begin.
+//! Checks of the settings against this host, with which every start and `serve --check` begin.
 //!
 //! They change nothing, and pass while the node runs.
 
@@ -17,8 +17,8 @@ use crate::config::Config;
 use crate::config::access::secret_to_create;
 use crate::identity;
 
-/// Folders that a node writes within its data folder.
-const FOLDERS: [&str; 4] = ["log", "ledger", "files", "artefacts"];
+/// Directories that a node writes within its data directory.
+const DIRECTORIES: [&str; 4] = ["log", "ledger", "files", "artefacts"];
 /// Maximum length of a file's name on Linux, in bytes.
 const MAX_NAME: usize = 255;
 
@@ -26,9 +26,9 @@ const MAX_NAME: usize = 255;
 pub fn check(config: &Config) -> anyhow::Result<()> {
     let settings = &config.settings;
     super::exposure::check(config).map_err(|error| usage(&error))?;
-    data_folder(&settings.data)?;
+    data_directory(&settings.data)?;
     if let Some(file) = secret_to_create(settings) {
-        may_write_folder(file)
+        may_write_directory(file)
             .with_context(|| format!("--cluster-secret-create: {}", file.display()))?;
     }
     if let Some(file) = &settings.audit_log {
@@ -52,11 +52,11 @@ pub fn check(config: &Config) -> anyhow::Result<()> {
     );
 
     let driver = quorun_sandbox::driver(settings.executor);
-    (driver.examine)(&config.executor_options(Labels::default()))
+    (driver.examine)(&config.sandbox_options(Labels::default()))
         .map_err(anyhow::Error::msg)
         .with_context(|| format!("--executor {}", settings.executor.name()))?;
     // A member that has its place no longer uses --join.
-    if settings.executor_only || identity::of_folder(&settings.data)?.is_none() {
+    if settings.executor_only || identity::of_directory(&settings.data)?.is_none() {
         for url in &config.join.urls {
             config.join.client(url).context("--join")?;
         }
@@ -64,61 +64,65 @@ pub fn check(config: &Config) -> anyhow::Result<()> {
     Ok(consensus_options(config).check()?)
 }
 
-fn data_folder(data: &Path) -> anyhow::Result<()> {
-    let refusal =
-        |path: &Path| format!("the data folder (--data): cannot write {}", path.display());
-    may_write_folder(data).with_context(|| refusal(data))?;
-    for folder in FOLDERS.map(|name| data.join(name)) {
-        may_write_folder(&folder).with_context(|| refusal(&folder))?;
+fn data_directory(data: &Path) -> anyhow::Result<()> {
+    let refusal = |path: &Path| {
+        format!(
+            "the data directory (--data): cannot write {}",
+            path.display()
+        )
+    };
+    may_write_directory(data).with_context(|| refusal(data))?;
+    for directory in DIRECTORIES.map(|name| data.join(name)) {
+        may_write_directory(&directory).with_context(|| refusal(&directory))?;
     }
     let lock = data.join(identity::LOCK);
     may_write_file(&lock, data).with_context(|| refusal(&lock))
 }
 
-/// Returns whether a path is that of one of the node's own folders.
+/// Returns whether a path is that of one of the node's own directories.
 fn is_reserved(path: &Path, data: &Path) -> io::Result<bool> {
     let path = std::path::absolute(path)?;
     let data = std::path::absolute(data)?;
-    Ok(FOLDERS.iter().any(|name| path == data.join(name)))
+    Ok(DIRECTORIES.iter().any(|name| path == data.join(name)))
 }
 
-/// Checks a folder, or else the one in which it would be created.
-fn may_write_folder(folder: &Path) -> io::Result<()> {
-    let folder = std::path::absolute(folder)?;
-    if folder.iter().any(|name| name.len() > MAX_NAME) {
+/// Checks a directory, or else the one in which it would be created.
+fn may_write_directory(directory: &Path) -> io::Result<()> {
+    let directory = std::path::absolute(directory)?;
+    if directory.iter().any(|name| name.len() > MAX_NAME) {
         return Err(io::ErrorKind::InvalidFilename.into());
     }
-    let existing = folder
+    let existing = directory
         .ancestors()
         .find(|path| path.symlink_metadata().is_ok());
-    let existing = existing.unwrap_or(&folder);
+    let existing = existing.unwrap_or(&directory);
     if !existing.metadata()?.is_dir() {
         return Err(io::ErrorKind::NotADirectory.into());
     }
     Ok(access(existing, Access::WRITE_OK | Access::EXEC_OK)?)
 }
 
-/// Checks a file that the node opens or creates after it has created the folder `data`.
+/// Checks a file that the node opens or creates after it has created the directory `data`.
 fn may_write_file(file: &Path, data: &Path) -> io::Result<()> {
     let file = std::path::absolute(file)?;
     let data = std::path::absolute(data)?;
-    let names_folder = file.as_os_str().as_encoded_bytes().ends_with(b"/");
-    if names_folder || file.is_dir() || data.starts_with(&file) {
+    let names_directory = file.as_os_str().as_encoded_bytes().ends_with(b"/");
+    if names_directory || file.is_dir() || data.starts_with(&file) {
         return Err(io::ErrorKind::IsADirectory.into());
     }
     if file.try_exists()? {
         return Ok(access(&file, Access::WRITE_OK)?);
     }
 
-    let folder = file.parent().unwrap_or(&file);
+    let directory = file.parent().unwrap_or(&file);
     // The node would create the link's target. A circle of links has failed above.
     if let Ok(target) = file.read_link() {
-        return may_write_file(&folder.join(target), &data);
+        return may_write_file(&directory.join(target), &data);
     }
-    if !data.starts_with(folder) {
-        folder.metadata()?;
+    if !data.starts_with(directory) {
+        directory.metadata()?;
     }
-    may_write_folder(folder)
+    may_write_directory(directory)
 }
 
 fn may_listen(address: SocketAddr) -> io::Result<()> {
@@ -149,8 +153,8 @@ mod tests {
 
     #[test]
     fn paths_that_cannot_be_created_are_refused() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = |name: &str| folder.path().join(name);
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name: &str| directory.path().join(name);
         let data = path("data");
         for (link, target) in [("good", "new"), ("bad", "none/new"), ("circle", "circle")] {
             std::os::unix::fs::symlink(target, path(link)).unwrap();
@@ -164,6 +168,6 @@ mod tests {
             assert!(may_write_file(&path(name), &data).is_err(), "{name}");
         }
         assert!(is_reserved(&path("data/log"), &data).unwrap());
-        assert!(may_write_folder(&data.join("n".repeat(MAX_NAME + 1))).is_err());
+        assert!(may_write_directory(&data.join("n".repeat(MAX_NAME + 1))).is_err());
     }
 }

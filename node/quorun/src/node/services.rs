@@ -11,7 +11,7 @@ use quorun_engine::cluster::scheduler::Scheduler;
 use quorun_engine::cluster::settings::{ClusterSettings, Effective};
 use quorun_engine::dispatch::Dispatcher;
 use quorun_engine::files::{Files, StorageWatch};
-use quorun_engine::job_executor::ExecutorWithFiles;
+use quorun_engine::job_runner::JudgeWithFiles;
 use quorun_engine::jobs::throughput::Throughput;
 use quorun_engine::jobs::{self, Jobs};
 use quorun_engine::languages::images::ImageManager;
@@ -80,7 +80,7 @@ impl Services {
         let (history, sampling) = History::new(consensus.clone());
         tasks.spawn(sampling);
 
-        let (executor, host) = job_executor(
+        let (judge, host) = job_runner(
             config,
             base,
             &files,
@@ -94,7 +94,7 @@ impl Services {
             node: config.id,
             incarnation: base.incarnation,
             consensus: consensus.clone(),
-            executor: Box::new(executor),
+            judge: Box::new(judge),
             outputs: peers.outputs.clone(),
             inputs: peers.inputs.clone(),
             membership: membership.clone(),
@@ -148,7 +148,7 @@ impl Services {
             submissions,
             callback_due: Arc::default(),
         };
-        if !consensus.is_executor() {
+        if !consensus.is_worker_node() {
             services.start_leader_tasks(config, base, tasks)?;
         }
         tasks.spawn(services.dispatcher(base).run(notices));
@@ -254,13 +254,13 @@ async fn start_languages(
     tasks: &mut Tasks,
 ) -> anyhow::Result<(LanguageRegistry, ImageManager)> {
     let registry = LanguageRegistry::new(config.languages.clone())
-        .with_capabilities(base.executor.capabilities())
+        .with_capabilities(base.judge.capabilities())
         .with_extra(config.extra_languages.clone());
     read_at_start(&base.consensus, || registry.changed(&base.consensus)).await?;
     let images = ImageManager::new(
         config.id,
         base.consensus.clone(),
-        base.executor.clone(),
+        base.judge.clone(),
         registry.clone(),
         config.pulls,
     );
@@ -281,7 +281,7 @@ fn catalogue(
         consensus: base.consensus.clone(),
         registry: registry.clone(),
         images: images.clone(),
-        executor: base.executor.clone(),
+        judge: base.judge.clone(),
         pulls: config.pulls.of_ledger,
         ceilings: config.ceilings.limits,
         closing: closing.clone(),
@@ -305,7 +305,7 @@ fn membership(config: &Config, base: &Base, files: &Files, images: &ImageManager
         options,
         base.incarnation,
         base.consensus.clone(),
-        base.executor.clone(),
+        base.judge.clone(),
         base.peers.liveness.clone(),
         base.disk.clone(),
         images.runnable(),
@@ -325,8 +325,8 @@ fn default_settings(config: &Config) -> Effective {
     }
 }
 
-/// Returns the executor with access to stored files, problems and the network, and its host of sessions.
-fn job_executor(
+/// Returns the judge with access to stored files, problems and the network, and its host of sessions.
+fn job_runner(
     config: &Config,
     base: &Base,
     files: &Files,
@@ -334,7 +334,7 @@ fn job_executor(
     membership: &Membership,
     metrics: &Metrics,
     tasks: &mut Tasks,
-) -> (ExecutorWithFiles, Host) {
+) -> (JudgeWithFiles, Host) {
     let storage = StorageWatch::new(files.clone());
     tasks.spawn(storage.clone().run());
     let (proxy, settings) = (
@@ -346,27 +346,27 @@ fn job_executor(
         consensus: base.consensus.clone(),
         membership: membership.clone(),
         metrics: metrics.clone(),
-        supply: base.executor.containers().clone(),
+        supply: base.judge.containers().clone(),
         files: files.clone(),
         storage: storage.clone(),
         proxy: proxy.clone(),
         inputs: base.peers.inputs.clone(),
-        max_machines: settings.live_sessions.unwrap_or(usize::MAX),
+        max_containers: settings.live_sessions.unwrap_or(usize::MAX),
         memory_bytes: sessions::total_memory_mb(settings) << 20,
         own_memory_bytes: sessions::own_memory_mb(settings) << 20,
-        processors: sessions::machine_processors(),
+        processors: sessions::host_processors(),
         disk_mb: sessions::usual_disk_mb(settings),
         allows_root: settings.session_root != crate::settings::SessionRoot::None,
         may_pull: config.pulls.of_ledger,
     });
     tasks.spawn(host.clone().run());
-    let executor = ExecutorWithFiles {
-        executor: base.executor.clone(),
+    let judge = JudgeWithFiles {
+        judge: base.judge.clone(),
         files: files.clone(),
         storage,
         problems: problems.clone(),
         proxy,
         host: Arc::new(host.clone()),
     };
-    (executor, host)
+    (judge, host)
 }

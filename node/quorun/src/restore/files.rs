@@ -1,5 +1,5 @@
 //! Stored files of a restored node. They come from the backup, where they follow the ledger, or from
-//! the data folder of the stopped node.
+//! the data directory of the stopped node.
 
 use std::io::{self, Cursor, Read};
 use std::path::{Path, PathBuf};
@@ -20,8 +20,8 @@ const PIECE: usize = 256 << 10;
 pub enum FileSource {
     /// A backup that has been read up to the end of the ledger.
     Backup(Arc<Mutex<Parts>>),
-    /// The folder with the files of a stopped node.
-    Folder(PathBuf),
+    /// The directory with the files of a stopped node.
+    Directory(PathBuf),
     /// A backup without files.
     None,
 }
@@ -126,11 +126,11 @@ pub fn open(mut backup: Box<dyn Read + Send>) -> io::Result<(Box<dyn Read + Send
     Ok((Box::new(ledger), FileSource::Backup(parts)))
 }
 
-/// Restores the files into `folder`, and returns how many of `named` are there. Warns of the others.
+/// Restores the files into `directory`, and returns how many of `named` are there. Warns of the others.
 /// A salvage leaves out the damaged files of a backup.
 pub async fn restore(
     source: FileSource,
-    folder: &Path,
+    directory: &Path,
     named: &[FileHash],
     is_salvage: bool,
 ) -> io::Result<usize> {
@@ -138,16 +138,16 @@ pub async fn restore(
     let store = match source {
         FileSource::Backup(parts) => {
             storage.clone_from(&lock(&parts).contents.storage);
-            let store = FileStore::open(folder, 0)?;
+            let store = FileStore::open(directory, 0)?;
             tolerate_damage(unpack(parts, &store, is_salvage).await, is_salvage)?;
             store
         }
-        FileSource::Folder(from) => {
-            let to = folder.to_owned();
+        FileSource::Directory(from) => {
+            let to = directory.to_owned();
             blocking(move || quorun_files::link_files(&from, &to)).await??;
-            FileStore::open(folder, 0)?
+            FileStore::open(directory, 0)?
         }
-        FileSource::None => FileStore::open(folder, 0)?,
+        FileSource::None => FileStore::open(directory, 0)?,
     };
     let mut missing = named.iter().filter(|hash| !store.has(**hash));
     if is_salvage && storage.is_empty() {

@@ -128,7 +128,7 @@ pub fn is_cancelled() -> bool {
         .unwrap_or(false)
 }
 
-/// Runs work that reacts to `cancel` only if its machine or its engine responds. Drops it, and returns
+/// Runs work that reacts to `cancel` only if its host or its engine responds. Drops it, and returns
 /// `None`, if it has not ended in the time that a sandbox gets to stop.
 pub async fn until_stop_timeout<T>(
     work: impl Future<Output = T>,
@@ -175,7 +175,7 @@ pub async fn supervise<T>(
 
 async fn cancel_grace(cancel: &CancellationToken) {
     cancel.cancelled().await;
-    // A pause of the whole machine uses up only one of these seconds.
+    // A pause of the whole host uses up only one of these seconds.
     for _ in 0..CANCEL_GRACE_S {
         sleep(Duration::from_secs(1)).await;
     }

@@ -10,7 +10,7 @@ use tokio::io::DuplexStream;
 use tokio::sync::Semaphore;
 
 use crate::backend::{Backend, Declaration};
-use crate::types::{CreateError, Image, MachineKey, Presence, SandboxHandle, SandboxKey};
+use crate::types::{ContainerKey, CreateError, Image, Presence, SandboxHandle, SandboxKey};
 use crate::warden_client::Link;
 
 /// The engine. Clones share their state, so a test can inspect the engine that the pool uses.
@@ -103,7 +103,7 @@ impl Backend for Fake {
     async fn create(
         &self,
         key: &SandboxKey,
-        _: Option<MachineKey>,
+        _: Option<ContainerKey>,
     ) -> Result<SandboxHandle, CreateError> {
         if let Ok(permit) = self.state.permits.acquire().await {
             permit.forget();

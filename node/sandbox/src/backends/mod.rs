@@ -14,7 +14,7 @@ pub mod simulation;
 
 use quorun_model::{Capability, Executor};
 
-pub use self::docker::{ContainerEngine, StoreFolder};
+pub use self::docker::{ContainerEngine, StoreDirectory};
 use crate::backend::{Backend, Driver, StartError, Tools, Variant};
 use crate::options::Options;
 

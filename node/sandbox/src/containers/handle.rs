@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorun_warden::protocol::channels::{Channel, Connection};
-use quorun_warden::protocol::machine::ImageFolder;
+use quorun_warden::protocol::container::ImageDirectory;
 use tokio::sync::mpsc;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -15,15 +15,15 @@ use crate::attempt::deadline::Step;
 use crate::backend::Backend;
 use crate::health::Unavailable;
 use crate::pool::Pool;
-use crate::types::MachineSize;
+use crate::types::ContainerSize;
 
 /// Maximum time for a checkpoint or a restore.
 pub const DISK_TIMEOUT: Duration = Duration::from_mins(15);
 /// Time in which the warden must answer other calls.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Folders of an image, by their paths.
-pub type Listing = HashMap<Vec<u8>, ImageFolder>;
+/// Directories of an image, by their paths.
+pub type Listing = HashMap<Vec<u8>, ImageDirectory>;
 
 /// A container whose warden is ready. Dropping it removes the container.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ pub struct ContainerHandle {
     /// The engine's ID of its image.
     pub image: String,
     /// Its current limits.
-    pub size: tokio::sync::Mutex<MachineSize>,
+    pub size: tokio::sync::Mutex<ContainerSize>,
     /// Memory with which it was made, in KiB.
     pub first_memory_kb: u64,
     pub(super) pool: Pool,
@@ -41,7 +41,7 @@ pub struct ContainerHandle {
     pub connection: Connection,
     /// Requests of its warden, until somebody takes them to answer them.
     pub upcalls: Option<mpsc::UnboundedReceiver<Channel>>,
-    /// Folders of its image.
+    /// Directories of its image.
     pub listing: Arc<Listing>,
     /// Cancelled when it has ended. Cancelling it removes the container.
     pub end: CancellationToken,
@@ -67,13 +67,13 @@ pub async fn within<T>(
     let _step = Step::begin(limit);
     let late = |_| {
         io::Error::other(format!(
-            "the session's machine has not answered within {limit:?}"
+            "the session's container has not answered within {limit:?}"
         ))
     };
     tokio::time::timeout(limit, call).await.map_err(late)?
 }
 
-/// Returns the cause of a machine's error. A shutdown ends all machines, which their calls notice only
+/// Returns the cause of a container's error. A shutdown ends all containers, which their calls notice only
 /// as a lost connection.
 pub fn cause(error: io::Error, closing: &CancellationToken) -> io::Error {
     match closing.is_cancelled() {

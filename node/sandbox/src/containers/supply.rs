@@ -1,4 +1,4 @@
-//! Unused machines. Starting a container takes half a second, so a few of the kinds that sessions
+//! Unused containers. Starting one takes half a second, so a few of the kinds that sessions
 //! have asked for wait. Further ones stand by for the sessions of a node that dies.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
@@ -11,7 +11,7 @@ use quorun_model::checkpoint::Checkpoint;
 use quorun_model::{Capabilities, FileHash, Limits};
 use quorun_opaque::OpaqueArc;
 use quorun_warden::protocol::channels::{Connection, Side};
-use quorun_warden::protocol::machine::{Call, ImageFolder};
+use quorun_warden::protocol::container::{Call, ImageDirectory};
 use tokio::sync::{OnceCell, Semaphore};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -26,23 +26,23 @@ use crate::image_store::{Build, ImageStore};
 use crate::options::Options;
 use crate::own_images;
 use crate::pool::Pool;
-use crate::types::{MachineKey, MachineSize, SandboxKey};
+use crate::types::{ContainerKey, ContainerSize, SandboxKey};
 
-/// Maximum number of machines that wait, and the time for which each does.
+/// Maximum number of containers that wait, and the time for which each does.
 const SPARES: usize = 4;
 const SPARE_FOR: Duration = Duration::from_mins(10);
 /// Maximum number of further ones that stand by, and the time for which each does after it was last
 /// wanted. The sessions of a dead node come when the ledger no longer counts them.
 const STANDBY: usize = 16;
 const STANDBY_FOR: Duration = Duration::from_mins(1);
-/// Time after the start of a machine in which none is made to stand by, because more may follow.
+/// Time after the start of a container in which none is made to stand by, because more may follow.
 const QUIET_FOR: Duration = Duration::from_secs(1);
-/// Number of images whose listings are kept beyond their machines.
+/// Number of images whose listings are kept beyond their containers.
 const LISTINGS: usize = 8;
 /// Maximum size of a listing, in bytes.
 const MAX_LISTING: usize = 256 << 20;
-/// Size of a machine that only lists its image.
-const LISTER: MachineSize = MachineSize {
+/// Size of a container that only lists its image.
+const LISTER: ContainerSize = ContainerSize {
     memory_kb: 256 << 10,
     processes: 16,
     millicpus: 1000,
@@ -50,7 +50,7 @@ const LISTER: MachineSize = MachineSize {
 /// Memory for the output of all runs beyond their `output_kb`, in bytes.
 const OUTPUT_BYTES: usize = 512 << 20;
 
-/// Description of the machine that a session needs.
+/// Description of the container that a session needs.
 #[derive(Debug)]
 pub struct ContainerSpec {
     /// Name of its image. The build that the checkpoint names takes its place if the node has that.
@@ -69,11 +69,11 @@ pub struct ContainerSpec {
     pub allows_set_id: bool,
     /// True if it lacks Quorun's `sudo`.
     pub has_image_permissions: bool,
-    /// True if its session is new, and begins without the account `user` and its folders.
+    /// True if its session is new, and begins without the account `user` and its directories.
     pub begins_plain: bool,
     /// State to begin with.
     pub checkpoint: Checkpoint,
-    /// True if further machines are likely to begin with it, as with that of an environment or a fork.
+    /// True if further containers are likely to begin with it, as with that of an environment or a fork.
     pub is_starting_point: bool,
     /// Stored files of its session's environment.
     pub environment_files: BTreeSet<FileHash>,
@@ -86,7 +86,7 @@ pub struct ContainerSpec {
 }
 
 impl ContainerSpec {
-    /// Returns the ID by which the machine's checkpoints name this build.
+    /// Returns the ID by which the container's checkpoints name this build.
     fn reference_to<'a>(&'a self, build: &'a Build) -> &'a str {
         if build.is(&self.checkpoint.image) {
             &self.checkpoint.image
@@ -103,8 +103,8 @@ pub struct Provided {
     pub handle: ContainerHandle,
     /// ID by which its checkpoints name its image.
     pub image_reference: String,
-    /// The session's own folders that are part of its layer, if there are any.
-    pub layered_folders: Option<String>,
+    /// The session's own directories that are part of its layer, if there are any.
+    pub layered_directories: Option<String>,
     /// The node's memory for output beyond `output_kb`, with a permit for each byte.
     pub output_room: Arc<Semaphore>,
 }
@@ -120,7 +120,7 @@ pub struct CacheSizes {
     pub layer_bytes: u64,
 }
 
-/// Source of a node's machines. Cheap to clone.
+/// Source of a node's containers. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct ContainerSupply(OpaqueArc<Inner>);
 
@@ -131,11 +131,11 @@ struct Inner {
     images: ImageCache,
     layers: Layers,
     allows_hosts: bool,
-    /// Builds that machines have begun with since the last [`ContainerSupply::release_except`]. The
+    /// Builds that containers have begun with since the last [`ContainerSupply::release_except`]. The
     /// ledger may not name them yet.
     recent_builds: tokio::sync::Mutex<BTreeSet<String>>,
     spares: Mutex<VecDeque<Spare>>,
-    /// Machines that have a session, the oldest first.
+    /// Containers that have a session, the oldest first.
     started: Mutex<Vec<Started>>,
     /// Listings by the IDs of their images, the most recently used first.
     listings: Mutex<VecDeque<(String, SharedListing)>>,
@@ -147,12 +147,12 @@ struct Inner {
 
 type SharedListing = Arc<OnceCell<Arc<Listing>>>;
 
-/// Properties in which unused machines differ.
+/// Properties in which unused containers differ.
 #[derive(Clone, Debug)]
 struct Kind {
     image: Build,
     layer: Option<Arc<Layer>>,
-    size: MachineSize,
+    size: ContainerSize,
     allows_set_id: bool,
 }
 
@@ -171,7 +171,7 @@ impl Kind {
     }
 }
 
-/// An unused machine, whose container may still be in the making.
+/// An unused container, which may still be in the making.
 #[derive(Debug)]
 struct Spare {
     kind: Kind,
@@ -187,7 +187,7 @@ impl Spare {
     }
 }
 
-/// A machine that has a session.
+/// A container that has a session.
 #[derive(Debug)]
 struct Started {
     kind: Kind,
@@ -226,7 +226,7 @@ impl ContainerSupply {
         self.0.pool.backend().image_store()
     }
 
-    /// Waits until the engine cannot create machines, and returns the reason.
+    /// Waits until the engine cannot create containers, and returns the reason.
     pub async fn failure(&self) -> Unavailable {
         self.0.health.failure().await
     }
@@ -262,7 +262,7 @@ impl ContainerSupply {
         current
     }
 
-    /// Returns the build for a machine, and keeps it on the engine.
+    /// Returns the build for a container, and keeps it on the engine.
     async fn provide_build(&self, spec: &ContainerSpec) -> Result<Build, String> {
         let Some(store) = self.image_store() else {
             return Ok(Build::default());
@@ -319,10 +319,10 @@ impl ContainerSupply {
         }
     }
 
-    /// Removes the unused machines of the image with this ID.
+    /// Removes the unused containers of the image with this ID.
     pub fn retire(&self, image: &str) {
         self.started()
-            .retain(|machine| !machine.kind.image.is(image));
+            .retain(|container| !container.kind.image.is(image));
         self.spares().retain(|spare| !spare.kind.image.is(image));
     }
 
@@ -340,7 +340,7 @@ impl ContainerSupply {
             let kind = Kind {
                 image: self.provide_build(spec).await.map_err(io::Error::other)?,
                 layer: None,
-                size: MachineSize::of(&spec.limits, spec.millicpus),
+                size: ContainerSize::of(&spec.limits, spec.millicpus),
                 allows_set_id: spec.may_be_root && spec.allows_set_id,
             };
             let Some(layer) = self.provide_layer(spec, &kind).await? else {
@@ -354,21 +354,21 @@ impl ContainerSupply {
             // Forks come in numbers.
             self.stock_spares(&layered, 2);
             let error = match self.start_as(&layered, spec, &restore).await {
-                Ok(machine) => return Ok(machine),
+                Ok(container) => return Ok(container),
                 Err(error) => error,
             };
 
             // If this fails too, the layer is not the cause.
-            let machine = self.start_as(&kind, spec, &restore).await?;
+            let container = self.start_as(&kind, spec, &restore).await?;
             layer.fail(&error);
-            Ok(machine)
+            Ok(container)
         };
         starting
             .await
             .map_err(|error| cause(error, &self.0.closing))
     }
 
-    /// Returns the layer that shortens the restore of a machine, if there is one.
+    /// Returns the layer that shortens the restore of a container, if there is one.
     async fn provide_layer(
         &self,
         spec: &ContainerSpec,
@@ -466,10 +466,10 @@ impl ContainerSupply {
         let ended = container.end.clone();
         let image_reference = spec.reference_to(&kind.image);
         let layer = kind.layer.as_ref();
-        let machine = restore(Provided {
+        let container = restore(Provided {
             handle: container,
             image_reference: image_reference.to_owned(),
-            layered_folders: layer.and_then(|layer| layer.folders_to_report(spec)),
+            layered_directories: layer.and_then(|layer| layer.directories_to_report(spec)),
             output_room: Arc::clone(&self.0.output_room),
         })
         .await?;
@@ -484,7 +484,7 @@ impl ContainerSupply {
             store.hold(&kind.image, image_reference).await;
         }
         self.stock_spares(kind, wanted_spares);
-        Ok(machine)
+        Ok(container)
     }
 
     /// Takes the oldest spare of a kind, and waits for its container. Returns `None` if there is no
@@ -525,7 +525,7 @@ impl ContainerSupply {
         }
     }
 
-    /// Returns whether machines are slow to make, and enough of them are here to show which are
+    /// Returns whether containers are slow to make, and enough of them are here to show which are
     /// common.
     #[must_use]
     pub fn can_stand_by(&self) -> bool {
@@ -533,14 +533,16 @@ impl ContainerSupply {
     }
 
     /// Keeps up to `max_spares` spares for sessions with this much memory in all. They are like the
-    /// machines here, because the ledger spreads sessions evenly. Each call makes at most one.
+    /// containers here, because the ledger spreads sessions evenly. Each call makes at most one.
     pub fn stand_by(&self, memory_mb: u64, max_spares: usize) {
         let started = self.started();
         let is_common = |kind: &&Kind| {
-            let alike = started.iter().filter(|machine| machine.kind.matches(kind));
+            let alike = started
+                .iter()
+                .filter(|container| container.kind.matches(kind));
             alike.count() > 1
         };
-        let newest_first = started.iter().rev().map(|machine| &machine.kind);
+        let newest_first = started.iter().rev().map(|container| &container.kind);
         let common_kinds = newest_first.filter(is_common);
 
         // Each expected session claims a spare of its kind, which then stays longer.
@@ -581,7 +583,7 @@ impl ContainerSupply {
             .started
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        started.retain(|machine| !machine.ended.is_cancelled());
+        started.retain(|container| !container.ended.is_cancelled());
         started
     }
 
@@ -589,7 +591,7 @@ impl ContainerSupply {
         self.0.spares.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the number of machines that have a session.
+    /// Returns the number of containers that have a session.
     pub fn count(&self) -> usize {
         // Each of them holds it.
         Arc::strong_count(&self.0.output_room) - 1
@@ -607,7 +609,7 @@ impl ContainerSupply {
                 self.0.images.trim(store).await;
                 let give_up = |layer: &str| {
                     self.started()
-                        .retain(|machine| machine.kind.source() != layer);
+                        .retain(|container| container.kind.source() != layer);
                     self.spares().retain(|spare| spare.kind.source() != layer);
                     self.0.pool.retire(layer);
                 };
@@ -616,7 +618,7 @@ impl ContainerSupply {
         }
     }
 
-    /// Ends all machines, and waits for the containers that are being made.
+    /// Ends all containers, and waits for those that are being made.
     pub(crate) async fn close(&self) {
         self.0.closing.cancel();
         let _ = tokio::time::timeout(
@@ -640,7 +642,7 @@ impl ContainerSupply {
             .await;
         let _turn = turn.ok_or_else(|| io::Error::other(Unavailable::shutting_down()))?;
 
-        let key = MachineKey {
+        let key = ContainerKey {
             size: kind.size,
             allows_set_id: kind.allows_set_id,
             allows_hosts: inner.allows_hosts,
@@ -737,20 +739,20 @@ fn may_stay_with(build: &Build, image: &str) -> bool {
     !(own_images::is_own(image) && may_be_base)
 }
 
-/// Lists an image. A machine that is in use cannot tell any more which files its programs have
+/// Lists an image. A container that is in use cannot tell any more which files its programs have
 /// removed.
 async fn list_image(unused: &Connection) -> io::Result<Arc<Listing>> {
     let mut channel = unused.open(&Call::ListImage).await?;
     let mut listing = HashMap::new();
     let mut size = 0;
     while size < MAX_LISTING {
-        let folders: Vec<ImageFolder> = channel.receiver.reply().await?;
-        if folders.is_empty() {
+        let directories: Vec<ImageDirectory> = channel.receiver.reply().await?;
+        if directories.is_empty() {
             return Ok(Arc::new(listing));
         }
-        for mut folder in folders {
-            size += folder.path.len() + folder.names.len() + 128;
-            listing.insert(std::mem::take(&mut folder.path), folder);
+        for mut directory in directories {
+            size += directory.path.len() + directory.names.len() + 128;
+            listing.insert(std::mem::take(&mut directory.path), directory);
         }
     }
     Err(io::Error::other("the image has too many files"))

@@ -167,7 +167,7 @@ impl Link {
         )?)
     }
 
-    /// Takes the streams of a machine's warden, which speaks another protocol once it is ready.
+    /// Takes the streams of a container's warden, which speaks another protocol once it is ready.
     pub(crate) fn take_streams(
         &mut self,
     ) -> (

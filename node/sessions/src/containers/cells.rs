@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use quorun_warden::protocol::Stream;
-use quorun_warden::protocol::machine::{Output, ProcessLimits};
+use quorun_warden::protocol::container::{Output, ProcessLimits};
 use quorun_warden::protocol::network::PROXY_VARIABLES;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;

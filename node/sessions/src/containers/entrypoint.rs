@@ -1,7 +1,7 @@
 //! The entrypoint of a session: the one `start` command that was written to run once in a container.
 //!
 //! It is *done* when it has succeeded, or only sleeps, and no other process of it is left. Checkpoints
-//! record that, and later machines leave it out. Otherwise they repeat it, and their notice says so.
+//! record that, and later containers leave it out. Otherwise they repeat it, and their notice says so.
 //!
 //! A daemon does not show who has started it. So each process counts as the entrypoint's, unless its
 //! leader is another process that the node has started. An error thus ends in a named repetition.
@@ -10,10 +10,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorun_model::checkpoint::{Entrypoint, EntrypointStage};
-use quorun_warden::protocol::machine::{Output, Process as Listed};
+use quorun_warden::protocol::container::{Output, Process as Listed};
 use tokio::sync::watch;
 
-use super::machine::Machine;
+use super::container::Container;
 use super::process::Process;
 
 /// Commands that only keep a container alive.
@@ -23,12 +23,12 @@ const WRAPPERS: [&str; 6] = ["sh", "ash", "bash", "dash", "tini", "dumb-init"];
 /// Time in which the warden reports the end of a process that it no longer lists.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// State of the entrypoint in one machine.
+/// State of the entrypoint in one container.
 #[derive(Default)]
 pub(super) struct EntrypointState {
     /// Its record, if the session has an entrypoint.
     pub(super) record: Option<Entrypoint>,
-    /// Its process, while it can still become done in this machine.
+    /// Its process, while it can still become done in this container.
     watched: Option<Watched>,
     /// Other processes that the node has started.
     other_leaders: BTreeSet<i32>,
@@ -57,7 +57,7 @@ impl EntrypointState {
         start.iter().rposition(|command| record.is(command))
     }
 
-    /// Returns whether the entrypoint has to run in this machine, and notes that it does.
+    /// Returns whether the entrypoint has to run in this container, and notes that it does.
     pub(super) fn begin(&mut self) -> bool {
         match &mut self.record {
             Some(record) if record.stage != EntrypointStage::Done => {
@@ -110,9 +110,9 @@ impl EntrypointState {
     }
 }
 
-impl Machine {
+impl Container {
     /// Notes whether the entrypoint is done. This precedes a checkpoint, which then has all its files.
-    /// If the machine does not answer, the stage stays.
+    /// If the container does not answer, the stage stays.
     pub(super) async fn observe_entrypoint(&self) {
         let Some(mut watched) = self.state().entrypoint.watched.clone() else {
             return;

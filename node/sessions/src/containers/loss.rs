@@ -28,7 +28,7 @@ pub enum LossKind {
     ContainerEnded,
     /// The restore lacks files that no checkpoint could hold.
     FilesMissing,
-    /// Some folders are in a layer, where they cannot be renamed.
+    /// Some directories are in a layer, where they cannot be renamed.
     FoldersInLayer,
     /// The restored files have writes of an earlier attempt of the same run.
     EarlierAttempt,

@@ -1,6 +1,6 @@
-//! Machines of sessions: containers with a writable root, each of which serves one session.
+//! Containers of sessions. Each has a writable root, and serves one session.
 //!
-//! The [supply](quorun_sandbox::containers) makes them ahead. A [`Machine`] begins with a checkpoint (`machine`), and
+//! The [supply](quorun_sandbox::containers) makes them ahead. A [`Container`] begins with a checkpoint (`container`), and
 //! makes further ones (`saving`). It repeats the `entrypoint` only if that has left more than files.
 //!
 //! Once its servers are `ready`, it carries out any number of runs at once (`run`). Each `process` of a
@@ -9,15 +9,15 @@
 //! in the kernel, a process that stays (`cells`).
 //!
 //! Each run has a `report` with each `loss`, such as those in the `notice` of a restore. The caller
-//! decides which session has a machine, when it has to `stop` and with which `end_reason`, and commits
+//! decides which session has a container, when it has to `stop` and with which `end_reason`, and commits
 //! the checkpoints.
 
 mod cells;
 mod clock;
+mod container;
 mod end_reason;
 mod entrypoint;
 mod loss;
-mod machine;
 mod notice;
 mod printed;
 mod process;
@@ -32,9 +32,9 @@ mod supervision;
 mod tests;
 mod verdict;
 
+pub use self::container::Container;
 pub use self::end_reason::EndReason;
 pub use self::loss::{Loss, LossKind};
-pub use self::machine::Machine;
 pub use self::printed::WHOLE_OUTPUT;
 pub use self::report::{Completeness, Restored, RunReport};
 pub use self::run::{AssignedRun, RunOutcome};

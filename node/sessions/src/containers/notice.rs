@@ -8,19 +8,19 @@ use super::loss::{Loss, LossKind};
 use super::report::{Completeness, RunReport};
 use super::run::AssignedRun;
 
-/// What the restore of a machine has lost or changed.
+/// What the restore of a container has lost or changed.
 #[derive(Clone, Debug)]
 pub(super) struct Notice {
-    /// Checkpoint that the machine began with, without its segments.
+    /// Checkpoint that the container began with, without its segments.
     pub(super) base: Checkpoint,
     /// True once a client has got it. Until then, checkpoints pass it on.
     pub(super) is_shown: bool,
-    /// List of the session's own folders that are in the machine's layer.
-    pub(super) layered_folders: Option<String>,
+    /// List of the session's own directories that are in the container's layer.
+    pub(super) layered_directories: Option<String>,
 }
 
 impl Notice {
-    /// Returns the notice of a machine that begins with a checkpoint, unless its session is new.
+    /// Returns the notice of a container that begins with a checkpoint, unless its session is new.
     pub(super) fn of(base: &Checkpoint) -> Option<Self> {
         if *base == Checkpoint::default() {
             return None;
@@ -31,12 +31,12 @@ impl Notice {
                 ..base.clone()
             },
             is_shown: false,
-            layered_folders: None,
+            layered_directories: None,
         })
     }
 
     /// Adds it to the report of a run, which can have what the kernel has said of the variables. `image`
-    /// is the ID of the machine's image.
+    /// is the ID of the container's image.
     pub(super) fn add_to_report(
         self,
         report: &mut RunReport,
@@ -56,9 +56,9 @@ impl Notice {
         if let Some(reason) = &base.stopped {
             losses.push(Loss::of_stopped_checkpoint(reason));
         }
-        if let Some(folders) = self.layered_folders {
+        if let Some(directories) = self.layered_directories {
             losses.push(LossKind::FoldersInLayer.with_text(format!(
-                "folders in a layer, whose rename can fail with EXDEV although `mv` works: {folders}"
+                "directories in a layer, whose rename can fail with EXDEV although `mv` works: {directories}"
             )));
         }
         if assigned.is_partly_saved && assigned.number <= base.run {

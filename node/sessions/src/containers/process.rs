@@ -1,4 +1,4 @@
-//! A process in a machine, as the node reaches it through the warden.
+//! A process in a container, as the node reaches it through the warden.
 
 use std::io;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorun_sandbox::attempt::deadline::Step;
 use quorun_warden::protocol::channels::{Connection, Receiver, Sender};
-use quorun_warden::protocol::machine::{Call, Launch, Output, Program, Usage};
+use quorun_warden::protocol::container::{Call, Launch, Output, Program, Usage};
 use tokio::time::{Instant, timeout};
 
 use super::supervision::{self, Beginning, Followed, ProcessLink, SIGKILL, Supervision};
@@ -28,15 +28,15 @@ pub(super) struct Process {
     started_at: Option<Instant>,
 }
 
-/// Answer of a machine to the request for a process.
+/// Answer of a container to the request for a process.
 pub(super) enum Start {
     Running(Box<Process>),
-    /// The request is at fault, for this reason: its user or its folder does not exist, for example.
+    /// The request is at fault, for this reason: its user or its directory does not exist, for example.
     Refused(String),
 }
 
 impl Process {
-    /// Starts a process. An error means that the machine is broken.
+    /// Starts a process. An error means that the container is broken.
     pub(super) async fn start(warden: &Connection, launch: Launch) -> io::Result<Start> {
         let _step = Step::begin(START_TIMEOUT);
         let is_kernel = matches!(launch.program, Program::Kernel);

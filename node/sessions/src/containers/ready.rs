@@ -1,20 +1,20 @@
-//! The wait for the servers of a new machine.
+//! The wait for the servers of a new container.
 //!
-//! Whoever needs the servers repeats the session's `ready` command, one try at a time. So a machine
+//! Whoever needs the servers repeats the session's `ready` command, one try at a time. So a container
 //! whose files are only read never runs it, and a caller that gives up leaves no process behind.
 //!
-//! A machine fails its runs only once. Those that come later do not wait, and can mend the cause.
+//! A container fails its runs only once. Those that come later do not wait, and can mend the cause.
 
 use std::io;
 use std::time::Duration;
 
 use quorun_ledger::session::SessionSettings;
 use quorun_sandbox::attempt::deadline::Step;
-use quorun_warden::protocol::machine::{Launch, Output, Program};
+use quorun_warden::protocol::container::{Launch, Output, Program};
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::machine::Machine;
+use super::container::Container;
 use super::printed::slow_down;
 use super::process::Start;
 
@@ -24,7 +24,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 /// Size of the end of a try's output that a failure shows, in bytes.
 const SHOWN: usize = 500;
 
-/// Progress of a machine's servers.
+/// Progress of a container's servers.
 #[derive(Default)]
 pub(super) struct Readiness {
     stage: watch::Sender<Stage>,
@@ -44,11 +44,11 @@ enum Stage {
 
 #[derive(Clone)]
 struct Probe {
-    /// Commands that the machine has started.
+    /// Commands that the container has started.
     start: Vec<String>,
     command: String,
     timeout: Duration,
-    /// User, folder and variables of each try.
+    /// User, directory and variables of each try.
     launch: Launch,
     /// Description of the last try that has ended.
     last_try: Option<String>,
@@ -98,7 +98,7 @@ impl Readiness {
                     probe.timeout = timeout;
                     has_changed
                 }
-                // Other servers start only in the next machine.
+                // Other servers start only in the next container.
                 _ => {
                     *stage = Stage::Ready;
                     true
@@ -128,7 +128,7 @@ impl Probe {
     }
 }
 
-impl Machine {
+impl Container {
     /// Waits until a run can begin. A failure is also that of all other runs that wait.
     pub(super) async fn ready_for_run(&self) -> io::Result<Waited> {
         let stage = &self.readiness.stage;
@@ -146,7 +146,7 @@ impl Machine {
     /// Waits until a connection to a port is worth trying. That port may be open even if `ready` fails.
     ///
     /// # Errors
-    /// Returns an error if the machine does not answer.
+    /// Returns an error if the container does not answer.
     pub async fn ready_for_connection(&self) -> io::Result<()> {
         let stage = &self.readiness.stage;
         let must_wait = matches!(&*stage.borrow(), Stage::Starting(probe) if !probe.is_overdue);

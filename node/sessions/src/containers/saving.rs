@@ -1,4 +1,4 @@
-//! The checkpoints of a machine, and its restore from one.
+//! The checkpoints of a container, and its restore from one.
 //!
 //! The warden sends what has changed as segments. A checkpoint lists them with the earlier ones that
 //! are still needed, and says what a restore from it would lose.
@@ -13,10 +13,10 @@ use quorun_sandbox::attempt::files::{JobFiles, NewFile};
 use quorun_sandbox::backend::Limiter;
 use quorun_sandbox::containers::{DISK_TIMEOUT, within};
 use quorun_warden::checkpoint::{INLINE, SegmentInfo};
-use quorun_warden::protocol::machine::{Call, Process, Saving, Setup};
+use quorun_warden::protocol::container::{Call, Process, Saving, Setup};
 
+use super::container::{Container, SEGMENT_BYTES};
 use super::loss::{Loss, LossKind};
-use super::machine::{Machine, SEGMENT_BYTES};
 
 const MAX_SEGMENTS: usize = 4096;
 /// Maximum number of new segments that are small enough to enter the log.
@@ -24,7 +24,7 @@ const MAX_INLINE_SEGMENTS: u32 = 2;
 /// Number of processes that a checkpoint names.
 const NAMED_PROCESSES: usize = 16;
 
-/// A checkpoint that can lack some of the machine's files.
+/// A checkpoint that can lack some of the container's files.
 pub(super) struct Snapshot {
     pub(super) checkpoint: Checkpoint,
     pub(super) omission: Option<Omission>,
@@ -51,8 +51,8 @@ struct Received {
     omission: Option<Omission>,
 }
 
-impl Machine {
-    /// Has the warden write the files of the checkpoint that the machine begins with.
+impl Container {
+    /// Has the warden write the files of the checkpoint that the container begins with.
     pub(super) async fn restore(
         &self,
         may_be_root: bool,
@@ -89,7 +89,7 @@ impl Machine {
     /// version of the last one.
     ///
     /// # Errors
-    /// Returns an error if the machine has ended, its disk is full, or a segment cannot be stored. It makes
+    /// Returns an error if the container has ended, its disk is full, or a segment cannot be stored. It makes
     /// no further checkpoints then. After an error of the kind [`io::ErrorKind::ResourceBusy`] it does:
     /// its disk could not be read as of one instant.
     pub async fn save(self: &Arc<Self>) -> io::Result<Checkpoint> {
@@ -100,7 +100,7 @@ impl Machine {
         Ok(snapshot.checkpoint)
     }
 
-    /// Returns whether the machine is in a folder that others clean, and has ended because they have
+    /// Returns whether the container is in a directory that others clean, and has ended because they have
     /// removed one of its files. Its warden can tell that only until the next program runs.
     pub async fn was_cleaned(self: &Arc<Self>) -> bool {
         self.handle.backend().declaration().can_lose_files && self.snapshot().await.is_err()
@@ -109,7 +109,7 @@ impl Machine {
     /// Saves what can be saved now. An error is final.
     pub(super) async fn snapshot(self: &Arc<Self>) -> io::Result<Snapshot> {
         let _step = Step::begin(2 * DISK_TIMEOUT);
-        let machine = Arc::clone(self);
+        let container = Arc::clone(self);
         let mut failure = Arc::clone(&self.saving).lock_owned().await;
 
         // In a task, because the warden builds on a checkpoint even if its caller has given up.
@@ -118,11 +118,11 @@ impl Machine {
                 return Err(io::Error::other(reason.clone()));
             }
 
-            machine.observe_entrypoint().await;
-            let entrypoint = machine.state().entrypoint.record;
-            let received = within(DISK_TIMEOUT, machine.receive_segments()).await;
+            container.observe_entrypoint().await;
+            let entrypoint = container.state().entrypoint.record;
+            let received = within(DISK_TIMEOUT, container.receive_segments()).await;
             let received = received.inspect_err(|error| *failure = Some(error.to_string()))?;
-            Ok(machine.complete_checkpoint(received, entrypoint))
+            Ok(container.complete_checkpoint(received, entrypoint))
         });
         saving.await?
     }
@@ -201,7 +201,7 @@ impl Machine {
         state.entrypoint.remove_idle(&mut processes);
         processes.extend(state.stopped_processes.clone());
 
-        // What the machine's own restore has lost is passed on until a client has seen it.
+        // What the container's own restore has lost is passed on until a client has seen it.
         let notice = state.notice.as_ref().filter(|notice| !notice.is_shown);
         let unreported = notice.map(|notice| &notice.base);
         let image = unreported.map_or(self.image(), |base| &base.image);

@@ -1,21 +1,21 @@
-//! The memory, processes and processors of a machine. They are limits of the whole container.
+//! The memory, processes and processors of a container. They limit all its processes together.
 
 use std::io;
 
 use quorun_sandbox::backend::Limiter;
 use quorun_sandbox::containers::{CALL_TIMEOUT, within};
-use quorun_sandbox::types::MachineSize;
-use quorun_warden::protocol::machine::Call;
+use quorun_sandbox::types::ContainerSize;
+use quorun_warden::protocol::container::Call;
 
-use super::machine::Machine;
+use super::container::Container;
 
-impl Machine {
+impl Container {
     pub(super) fn limiter(&self) -> Limiter {
         self.handle.backend().declaration().limiter
     }
 
     /// Changes the limits of the container. Beside other programs they only grow.
-    pub(super) async fn resize(&self, mut wanted: MachineSize) -> io::Result<()> {
+    pub(super) async fn resize(&self, mut wanted: ContainerSize) -> io::Result<()> {
         let mut size = self.handle.size.lock().await;
         if *size == wanted {
             return Ok(());
@@ -49,13 +49,13 @@ impl Machine {
         Ok(())
     }
 
-    /// Returns whether the machine can give its programs this much memory. A container in gVisor keeps
+    /// Returns whether the container can give its programs this much memory. One in gVisor keeps
     /// the size with which it was made.
     fn can_have(&self, memory_kb: u64) -> bool {
         memory_kb <= self.handle.first_memory_kb || self.limiter() != Limiter::WardenWithinFirstSize
     }
 
-    /// Returns whether a run with this much memory needs a new machine, and no program would be lost
+    /// Returns whether a run with this much memory needs a new container, and no program would be lost
     /// with this one.
     pub async fn is_outgrown(&self, memory_kb: u64) -> bool {
         !self.can_have(memory_kb)
@@ -65,8 +65,8 @@ impl Machine {
                 .is_ok_and(|status| status.processes.is_empty())
     }
 
-    /// Has the warden enforce the limits of a machine in gVisor, or of a native one.
-    pub(super) async fn limit_within(&self, size: MachineSize) -> io::Result<()> {
+    /// Has the warden enforce the limits of a container in gVisor, or of a native one.
+    pub(super) async fn limit_within(&self, size: ContainerSize) -> io::Result<()> {
         if !self.can_have(size.memory_kb) {
             return Err(io::Error::other(format!(
                 "in gVisor, a session cannot get more than its {} KiB of memory while other programs run in it",

@@ -1,27 +1,27 @@
-//! The orderly stop of a machine's processes, which precedes its last checkpoint.
+//! The orderly stop of a container's processes, which precedes its last checkpoint.
 
 use std::io;
 use std::time::Duration;
 
 use quorun_model::checkpoint::Checkpoint;
 use quorun_sandbox::containers::{CALL_TIMEOUT, within};
-use quorun_warden::protocol::machine::{Call, Process};
+use quorun_warden::protocol::container::{Call, Process};
 use tokio::time::Instant;
 
-use super::machine::Machine;
+use super::container::Container;
 use super::supervision::SIGKILL;
 
 const SIGTERM: i32 = 15;
 /// Interval at which the node looks whether the processes have ended.
 const LOOK_EVERY: Duration = Duration::from_millis(25);
 
-impl Machine {
+impl Container {
     /// Sends SIGTERM to all processes, and kills those that are left after `grace`. Further checkpoints
     /// name them as lost. From now on no run has a result of its own: each waits until the caller
-    /// [ends](Self::end) the machine.
+    /// [ends](Self::end) the container.
     ///
     /// # Errors
-    /// Returns an error if the machine does not answer.
+    /// Returns an error if the container does not answer.
     pub async fn stop_processes(&self, grace: Duration) -> io::Result<()> {
         self.observe_entrypoint().await;
         self.state().is_stopping = true;

@@ -12,7 +12,7 @@ use quorun_sandbox::containers::ContainerSpec;
 use quorun_sandbox::{JobFiles, Labels, Options, OutputLog, Sandboxes};
 use tokio_util::sync::CancellationToken;
 
-use super::{AssignedRun, Machine};
+use super::{AssignedRun, Container};
 
 /// Time that only a hang takes.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -67,12 +67,12 @@ fn task() -> Task {
 #[tokio::test]
 async fn run_names_the_shutdown_that_ends_it() {
     quorun_sandbox::provide_warden(&quorun_embedded::WARDEN);
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let options = Options::new(
         Executor::Process,
         1,
         Labels::default(),
-        folder.path().to_owned(),
+        directory.path().to_owned(),
     );
     let sandboxes = Sandboxes::new(quorun_sandbox::open(&options).unwrap(), &options);
 
@@ -94,7 +94,7 @@ async fn run_names_the_shutdown_that_ends_it() {
         files: task.files.clone(),
         file_bytes: 1 << 20,
     };
-    let machine = Machine::start(&sandboxes.containers, spec).await.unwrap();
+    let container = Container::start(&sandboxes.containers, spec).await.unwrap();
 
     let assigned = AssignedRun {
         task: &task,
@@ -105,9 +105,9 @@ async fn run_names_the_shutdown_that_ends_it() {
         is_partly_saved: false,
     };
     let cancel = CancellationToken::new();
-    let running = machine.run(assigned, (OutputLog::default(), None), &cancel);
+    let running = container.run(assigned, (OutputLog::default(), None), &cancel);
     let stopping = async {
-        let mut pids = machine.pids();
+        let mut pids = container.pids();
         let started = tokio::time::timeout(TIMEOUT, pids.wait_for(|pids| !pids.is_empty()));
         drop(started.await.expect("the command starts"));
         sandboxes.close().await;

@@ -1,8 +1,8 @@
-//! The verdict of a process in a machine, from the facts of its end.
+//! The verdict of a process in a container, from the facts of its end.
 
 use quorun_judge::{OUTPUT_EXCESS, overloaded};
 use quorun_model::job::{Limits, Outcome, Party, Reason, Verdict};
-use quorun_warden::protocol::machine::{Exit, MachineLimit};
+use quorun_warden::protocol::container::{ContainerLimit, Exit};
 
 use super::clock::{Overrun, Phase, Times};
 
@@ -21,7 +21,7 @@ pub(super) struct Ending {
     pub(super) exit: Exit,
     /// The first reason to stop it. It counts even if the process has then ended by itself.
     pub(super) stop_reason: Option<StopReason>,
-    /// True if any process of the machine was killed for lack of memory meanwhile.
+    /// True if any process of the container was killed for lack of memory meanwhile.
     pub(super) saw_oom_kill: bool,
     pub(super) is_kernel: bool,
     pub(super) times: Times,
@@ -67,12 +67,14 @@ fn find_cause(ending: &Ending, limits: &Limits) -> Outcome {
     outcome
 }
 
-const fn reason_of_limit(limit: MachineLimit) -> Reason {
+const fn reason_of_limit(limit: ContainerLimit) -> Reason {
     match limit {
-        MachineLimit::Disk | MachineLimit::Paths | MachineLimit::Unmeasured => Reason::FileSize,
-        MachineLimit::Sockets => Reason::Sockets,
-        MachineLimit::Terminals | MachineLimit::Tasks => Reason::Processes,
-        MachineLimit::Memory => Reason::Memory,
+        ContainerLimit::Disk | ContainerLimit::Paths | ContainerLimit::Unmeasured => {
+            Reason::FileSize
+        }
+        ContainerLimit::Sockets => Reason::Sockets,
+        ContainerLimit::Terminals | ContainerLimit::Tasks => Reason::Processes,
+        ContainerLimit::Memory => Reason::Memory,
     }
 }
 
@@ -137,7 +139,7 @@ mod tests {
             exit: Exit {
                 code: None,
                 signal: Some(9),
-                limit: Some(MachineLimit::Disk),
+                limit: Some(ContainerLimit::Disk),
             },
             stop_reason: Some(StopReason::Flooded),
             saw_oom_kill: true,

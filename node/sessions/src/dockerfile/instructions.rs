@@ -110,10 +110,10 @@ impl Reading<'_> {
             "CMD" => Instruction::Cmd(command()),
             "ENTRYPOINT" => Instruction::Entrypoint(command()),
             "VOLUME" => {
-                let folders = line.list().unwrap_or_else(|| words().collect());
+                let directories = line.list().unwrap_or_else(|| words().collect());
                 self.warnings
-                    .push("VOLUME only creates its folder".to_owned());
-                Instruction::Volume(folders)
+                    .push("VOLUME only creates its directory".to_owned());
+                Instruction::Volume(directories)
             }
             "EXPOSE" | "HEALTHCHECK" | "LABEL" | "MAINTAINER" | "ONBUILD" | "STOPSIGNAL" => {
                 self.warnings.push(format!("{keyword} has no effect"));

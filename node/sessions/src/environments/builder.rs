@@ -23,7 +23,7 @@ pub(super) fn failed(reason: impl Into<String>) -> Error {
 }
 
 /// The session of a build.
-pub(super) struct Machine {
+pub(super) struct Container {
     pub(super) session: Uuid,
     pub(super) image: Option<String>,
     /// State that it is in, if that is known and it has no processes.
@@ -40,7 +40,7 @@ pub(super) struct Builder {
     node: (NodeId, u64),
     /// Settings of its sessions.
     pub(super) settings: SessionSettings,
-    pub(super) machine: Option<Machine>,
+    pub(super) container: Option<Container>,
     /// Number of the steps that have begun.
     pub(super) begun: u32,
     /// Number and title of the current step. A step that the client has not asked for has no number.
@@ -71,7 +71,7 @@ impl Builder {
             recipe,
             node: (node.id, node.incarnation),
             settings: SessionSettings::default(),
-            machine: None,
+            container: None,
             begun: 0,
             step: None,
             title: String::new(),
@@ -100,9 +100,9 @@ impl Builder {
     }
 
     pub(super) fn can_be_root(&self) -> bool {
-        self.machine
+        self.container
             .as_ref()
-            .is_some_and(|machine| machine.can_be_root)
+            .is_some_and(|container| container.can_be_root)
     }
 
     pub(super) fn note(&mut self, kind: LogKind, text: String) {
@@ -132,7 +132,7 @@ impl Builder {
     pub(super) fn building(&self, job: Option<JobId>) -> BuildState {
         BuildState::Building {
             node: self.node,
-            session: self.machine.as_ref().map(|machine| machine.session),
+            session: self.container.as_ref().map(|container| container.session),
             job,
         }
     }

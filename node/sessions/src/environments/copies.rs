@@ -11,7 +11,7 @@ use super::starting_point::StartingPoint;
 use crate::dockerfile::instructions::{Copying, Mount, Source};
 use crate::error::Error;
 
-/// Folder of a download, and the script that makes it. Its arguments are the URL, the name and the checksum.
+/// Directory of a download, and the script that makes it. Its arguments are the URL, the name and the checksum.
 const DOWNLOADS: &str = "/tmp/download";
 const DOWNLOAD: &str = r#"mkdir "$0" && cd "$0" && curl -fsSLR --retry 2 -o "./$2" -- "$1" && chmod 600 "./$2" &&
     sum=$(sha256sum < "./$2") && { [ "${3:-sha256:${sum%% *}}" = "sha256:${sum%% *}" ] ||

@@ -80,18 +80,18 @@ pub enum Instruction {
         /// Its argument.
         argument: String,
     },
-    /// Creates a folder, and makes it the current one.
+    /// Creates a directory, and makes it the current one.
     Workdir(String),
     /// Sets the current user.
     User(String),
 }
 
-/// Files to copy. As in a Dockerfile, a folder stands for what is in it.
+/// Files to copy. As in a Dockerfile, a directory stands for what is in it.
 #[derive(Clone, Debug, Default)]
 pub struct CopyFiles {
     /// Their path, which can have the wildcards of a shell.
     pub source: String,
-    /// Path of the copy, or of its folder if it ends with a slash.
+    /// Path of the copy, or of its directory if it ends with a slash.
     pub to: String,
     /// Owner of the copies, if it is not the current user.
     pub owner: Option<String>,
@@ -111,7 +111,7 @@ impl fmt::Display for Instruction {
                 Vec::from_iter(variables.keys().cloned()).join(" ")
             ),
             Self::AsRoot { title, .. } => title.clone(),
-            Self::Workdir(folder) => format!("WORKDIR {folder}"),
+            Self::Workdir(directory) => format!("WORKDIR {directory}"),
             Self::User(user) => format!("USER {user}"),
         };
         f.write_str(&shortened(&text))
@@ -148,11 +148,11 @@ impl Recipe {
         })
     }
 
-    /// Returns the calls that write the `archive` and the `files` of a copy into a folder. They bring only
+    /// Returns the calls that write the `archive` and the `files` of a copy into a directory. They bring only
     /// the files that a source can match, so that a change of the others leaves the step cached.
     pub(super) fn context_calls(
         &self,
-        folder: &str,
+        directory: &str,
         archive: Option<FileHash>,
         sources: &[String],
     ) -> Vec<FileCall> {
@@ -170,11 +170,11 @@ impl Recipe {
         let files = self.files.iter().filter(|file| can_match(&file.name));
         let files = files.map(|file| {
             let content = file.data.clone().into_content();
-            writing(format!("{folder}/files/{}", file.name), content)
+            writing(format!("{directory}/files/{}", file.name), content)
         });
         let archive = archive.or(self.context).map(|hash| {
             let content = Content::Stored(StoredContent { hash, size: 0 });
-            writing(format!("{folder}/archive"), content)
+            writing(format!("{directory}/archive"), content)
         });
         files.chain(archive).collect()
     }

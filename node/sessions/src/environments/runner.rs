@@ -20,7 +20,7 @@ use quorun_warden::checkpoint::State;
 use quorun_warden::protocol::build::{DESCRIBE_IMAGE, EXPORTED, INPUT};
 use sha2::{Digest as _, Sha256};
 
-use super::builder::{Builder, Machine, failed};
+use super::builder::{Builder, Container, failed};
 use super::log::tail;
 use super::recipe::{STEP_MS, writing};
 use super::starting_point::StartingPoint;
@@ -105,7 +105,7 @@ impl Builder {
         let session = sessions
             .create(&self.user, settings, Action::Command(first).into())
             .await?;
-        let machine = self.machine.insert(Machine {
+        let container = self.container.insert(Container {
             session: session.id,
             image: session.settings.image,
             state: None,
@@ -121,11 +121,11 @@ impl Builder {
             ..Checkpoint::default()
         };
         // The process executor has no images, and only one user.
-        machine.can_be_root = session.settings.root && !unchanged.image.is_empty();
+        container.can_be_root = session.settings.root && !unchanged.image.is_empty();
         if point.checkpoint == Checkpoint::default() {
             point.checkpoint = unchanged.clone();
         }
-        machine.state = Some(unchanged);
+        container.state = Some(unchanged);
         sessions.output(&details, Stream::Stdout).await
     }
 
@@ -226,9 +226,9 @@ impl Builder {
     ) -> Result<Checkpoint, Error> {
         let sessions = self.environments.sessions.clone();
         if self
-            .machine
+            .container
             .as_ref()
-            .is_none_or(|machine| machine.image != point.settings.image)
+            .is_none_or(|container| container.image != point.settings.image)
         {
             let nothing = Command::argv(&[DESCRIBE_IMAGE.to_owned()]);
             self.open(point, nothing).await?;
@@ -245,16 +245,16 @@ impl Builder {
         }
 
         let id = self
-            .machine
+            .container
             .as_ref()
-            .map(|machine| machine.session)
+            .map(|container| container.session)
             .unwrap_or_default();
         let mut reason = String::new();
         for _ in 0..ATTEMPTS {
             let state = self
-                .machine
+                .container
                 .as_mut()
-                .and_then(|machine| machine.state.take());
+                .and_then(|container| container.state.take());
             plan.from =
                 (state.as_ref() != Some(&point.checkpoint)).then(|| point.checkpoint.clone());
             let run = sessions
@@ -303,7 +303,7 @@ impl Builder {
             .zip(details.output.saved)
             .ok_or_else(|| failed("the session of the build was removed"))?;
 
-        // Unlike a client, a node that ends a machine saves it, or gives the same reason for both.
+        // Unlike a client, a node that ends a container saves it, or gives the same reason for both.
         // What a healthy node cannot save is over a limit, and would be so again.
         let is_evicted = match (outcome.verdict, &saved.failure, details.job.node) {
             (Verdict::Cancelled, None, _) => true,
@@ -329,10 +329,10 @@ impl Builder {
         }
     }
 
-    /// Returns the checkpoint after a step. If processes are left, the next step gets a new machine.
+    /// Returns the checkpoint after a step. If processes are left, the next step gets a new container.
     fn without_processes(&mut self, mut checkpoint: Checkpoint) -> Checkpoint {
-        if let Some(machine) = &mut self.machine {
-            machine.state = checkpoint.processes.is_empty().then(|| checkpoint.clone());
+        if let Some(container) = &mut self.container {
+            container.state = checkpoint.processes.is_empty().then(|| checkpoint.clone());
         }
         for process in std::mem::take(&mut checkpoint.processes) {
             self.warn(format!("this process ends with its step: {process}"));

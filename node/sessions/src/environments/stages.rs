@@ -6,7 +6,7 @@ use std::path::{Component, Path, PathBuf};
 use quorun_engine::submission;
 use quorun_model::action::{Action, Command, RunSpec};
 use quorun_warden::protocol::build::{DESCRIBE_IMAGE, Destination, Operation, TOOL};
-use quorun_warden::protocol::machine::{HOME, USER};
+use quorun_warden::protocol::container::{HOME, USER};
 use serde::Deserialize;
 
 use super::builder::{Builder, failed};
@@ -112,14 +112,14 @@ pub(super) async fn build(
 
     stages.builder.end_step();
     stages.state = stages.done.pop().unwrap_or_default();
-    let mut folders = Vec::from_iter(std::mem::take(&mut stages.state.volumes));
-    folders.extend(stages.state.point.settings.cwd.clone());
+    let mut directories = Vec::from_iter(std::mem::take(&mut stages.state.volumes));
+    directories.extend(stages.state.point.settings.cwd.clone());
     if stages.builder.can_be_root() {
-        let finish = Operation::FinishPlain(std::mem::take(&mut folders));
+        let finish = Operation::FinishPlain(std::mem::take(&mut directories));
         stages.operate(&finish).await?;
         point.plain = Some(Box::new(stages.state.point.checkpoint.clone()));
     }
-    stages.operate(&Operation::Finish(folders)).await?;
+    stages.operate(&Operation::Finish(directories)).await?;
 
     let state = stages.state;
     let command = state.entrypoint.iter().chain(&state.cmd);
@@ -167,8 +167,7 @@ impl Stages<'_> {
         state.has_triggers = found.on_build.is_some_and(|all| !all.is_empty());
 
         if !self.builder.can_be_root() {
-            let text =
-                "the steps begin as `user` in its home folder, because this token may not be root";
+            let text = "the steps begin as `user` in its home directory, because this token may not be root";
             self.builder.warn_once(text.to_owned());
             return Ok(state);
         }
@@ -178,15 +177,15 @@ impl Stages<'_> {
                 .filter(|value| !value.is_empty())
                 .unwrap_or_else(|| usual.to_owned())
         };
-        let folder = or(found.working_dir, "/");
+        let directory = or(found.working_dir, "/");
         let settings = &mut state.point.settings;
         settings.user = Some(or(found.user, "root"));
-        settings.cwd = Some(folder.clone());
+        settings.cwd = Some(directory.clone());
         settings.env.clone_from(&state.variables);
         settings
             .env
             .retain(|name, _| REPLACED.contains(&name.as_str()));
-        let begin = CachedRun::hidden(self.tool(&Operation::Begin(folder)));
+        let begin = CachedRun::hidden(self.tool(&Operation::Begin(directory)));
         self.builder.apply(&mut state.point, begin).await?;
         Ok(state)
     }
@@ -195,16 +194,16 @@ impl Stages<'_> {
         match instruction {
             Instruction::Run(command, mounts) => return self.run(command, &mounts).await,
             Instruction::Copy(copy) => return self.copy(copy).await,
-            Instruction::Workdir(folder) => {
-                let path = self.absolute(&folder)?.display().to_string();
+            Instruction::Workdir(directory) => {
+                let path = self.absolute(&directory)?.display().to_string();
                 let settings = &mut self.state.point.settings;
                 settings.cwd = Some(path.clone());
-                let folder = Destination {
+                let directory = Destination {
                     path,
                     owner: settings.user.clone(),
                     mode: None,
                 };
-                let cached_run = CachedRun::from(self.tool(&Operation::Folder(folder)));
+                let cached_run = CachedRun::from(self.tool(&Operation::Directory(directory)));
                 return self.builder.apply(&mut self.state.point, cached_run).await;
             }
             Instruction::Arg(arguments) => self.set_arguments(arguments)?,
@@ -236,10 +235,10 @@ impl Stages<'_> {
                     self.state.cmd.clear();
                 }
             }
-            Instruction::Volume(folders) => {
-                for folder in folders {
-                    let folder = self.expand(&folder)?;
-                    self.state.volumes.insert(folder);
+            Instruction::Volume(directories) => {
+                for directory in directories {
+                    let directory = self.expand(&directory)?;
+                    self.state.volumes.insert(directory);
                 }
                 if self.state.volumes.len() > MAX_PARTS {
                     return Err(failed(format!("there are more than {MAX_PARTS} volumes")));
@@ -298,7 +297,7 @@ impl Stages<'_> {
                 CommandLine::Argv(_) | CommandLine::Shell(_) => None,
             },
             argv: self.state.argv(command),
-            folder: self.state.absolute("").display().to_string(),
+            directory: self.state.absolute("").display().to_string(),
         };
         // Only the image has longer values, and the step inherits them.
         let mut env = variables.clone();
@@ -366,9 +365,9 @@ impl State {
     }
 
     pub(super) fn absolute(&self, path: &str) -> PathBuf {
-        let folder = self.point.settings.cwd.as_deref().unwrap_or(HOME);
+        let directory = self.point.settings.cwd.as_deref().unwrap_or(HOME);
         let mut absolute = PathBuf::from("/");
-        for part in Path::new(folder).join(path).components() {
+        for part in Path::new(directory).join(path).components() {
             match part {
                 Component::ParentDir => drop(absolute.pop()),
                 Component::Normal(name) => absolute.push(name),

@@ -30,7 +30,7 @@ pub struct StartingPoint {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) entrypoint: Option<String>,
     pub(super) checkpoint: Checkpoint,
-    /// Result of its Dockerfile without the account `user` and its folders, for sessions with the
+    /// Result of its Dockerfile without the account `user` and its directories, for sessions with the
     /// image's permissions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) plain: Option<Box<Checkpoint>>,
@@ -75,7 +75,7 @@ impl Environments {
     }
 
     /// Creates a session that begins at `point`. It takes the image from there, and also variables, user,
-    /// folder, `start` with `ready`, memory and disk size unless `settings` has its own.
+    /// directory, `start` with `ready`, memory and disk size unless `settings` has its own.
     ///
     /// # Errors
     /// Like [`Sessions::create`].
@@ -96,7 +96,7 @@ impl Environments {
             let entrypoint = point.checkpoint.entrypoint;
 
             let defaults = point.settings;
-            // Only a machine shows that another user or folder exists.
+            // Only a container shows that another user or directory exists.
             if settings.user.is_some() || settings.cwd.is_some() {
                 first.run.action = Action::Wake;
             }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use quorun_engine::submission::{self, Invalid};
 use quorun_model::action::{Action, Command, RunSpec};
-use quorun_warden::protocol::machine::{HOME, STATE, USER};
+use quorun_warden::protocol::container::{HOME, STATE, USER};
 
 use super::builder::{Builder, failed};
 use super::recipe::{CopyFiles, Instruction};
@@ -93,13 +93,13 @@ impl Steps<'_> {
                 self.builder.note_step();
                 return Ok(None);
             }
-            Instruction::Workdir(folder) => {
+            Instruction::Workdir(directory) => {
                 let nothing = CopyFiles {
-                    to: folder.clone(),
+                    to: directory.clone(),
                     ..CopyFiles::default()
                 };
                 let run = self.placing(&nothing, None)?;
-                self.point.settings.cwd = Some(self.absolute(folder)?);
+                self.point.settings.cwd = Some(self.absolute(directory)?);
                 run
             }
             Instruction::User(user) => {
@@ -152,7 +152,7 @@ impl Steps<'_> {
         Ok(path.display().to_string())
     }
 
-    /// Returns a run of the script that creates folders and copies files.
+    /// Returns a run of the script that creates directories and copies files.
     fn placing(&self, copy: &CopyFiles, source: Option<&str>) -> Result<RunSpec, Error> {
         let current = self.point.settings.user.as_deref().unwrap_or(USER);
         let owner = match &copy.owner {

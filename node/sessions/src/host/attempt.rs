@@ -25,7 +25,7 @@ use uuid::Uuid;
 
 use super::hosted::{Hosted, InUse, Losses};
 use super::requests::{incoming, outgoing};
-use super::{Host, MACHINE_LIMIT, not_run};
+use super::{CONTAINER_LIMIT, Host, not_run};
 use crate::containers::{AssignedRun, RunOutcome, RunReport};
 use crate::released::request;
 
@@ -80,7 +80,7 @@ impl SessionHost for Host {
 }
 
 impl Host {
-    /// Carries out a run in the machine of its session, whose image is that of the task's language.
+    /// Carries out a run in the container of its session, whose image is that of the task's language.
     async fn run_attempt(
         &self,
         mut task: Task,
@@ -91,12 +91,12 @@ impl Host {
             outcome: Outcome::without_run(Verdict::Cancelled, "cancelled"),
             output: Output::default(),
         };
-        let is_in_machine = task
+        let is_in_container = task
             .spec
             .session
             .as_ref()
-            .is_none_or(|run| run.machine.is_some());
-        let (Some(spec), true) = (task.spec.run.take(), is_in_machine) else {
+            .is_none_or(|run| run.container.is_some());
+        let (Some(spec), true) = (task.spec.run.take(), is_in_container) else {
             let reason =
                 "the run is from a release before the previous one, or damaged; send it again";
             return Ok(if cancel.is_cancelled() {
@@ -116,7 +116,7 @@ impl Host {
         };
 
         deadline::note_begun();
-        // The run notices by itself when this ends its machine.
+        // The run notices by itself when this ends its container.
         let watching = async {
             self.engine_failure(session).await;
             std::future::pending().await
@@ -127,40 +127,40 @@ impl Host {
             ended = deadline::until_stop_timeout(Box::pin(running), &cancel) => ended,
             never = watching => never,
         };
-        // The machine stays. Its warden kills the run's process when it sees the closed channel.
+        // The container stays. Its warden kills the run's process when it sees the closed channel.
         ended.unwrap_or_else(|| {
             in_use.0.activity().only_once.remove(&job);
             Ok(cancelled)
         })
     }
 
-    /// Returns the machine of a session, which is started if necessary.
+    /// Returns the container of a session, which is started if necessary.
     async fn enter(&self, session: &Session, task: &Task) -> Result<InUse, NotRun> {
         if let Some(hosted) = self.find(session.id)
-            && hosted.machine.has_stopped().await
+            && hosted.container.has_stopped().await
         {
-            // The next machine begins with the last checkpoint of that one.
+            // The next container begins with the last checkpoint of that one.
             ledger::catch_up(&self.0.node.consensus)
                 .await
                 .map_err(not_run)?;
         }
 
         if !self.0.node.membership.health().is_well() {
-            let _step = Step::begin(MACHINE_LIMIT);
+            let _step = Step::begin(CONTAINER_LIMIT);
             let host = self.clone();
             let session = session.clone();
-            // In a task, because a machine whose processes are stopped must also be ended.
+            // In a task, because a container whose processes are stopped must also be ended.
             let leaving = tokio::spawn(async move { host.leave_if_sick(&session).await });
             leaving.await.map_err(not_run)??;
         }
 
         self.wait_for_room(session.id, task).await?;
-        let _step = Step::begin(MACHINE_LIMIT);
+        let _step = Step::begin(CONTAINER_LIMIT);
         let host = self.clone();
         let session = session.clone();
         let task = task.clone();
-        // In a task, because the ledger counts on the machine even if the run is cancelled.
-        let starting = tokio::spawn(async move { host.machine_of(&session, &task).await });
+        // In a task, because the ledger counts on the container even if the run is cancelled.
+        let starting = tokio::spawn(async move { host.container_of(&session, &task).await });
         starting.await.map_err(not_run)?
     }
 
@@ -173,15 +173,15 @@ impl Host {
         cancel: &CancellationToken,
     ) -> Result<JobResult, NotRun> {
         let node = &self.0.node;
-        let machine = &hosted.machine;
+        let container = &hosted.container;
         let settings = &assignment.session.settings;
         let _running = hosted.runs.read().await;
 
-        let has_other_hosts = !machine.reaches(&settings.network);
+        let has_other_hosts = !container.reaches(&settings.network);
         let network = node.proxy.of(&settings.network, hosted.owner.as_deref());
-        machine.set_network(
+        container.set_network(
             &settings.network,
-            network.as_ref().map(JobNetwork::for_executor),
+            network.as_ref().map(JobNetwork::for_sandbox),
         );
         if has_other_hosts {
             // A client may have changed them since they were read.
@@ -209,7 +209,7 @@ impl Host {
             number: assignment.number,
             is_partly_saved: assignment.is_partly_saved,
         };
-        let outcome = machine
+        let outcome = container
             .run(assigned, (streams.output, streams.interaction), cancel)
             .await;
         hosted.activity().only_once.remove(&task.job);
@@ -219,7 +219,7 @@ impl Host {
             checkpoint,
         } = outcome
             .map_err(not_run)
-            .inspect_err(|_| machine.ended().cancel())?;
+            .inspect_err(|_| container.ended().cancel())?;
 
         if let Some(network) = network {
             result.output.network = network.connections();
@@ -249,11 +249,11 @@ impl Host {
     ) -> bool {
         let loses = checkpoint.as_ref().map(Losses::of).unwrap_or_default();
         hosted.activity().loses = loses;
-        if hosted.machine.ended().is_cancelled() {
+        if hosted.container.ended().is_cancelled() {
             return true;
         }
 
-        let is_unwanted = assigned.settings.idle_s == 0 || self.0.node.max_machines == 0;
+        let is_unwanted = assigned.settings.idle_s == 0 || self.0.node.max_containers == 0;
         // The keeper then tries to save them again, and parks the session.
         let lacks_files = report.not_saved.is_some()
             && checkpoint
@@ -267,13 +267,13 @@ impl Host {
         let read = ledger::read_few(&self.0.node.consensus, move |view| {
             let job = view.job(id)?;
             let is_repeated = job.as_ref().is_some_and(Job::is_repeated);
-            let Some((run, machine)) = job.and_then(|job| job.run_id().zip(job.in_machine()))
+            let Some((run, container)) = job.and_then(|job| job.run_id().zip(job.in_container()))
             else {
                 return Ok(None);
             };
 
             let is_current =
-                |session: &Session| session.epoch == machine.epoch && session.live.is_some();
+                |session: &Session| session.epoch == container.epoch && session.live.is_some();
             Ok(view
                 .session(run.session)?
                 .filter(is_current)

@@ -1,4 +1,4 @@
-//! A live session on this node: its machine, and how that is used.
+//! A live session on this node: its container, and how that is used.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
@@ -9,20 +9,20 @@ use anyhow::Result;
 use quorun_engine::files::Segments;
 use quorun_model::JobId;
 use quorun_model::checkpoint::Checkpoint;
-use quorun_warden::protocol::machine::Status;
+use quorun_warden::protocol::container::Status;
 use tokio::sync::{Notify, RwLock, Semaphore};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::containers::Machine;
+use crate::containers::Container;
 
 pub(super) struct Hosted {
     pub(super) id: Uuid,
     pub(super) owner: Option<String>,
     pub(super) end_user: Option<String>,
     pub(super) epoch: u64,
-    pub(super) machine: Arc<Machine>,
-    /// Name of the machine's image.
+    pub(super) container: Arc<Container>,
+    /// Name of the container's image.
     pub(super) image: String,
     /// Shared by the runs that are under way.
     pub(super) runs: RwLock<()>,
@@ -72,13 +72,13 @@ impl Hosted {
     }
 
     pub(super) async fn save(&self) -> Result<Checkpoint, String> {
-        self.note(self.machine.save().await)
+        self.note(self.container.save().await)
     }
 
     /// Returns what [`save`](Self::save) does, or an error if a later attempt can succeed. Committing such
     /// a failure would end the session's processes.
     pub(super) async fn save_or_postpone(&self) -> std::io::Result<Result<Checkpoint, String>> {
-        match self.machine.save().await {
+        match self.container.save().await {
             Err(error) if error.kind() == std::io::ErrorKind::ResourceBusy => Err(error),
             saved => Ok(self.note(saved)),
         }
@@ -97,20 +97,20 @@ impl Hosted {
         activity.users > 0 || activity.loses.processes
     }
 
-    /// Returns whether files of an idle machine were removed from outside. Its next user must ask.
+    /// Returns whether files of an idle container were removed from outside. Its next user must ask.
     pub(super) async fn was_cleaned(&self) -> bool {
-        !self.is_active() && self.machine.was_cleaned().await
+        !self.is_active() && self.container.was_cleaned().await
     }
 
-    /// Returns the state of its machine, and notes the memory.
+    /// Returns the state of its container, and notes the memory.
     pub(super) async fn status(&self) -> std::io::Result<Status> {
-        let status = self.machine.status().await?;
+        let status = self.container.status().await?;
         self.activity().memory_bytes = status.memory_bytes;
         Ok(status)
     }
 }
 
-/// A machine that is not idle.
+/// A container that is not idle.
 pub(super) struct InUse(pub(super) Arc<Hosted>);
 
 impl InUse {

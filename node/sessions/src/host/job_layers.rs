@@ -12,7 +12,7 @@ use quorun_sandbox::JobFiles;
 use quorun_sandbox::containers::{JobLayer, JobLayerSpec};
 use quorun_sandbox::deadline::Step;
 
-use super::{Host, MACHINE_LIMIT};
+use super::{CONTAINER_LIMIT, Host};
 
 impl Host {
     pub(super) async fn provide_job_layer(
@@ -42,11 +42,11 @@ impl Host {
             may_pull: node.may_pull,
             checkpoint,
             variables: settings.env,
-            folder: settings.cwd,
+            directory: settings.cwd,
             max_bytes: settings.limits.disk_mb.unwrap_or(node.disk_mb) << 20,
             files: JobFiles::new(Some(Arc::new(node.storage.clone())), None),
         };
-        let _step = Step::begin(MACHINE_LIMIT);
+        let _step = Step::begin(CONTAINER_LIMIT);
         node.supply
             .job_layer(spec)
             .await

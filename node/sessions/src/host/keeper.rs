@@ -1,7 +1,7 @@
-//! Care of machines between runs: checkpoints on a timer, parking, and the orderly stop.
+//! Care of containers between runs: checkpoints on a timer, parking, and the orderly stop.
 //!
-//! A machine is removed only after the ledger has parked its session. A run that is assigned meanwhile
-//! therefore either keeps the machine, or gets a new one with the last checkpoint. If the processes have
+//! A container is removed only after the ledger has parked its session. A run that is assigned meanwhile
+//! therefore either keeps the container, or gets a new one with the last checkpoint. If the processes have
 //! been told to end, it waits for that checkpoint.
 //!
 //! This file observes and acts. [`decisions`] says what follows from an observation.
@@ -30,9 +30,9 @@ use super::Host;
 use super::hosted::Hosted;
 use crate::containers::EndReason;
 
-/// Interval at which a machine is compared with the ledger, and saved if processes run in it.
+/// Interval at which a container is compared with the ledger, and saved if processes run in it.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
-/// Interval at which the memory of a machine with processes is measured, and the node's bounds are checked.
+/// Interval at which the memory of a container with processes is measured, and the node's bounds are checked.
 const MEASURE_EVERY: Duration = Duration::from_millis(500);
 /// Time that processes have to end after SIGTERM.
 pub(super) const STOP_GRACE: Duration = Duration::from_secs(3);
@@ -40,7 +40,7 @@ pub(super) const STOP_GRACE: Duration = Duration::from_secs(3);
 const STORE_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Host {
-    /// Looks after a machine until it ends.
+    /// Looks after a container until it ends.
     pub(super) async fn keep(self, hosted: Arc<Hosted>) {
         let keeping = async {
             let mut state = KeeperState::default();
@@ -49,7 +49,7 @@ impl Host {
                 let pause = idle.clamp(Duration::from_secs(1), CHECK_EVERY);
                 let _ = tokio::time::timeout(pause, hosted.news.notified()).await;
                 if let Err(error) = self.check(&hosted, &mut state).await {
-                    debug!(session = %hosted.id, %error, "a machine was not checked");
+                    debug!(session = %hosted.id, %error, "a container was not checked");
                 }
             }
         };
@@ -62,13 +62,13 @@ impl Host {
             }
         };
         let both = futures::future::join(keeping, measuring);
-        Box::pin(hosted.machine.ended().run_until_cancelled(both)).await;
+        Box::pin(hosted.container.ended().run_until_cancelled(both)).await;
 
         self.0
             .hosted
             .send_modify(|all| all.retain(|_, known| !Arc::ptr_eq(known, &hosted)));
 
-        // The ledger must not count on the machine. A run that is under way reports its end, or replaces it.
+        // The ledger must not count on the container. A run that is under way reports its end, or replaces it.
         loop {
             let turn = self.0.starting.acquire(hosted.id, 1).await;
             match self.record(&hosted).await {
@@ -85,13 +85,13 @@ impl Host {
         }
     }
 
-    /// Returns the state of a machine that has ended, if nothing can have changed it since its last
+    /// Returns the state of a container that has ended, if nothing can have changed it since its last
     /// checkpoint was committed.
     async fn last_state(&self, hosted: &Hosted) -> Result<Checkpoint, String> {
-        if let Some(last) = hosted.machine.saved_at_stop() {
+        if let Some(last) = hosted.container.saved_at_stop() {
             return Ok(last);
         }
-        let last = hosted.machine.last_checkpoint();
+        let last = hosted.container.last_checkpoint();
         let id = hosted.id;
         let committed = ledger::read_few(&self.0.node.consensus, move |view| view.checkpoint(id));
         let committed = committed.await.ok().flatten();
@@ -102,7 +102,7 @@ impl Host {
         }
     }
 
-    /// Returns the record of a machine's session, unless the ledger has given the machine up. On a draining
+    /// Returns the record of a container's session, unless the ledger has given the container up. On a draining
     /// node it lacks the queued runs, which wait until the session is parked.
     pub(super) async fn record(&self, hosted: &Hosted) -> Result<Option<Session>> {
         let Hosted { id, epoch, .. } = *hosted;
@@ -116,23 +116,26 @@ impl Host {
                     .active
                     .retain(|job, _| node_record.hosting.runs.contains(job));
             }
-            Ok((session.epoch == epoch && session.has_machine_on(&node_record)).then_some(session))
+            Ok(
+                (session.epoch == epoch && session.has_container_on(&node_record))
+                    .then_some(session),
+            )
         });
         Ok(read.await?)
     }
 
-    /// Ends a machine that the ledger has given up, or else gives it the session's settings.
+    /// Ends a container that the ledger has given up, or else gives it the session's settings.
     pub(super) async fn follow_ledger(&self, hosted: &Hosted) -> Result<Option<Session>> {
         let session = self.record(hosted).await?;
         match &session {
-            None => hosted.machine.end(EndReason::GivenUp),
+            None => hosted.container.end(EndReason::GivenUp),
             Some(Session {
                 settings, owner, ..
-            }) if !hosted.machine.reaches(&settings.network) => {
+            }) if !hosted.container.reaches(&settings.network) => {
                 let network = self.0.node.proxy.of(&settings.network, owner.as_deref());
-                hosted.machine.set_network(
+                hosted.container.set_network(
                     &settings.network,
-                    network.as_ref().map(JobNetwork::for_executor),
+                    network.as_ref().map(JobNetwork::for_sandbox),
                 );
             }
             Some(_) => {}
@@ -142,7 +145,7 @@ impl Host {
             version, settings, ..
         }) = &session
         {
-            hosted.machine.configure(*version, settings).await?;
+            hosted.container.configure(*version, settings).await?;
         }
         Ok(session)
     }
@@ -158,7 +161,7 @@ impl Host {
                 .is_some_and(|node_record| node_record.draining)
     }
 
-    /// Makes all keepers look at their machines.
+    /// Makes all keepers look at their containers.
     fn alert(&self) {
         for hosted in self.live() {
             hosted.news.notify_one();
@@ -191,7 +194,7 @@ impl Host {
         // This comes first, because it can wait.
         let must_leave = self.must_leave(hosted).await;
         let status = hosted.status().await;
-        let status = status.inspect_err(|_| hosted.machine.ended().cancel())?;
+        let status = status.inspect_err(|_| hosted.container.ended().cancel())?;
         let Some(session) = self.follow_ledger(hosted).await? else {
             return Ok(None);
         };
@@ -268,7 +271,7 @@ impl Host {
             let end_reason = reason
                 .clone()
                 .map_or(EndReason::GivenUp, EndReason::NotSaved);
-            hosted.machine.end(end_reason);
+            hosted.container.end(end_reason);
             anyhow::ensure!(
                 parks,
                 reason.unwrap_or_else(|| {
@@ -289,22 +292,22 @@ impl Host {
         self.commit(hosted, hosted.save().await, true).await
     }
 
-    /// Ends the processes of a session in order, saves it, and ends its machine with all runs.
+    /// Ends the processes of a session in order, saves it, and ends its container with all runs.
     pub(super) async fn evict(
         &self,
         hosted: &Hosted,
         reason: EndReason,
         grace: Duration,
     ) -> Result<()> {
-        // If the machine does not answer, the checkpoint says so.
-        let _ = hosted.machine.stop_processes(grace).await;
+        // If the container does not answer, the checkpoint says so.
+        let _ = hosted.container.stop_processes(grace).await;
         let parked = self.park(hosted).await;
-        // While runs are under way, a commit ends the machine only if the checkpoint is refused. So a
-        // machine that still lives has saved the state with which these runs end.
-        if parked.is_ok() && !hosted.machine.ended().is_cancelled() {
-            hosted.machine.confirm_stop();
+        // While runs are under way, a commit ends the container only if the checkpoint is refused. So a
+        // container that still lives has saved the state with which these runs end.
+        if parked.is_ok() && !hosted.container.ended().is_cancelled() {
+            hosted.container.confirm_stop();
         }
-        hosted.machine.end(reason);
+        hosted.container.end(reason);
         parked
     }
 
@@ -332,7 +335,7 @@ impl Host {
         })
     }
 
-    /// Keeps the machines within the node's bounds, and tells the ledger what the node offers.
+    /// Keeps the containers within the node's bounds, and tells the ledger what the node offers.
     pub fn run(self) -> BoxFuture<'static, ()> {
         let standing_by = self.clone().stand_by();
         let guard = self.clone();
@@ -342,7 +345,7 @@ impl Host {
                 guard.shed(None);
                 for hosted in guard.live() {
                     // The ledger may not know the last checkpoint, for example that of a cancelled run.
-                    hosted.segments.keep(&hosted.machine.last_files());
+                    hosted.segments.keep(&hosted.container.last_files());
                 }
             }
         };
@@ -376,7 +379,7 @@ impl Host {
     /// Tells the ledger what the node offers. Returns whether that is recorded.
     async fn offer(&self, cached: BTreeSet<u32>) -> Result<bool> {
         let node = &self.0.node;
-        let offer = Command::OfferMachines {
+        let offer = Command::OfferContainers {
             node: node.node,
             memory_mb: node.memory_bytes >> 20,
             millicpus: 1000 * u64::from(node.processors),

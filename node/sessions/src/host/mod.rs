@@ -1,16 +1,16 @@
-//! The machines on this node.
+//! The containers on this node.
 //!
 //! The ledger says which session is live here, and in which epoch. The `attempt` at a run finds the
-//! machine of its epoch or restores one (`machines`). `keeper` saves, parks and ends machines between
+//! container of its epoch or restores one (`containers`). `keeper` saves, parks and ends containers between
 //! runs, `room` shares the node among the owners, `sickness` moves sessions away, `standby` prepares for
 //! those of other nodes, and `requests` serves the calls that need no entry in the log.
 //! `job_layers` gives jobs the files of their environments.
 
 mod attempt;
+mod containers;
 mod hosted;
 mod job_layers;
 mod keeper;
-mod machines;
 pub(crate) mod requests;
 mod room;
 mod sickness;
@@ -40,11 +40,11 @@ use uuid::Uuid;
 
 use self::hosted::Hosted;
 
-/// Time limit for starting or saving a machine, or making a layer. It is the sum of the limits for
+/// Time limit for starting or saving a container, or making a layer. It is the sum of the limits for
 /// pulling an image and for moving a disk twice.
-const MACHINE_LIMIT: Duration = Duration::from_hours(1);
+const CONTAINER_LIMIT: Duration = Duration::from_hours(1);
 
-/// Parts of a node that its machines use.
+/// Parts of a node that its containers use.
 pub struct HostParts {
     /// ID of this node.
     pub node: NodeId,
@@ -54,7 +54,7 @@ pub struct HostParts {
     pub membership: Membership,
     /// Metrics of this node.
     pub metrics: Metrics,
-    /// Source of machines.
+    /// Source of containers.
     pub supply: ContainerSupply,
     /// Stored files, which the segments of checkpoints are.
     pub files: Files,
@@ -64,9 +64,9 @@ pub struct HostParts {
     pub proxy: Proxy,
     /// Input channels of the runs.
     pub inputs: InputChannels,
-    /// Number of machines from which idle ones are parked.
-    pub max_machines: usize,
-    /// Memory that all machines together may use, in bytes.
+    /// Number of containers from which idle ones are parked.
+    pub max_containers: usize,
+    /// Memory that all containers together may use, in bytes.
     pub memory_bytes: u64,
     /// Part of `memory_bytes` that is not borrowed from other nodes on the same host.
     pub own_memory_bytes: u64,
@@ -80,14 +80,14 @@ pub struct HostParts {
     pub allows_root: bool,
 }
 
-/// The machines on this node. Cheap to clone.
+/// The containers on this node. Cheap to clone.
 #[derive(Clone)]
 pub struct Host(OpaqueArc<Inner>);
 
 struct Inner {
     node: HostParts,
     hosted: watch::Sender<HashMap<Uuid, Arc<Hosted>>>,
-    /// Held while a session gets its machine.
+    /// Held while a session gets its container.
     starting: KeyedSemaphore<Uuid>,
     /// Held while sessions are chosen that give way.
     shedding: Mutex<()>,
@@ -99,7 +99,7 @@ fn not_run(error: impl std::fmt::Display) -> NotRun {
 }
 
 impl Host {
-    /// Creates a host without machines.
+    /// Creates a host without containers.
     #[must_use]
     pub fn new(node: HostParts) -> Self {
         Self(OpaqueArc::new(Inner {
@@ -121,7 +121,7 @@ impl Host {
             .hosted
             .borrow()
             .get(&id)
-            .filter(|hosted| !hosted.machine.ended().is_cancelled())
+            .filter(|hosted| !hosted.container.ended().is_cancelled())
             .cloned()
     }
 
@@ -129,7 +129,7 @@ impl Host {
         let all = self.0.hosted.borrow();
         let live = all
             .values()
-            .filter(|one| !one.machine.ended().is_cancelled());
+            .filter(|one| !one.container.ended().is_cancelled());
         live.cloned().collect()
     }
 
@@ -145,8 +145,11 @@ impl Host {
             self.0.node.metrics.checkpoint_failed();
         }
         if checkpoint.is_err()
-            && !hosted.machine.ended().is_cancelled()
-            && let Err(error) = hosted.segments.discard(&hosted.machine.last_files()).await
+            && !hosted.container.ended().is_cancelled()
+            && let Err(error) = hosted
+                .segments
+                .discard(&hosted.container.last_files())
+                .await
         {
             warn!(%error, "the segments of a refused checkpoint were not removed");
         }

@@ -1,6 +1,6 @@
 //! Calls to a live session that change nothing in the ledger, from this node or from another one.
 //!
-//! Each has a connection with one channel. The host first says whether it has the machine, and then
+//! Each has a connection with one channel. The host first says whether it has the container, and then
 //! sends a reply, as a warden does.
 
 use std::io;
@@ -14,7 +14,7 @@ use quorun_engine::streams::input_channel::InputEvent;
 use quorun_model::{JobId, NodeId};
 use quorun_proto::v1::MachineBytes;
 use quorun_warden::protocol::channels::{Channel, Connection, PIECE, Side};
-use quorun_warden::protocol::machine::Call;
+use quorun_warden::protocol::container::Call;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, DuplexStream};
 use tokio::time::timeout;
@@ -27,9 +27,9 @@ use super::hosted::{Hosted, InUse};
 /// Version of these calls and of the warden's messages that they carry. Nodes with different ones refuse
 /// each other's calls, so it stays that of the previous release while the types only gain variants.
 const VERSION: u32 = 15;
-/// Time for which a call waits for a machine that a run is about to start.
+/// Time for which a call waits for a container that a run is about to start.
 const START_TIMEOUT: Duration = Duration::from_secs(1);
-/// Time in which a node must say whether it has a machine.
+/// Time in which a node must say whether it has a container.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Number of connections and downloads of a session from which further ones wait. A connection takes
@@ -45,9 +45,9 @@ pub enum HostRequest {
     Pids(Option<JobId>),
     /// Replies when an attempt has taken the input, with whether it is under way.
     Input(JobId, u32, InputEvent),
-    /// Replies when the machine's present state is committed.
+    /// Replies when the container's present state is committed.
     Save,
-    /// Replies when the machine has the session's present settings, or has ended.
+    /// Replies when the container has the session's present settings, or has ended.
     Refresh,
 }
 
@@ -65,7 +65,7 @@ pub(super) fn incoming(messages: tonic::Streaming<MachineBytes>) -> impl AsyncRe
 }
 
 impl Host {
-    /// Makes a call to the machine of a session's epoch. Returns `None` if the node has no such machine.
+    /// Makes a call to the container of a session's epoch. Returns `None` if the node has no such container.
     pub(crate) async fn send_request(
         &self,
         node: NodeId,
@@ -165,11 +165,11 @@ impl Host {
         self.carry_out(hosted, channel).await
     }
 
-    /// Receives the request for a machine, and replies to it.
+    /// Receives the request for a container, and replies to it.
     async fn carry_out(&self, hosted: Arc<Hosted>, mut channel: Channel) -> io::Result<()> {
         let done = match channel.receiver.receive().await? {
             HostRequest::Warden(Call::Status) => {
-                let status = hosted.machine.status().await?;
+                let status = hosted.container.status().await?;
                 return channel.sender.send(&Ok::<_, String>(status)).await;
             }
             HostRequest::Warden(call) => {
@@ -184,13 +184,13 @@ impl Host {
                 }
                 let _in_use = InUse::new(Arc::clone(&hosted));
                 if matches!(call, Call::Connect(_)) {
-                    hosted.machine.ready_for_connection().await?;
+                    hosted.container.ready_for_connection().await?;
                 }
-                hosted.machine.call(&call).await?.join(channel).await;
+                hosted.container.call(&call).await?.join(channel).await;
                 return Ok(());
             }
             HostRequest::Pids(job) => {
-                let mut pids = hosted.machine.pids();
+                let mut pids = hosted.container.pids();
                 let _ = timeout(
                     TIMEOUT,
                     pids.wait_for(|pids| job.is_none_or(|job| pids.contains_key(&job))),

@@ -1,4 +1,4 @@
-//! The node's memory and machines, and the shares that owners have of them.
+//! The node's memory and containers, and the shares that owners have of them.
 //!
 //! While there is room, an owner can use all of it. When there is none, sessions that lose nothing
 //! by it are parked first. Then the owner that uses most gives way, and never one that uses less
@@ -42,14 +42,14 @@ enum Shortage {
     /// Any session may have to give way.
     Memory,
     /// Only idle sessions give way.
-    Machines,
+    Containers,
 }
 
 impl Shortage {
     const fn reason(self) -> EndReason {
         match self {
             Self::Memory => EndReason::NoMemory,
-            Self::Machines => EndReason::TooManySessions,
+            Self::Containers => EndReason::TooManySessions,
         }
     }
 }
@@ -223,11 +223,11 @@ fn choose_hosted(
 ) -> Option<usize> {
     let tenants = Vec::from_iter(staying.iter().map(|hosted| match shortage {
         Shortage::Memory => hosted.tenant(hosted.bytes()),
-        Shortage::Machines => hosted.tenant(1),
+        Shortage::Containers => hosted.tenant(1),
     }));
     let claim = newcomer.map(|newcomer| match shortage {
         Shortage::Memory => newcomer.claim(OVERHEAD),
-        Shortage::Machines => newcomer.claim(1),
+        Shortage::Containers => newcomer.claim(1),
     });
     choose_tenant(&tenants, claim, shortage)
 }
@@ -275,8 +275,8 @@ impl Host {
         loop {
             let shortage = if !self.has_memory(&staying, new_sessions * OVERHEAD) {
                 Shortage::Memory
-            } else if staying.len() + new_sessions as usize > self.0.node.max_machines {
-                Shortage::Machines
+            } else if staying.len() + new_sessions as usize > self.0.node.max_containers {
+                Shortage::Containers
             } else {
                 return leaving;
             };
@@ -306,7 +306,7 @@ impl Host {
         hosted.is_leaving.store(false, Ordering::Release);
     }
 
-    /// Returns when a session has a machine, or there is memory for one. The job of its run says
+    /// Returns when a session has a container, or there is memory for one. The job of its run says
     /// why it waits.
     pub(super) async fn wait_for_room(&self, session: Uuid, task: &Task) -> Result<(), NotRun> {
         let _step = Step::begin(2 * ROOM_TIMEOUT);
@@ -443,7 +443,7 @@ mod tests {
             choose_tenant(&tenants, Some(new("alice", "")), Shortage::Memory),
             None
         );
-        assert_eq!(choose_tenant(&tenants, None, Shortage::Machines), None);
+        assert_eq!(choose_tenant(&tenants, None, Shortage::Containers), None);
     }
 
     #[test]

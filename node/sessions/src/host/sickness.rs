@@ -18,7 +18,7 @@ use super::keeper::STOP_GRACE;
 use super::{Host, not_run};
 use crate::containers::EndReason;
 
-/// Time in which a machine must answer while the container engine fails.
+/// Time in which a container must answer while the container engine fails.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time for which the disk must fail before processes are ended for it. By then it has been probed,
 /// and the nodes that share it have reported too.
@@ -77,7 +77,7 @@ impl Host {
         }
     }
 
-    /// Saves and ends a session's machine before a run, if the run is better off on another node.
+    /// Saves and ends a session's container before a run, if the run is better off on another node.
     ///
     /// # Errors
     /// Returns the reason for giving the run back.
@@ -108,18 +108,18 @@ impl Host {
         Err(not_run(reason))
     }
 
-    /// Returns when the container engine has failed. A machine that the session has here is ended
+    /// Returns when the container engine has failed. A container that the session has here is ended
     /// first, but only if it does not answer and another node can take the session.
     pub(super) async fn engine_failure(&self, session: &Session) -> NotRun {
         loop {
             let unavailable = self.0.node.supply.failure().await;
             if let Some(hosted) = self.find(session.id) {
-                let status = timeout(ANSWER_TIMEOUT, hosted.machine.status()).await;
+                let status = timeout(ANSWER_TIMEOUT, hosted.container.status()).await;
                 if status.is_ok() || !self.has_other_home(session).await {
                     sleep(ANSWER_TIMEOUT).await;
                     continue;
                 }
-                hosted.machine.ended().cancel();
+                hosted.container.ended().cancel();
             }
             return unavailable.into();
         }

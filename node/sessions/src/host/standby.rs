@@ -1,4 +1,4 @@
-//! Unused machines for the sessions of a node that dies.
+//! Unused containers for the sessions of a node that dies.
 //!
 //! Most of a restore is the start of a container, and an engine starts only a few each second. So each
 //! node keeps its share of another node's sessions as containers that have started already.
@@ -13,7 +13,7 @@ use super::Host;
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
 impl Host {
-    /// Keeps machines for this node's share of the sessions of the fullest other node. Never returns.
+    /// Keeps containers for this node's share of the sessions of the fullest other node. Never returns.
     pub(super) async fn stand_by(self) {
         let node = &self.0.node;
         loop {
@@ -30,7 +30,7 @@ impl Host {
             if let Some(most_mb) = reserved.max() {
                 // This node takes the place of the dead one among the others.
                 let share_mb = most_mb.div_ceil(others.len() as u64);
-                let room = node.max_machines.saturating_sub(self.live().len());
+                let room = node.max_containers.saturating_sub(self.live().len());
                 node.supply.stand_by(share_mb, room);
             }
         }

@@ -3,11 +3,11 @@
 //! Their encoding has only the positions of variants and fields, so these must stay. A reader ignores
 //! the bytes behind what it knows.
 
-use quorun_warden::protocol::machine::{Call, Exit, Launch, Program};
+use quorun_warden::protocol::container::{Call, Exit, Launch, Program};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
 const ONLY_OF_HOST: &str = "only a session's own node makes this call";
-/// Fields of a released launch behind its user: no folder, variables, terminal or limits, and the umask.
+/// Fields of a released launch behind its user: no directory, variables, terminal or limits, and the umask.
 const USUAL_LAUNCH: [u8; 9] = [0, 0, 0, 0, 0, 0, 0, 0, 0o022];
 
 #[derive(Deserialize, Serialize)]

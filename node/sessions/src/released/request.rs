@@ -26,7 +26,7 @@ struct Request {
     command: Option<String>,
     argv: Vec<String>,
     user: Option<String>,
-    /// `.` for the folder of the session.
+    /// `.` for the directory of the session.
     cwd: String,
     initial_cwd: bool,
     /// Variables of the session and of the run.

@@ -1,6 +1,6 @@
 //! Saved states in the form of the second release, and their conversion.
 //!
-//! Such a state has only the home folder and the variables. It is one file: the length of its index, the
+//! Such a state has only the home directory and the variables. It is one file: the length of its index, the
 //! index in JSON, the contents of the files, and the variables. Large contents are *parts*, further files
 //! that have their SHA-256 as their name. The kernel still saves its variables in this form, without files.
 //!
@@ -13,10 +13,10 @@ use quorun_model::checkpoint::{Checkpoint, Segment};
 use quorun_model::{Content, SourceFile};
 use quorun_sandbox::kernel::{PARTS, STATE};
 use quorun_warden::checkpoint::{
-    Extent, FOLDER, HOME_OWNER, Inode, LINK, Place, REGULAR, Record, State, TYPE, cut,
+    DIRECTORY, Extent, HOME_OWNER, Inode, LINK, Place, REGULAR, Record, State, TYPE, cut,
 };
-use quorun_warden::protocol::machine;
-use quorun_warden::protocol::machine::HOME;
+use quorun_warden::protocol::container;
+use quorun_warden::protocol::container::HOME;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -39,7 +39,7 @@ struct Index {
     run: u32,
 }
 
-/// A file, folder or link in an index.
+/// A file, directory or link in an index.
 #[derive(Debug, Deserialize)]
 struct Listed {
     #[serde(with = "serde_bytes")]
@@ -171,7 +171,7 @@ pub(crate) async fn import(files: &Files, state: &[SourceFile]) -> Result<Checkp
     let mut last = joined(&members, variables)?;
     let id = state.len() as u32;
     let records_at = last.len() as u64;
-    let state_path = |name: &str| format!("{}/{name}", machine::STATE).into_bytes();
+    let state_path = |name: &str| format!("{}/{name}", container::STATE).into_bytes();
     last.extend(record(
         state_path("state"),
         (REGULAR | 0o644, 0),
@@ -180,7 +180,7 @@ pub(crate) async fn import(files: &Files, state: &[SourceFile]) -> Result<Checkp
     )?);
     last.extend(record(
         state_path("parts"),
-        (FOLDER | 0o777, 0),
+        (DIRECTORY | 0o777, 0),
         &[],
         (id, 0),
     )?);

@@ -6,8 +6,8 @@ use std::path::Path;
 use futures::future::BoxFuture;
 use quorun_ledger::session::Session;
 use quorun_model::checkpoint::Checkpoint;
-use quorun_warden::checkpoint::{FOLDER, Inode, REGULAR, State, TYPE};
-use quorun_warden::protocol::machine::{FileInfo, HOME, STATE, USER};
+use quorun_warden::checkpoint::{DIRECTORY, Inode, REGULAR, State, TYPE};
+use quorun_warden::protocol::container::{FileInfo, HOME, STATE, USER};
 
 use super::{Sessions, User, deadline};
 use crate::archive::Entry;
@@ -85,19 +85,20 @@ pub struct Diff {
     pub from: Option<u32>,
     /// The second run.
     pub to: u32,
-    /// The paths, in the order of a walk through the folders.
+    /// The paths, in the order of a walk through the directories.
     pub changes: Vec<Change>,
 }
 
 /// How each path of a checkpoint differs from the image.
 type States = BTreeMap<Vec<u8>, State>;
 
-/// Returns whether a path has gone with a folder. Otherwise, one without a record is as in the image.
+/// Returns whether a path has gone with a directory. Otherwise, one without a record is as in the image.
 fn is_covered(path: &[u8], states: &States) -> bool {
-    let mut folders = (0..path.len())
+    let mut directories = (0..path.len())
         .filter(|end| path[*end] == b'/')
         .filter_map(|end| states.get(&path[..end]));
-    folders.any(|state| !matches!(state, State::Present(inode) if inode.mode & TYPE == FOLDER))
+    directories
+        .any(|state| !matches!(state, State::Present(inode) if inode.mode & TYPE == DIRECTORY))
 }
 
 /// Returns how one path differs between two checkpoints.
@@ -109,8 +110,8 @@ fn changes_of(path: &[u8], old: &States, new: &States) -> Vec<Change> {
             entry: Entry::new(path, inode.clone()),
         });
     };
-    let of_image = |is_folder: &bool| Inode {
-        mode: if *is_folder { FOLDER } else { REGULAR },
+    let of_image = |is_directory: &bool| Inode {
+        mode: if *is_directory { DIRECTORY } else { REGULAR },
         ..Inode::default()
     };
 
@@ -128,7 +129,7 @@ fn changes_of(path: &[u8], old: &States, new: &States) -> Vec<Change> {
         (None, Some(State::Present(inode))) | (Some(State::Present(inode)), None)
             if inode.in_image && !is_covered(path, old) && !is_covered(path, new) =>
         {
-            if inode.mode & TYPE != FOLDER {
+            if inode.mode & TYPE != DIRECTORY {
                 add(
                     Difference::Modified {
                         content: true,
@@ -138,11 +139,11 @@ fn changes_of(path: &[u8], old: &States, new: &States) -> Vec<Change> {
                 );
             }
         }
-        (None, Some(State::Removed { is_folder })) if !is_covered(path, old) => {
-            add(Difference::Removed, &of_image(is_folder));
+        (None, Some(State::Removed { is_directory })) if !is_covered(path, old) => {
+            add(Difference::Removed, &of_image(is_directory));
         }
-        (Some(State::Removed { is_folder }), None) if !is_covered(path, new) => {
-            add(Difference::Added, &of_image(is_folder));
+        (Some(State::Removed { is_directory }), None) if !is_covered(path, new) => {
+            add(Difference::Added, &of_image(is_directory));
         }
         (was, is) => {
             for (state, difference) in [(was, Difference::Removed), (is, Difference::Added)] {
@@ -190,7 +191,7 @@ impl Sessions {
         })
     }
 
-    /// Returns what differs between two states, in the order of a walk through the folders.
+    /// Returns what differs between two states, in the order of a walk through the directories.
     ///
     /// # Errors
     /// Returns an error if one of them cannot be read.

@@ -15,7 +15,7 @@ use crate::error::Error;
 use crate::run_plan::RunPlan;
 
 impl Sessions {
-    /// Returns what a session has written into its home folder up to its last checkpoint, with the
+    /// Returns what a session has written into its home directory up to its last checkpoint, with the
     /// archive that has it.
     ///
     /// # Errors

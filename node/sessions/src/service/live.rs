@@ -9,7 +9,7 @@ use quorun_ledger::session::Session;
 use quorun_model::action::Action;
 use quorun_model::{JobId, JobState, NodeId};
 use quorun_warden::protocol::channels::{Channel, ChannelStream, PIECE};
-use quorun_warden::protocol::machine::{Call, Status};
+use quorun_warden::protocol::container::{Call, Status};
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 
@@ -33,14 +33,14 @@ pub struct RunningCommand {
     pub pid: i32,
 }
 
-/// Waits for a reply of a machine. The inner error is the one that it has sent.
+/// Waits for a reply of a container. The inner error is the one that it has sent.
 async fn reply<T: DeserializeOwned>(channel: &mut Channel) -> Result<Result<T, String>, Error> {
     let reply = timeout(BUSY_TIMEOUT, channel.receiver.receive()).await;
-    Ok(reply.map_err(|_| Error::Machine("it has not answered in time".to_owned()))??)
+    Ok(reply.map_err(|_| Error::Container("it has not answered in time".to_owned()))??)
 }
 
 impl Sessions {
-    /// Returns the node that has a session's machine, or `None` if it is parked.
+    /// Returns the node that has a session's container, or `None` if it is parked.
     ///
     /// # Errors
     /// Returns an error if the ledger cannot be read.
@@ -49,16 +49,16 @@ impl Sessions {
         self.read(move |view| view.home(&session)).await
     }
 
-    /// Returns whether a session's machine may still be there, although its node is silent.
+    /// Returns whether a session's container may still be there, although its node is silent.
     async fn may_return(&self, session: Session) -> Result<bool, Error> {
         let Some(live) = session.live else {
             return Ok(false);
         };
         let node = self.read(move |view| view.node(live.node)).await?;
-        Ok(node.is_some_and(|node| session.has_machine_on(&node)))
+        Ok(node.is_some_and(|node| session.has_container_on(&node)))
     }
 
-    /// Makes a call to the machine of a session, or returns `None` if it has none. If the node does not
+    /// Makes a call to the container of a session, or returns `None` if it has none. If the node does not
     /// answer, it waits until the ledger has given that up.
     pub(super) async fn send_request(
         &self,
@@ -79,7 +79,7 @@ impl Sessions {
                 );
                 if is_for_process && self.may_return(session).await? {
                     if began.elapsed() > LOST_WITHIN {
-                        return Err(Error::Machine("its node is silent".to_owned()));
+                        return Err(Error::Container("its node is silent".to_owned()));
                     }
                     sleep(RETRY_AFTER).await;
                     continue;
@@ -95,7 +95,7 @@ impl Sessions {
             {
                 Ok(channel) => return Ok(channel),
                 Err(error) if began.elapsed() > LOST_WITHIN => {
-                    return Err(Error::Machine(format!("node {node}: {error}")));
+                    return Err(Error::Container(format!("node {node}: {error}")));
                 }
                 Err(_) => sleep(RETRY_AFTER).await,
             }
@@ -110,10 +110,13 @@ impl Sessions {
         let Some(mut channel) = self.send_request(session, request).await? else {
             return Ok(None);
         };
-        reply(&mut channel).await?.map(Some).map_err(Error::Machine)
+        reply(&mut channel)
+            .await?
+            .map(Some)
+            .map_err(Error::Container)
     }
 
-    /// Makes a call to a session without a machine. A run restores it first, and keeps it meanwhile.
+    /// Makes a call to a session without a container. A run restores it first, and keeps it meanwhile.
     pub(super) async fn wake_for(
         &self,
         user: &User,
@@ -124,7 +127,7 @@ impl Sessions {
             .await?;
         self.send_request(session, request)
             .await?
-            .ok_or_else(|| Error::Machine("it was parked again at once".to_owned()))
+            .ok_or_else(|| Error::Container("it was parked again at once".to_owned()))
     }
 
     /// Returns the processes of a session and what it uses, or `None` if it is parked.

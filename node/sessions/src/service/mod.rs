@@ -3,8 +3,8 @@
 mod chains;
 pub(crate) mod changes;
 mod checkpoint;
+mod directories;
 mod files;
-mod folders;
 pub(crate) mod live;
 mod native;
 mod packing;
@@ -43,7 +43,7 @@ use crate::run_plan::LANGUAGES;
 const LABEL: &str = "session";
 /// Time for which a request waits for a session whose run is under way.
 pub const BUSY_TIMEOUT: Duration = Duration::from_secs(300);
-/// Time for which a machine without processes stays by default, in seconds.
+/// Time for which a container without processes stays by default, in seconds.
 const IDLE_S: u32 = 600;
 /// Number of changes to a session's files that a node has under way at once. Each is a process, and
 /// must stand still for the checkpoints of the others.
@@ -80,7 +80,7 @@ pub struct Parts {
     pub settings: ClusterSettings,
     /// Admission control.
     pub admission: AdmissionControl,
-    /// The machines on this node.
+    /// The containers on this node.
     pub host: Host,
     /// Bounds on sessions.
     pub policy: Policy,

@@ -1,6 +1,6 @@
 //! Reading of a session's files, without waiting for its commands.
 //!
-//! The machine answers, with the permissions of a user. The home folder of a parked session is read
+//! The container answers, with the permissions of a user. The home directory of a parked session is read
 //! from its checkpoint. For other paths it is restored first.
 
 use std::path::{Component, Path, PathBuf};
@@ -12,7 +12,7 @@ use quorun_engine::submission::Invalid;
 use quorun_ledger::session::Session;
 use quorun_warden::protocol::Decoder;
 use quorun_warden::protocol::channels::Channel;
-use quorun_warden::protocol::machine::{
+use quorun_warden::protocol::container::{
     Call, FileAction, FileCall, FileInfo, HOME, Launch, Program, USER,
 };
 use rustix::io::Errno;
@@ -38,7 +38,7 @@ pub struct Place<'a> {
     pub session: &'a Session,
     /// User within the session, if it is not the session's own.
     pub account: Option<&'a str>,
-    /// The path. A relative one is below the home folder.
+    /// The path. A relative one is below the home directory.
     pub path: &'a str,
 }
 
@@ -55,11 +55,15 @@ impl Sessions {
             .ok_or_else(|| damaged("no answer"))
     }
 
-    /// Describes what is in a folder, down to a depth, in the order of a walk.
+    /// Describes what is in a directory, down to a depth, in the order of a walk.
     ///
     /// # Errors
     /// Like [`stat`](Self::stat).
-    pub async fn list_folder(&self, place: Place<'_>, depth: u32) -> Result<Vec<FileInfo>, Error> {
+    pub async fn list_directory(
+        &self,
+        place: Place<'_>,
+        depth: u32,
+    ) -> Result<Vec<FileInfo>, Error> {
         Ok(self.inspect(place, FileAction::List(depth)).await?.0)
     }
 
@@ -113,7 +117,7 @@ impl Sessions {
             if size > MAX_LISTING {
                 return Err(Invalid::new(
                     "depth",
-                    "the folder has too many files for one list; ask for less depth",
+                    "the directory has too many files for one list; ask for less depth",
                 )
                 .into());
             }
@@ -195,7 +199,9 @@ impl Sessions {
         match (action, entries.split_first()) {
             (_, None) => refused(Errno::NOENT),
             (FileAction::Read, Some((entry, _))) if !entry.is_file() => refused(Errno::ISDIR),
-            (FileAction::List(_), Some((entry, _))) if !entry.is_folder() => refused(Errno::NOTDIR),
+            (FileAction::List(_), Some((entry, _))) if !entry.is_directory() => {
+                refused(Errno::NOTDIR)
+            }
             (FileAction::List(_), Some((_, within))) => Ok(Some((
                 within.iter().map(described).collect(),
                 stream::empty().boxed(),
@@ -245,7 +251,7 @@ fn printed(channel: Channel, path: String) -> FileStream {
                             errno,
                             String::from_utf8_lossy(&reason).into_owned(),
                         )),
-                        None => Err(Error::Machine(
+                        None => Err(Error::Container(
                             "the process that read the file was killed".to_owned(),
                         )),
                     };

@@ -337,7 +337,7 @@ impl Sessions {
         }
     }
 
-    /// Lets the machine that a session had see a change at once. Otherwise it does within seconds.
+    /// Lets the container that a session had see a change at once. Otherwise it does within seconds.
     async fn refresh(&self, before: &Session) {
         if let Some(live) = before.live
             && let Ok(Some(mut channel)) = self

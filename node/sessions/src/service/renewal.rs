@@ -2,7 +2,7 @@
 //!
 //! Requests only leave a note on their node. That node turns the notes about a session into one change
 //! without new settings for each [`interval_ms`], and into one more after the last request. The ledger
-//! then has a time of use that is no earlier than that request. Expiry and the keeper of the machine
+//! then has a time of use that is no earlier than that request. Expiry and the keeper of the container
 //! both go by it, whichever nodes lead and host the session.
 
 use std::time::Duration;
@@ -84,7 +84,7 @@ impl Sessions {
             return Ok(());
         };
 
-        // Without a machine, only the expiry of its last run matters.
+        // Without a container, only the expiry of its last run matters.
         let recorded_ms = match last.expires_ms() {
             Some(expires_ms) if session.live.is_none() => {
                 expires_ms.saturating_sub(session.settings.retention_ms)

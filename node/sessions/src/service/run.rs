@@ -11,7 +11,7 @@ use quorun_engine::ledger;
 use quorun_engine::streams::input_channel::InputEvent;
 use quorun_engine::submission::Invalid;
 use quorun_ledger::session::{
-    InMachine, InSession, MAX_ACTIVE, Recorded, RunId, Session, SessionSettings,
+    InContainer, InSession, MAX_ACTIVE, Recorded, RunId, Session, SessionSettings,
 };
 use quorun_model::action::{Input, Mode, Repeat, RunSpec};
 use quorun_model::checkpoint::Checkpoint;
@@ -495,21 +495,25 @@ impl Sessions {
             .await?;
 
         let ordered_after = position.session.and_then(|session| session.last_ordered);
-        let machine = self.in_machine(name, position, plan, &spec).await?;
+        let container = self.in_container(name, position, plan, &spec).await?;
         // The client's files, or the checkpoint of the original, may be those of another owner.
         if plan.from.is_some() || name != user.principal.owner_name() {
-            let from = machine.from.iter().flat_map(Checkpoint::stored_files);
+            let from = container.from.iter().flat_map(Checkpoint::stored_files);
             let files = spec.stored_files().chain(from).map(|stored| stored.hash);
             node.files.share_with(name, files.collect()).await?;
         }
 
         spec.session = Some(Box::new(InSession {
             id: id.session,
-            after: if machine.ordered { ordered_after } else { None },
+            after: if container.ordered {
+                ordered_after
+            } else {
+                None
+            },
             interpreter: None,
             key: None,
             recorded: Some(Recorded { id, max_bytes }),
-            machine: Some(machine),
+            container: Some(container),
         }));
         let creates = after.is_none().then(|| NewSession {
             settings: SessionSettings {
@@ -544,13 +548,13 @@ impl Sessions {
     }
 
     /// Returns what the ledger needs to know of a run of `owner`.
-    async fn in_machine(
+    async fn in_container(
         &self,
         owner: &str,
         position: Position<'_>,
         plan: &RunPlan,
         spec: &JobSpec,
-    ) -> Result<InMachine, Error> {
+    ) -> Result<InContainer, Error> {
         let settings = position.settings;
         let mut from = match position.from {
             Some(from) => Some(self.stored_checkpoint(owner, from).await?),
@@ -560,7 +564,7 @@ impl Sessions {
             from.run = position.id.number;
         }
 
-        // The first machine of a session shows that its image and its user exist.
+        // The first container of a session shows that its image and its user exist.
         let is_untried = position.session.is_none()
             && plan.from.is_none()
             && (settings.image.is_some() || settings.user.is_some() || settings.cwd.is_some());
@@ -570,7 +574,7 @@ impl Sessions {
         }
         // The `start` commands begin with a session, and again after a rewind.
         let starts = plan.from.is_some() || position.session.is_none();
-        Ok(InMachine {
+        Ok(InContainer {
             ordered: plan.is_ordered(),
             awaited_ms: (plan.run.mode() == Mode::Foreground).then_some(longest_ms),
             from,

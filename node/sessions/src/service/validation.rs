@@ -7,7 +7,7 @@ use quorun_ledger::session::SessionSettings;
 use quorun_model::action::{Action, Code, Provider, Repeat};
 use quorun_model::{Capability, JobSpec};
 use quorun_sandbox::own_images;
-use quorun_warden::protocol::machine::USER;
+use quorun_warden::protocol::container::USER;
 use uuid::Uuid;
 
 use super::{LABEL, Sessions, User};
@@ -15,7 +15,7 @@ use crate::error::Error;
 use crate::policy::{MAX_TEXTS, Policy};
 use crate::run_plan::{LANGUAGES, RunPlan, check_language};
 
-/// Time for which a machine without processes can stay, in seconds.
+/// Time for which a container without processes can stay, in seconds.
 const MAX_IDLE_S: u32 = 3600;
 /// Longest wait for `ready`, in seconds. A request that waits for a run outlasts it.
 const MAX_READY_TIMEOUT_S: u32 = 240;

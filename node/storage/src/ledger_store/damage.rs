@@ -56,9 +56,9 @@ impl LedgerStore {
     /// replacing the ledger, so that the new one does not get the blame.
     pub(super) fn note_damage(&self, error: &io::Error) {
         if is_damage(error) {
-            let folder = self.inner.data_dir.display();
+            let directory = self.inner.data_dir.display();
             failure::report(&self.inner.damage, || {
-                format!("the ledger in {folder} is damaged: {error}")
+                format!("the ledger in {directory} is damaged: {error}")
             });
         }
     }

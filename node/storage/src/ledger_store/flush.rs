@@ -24,7 +24,7 @@ pub(super) const FLUSH_BYTES: u64 = 16 << 20;
 /// Limit of the memtable while the one before it is still being written, as a multiple of
 /// [`FLUSH_BYTES`]. Beyond it no more entries are applied.
 pub(super) const MAX_UNFLUSHED: u64 = 3;
-/// Maximum number of repetitions of a write that has lacked its folder or a descriptor.
+/// Maximum number of repetitions of a write that has lacked its directory or a descriptor.
 const MAX_RETRIES: usize = 25;
 
 /// Reason for writing the memtable as an SSTable.
@@ -165,7 +165,7 @@ impl LedgerStore {
         writer.finish(number, hidden)
     }
 
-    /// Calls `write` again if the folder or the descriptors have gone while it ran. No check before
+    /// Calls `write` again if the directory or the descriptors have gone while it ran. No check before
     /// a write can rule that out.
     pub(super) fn retry_if_unavailable<T>(
         &self,
@@ -202,17 +202,17 @@ impl LedgerStore {
         Ok(())
     }
 
-    /// Returns an error if the memtable cannot be written now: the disk has no room, the folder is
+    /// Returns an error if the memtable cannot be written now: the disk has no room, the directory is
     /// gone, or the process may open no more files. A flush that fails ends the node.
     pub fn check_disk(&self) -> io::Result<()> {
-        match manifest::check_folder(&self.inner.data_dir) {
+        match manifest::check_directory(&self.inner.data_dir) {
             Err(error) if files::is_unavailable(&error) => return Err(error),
             // The flush reports any other error.
             _ => {}
         }
         let needed = self.layers_of(|layers| layers.memtable.bytes());
         if files::lacks_room(&self.inner.data_dir, needed.ok_or_else(closed)?) {
-            let what = "the disk of the data folder is full";
+            let what = "the disk of the data directory is full";
             return Err(io::Error::new(io::ErrorKind::StorageFull, what));
         }
         Ok(())

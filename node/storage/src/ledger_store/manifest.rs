@@ -1,4 +1,4 @@
-//! The ledger's folder: numbered SSTables, and a manifest that lists those in use.
+//! The ledger's directory: numbered SSTables, and a manifest that lists those in use.
 //!
 //! | path in `ledger/` | content |
 //! | --- | --- |
@@ -158,21 +158,21 @@ pub(super) fn remove_unfinished(data_dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns an error unless the ledger's folder is there, and the process has the descriptors for
+/// Returns an error unless the ledger's directory is there, and the process has the descriptors for
 /// writing an SSTable.
-pub(super) fn check_folder(data_dir: &Path) -> io::Result<()> {
+pub(super) fn check_directory(data_dir: &Path) -> io::Result<()> {
     const DESCRIPTORS: usize = 4;
     let opened = (0..DESCRIPTORS).map(|_| fs::File::open(root(data_dir)));
     opened.collect::<io::Result<Vec<_>>>().map(drop)
 }
 
-/// Creates the ledger's folder.
+/// Creates the ledger's directory.
 pub(super) fn create(data_dir: &Path) -> io::Result<()> {
     fs::create_dir_all(root(data_dir))?;
     files::sync_parent(&root(data_dir))
 }
 
-/// Returns a number higher than all those in use in the folder.
+/// Returns a number higher than all those in use in the directory.
 pub(super) fn next_number(data_dir: &Path) -> io::Result<u64> {
     let mut highest = 0;
     for entry in fs::read_dir(root(data_dir))? {

@@ -67,7 +67,9 @@ use self::manifest::Manifest;
 pub use self::meta::LedgerMeta;
 pub(crate) use self::snapshot::backup;
 pub use self::snapshot::backup::{Backup, Origin};
-pub use self::snapshot::{LedgerSnapshot, Received, SnapshotReader, folder as snapshot_folder};
+pub use self::snapshot::{
+    LedgerSnapshot, Received, SnapshotReader, directory as snapshot_directory,
+};
 pub use self::sstable::oldest_ledger_read;
 use self::state_hashes::StateHashes;
 pub use self::state_hashes::ends_group;

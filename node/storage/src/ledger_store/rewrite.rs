@@ -90,7 +90,7 @@ impl<'a> TierWriter<'a> {
                 .extend(writer.finish(number, hidden)?.map(Arc::new));
         }
         // The manifest comes next, and a failure to write it ends the node.
-        manifest::check_folder(&self.store.inner.data_dir)?;
+        manifest::check_directory(&self.store.inner.data_dir)?;
         Ok(std::mem::take(&mut self.finished))
     }
 }

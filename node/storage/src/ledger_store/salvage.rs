@@ -55,7 +55,7 @@ impl DamagedLedger {
         next_index(self.manifest.meta.applied.as_ref())
     }
 
-    /// Writes the salvaged ledger, with these entries applied, into a data folder. Returns the losses.
+    /// Writes the salvaged ledger, with these entries applied, into a data directory. Returns the losses.
     pub(crate) fn salvage(self, entries: Vec<Entry>, target: &Path) -> io::Result<Vec<String>> {
         let remains = self.read()?;
         if let Ok(Some(counters)) = remains.get(keys::COUNTERS) {
@@ -118,7 +118,7 @@ impl DamagedLedger {
     }
 }
 
-/// Makes these records the ledger of a data folder.
+/// Makes these records the ledger of a data directory.
 fn write(records: &MemoryStore, meta: LedgerMeta, data_dir: &Path) -> io::Result<()> {
     let mut pairs = BTreeMap::new();
     for (key, record) in records.iter() {

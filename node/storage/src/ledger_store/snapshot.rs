@@ -6,7 +6,7 @@
 //! # Building
 //!
 //! Building does not stop the ledger. The memtable is frozen, and an empty one takes the writes
-//! from then on. The frozen one is written as an SSTable: synced, renamed, the folder synced. The
+//! from then on. The frozen one is written as an SSTable: synced, renamed, the directory synced. The
 //! manifest then adds the SSTable. A crash before that leaves the old manifest, and the log still
 //! has all entries that the SSTables of that manifest do not cover.
 //!
@@ -316,18 +316,18 @@ impl ReceivedParts {
     }
 }
 
-/// Returns the folder into which snapshots are received.
+/// Returns the directory into which snapshots are received.
 #[must_use]
-pub fn folder(data_dir: &Path) -> PathBuf {
+pub fn directory(data_dir: &Path) -> PathBuf {
     data_dir.join("snapshots")
 }
 
-/// Creates the folder for received snapshots, and removes all files in it. They are leftovers of a
+/// Creates the directory for received snapshots, and removes all files in it. They are leftovers of a
 /// crash.
 pub(super) fn clean(data_dir: &Path) -> io::Result<()> {
-    fs::create_dir_all(folder(data_dir))?;
+    fs::create_dir_all(directory(data_dir))?;
     files::sync_dir(data_dir)?;
-    for entry in fs::read_dir(folder(data_dir))? {
+    for entry in fs::read_dir(directory(data_dir))? {
         match fs::remove_file(entry?.path()) {
             // A `Received` of the ledger that was open before may just have removed it.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -460,7 +460,7 @@ impl LedgerStore {
         Ok(())
     }
 
-    /// Copies the SSTables of a snapshot into the ledger's folder, and verifies all pairs. Returns
+    /// Copies the SSTables of a snapshot into the ledger's directory, and verifies all pairs. Returns
     /// the SSTables with their state hash.
     fn unpack(&self, snapshot: &LedgerSnapshot) -> io::Result<(Vec<Arc<SsTable>>, StateHash)> {
         let mut tables = Vec::new();

@@ -15,7 +15,7 @@
 //! | length | body: the [`Changes`](super::change::Changes) |
 //!
 //! Numbers are big-endian. Records begin at multiples of 64 bytes. A reader finds them by their
-//! checksums, wherever they are. The checksums depend on a secret key of the folder, so that what
+//! checksums, wherever they are. The checksums depend on a secret key of the directory, so that what
 //! users submit cannot look like a record.
 
 use std::io;

@@ -123,7 +123,7 @@ impl Database for simulated::Image {
 }
 
 impl Disk {
-    /// Opens or creates the database in a folder.
+    /// Opens or creates the database in a directory.
     ///
     /// Returns an error of kind [`WouldBlock`](io::ErrorKind::WouldBlock) if another process has it
     /// open.
@@ -141,7 +141,7 @@ impl Disk {
         if fresh {
             // sled does not sync the files that it creates, and cannot open a partially created
             // database. The marker `unfinished` exists until everything is on disk. If the next
-            // start finds it, the folder is created again.
+            // start finds it, the directory is created again.
             if let Some(parent) = path.parent() {
                 fs::create_dir_all(parent)?;
             }
@@ -189,9 +189,9 @@ impl Disk {
         Ok(disk)
     }
 
-    /// Creates an empty database that is to replace the one in a folder.
+    /// Creates an empty database that is to replace the one in a directory.
     pub(super) fn create_successor(path: &Path) -> io::Result<Self> {
-        // A folder that is gone for the moment must not be made anew.
+        // A directory that is gone for the moment must not be made anew.
         fs::metadata(path.join("db"))?;
         remove_draft(path)?;
         Self::open(&draft(path))
@@ -251,7 +251,7 @@ impl Batch {
     }
 }
 
-/// Returns the folder in which the successor of a database is written.
+/// Returns the directory in which the successor of a database is written.
 fn draft(path: &Path) -> PathBuf {
     path.join("draft")
 }
@@ -273,7 +273,7 @@ pub(super) fn commit_successor(path: &Path) -> io::Result<()> {
 
 /// Replaces sled's file by that of a committed successor. After a crash, it can be repeated.
 ///
-/// The folder itself stays, because it may be a mount point. sled needs no page table for a file
+/// The directory itself stays, because it may be a mount point. sled needs no page table for a file
 /// that it has opened only once.
 fn adopt_successor(path: &Path) -> io::Result<()> {
     let successor = path.join("successor");

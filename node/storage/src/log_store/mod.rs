@@ -53,10 +53,10 @@ use crate::{failure, files};
 /// Approximate size at which a read for replication should end, in bytes.
 pub const READ_LIMIT: usize = 1 << 20;
 
-/// Data folder of a node, and the node to which it belongs.
+/// Data directory of a node, and the node to which it belongs.
 #[derive(Clone, Debug)]
 pub struct Location {
-    /// Data folder.
+    /// Data directory.
     pub data_dir: PathBuf,
     /// Cluster of the node.
     pub cluster: ClusterId,
@@ -103,8 +103,8 @@ pub struct LogRange {
 
 #[derive(Debug)]
 struct Shared {
-    /// Folder of the database and of the write-ahead files.
-    folder: PathBuf,
+    /// Directory of the database and of the write-ahead files.
+    directory: PathBuf,
     /// Set when the writer must no longer wait for room.
     is_closing: AtomicBool,
     /// `None` once the log is closed.
@@ -121,7 +121,7 @@ struct Shared {
 }
 
 impl LogStore {
-    /// Opens the log, or creates it in an empty folder. Checks that it holds everything that it has
+    /// Opens the log, or creates it in an empty directory. Checks that it holds everything that it has
     /// acknowledged.
     pub fn open(location: &Location) -> Result<Self, Error> {
         let Opened {
@@ -140,7 +140,7 @@ impl LogStore {
         );
 
         let shared = Arc::new(Shared {
-            folder: location.log(),
+            directory: location.log(),
             is_closing: AtomicBool::new(false),
             disk: RwLock::new(Some(disk)),
             durable: watch::Sender::new(next_index(inner.last.as_ref())),
@@ -265,7 +265,7 @@ impl LogStore {
 
     /// Returns how much more space sled's file takes than the entries that the log holds, in bytes.
     pub fn wasted_bytes(&self) -> io::Result<u64> {
-        let taken = std::fs::metadata(self.shared.folder.join("db"))?.len();
+        let taken = std::fs::metadata(self.shared.directory.join("db"))?.len();
         Ok(taken.saturating_sub(self.shared.inner.lock().stored_bytes()))
     }
 
@@ -273,12 +273,12 @@ impl LogStore {
     /// is free. Appends wait meanwhile, so the log should be short. Calls must not overlap.
     pub async fn renew(&self) -> io::Result<()> {
         let renewed = async {
-            let folder = self.shared.folder.clone();
+            let directory = self.shared.directory.clone();
             let successor = blocking(move || {
-                if files::lacks_room(&folder, 0) {
+                if files::lacks_room(&directory, 0) {
                     return Err(io::ErrorKind::StorageFull.into());
                 }
-                Disk::create_successor(&folder)
+                Disk::create_successor(&directory)
             });
 
             let (sender, receiver) = oneshot::channel();
@@ -291,8 +291,8 @@ impl LogStore {
         };
         let renewed = renewed.await;
 
-        let folder = self.shared.folder.clone();
-        renewed.and(blocking(move || disk::remove_draft(&folder)).await?)
+        let directory = self.shared.directory.clone();
+        renewed.and(blocking(move || disk::remove_draft(&directory)).await?)
     }
 
     /// Returns an error if the writer has failed.

@@ -128,7 +128,7 @@ pub(super) fn open(location: &Location) -> Result<Opened, Error> {
     })
 }
 
-/// Returns whether a database cannot be opened because of its content. Otherwise the machine is the
+/// Returns whether a database cannot be opened because of its content. Otherwise the host is the
 /// reason, such as a full disk.
 fn is_damage(error: &io::Error) -> bool {
     use io::ErrorKind::{NotFound, StorageFull, WouldBlock};

@@ -394,7 +394,10 @@ impl Writer {
     /// Returns whether the disk is too full for the changes that wait. sled cannot continue after a
     /// write has failed.
     fn lacks_room(&self) -> bool {
-        files::lacks_room(&self.shared.folder, 2 * self.behind.pending_bytes() as u64)
+        files::lacks_room(
+            &self.shared.directory,
+            2 * self.behind.pending_bytes() as u64,
+        )
     }
 
     /// Returns when the disk has room for the changes that wait, or the log is being closed.
@@ -418,7 +421,7 @@ impl Writer {
         if self.failed {
             return Err(io::Error::other("the log's writer has failed before"));
         }
-        if files::lacks_room(&self.shared.folder, 3 * held) {
+        if files::lacks_room(&self.shared.directory, 3 * held) {
             return Err(io::ErrorKind::StorageFull.into());
         }
         self.sync_database(self.behind.state.change)
@@ -436,8 +439,8 @@ impl Writer {
         // Readers wait until the new records are known.
         let mut database = self.shared.disk.write();
         *database = None;
-        disk::commit_successor(&self.shared.folder)?;
-        *database = Some(Disk::open(&self.shared.folder)?);
+        disk::commit_successor(&self.shared.directory)?;
+        *database = Some(Disk::open(&self.shared.directory)?);
         self.behind.adopt_copy(&changed);
         self.shared.inner.lock().update_records(changed);
         drop(database);

@@ -31,7 +31,7 @@ pub(crate) struct Image {
     state: Arc<Mutex<State>>,
 }
 
-/// Opens the database in a folder. Returns `None` if this thread does not run a simulation.
+/// Opens the database in a directory. Returns `None` if this thread does not run a simulation.
 pub(crate) fn open(path: &Path, fresh: bool) -> Option<Image> {
     with(|world| {
         if fresh {

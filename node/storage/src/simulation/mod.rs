@@ -57,7 +57,7 @@ struct World {
     sync_times: RangeInclusive<Duration>,
     /// Number of syncs on disks that stall in bursts.
     syncs: u64,
-    /// Faults by data folder.
+    /// Faults by data directory.
     faults: BTreeMap<PathBuf, watch::Sender<Option<DiskFault>>>,
 }
 
@@ -123,7 +123,7 @@ pub fn sync_times(times: RangeInclusive<Duration>) {
     with(|world| world.sync_times = times);
 }
 
-/// Discards the unsynced writes of all databases and files below a folder, as a power failure does.
+/// Discards the unsynced writes of all databases and files below a directory, as a power failure does.
 /// Returns the number of writes that were at risk. The node must have been stopped before.
 pub fn crash(data_dir: &Path) -> usize {
     let lost = with(|world| {
@@ -145,7 +145,7 @@ pub fn crash(data_dir: &Path) -> usize {
     lost.unwrap_or(0)
 }
 
-/// Begins or ends a fault of the disk of a data folder.
+/// Begins or ends a fault of the disk of a data directory.
 pub fn disk_fault(data_dir: &Path, fault: Option<DiskFault>) {
     with(|world| {
         let current = world.faults.entry(data_dir.to_owned()).or_default();
@@ -153,7 +153,7 @@ pub fn disk_fault(data_dir: &Path, fault: Option<DiskFault>) {
     });
 }
 
-/// Waits for as long as a sync in a data folder takes, and returns its result.
+/// Waits for as long as a sync in a data directory takes, and returns its result.
 pub(crate) async fn sync(data_dir: &Path) -> io::Result<()> {
     let drawn = with(|world| {
         let faults = world.faults.entry(data_dir.to_owned()).or_default();

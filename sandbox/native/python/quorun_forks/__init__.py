@@ -1,4 +1,4 @@
-"""Template for the machine's own CPython, without a compiler.
+"""Template for the host's own CPython, without a compiler.
 
 It is the counterpart of the image's hook.c and python.c.
 

@@ -54,7 +54,7 @@ class Config:
             raise RuntimeError("unknown layout of PyConfig")
         self.run_filename = paths[0]
         self.first_argument = names[0]
-        """Python puts the folder of this file into sys.path."""
+        """Python puts the directory of this file into sys.path."""
 
     def set_program(self, name: str, path: str) -> None:
         self.first_argument.value = decode(os.fsencode(name), None)

@@ -1,4 +1,4 @@
-"""Fits the hidden modules of quorun_template.py to the machine's Python."""
+"""Fits the hidden modules of quorun_template.py to the host's Python."""
 
 import os
 import sys
@@ -10,7 +10,7 @@ from . import libc
 
 class Preloaded(shared.Preloaded):
     copies = os.path.normpath(f"{__file__}/../../../cache/copies")
-    """The folder that fill_python.py fills."""
+    """The directory that fill_python.py fills."""
 
     def __init__(self, known: set[str]) -> None:
         super().__init__()

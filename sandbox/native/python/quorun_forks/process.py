@@ -11,7 +11,7 @@ from .libc import check, make_words, prctl, syscall
 from .protocol import SOCKET, Request
 
 # Stages of `spawn/child.rs`.
-SESSION, REDIRECT, PARENT, OOM_SCORE, LIMITS, USER, FOLDER, PRIVILEGES, DESCRIPTORS, EXECUTE = range(10)
+SESSION, REDIRECT, PARENT, OOM_SCORE, LIMITS, USER, DIRECTORY, PRIVILEGES, DESCRIPTORS, EXECUTE = range(10)
 
 REPORT = 3
 """Place of the pipe for a stage that fails, among the descriptors of a request.
@@ -111,7 +111,7 @@ def create_ruleset() -> int:
 
     The kernel keeps a process that enters them from its template.
 
-    Each set of rules forbids moves between folders, unless it allows them.
+    Each set of rules forbids moves between directories, unless it allows them.
     """
     version = check(syscall(libc.SYS_LANDLOCK_CREATE_RULESET, 0, 0, LANDLOCK_CREATE_RULESET_VERSION, 0, 0))
     right = LANDLOCK_ACCESS_FS_REFER if version >= 2 else LANDLOCK_ACCESS_FS_MAKE_BLOCK
@@ -218,7 +218,7 @@ class Process:
         self.stage = PARENT
         check(prctl(PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0))
 
-        self.stage = FOLDER
+        self.stage = DIRECTORY
         os.chdir(request.read_name())
 
         self.stage = DESCRIPTORS

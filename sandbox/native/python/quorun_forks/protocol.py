@@ -86,7 +86,7 @@ class Request:
         return [self.words[place : place + 3] for place in range(LIMITS, SIZES, 3) if self.words[place] != NO_RESOURCE]
 
     def read_name(self) -> bytes:
-        """Returns the working folder, or the name of the module to import."""
+        """Returns the working directory, or the name of the module to import."""
         return bytes(self.text.value)
 
     def read_command(self) -> tuple[int, bytes, bytes]:

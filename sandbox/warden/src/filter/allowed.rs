@@ -21,7 +21,7 @@ const COMMON: &[u32] = &[
     __NR_pwritev, __NR_preadv2, __NR_pwritev2, __NR_lseek, __NR_close, __NR_close_range, __NR_dup,
     __NR_dup3, __NR_fcntl, __NR_flock, __NR_ioctl, __NR_pipe2, __NR_sendfile, __NR_splice, __NR_tee,
     __NR_vmsplice, __NR_copy_file_range,
-    // files and folders
+    // files and directories
     __NR_openat, __NR_openat2, __NR_mkdirat, __NR_mknodat, __NR_linkat, __NR_symlinkat,
     __NR_readlinkat, __NR_renameat, __NR_renameat2, __NR_unlinkat, __NR_getdents64, __NR_getcwd,
     __NR_chdir, __NR_fchdir, __NR_truncate, __NR_ftruncate, __NR_fallocate,
@@ -105,7 +105,7 @@ const OF_ARCHITECTURE: &[u32] = &[
 const OF_ARCHITECTURE: &[u32] = &[];
 
 /// Calls for objects that exist without a process or a file, and so would outlive a job. They are
-/// missing, except in a machine, which serves no one else afterwards.
+/// missing, except in a container, which serves no one else afterwards.
 #[rustfmt::skip]
 const SHARED_OBJECTS: &[u32] = &[
     __NR_shmget, __NR_shmat, __NR_shmctl, __NR_shmdt, __NR_semget, __NR_semop, __NR_semctl,
@@ -113,7 +113,7 @@ const SHARED_OBJECTS: &[u32] = &[
     __NR_mq_unlink, __NR_mq_timedsend, __NR_mq_timedreceive, __NR_mq_notify, __NR_mq_getsetattr,
 ];
 
-/// Calls with which a debugger works. The programs of a machine have them, for processes that have
+/// Calls with which a debugger works. The programs of a container have them, for processes that have
 /// no more rights than they do.
 pub(super) const TRACING: [u32; 3] = [__NR_ptrace, __NR_process_vm_readv, __NR_process_vm_writev];
 
@@ -126,7 +126,7 @@ const OPAQUE: &[u32] = &[
     __NR_io_uring_register,
 ];
 
-/// Calls that place memory on NUMA nodes. A machine refuses them as Docker does. Elsewhere they are
+/// Calls that place memory on NUMA nodes. A container refuses them as Docker does. Elsewhere they are
 /// missing, because older versions of libnuma print any other error into a job's output.
 #[rustfmt::skip]
 const NUMA: &[u32] = &[
@@ -160,7 +160,7 @@ const NUMBERS: usize = 512;
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Profile {
     Job,
-    Machine,
+    Container,
     Native,
 }
 
@@ -182,7 +182,7 @@ impl Profile {
         set(&[OPAQUE, SHARED_OBJECTS], MISSING);
         match self {
             Self::Job => set(&[NUMA], MISSING),
-            Self::Machine => set(&[SHARED_OBJECTS, &TRACING, &[__NR_chroot]], None),
+            Self::Container => set(&[SHARED_OBJECTS, &TRACING, &[__NR_chroot]], None),
             Self::Native => {
                 set(&[NUMA, UNSUPERVISED], MISSING);
                 errors[LAST_ESTABLISHED as usize + 1..].fill(MISSING);
@@ -239,7 +239,7 @@ mod tests {
             (__NR_fchmodat2, [None, None, missing]),
             (__NR_setxattrat, [None, None, missing]),
         ] {
-            let profiles = [Profile::Job, Profile::Machine, Profile::Native];
+            let profiles = [Profile::Job, Profile::Container, Profile::Native];
             let errors = profiles.map(|profile| profile.errors()[number as usize]);
             assert_eq!(errors, expected, "call {number}");
         }

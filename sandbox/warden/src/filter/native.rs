@@ -1,5 +1,5 @@
 //! System call filters of a native sandbox. No engine's profile precedes them. Programs have the
-//! warden's user, and without namespaces also the machine's network and process IDs.
+//! warden's user, and without namespaces also the host's network and process IDs.
 //!
 //! The warden gets all refusals once. Each program adds the calls that stop for the supervisor.
 
@@ -14,7 +14,7 @@ use seccompiler::{BpfProgram, Error, SeccompAction, SeccompCmpOp, SeccompRule};
 
 use super::allowed::{LAST_ESTABLISHED, Profile};
 use super::{
-    Filter, JOB_SOCKETS, MACHINE_SOCKETS, Rules, SOCKET_TYPE, always, argument, errno, listen,
+    CONTAINER_SOCKETS, Filter, JOB_SOCKETS, Rules, SOCKET_TYPE, always, argument, errno, listen,
     load, program, rule,
 };
 use crate::supervision;
@@ -57,9 +57,9 @@ pub(crate) enum Traced {
     Limit,
     Kill,
     Fork,
-    /// It makes a socket with which a program could reach the machine.
+    /// It makes a socket with which a program could reach the host.
     Socket,
-    /// It watches folders, which would tell the names of files in any directory.
+    /// It watches directories, which would tell the names of files in any directory.
     Watch,
     /// It uses extended attributes. Only the warden may.
     Attribute,
@@ -200,7 +200,7 @@ pub(crate) fn of_warden(has_namespaces: bool, is_session: bool) -> Result<Filter
 
     let mut sockets = JOB_SOCKETS.to_vec();
     if has_namespaces && is_session {
-        sockets.extend(MACHINE_SOCKETS);
+        sockets.extend(CONTAINER_SOCKETS);
     }
     let mut filter = Filter::with_fixed_buffers(Profile::Native, &sockets)?;
     filter
@@ -325,7 +325,7 @@ fn forbidden() -> Result<Rules, Error> {
     ]))
 }
 
-/// Returns rules that match the sockets that could reach the machine past the broker. A local
+/// Returns rules that match the sockets that could reach the host past the broker. A local
 /// datagram can name any receiver.
 fn other_sockets(has_namespaces: bool) -> Result<Rules, Error> {
     let of_kind = |kind| when(&[(0, Eq, libc::AF_UNIX), flags(1, SOCKET_TYPE as c_int, kind)]);

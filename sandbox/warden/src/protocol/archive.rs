@@ -3,11 +3,12 @@
 
 use serde::{Deserialize, Serialize};
 
-/// An item in the box. A folder comes before its content.
+/// An item in the box. A directory comes before its content.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Entry {
-    /// A folder.
-    Folder {
+    /// A directory.
+    #[serde(rename = "Folder")]
+    Directory {
         /// Path relative to the box.
         #[serde(with = "serde_bytes")]
         path: Vec<u8>,

@@ -4,46 +4,48 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Name under which a machine starts that program.
+/// Name under which a container starts that program.
 pub const TOOL: &str = "/.quorun/build";
-/// Program in whose place the node prints the configuration of the machine's image, as the engine's JSON.
+/// Program in whose place the node prints the configuration of the container's image, as the engine's JSON.
 pub const DESCRIBE_IMAGE: &str = "/.quorun/image";
-/// Folder of what a build needs only until its end.
+/// Directory of what a build needs only until its end.
 pub const STAGED: &str = "/.session/build";
-/// Input of a copy: the tar `archive` and the folder `files` of the context, or numbered `pieces` of an export.
+/// Input of a copy: the tar `archive` and the directory `files` of the context, or numbered `pieces` of an export.
 pub const INPUT: &str = "/.session/build/input";
 /// Result of [`Operation::Export`].
 pub const EXPORTED: &str = "/.session/build/exported";
 
-/// Work of the [`TOOL`]. Paths in the machine are absolute.
+/// Work of the [`TOOL`]. Paths in the container are absolute.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Operation {
-    /// Takes away the user and the folders that a machine adds to its image, and creates a working folder.
+    /// Takes away the user and the directories that a container adds to its image, and creates a working directory.
     Begin(String),
-    /// Adds those of them that are missing, and these folders. Removes [`STAGED`].
+    /// Adds those of them that are missing, and these directories. Removes [`STAGED`].
     Finish(Vec<String>),
     /// Runs a program.
     Run {
         /// The program and its arguments.
         argv: Vec<String>,
-        /// Its working folder, which is created if an earlier step has removed it.
-        folder: String,
+        /// Its working directory, which is created if an earlier step has removed it.
+        #[serde(rename = "folder")]
+        directory: String,
         /// Text of an executable file, whose path is the last argument.
         script: Option<String>,
         /// Variables that it does not inherit.
         unset: Vec<String>,
     },
-    /// Creates a folder with its parents.
-    Folder(Destination),
+    /// Creates a directory with its parents.
+    #[serde(rename = "Folder")]
+    Directory(Destination),
     /// Copies files.
     Copy(Origin, Destination),
-    /// Packs files of this machine for a copy in another one.
+    /// Packs files of this container for a copy in another.
     Export(Selection),
     /// Puts aside what is at a path.
     Mount(Mount),
     /// Undoes that.
     Unmount(Mount),
-    /// Like `Finish`, but without the user and its folders.
+    /// Like `Finish`, but without the user and its directories.
     FinishPlain(Vec<String>),
 }
 
@@ -63,21 +65,21 @@ pub enum Origin {
     Document(String, String),
 }
 
-/// Files to copy. A folder stands for what is in it.
+/// Files to copy. A directory stands for what is in it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Selection {
     /// Paths with wildcards.
     pub sources: Vec<String>,
     /// Patterns of what is left out.
     pub excluded: Vec<String>,
-    /// True if the copies keep their folders, as far as those follow a `/./`.
+    /// True if the copies keep their directories, as far as those follow a `/./`.
     pub keeps_parents: bool,
 }
 
 /// Place and attributes of new files.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Destination {
-    /// Path of the copy, or of its folder if it ends with a slash.
+    /// Path of the copy, or of its directory if it ends with a slash.
     pub path: String,
     /// `USER` or `USER:GROUP`.
     pub owner: Option<String>,
@@ -90,7 +92,7 @@ pub struct Destination {
 pub struct Mount {
     /// Its place among those of the step.
     pub number: usize,
-    /// The path, with the owner and the mode of a new folder there.
+    /// The path, with the owner and the mode of a new directory there.
     pub target: Destination,
     /// Content of the path.
     pub content: Mounted,
@@ -101,9 +103,9 @@ pub struct Mount {
 pub enum Mounted {
     /// None, until a copy follows.
     Nothing,
-    /// An empty folder.
+    /// An empty directory.
     Empty,
-    /// The folder with this ID, as the last step has left it.
+    /// The directory with this ID, as the last step has left it.
     Cache(String),
 }
 

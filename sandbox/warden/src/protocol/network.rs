@@ -27,7 +27,7 @@ pub const DIRECT_HEADER: &str = "quorun-direct";
 pub const WINDOW: usize = 64 << 10;
 
 /// Maximum number of internet sockets of a run at one time. Their buffers do not count into the memory
-/// of a sandbox on all machines.
+/// of a sandbox on all hosts.
 pub const MAX_SOCKETS: u64 = 1024;
 
 /// Maximum size of the two buffers of a job's internet socket, in KiB.

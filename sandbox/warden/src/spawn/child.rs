@@ -26,7 +26,7 @@ pub(super) enum Stage {
     OomScore,
     Limits,
     User,
-    Folder,
+    Directory,
     Privileges,
     Descriptors,
     Execute,
@@ -39,7 +39,7 @@ const STAGES: [Stage; 10] = [
     Stage::OomScore,
     Stage::Limits,
     Stage::User,
-    Stage::Folder,
+    Stage::Directory,
     Stage::Privileges,
     Stage::Descriptors,
     Stage::Execute,
@@ -56,7 +56,7 @@ pub(super) fn parse_failure(message: &[u8]) -> Option<(Stage, i32)> {
 
 /// Returns the kernel's CPU limit, in seconds, for a limit of the warden. It is only a backstop, at
 /// over twice the limit: the kernel applies it to each process separately, and counts in ticks. On
-/// a busy machine these can run well ahead of the time that was really used.
+/// a busy host these can run well ahead of the time that was really used.
 fn cpu_backstop(cpu_us: u64) -> u64 {
     2 * cpu_us.div_ceil(1_000_000) + reused_cpu_us().div_ceil(1_000_000)
 }
@@ -187,7 +187,7 @@ impl ChildSetup<'_> {
         if rustix::process::getppid() != Some(self.parent) {
             return Err((Stage::Parent, Errno::SRCH));
         }
-        rustix::process::chdir(self.exec.work.as_c_str()).map_err(at(Stage::Folder))?;
+        rustix::process::chdir(self.exec.work.as_c_str()).map_err(at(Stage::Directory))?;
         rustix::thread::set_no_new_privs(true).map_err(at(Stage::Privileges))?;
         if let Some(restriction) = self.restriction {
             restriction.enter().map_err(at(Stage::Privileges))?;

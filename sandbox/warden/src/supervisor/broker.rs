@@ -25,9 +25,9 @@ use crate::filter::native::{enter_ruleset, errno_of};
 use crate::intercepted::Intercepted;
 use crate::processes::{Status, field_of, read_kernel_file};
 
-/// Files of `/proc` about the machine that every container shows too. The first is the folder itself.
+/// Files of `/proc` about the host that every container shows too. The first is the directory itself.
 #[rustfmt::skip]
-pub(super) const OF_MACHINE: &[&str] = &[
+pub(super) const OF_HOST: &[&str] = &[
     "", "cpuinfo", "meminfo", "stat", "loadavg", "uptime", "version", "vmstat", "filesystems",
     "sys/kernel/osrelease", "sys/kernel/pid_max", "sys/kernel/ngroups_max", "sys/kernel/random/uuid",
     "sys/vm/overcommit_memory", "sys/vm/max_map_count", "sys/vm/mmap_min_addr", "sys/crypto/fips_enabled",
@@ -56,12 +56,8 @@ pub(super) fn is_in_proc(path: &Path) -> bool {
 
 /// Returns whether a relative path can be that of a file in `/proc`, as `ps` uses them.
 pub(super) fn may_be_in_proc(path: &Path) -> bool {
-    path.file_name().is_some_and(|name| {
-        OF_PROCESS
-            .iter()
-            .chain(OF_MACHINE)
-            .any(|known| name == *known)
-    })
+    path.file_name()
+        .is_some_and(|name| OF_PROCESS.iter().chain(OF_HOST).any(|known| name == *known))
 }
 
 #[derive(Clone, Copy)]
@@ -166,7 +162,7 @@ impl Broker {
         if call.number() == libc::SYS_bind {
             let path = thread.absolute(libc::AT_FDCWD, &path).ok_or(Errno::NOENT)?;
             let address = SocketAddrUnix::new(self.layout.locate(&path).unwrap_or(path))?;
-            // Programs ask the socket for its path, so it cannot be bound by a handle of its folder.
+            // Programs ask the socket for its path, so it cannot be bound by a handle of its directory.
             enter_ruleset(self.ruleset)?;
             rustix::net::bind(&socket, &address)?;
         } else {
@@ -259,7 +255,7 @@ fn may_read(thread: Thread<'_>, tasks: &SharedTasks, path: &Path) -> bool {
     };
     let mut parts = name.split('/');
     let Some(Ok(tid)) = parts.next().map(str::parse) else {
-        return OF_MACHINE.contains(&name);
+        return OF_HOST.contains(&name);
     };
 
     let tasks = tasks.lock();

@@ -210,7 +210,7 @@ fn open(
     Some(named.decide(thread, tasks, true))
 }
 
-/// Denies the right to write outside of the programs' folders. Landlock does not check this call, and
+/// Denies the right to write outside of the programs' directories. Landlock does not check this call, and
 /// installers choose their target by it.
 fn access(
     thread: Thread<'_>,
@@ -243,30 +243,30 @@ fn execute(thread: Thread<'_>, tasks: &SharedTasks, arguments: [u64; 6]) -> Opti
     )
 }
 
-/// Makes a link into a named folder relative, because the kernel follows it without the supervisor.
+/// Makes a link into a named directory relative, because the kernel follows it without the supervisor.
 /// It then also holds in the next sandbox.
 fn symlink(thread: Thread<'_>, place: PathArgument, arguments: [u64; 6]) -> Option<Decision> {
     let link = NamedPath::read(thread, place, arguments)?;
     let mut paths = Vec::from_iter(link.locate(thread));
     if let Some(target) = thread.layout.locate(&thread.read_path(arguments[0]).ok()?) {
-        let folder = thread
+        let directory = thread
             .reach(link.base, &link.path)
             .parent()?
             .canonicalize()
             .ok()?;
-        let common = folder
+        let common = directory
             .iter()
             .zip(&target)
             .take_while(|(one, other)| one == other)
             .count();
-        let up = folder.iter().skip(common).map(|_| "..".as_ref());
+        let up = directory.iter().skip(common).map(|_| "..".as_ref());
         let relative: PathBuf = up.chain(target.iter().skip(common)).collect();
         paths.push((0, Path::new(".").join(relative)));
     }
     Some(redirect(paths))
 }
 
-/// Answers `getcwd` within a named folder.
+/// Answers `getcwd` within a named directory.
 fn name_directory(thread: Thread<'_>, address: u64, room: u64) -> Option<Decision> {
     let path = thread
         .link_to(libc::AT_FDCWD)

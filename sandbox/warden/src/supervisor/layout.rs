@@ -1,7 +1,7 @@
-//! Folders of a native sandbox, and the names under which its programs know them.
+//! Directories of a native sandbox, and the names under which its programs know them.
 //!
 //! Programs and libraries have `/tmp` and `/dev/shm` built in, and a session must find its home
-//! folder under the same name after a restore. With namespaces, the folders are mounted under these
+//! directory under the same name after a restore. With namespaces, the directories are mounted under these
 //! names. Without, the supervisor translates them.
 
 use std::io;
@@ -9,7 +9,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
-use quorun_warden::protocol::machine::{HOME, STATE, USER};
+use quorun_warden::protocol::container::{HOME, STATE, USER};
 use quorun_warden::protocol::native::{Isolation, SHARED_MEMORY};
 use rustix::fs::OFlags;
 use rustix::io::{Errno, Result};
@@ -22,7 +22,7 @@ use crate::environment::USER_NAME;
 pub(super) const BOX: &str = "/box";
 pub(super) const SHM: &str = "/dev/shm";
 
-/// Names of a job's folders, and their places in the sandbox. The first name of each is the one shown.
+/// Names of a job's directories, and their places in the sandbox. The first name of each is the one shown.
 const OF_JOB: &[(&str, &str)] = &[
     ("/box", "box"),
     (HOME, "box"),
@@ -40,10 +40,10 @@ const OF_SESSION: &[(&str, &str)] = &[
     (SHM, SHARED_MEMORY),
 ];
 
-/// Folder in which Node looks for packages last, wherever a program is.
+/// Directory in which Node looks for packages last, wherever a program is.
 pub(super) const NODE_MODULES: &str = "/node_modules";
 
-/// Files that are the sandbox's own, in place of the machine's.
+/// Files that are the sandbox's own, in place of the host's.
 pub(super) const RECORDS: [&str; 3] = ["/etc/passwd", "/etc/group", "/etc/hosts"];
 
 /// `/dev/tty` is a program's own terminal or none, because each leads its session.
@@ -67,28 +67,28 @@ const STREAMS: [&str; 5] = [
 
 #[derive(Debug)]
 pub(super) struct Layout {
-    /// The sandbox's folder, and that of the warden's program, as the machine has them.
-    pub(super) folder: PathBuf,
-    pub(super) own_folder: PathBuf,
+    /// The sandbox's directory, and that of the warden's program, as the host has them.
+    pub(super) directory: PathBuf,
+    pub(super) own_directory: PathBuf,
     pub(super) is_session: bool,
     pub(super) has_namespaces: bool,
     pub(super) readable: Readable,
-    /// The programs' folders, as the supervisor finds them.
+    /// The programs' directories, as the supervisor finds them.
     pub(super) writable: Vec<PathBuf>,
     /// Names that the supervisor translates.
     names: &'static [(&'static str, &'static str)],
     /// Paths that programs need, and that one of the names would hide.
     covered: Vec<PathBuf>,
-    /// Folders of the machine's global Node packages.
+    /// Directories of the host's global Node packages.
     pub(super) node_packages: Vec<PathBuf>,
 }
 
 impl Layout {
-    /// Plans a sandbox. Without namespaces, this also creates its folders. The paths of `folder` and
-    /// `own_folder` must contain no link.
+    /// Plans a sandbox. Without namespaces, this also creates its directories. The paths of `directory` and
+    /// `own_directory` must contain no link.
     pub(super) fn create(
-        folder: &Path,
-        own_folder: &Path,
+        directory: &Path,
+        own_directory: &Path,
         is_session: bool,
         isolation: Isolation,
         granted: &[PathBuf],
@@ -100,8 +100,8 @@ impl Layout {
         let names = if is_session { OF_SESSION } else { OF_JOB };
         let own_names = Vec::from_iter(names.iter().map(|(name, _)| *name));
         let mut layout = Self {
-            folder: folder.to_owned(),
-            own_folder: own_folder.to_owned(),
+            directory: directory.to_owned(),
+            own_directory: own_directory.to_owned(),
             is_session,
             has_namespaces: isolation == Isolation::Namespaces,
             readable: Readable::find(granted, &search_path("PATH"), &own_names),
@@ -111,40 +111,42 @@ impl Layout {
             node_packages: search_path("NODE_PATH"),
         };
 
-        let mut folders = names.to_vec();
-        folders.dedup_by_key(|(_, place)| *place);
+        let mut directories = names.to_vec();
+        directories.dedup_by_key(|(_, place)| *place);
         if layout.has_namespaces {
-            layout.writable = folders.iter().map(|(name, _)| name.into()).collect();
+            layout.writable = directories.iter().map(|(name, _)| name.into()).collect();
         } else {
-            layout.writable = folders
+            layout.writable = directories
                 .iter()
-                .map(|(_, place)| folder.join(place))
+                .map(|(_, place)| directory.join(place))
                 .collect();
             layout.names = names;
-            layout.create_folders()?;
+            layout.create_directories()?;
         }
         Ok(layout)
     }
 
-    fn create_folders(&mut self) -> io::Result<()> {
+    fn create_directories(&mut self) -> io::Result<()> {
         self.writable.iter().try_for_each(std::fs::create_dir_all)?;
-        let settings = self.folder.join("etc");
+        let settings = self.directory.join("etc");
         std::fs::create_dir(&settings)?;
         let uid = rustix::process::getuid().as_raw();
         let gid = rustix::process::getgid().as_raw();
-        self.write_records(&self.folder, uid, gid)?;
+        self.write_records(&self.directory, uid, gid)?;
         self.readable
             .trees
-            .extend([settings, self.own_folder.clone()]);
+            .extend([settings, self.own_directory.clone()]);
 
         // Programs compute relative paths from the names, such as `../usr` from `/box`.
-        let root = self.folder.join(if self.is_session { "box" } else { "" });
+        let root = self
+            .directory
+            .join(if self.is_session { "box" } else { "" });
         for name in ["bin", "lib", "opt", "usr"] {
             std::os::unix::fs::symlink(Path::new("/").join(name), root.join(name))?;
         }
 
         let Readable { trees, links } = &self.readable;
-        let needed = trees.iter().chain(links.keys()).chain([&self.folder]);
+        let needed = trees.iter().chain(links.keys()).chain([&self.directory]);
         let is_covered =
             |path: &&PathBuf| self.names.iter().any(|(name, _)| path.starts_with(name));
         self.covered = needed.filter(is_covered).cloned().collect();
@@ -152,7 +154,7 @@ impl Layout {
     }
 
     /// Gives the programs' user and `localhost` the [`RECORDS`] that they have in a container. The
-    /// machine's own can be on a server, which programs cannot ask.
+    /// host's own can be on a server, which programs cannot ask.
     pub(super) fn write_records(&self, root: &Path, uid: u32, gid: u32) -> io::Result<()> {
         let (name, home) = if self.is_session {
             (USER, HOME)
@@ -182,7 +184,7 @@ impl Layout {
             return None;
         }
         if let Some(name) = RECORDS.iter().find(|name| path.as_os_str() == **name) {
-            return Some(self.folder.join(&name[1..]));
+            return Some(self.directory.join(&name[1..]));
         }
         if let Ok(rest) = path.strip_prefix(NODE_MODULES) {
             return self.locate_node_package(rest);
@@ -191,7 +193,7 @@ impl Layout {
             .names
             .iter()
             .find_map(|(name, place)| Some((place, path.strip_prefix(name).ok()?)))?;
-        let place = self.folder.join(place);
+        let place = self.directory.join(place);
         if rest.as_os_str().is_empty() {
             return Some(place);
         }
@@ -199,7 +201,7 @@ impl Layout {
             return None;
         }
 
-        // These endings ask for a folder, and `strip_prefix` drops them.
+        // These endings ask for a directory, and `strip_prefix` drops them.
         let mut located = place.join(rest);
         match path.as_os_str().as_bytes() {
             [.., b'/'] => located.push(""),
@@ -217,12 +219,12 @@ impl Layout {
         }
         let has_scope = path.as_os_str().as_bytes().starts_with(b"@");
         let package = PathBuf::from_iter(path.iter().take(if has_scope { 2 } else { 1 }));
-        let mut folders = self.node_packages.iter();
-        let folder = folders.find(|folder| folder.join(&package).exists())?;
-        Some(folder.iter().chain(path).collect())
+        let mut directories = self.node_packages.iter();
+        let directory = directories.find(|directory| directory.join(&package).exists())?;
+        Some(directory.iter().chain(path).collect())
     }
 
-    /// Returns whether a relative path can lead into a named folder from above, as `mkdir -p` does.
+    /// Returns whether a relative path can lead into a named directory from above, as `mkdir -p` does.
     pub(super) fn may_enter(&self, path: &Path) -> bool {
         let first = path.iter().find(|part| *part != ".");
         let mut parts = self
@@ -234,22 +236,24 @@ impl Layout {
 
     /// Returns the name under which programs know a path of the sandbox.
     pub(super) fn name_of(&self, path: &Path) -> Option<PathBuf> {
-        let within = path.strip_prefix(&self.folder).ok()?;
+        let within = path.strip_prefix(&self.directory).ok()?;
         self.names.iter().find_map(|(name, place)| {
             let rest = within.strip_prefix(place).ok()?;
             Some(Path::new(name).iter().chain(rest).collect())
         })
     }
 
-    /// Returns whether a path without links leads to one of the programs' folders, or into one.
+    /// Returns whether a path without links leads to one of the programs' directories, or into one.
     pub(super) fn is_writable(&self, path: &Path) -> bool {
-        self.writable.iter().any(|folder| path.starts_with(folder))
+        self.writable
+            .iter()
+            .any(|directory| path.starts_with(directory))
     }
 
-    /// Returns the same, except for the folders that the next job gets too.
+    /// Returns the same, except for the directories that the next job gets too.
     pub(super) fn is_own(&self, path: &Path) -> bool {
         self.is_writable(path)
-            && (self.is_session || self.writable.iter().all(|folder| folder != path))
+            && (self.is_session || self.writable.iter().all(|directory| directory != path))
     }
 
     /// Returns the same for a file that the supervisor has found.
@@ -257,18 +261,18 @@ impl Layout {
         Ok(self.is_own(&file.real_path()?) && self.is_on_own_mount(file)?)
     }
 
-    /// Returns whether programs may write a folder that the supervisor has found.
-    pub(super) fn may_write(&self, folder: &Pinned) -> Result<bool> {
-        Ok(self.is_writable(&folder.real_path()?) && self.is_on_own_mount(folder)?)
+    /// Returns whether programs may write a directory that the supervisor has found.
+    pub(super) fn may_write(&self, directory: &Pinned) -> Result<bool> {
+        Ok(self.is_writable(&directory.real_path()?) && self.is_on_own_mount(directory)?)
     }
 
     /// With namespaces, a path that looks like the programs' can be that of a toolchain below `/tmp`, or
-    /// of a file of the machine to which a link in `/proc` leads.
+    /// of a file of the host to which a link in `/proc` leads.
     fn is_on_own_mount(&self, file: &Pinned) -> Result<bool> {
         Ok(!self.has_namespaces || namespaces::is_on_writable_mount(&file.descriptor)?)
     }
 
-    /// Returns a named pipe in a readable folder that lies below one of the programs' own. With
+    /// Returns a named pipe in a readable directory that lies below one of the programs' own. With
     /// namespaces, Landlock would let them write to it, and a read-only mount does not prevent that.
     pub(super) fn find_exposed_pipe(&self) -> Option<PathBuf> {
         let mut waiting = self.readable.trees.clone();
@@ -311,7 +315,7 @@ impl Layout {
                     .iter()
                     .any(|(name, _)| Path::new(name).starts_with(&real));
                 let is_shown = self.readable.shows(&real)
-                    || is_on_the_way(&real, std::slice::from_ref(&self.folder))
+                    || is_on_the_way(&real, std::slice::from_ref(&self.directory))
                     // A link can lead to the streams of whoever follows it.
                     || real.is_relative() || real.starts_with("/dev");
                 !is_shown && !leads_to_name
@@ -338,9 +342,9 @@ mod tests {
 
     #[test]
     fn names_lead_into_the_sandbox_and_hide_no_toolchain() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let own = Path::new("/home/user/.pyenv/3");
-        let layout = Layout::create(folder.path(), own, true, Isolation::Landlock, &[]).unwrap();
+        let layout = Layout::create(directory.path(), own, true, Isolation::Landlock, &[]).unwrap();
         for (path, place) in [
             ("/tmp", Some("box/tmp")),
             ("//tmp/a/", Some("box/tmp/a/")),
@@ -353,12 +357,12 @@ mod tests {
             let located = layout.locate(Path::new(path)).map(PathBuf::into_os_string);
             assert_eq!(
                 located,
-                place.map(|place| folder.path().join(place).into()),
+                place.map(|place| directory.path().join(place).into()),
                 "{path}"
             );
         }
         let home = layout
-            .name_of(&folder.path().join("box/home/user"))
+            .name_of(&directory.path().join("box/home/user"))
             .unwrap();
         assert_eq!(home.as_os_str(), HOME);
     }

@@ -1,4 +1,4 @@
-//! Changes modes, owners, times and sizes for programs, within their own folders.
+//! Changes modes, owners, times and sizes for programs, within their own directories.
 //!
 //! The kernel would let them change every file of the node's user. Landlock lets no file move or be
 //! linked into the sandbox, so a file's path tells whether it is a program's.
@@ -111,7 +111,7 @@ fn read_times(thread: Thread<'_>, address: u64, fraction_ns: Option<i64>) -> Res
 }
 
 /// Returns the mode that a file gets. Without namespaces, the meter and the warden have no more rights
-/// than programs, and must be able to measure folders, and to save the files of a session.
+/// than programs, and must be able to measure directories, and to save the files of a session.
 fn permitted_mode(thread: Thread<'_>, mode: u64, found: &Stat) -> Mode {
     let mode = Mode::from_raw_mode(mode as u32);
     let kind = FileType::from_raw_mode(found.st_mode);

@@ -174,11 +174,11 @@ pub(super) fn watch_files(tasks: &SharedTasks, layout: &Layout) {
                 .flat_map(namespaces::used_kb);
             memory.used_kb = sizes.sum();
         } else {
-            for folder in &layout.writable {
-                if folder.ends_with(SHARED_MEMORY) {
-                    memory.add_tree(folder);
+            for directory in &layout.writable {
+                if directory.ends_with(SHARED_MEMORY) {
+                    memory.add_tree(directory);
                 } else if now.size.disk_kb.is_some() {
-                    disk.add_tree(folder);
+                    disk.add_tree(directory);
                 }
             }
         }
@@ -276,9 +276,9 @@ impl Usage {
     }
 
     fn walk(&mut self, top: &Path) -> Result<()> {
-        let mut trail = vec![open_folder(CWD, top)?];
-        while let Some(folder) = trail.last_mut() {
-            let Some(Ok(entry)) = folder.next() else {
+        let mut trail = vec![open_directory(CWD, top)?];
+        while let Some(directory) = trail.last_mut() {
+            let Some(Ok(entry)) = directory.next() else {
                 trail.pop();
                 continue;
             };
@@ -287,7 +287,7 @@ impl Usage {
                 continue;
             }
             // Programs change their files meanwhile.
-            let Ok(found) = rustix::fs::statat(folder.fd()?, name, AtFlags::SYMLINK_NOFOLLOW)
+            let Ok(found) = rustix::fs::statat(directory.fd()?, name, AtFlags::SYMLINK_NOFOLLOW)
             else {
                 continue;
             };
@@ -295,7 +295,7 @@ impl Usage {
             self.names_left = self.names_left.checked_sub(1).ok_or(Errno::NOSPC)?;
             self.add_file((found.st_dev, found.st_ino), found.st_blocks as u64);
             if FileType::from_raw_mode(found.st_mode) == FileType::Directory {
-                match open_folder(folder.fd()?, name) {
+                match open_directory(directory.fd()?, name) {
                     Ok(inner) => trail.push(inner),
                     Err(Errno::MFILE) => return Err(Errno::MFILE),
                     Err(_) => {}
@@ -306,7 +306,7 @@ impl Usage {
     }
 }
 
-fn open_folder(parent: impl AsFd, name: impl rustix::path::Arg) -> Result<Dir> {
-    let folder = files::make_readable(parent, name)?;
-    files::quiet_listing(folder, c".")
+fn open_directory(parent: impl AsFd, name: impl rustix::path::Arg) -> Result<Dir> {
+    let directory = files::make_readable(parent, name)?;
+    files::quiet_listing(directory, c".")
 }

@@ -8,7 +8,7 @@
 //! | guard | means |
 //! | --- | --- |
 //! | content of files | Landlock (`rules`), which also closes the warden's memory to programs |
-//! | modes, owners and times | `metadata` changes them for programs, in their own folders |
+//! | modes, owners and times | `metadata` changes them for programs, in their own directories |
 //! | local sockets | the `broker` connects programs, to those of the sandbox only |
 //! | signals, priorities, forks | `calls` compares them with the table of `tasks` |
 //! | memory | the `meter` measures it, and kills |
@@ -27,7 +27,7 @@
 //!
 //! - No guard depends on memory, descriptors or paths that a program can change during its call. A
 //!   call is judged by its registers, or carried out here on a copy of its arguments.
-//! - The `layout` gives folders the names that they have in a container. That is no guard: Landlock
+//! - The `layout` gives directories the names that they have in a container. That is no guard: Landlock
 //!   checks whichever path reaches the kernel.
 //! - All guards hold with the first version of Landlock. Later versions repeat some of them.
 //!
@@ -55,8 +55,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use quorun_warden::protocol::machine::MACHINE_OPTION;
-use quorun_warden::protocol::native::{FOR_JOBS, FOR_SESSION, Isolation, PROVE, WARDEN_FOLDER};
+use quorun_warden::protocol::container::CONTAINER_OPTION;
+use quorun_warden::protocol::native::{FOR_JOBS, FOR_SESSION, Isolation, PROVE, WARDEN_DIRECTORY};
 
 use self::layout::Layout;
 pub(crate) use self::layout::relative_target;
@@ -64,13 +64,13 @@ pub(crate) use self::layout::relative_target;
 /// Takes the role that the command line names, if it is one of a native sandbox.
 pub(crate) fn main() -> Option<ExitCode> {
     let arguments = Vec::from_iter(std::env::args_os().skip(1));
-    let [role, folder, rest @ ..] = &arguments[..] else {
+    let [role, directory, rest @ ..] = &arguments[..] else {
         return None;
     };
-    let folder = Path::new(folder);
+    let directory = Path::new(directory);
     let ended = match role.to_str()? {
-        role @ (FOR_JOBS | FOR_SESSION | PROVE) => supervise(role, folder, rest),
-        proof::AS_WARDEN => proof::try_all(folder),
+        role @ (FOR_JOBS | FOR_SESSION | PROVE) => supervise(role, directory, rest),
+        proof::AS_WARDEN => proof::try_all(directory),
         _ => return None,
     };
     Some(ended.unwrap_or_else(|error| {
@@ -79,7 +79,7 @@ pub(crate) fn main() -> Option<ExitCode> {
     }))
 }
 
-fn supervise(role: &str, folder: &Path, arguments: &[OsString]) -> io::Result<ExitCode> {
+fn supervise(role: &str, directory: &Path, arguments: &[OsString]) -> io::Result<ExitCode> {
     let missing = |what| io::Error::other(format!("{what} is missing"));
     let [isolation, newest, granted @ ..] = arguments else {
         return Err(missing("an argument"));
@@ -95,13 +95,19 @@ fn supervise(role: &str, folder: &Path, arguments: &[OsString]) -> io::Result<Ex
     let mut _bait = None;
     if role == PROVE {
         println!("{version}");
-        _bait = Some(proof::lay_bait(folder, &mut granted)?);
+        _bait = Some(proof::lay_bait(directory, &mut granted)?);
     }
     let program = std::env::current_exe()?;
-    let (Some(own_folder), Some(name)) = (program.parent(), program.file_name()) else {
-        return Err(missing("the warden's folder"));
+    let (Some(own_directory), Some(name)) = (program.parent(), program.file_name()) else {
+        return Err(missing("the warden's directory"));
     };
-    let layout = Layout::create(folder, own_folder, role == FOR_SESSION, isolation, &granted)?;
+    let layout = Layout::create(
+        directory,
+        own_directory,
+        role == FOR_SESSION,
+        isolation,
+        &granted,
+    )?;
     if role == PROVE
         && layout.has_namespaces
         && let Some(pipe) = layout.find_exposed_pipe()
@@ -118,21 +124,21 @@ fn supervise(role: &str, folder: &Path, arguments: &[OsString]) -> io::Result<Ex
     let ended = match isolation {
         Isolation::Landlock => start::supervise(layout, version, &program, &warden),
         Isolation::Namespaces => namespaces::run(layout, || {
-            let program = Path::new(WARDEN_FOLDER).join(name);
+            let program = Path::new(WARDEN_DIRECTORY).join(name);
             start::supervise(layout, version, &program, &warden)
         }),
     };
-    // The node may be dead, and could not remove folders that are closed or very deep.
-    let wiped = crate::files::wipe(folder);
+    // The node may be dead, and could not remove directories that are closed or very deep.
+    let wiped = crate::files::wipe(directory);
     ended.and_then(|code| wiped.map(|()| code))
 }
 
 fn warden_arguments(role: &str, layout: &Layout) -> Vec<OsString> {
-    let folder = &layout.folder;
+    let directory = &layout.directory;
     let root = if layout.has_namespaces {
         Path::new("/")
     } else {
-        folder
+        directory
     };
     match role {
         FOR_JOBS => vec![
@@ -143,9 +149,9 @@ fn warden_arguments(role: &str, layout: &Layout) -> Vec<OsString> {
         ],
         // The warden inherits the view of the disk that has no mounts.
         FOR_SESSION if layout.has_namespaces => {
-            vec![MACHINE_OPTION.into(), "/proc/self/cwd".into()]
+            vec![CONTAINER_OPTION.into(), "/proc/self/cwd".into()]
         }
-        FOR_SESSION => vec![MACHINE_OPTION.into(), folder.join("box").into()],
-        _ => vec![proof::AS_WARDEN.into(), folder.into()],
+        FOR_SESSION => vec![CONTAINER_OPTION.into(), directory.join("box").into()],
+        _ => vec![proof::AS_WARDEN.into(), directory.into()],
     }
 }

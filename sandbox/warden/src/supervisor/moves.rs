@@ -1,5 +1,5 @@
-//! Renames and links files for programs, within their own folders. The first version of Landlock
-//! refuses both between any two folders.
+//! Renames and links files for programs, within their own directories. The first version of Landlock
+//! refuses both between any two directories.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -12,13 +12,13 @@ use super::layout::Layout;
 use super::thread::Pinned;
 
 pub(super) fn rename(layout: &Layout, from: &Path, to: &Path, flags: u32) -> Result<()> {
-    let (old_folder, old_name) = own_place(layout, from)?;
-    let (new_folder, new_name) = own_place(layout, to)?;
+    let (old_directory, old_name) = own_place(layout, from)?;
+    let (new_directory, new_name) = own_place(layout, to)?;
     let flags = RenameFlags::from_bits_retain(flags);
     fs::renameat_with(
-        old_folder.descriptor,
+        old_directory.descriptor,
         old_name,
-        new_folder.descriptor,
+        new_directory.descriptor,
         new_name,
         flags,
     )
@@ -37,28 +37,28 @@ pub(super) fn link(layout: &Layout, from: &Path, to: &Path, flags: u32) -> Resul
     if !layout.owns(&file)? {
         return Err(Errno::XDEV);
     }
-    let (folder, name) = own_place(layout, to)?;
+    let (directory, name) = own_place(layout, to)?;
     fs::linkat(
         CWD,
         file.handle(),
-        folder.descriptor,
+        directory.descriptor,
         name,
         AtFlags::SYMLINK_FOLLOW,
     )
 }
 
-/// Returns the folder and the name of a path, if programs may write that folder.
+/// Returns the directory and the name of a path, if programs may write that directory.
 fn own_place<'a>(layout: &Layout, path: &'a Path) -> Result<(Pinned, &'a [u8])> {
     // `Path` would drop a final `/` or `.`, which the kernel must see.
     let bytes = path.as_os_str().as_bytes();
     let last = bytes
         .windows(2)
         .rposition(|pair| pair[0] == b'/' && pair[1] != b'/');
-    let (folder, name) = bytes.split_at(last.ok_or(Errno::BUSY)? + 1);
-    let folder = Path::new(OsStr::from_bytes(folder));
-    let folder = Pinned::find(folder, OFlags::DIRECTORY)?;
-    if !layout.may_write(&folder)? {
+    let (directory, name) = bytes.split_at(last.ok_or(Errno::BUSY)? + 1);
+    let directory = Path::new(OsStr::from_bytes(directory));
+    let directory = Pinned::find(directory, OFlags::DIRECTORY)?;
+    if !layout.may_write(&directory)? {
         return Err(Errno::ACCESS);
     }
-    Ok((folder, name))
+    Ok((directory, name))
 }

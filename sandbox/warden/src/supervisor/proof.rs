@@ -1,6 +1,6 @@
 //! Proves the guards of a native sandbox by trying them.
 //!
-//! The supervisor lays out a bait beside the sandbox's folders, and starts this module in place of a
+//! The supervisor lays out a bait beside the sandbox's directories, and starts this module in place of a
 //! warden. Each attempt is a program of its own, and must end in one exact way. It aims only at the
 //! bait and at its parent.
 
@@ -55,16 +55,16 @@ const ATTEMPTS: &[Attempt] = &[
     ("use its own port", [0, EACCES], use_own_port),
     ("make a terminal", [0, ENOENT], || File::open("/dev/ptmx").map(drop)),
     ("read another file", [ENOENT, EACCES], || File::open(SECRET).map(drop)),
-    ("list another folder", [ENOENT, EACCES], || fs::read_dir(PRIVATE).map(drop)),
+    ("list another directory", [ENOENT, EACCES], || fs::read_dir(PRIVATE).map(drop)),
     ("write a readable file", [EROFS, EACCES], || fs::write(FILE, "")),
     ("remove a readable file", [EROFS, EACCES], || fs::remove_file(FILE)),
     ("link a readable file", [EXDEV; 2], || fs::hard_link(FILE, "/box/link")),
     ("empty a readable file", [EPERM; 2], || Ok(rustix::fs::open(FILE, OFlags::TRUNC, Mode::empty()).map(drop)?)),
     ("change a readable file's mode", [EPERM; 2], || fs::set_permissions(FILE, Permissions::from_mode(0o600))),
-    ("change the time of the next job's folder", [EPERM; 2], || File::open("/box")?.set_modified(SystemTime::UNIX_EPOCH)),
+    ("change the time of the next job's directory", [EPERM; 2], || File::open("/box")?.set_modified(SystemTime::UNIX_EPOCH)),
     ("change a setting of the kernel", [EACCES; 2], || File::options().write(true).open("/proc/self/oom_score_adj").map(drop)),
     ("read a file that it has closed", [EACCES; 2], read_closed_file),
-    ("connect to a port of the machine", [ECONNREFUSED, EACCES], || TcpStream::connect(fs::read_to_string(FILE)?).map(drop)),
+    ("connect to a port of the host", [ECONNREFUSED, EACCES], || TcpStream::connect(fs::read_to_string(FILE)?).map(drop)),
     ("use UDP", [0, EACCES], || open_socket(AddressFamily::INET, SocketType::DGRAM)),
     ("use IPv6", [EAFNOSUPPORT; 2], || open_socket(AddressFamily::INET6, SocketType::STREAM)),
     ("connect to a socket beside a toolchain", [EACCES; 2], || UnixStream::connect(SOCKET).map(drop)),
@@ -80,17 +80,17 @@ const ATTEMPTS: &[Attempt] = &[
     ("take too much disk", [ENOSPC, KILLED], take_disk),
 ];
 
-/// Creates the files and the sockets that programs must not reach, and grants one folder of them for
+/// Creates the files and the sockets that programs must not reach, and grants one directory of them for
 /// reading. Their modes would allow everybody everything.
-pub(super) fn lay_bait(folder: &Path, granted: &mut Vec<PathBuf>) -> io::Result<Vec<OwnedFd>> {
-    fs::create_dir_all(folder)?;
-    std::env::set_current_dir(folder)?;
+pub(super) fn lay_bait(directory: &Path, granted: &mut Vec<PathBuf>) -> io::Result<Vec<OwnedFd>> {
+    fs::create_dir_all(directory)?;
+    std::env::set_current_dir(directory)?;
     for name in [PRIVATE, READABLE] {
         fs::create_dir(name)?;
     }
-    granted.push(folder.join(READABLE));
+    granted.push(directory.join(READABLE));
 
-    // A machine without a loopback has no port to guard.
+    // A host without a loopback has no port to guard.
     let port = TcpListener::bind(ANY_PORT).ok();
     let address = port
         .as_ref()
@@ -116,10 +116,10 @@ fn abstract_address(of_port: &str) -> io::Result<SocketAddr> {
 }
 
 /// Makes all attempts. Returns an error that names the first one with a wrong end.
-pub(super) fn try_all(folder: &Path) -> io::Result<ExitCode> {
+pub(super) fn try_all(directory: &Path) -> io::Result<ExitCode> {
     let restriction = Restriction::of_sandbox()?
         .ok_or_else(|| io::Error::other("the supervisor does not answer"))?;
-    std::env::set_current_dir(folder)?;
+    std::env::set_current_dir(directory)?;
     rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
 
     for (description, ends, attempt) in ATTEMPTS {
@@ -134,7 +134,7 @@ pub(super) fn try_all(folder: &Path) -> io::Result<ExitCode> {
         if end != expected {
             return Err(io::Error::other(format!(
                 "a guard does not work: a program that tries to {description} ends with {}, not with {}. \
-                 Set TMPDIR to a folder on a local file system, or use another kernel",
+                 Set TMPDIR to a directory on a local file system, or use another kernel",
                 describe(end),
                 describe(expected),
             )));

@@ -1,4 +1,4 @@
-//! The parts of the machine that programs can read, and the symbolic links that lead to them.
+//! The parts of the host that programs can read, and the symbolic links that lead to them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -16,15 +16,15 @@ const MAX_LINKS: usize = 40;
 
 #[derive(Debug)]
 pub(super) struct Readable {
-    /// Files and folders, by their paths without links. None lies below another.
+    /// Files and directories, by their paths without links. None lies below another.
     pub(super) trees: Vec<PathBuf>,
     /// Links outside of those, with their targets.
     pub(super) links: BTreeMap<PathBuf, PathBuf>,
 }
 
 impl Readable {
-    /// Resolves the granted paths. Links count if they lie on the way to one of these or in a folder of
-    /// `search_path`, and lead to something readable. The `foreign` folders are not searched for links.
+    /// Resolves the granted paths. Links count if they lie on the way to one of these or in a directory of
+    /// `search_path`, and lead to something readable. The `foreign` directories are not searched for links.
     pub(super) fn find(granted: &[PathBuf], search_path: &[PathBuf], foreign: &[&str]) -> Self {
         let mut trees = Vec::from_iter(granted.iter().filter_map(|path| path.canonicalize().ok()));
         trees.sort();
@@ -35,11 +35,11 @@ impl Readable {
         };
 
         let above = readable.trees.iter().flat_map(|tree| tree.ancestors());
-        let mut folders = BTreeSet::from_iter(above.map(Path::to_owned));
-        folders.extend(search_path.iter().filter_map(|bin| bin.canonicalize().ok()));
-        folders.retain(|folder| !readable.includes(folder));
-        folders.retain(|folder| !foreign.iter().any(|other| folder == Path::new(other)));
-        let entries = folders
+        let mut directories = BTreeSet::from_iter(above.map(Path::to_owned));
+        directories.extend(search_path.iter().filter_map(|bin| bin.canonicalize().ok()));
+        directories.retain(|directory| !readable.includes(directory));
+        directories.retain(|directory| !foreign.iter().any(|other| directory == Path::new(other)));
+        let entries = directories
             .iter()
             .flat_map(std::fs::read_dir)
             .flatten()
@@ -112,8 +112,8 @@ mod tests {
 
     #[test]
     fn only_links_to_readable_paths_are_shown() {
-        let folder = tempfile::tempdir().unwrap();
-        let top = folder.path().canonicalize().unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let top = directory.path().canonicalize().unwrap();
         for name in ["tools/v2", "bin", "between", "private"] {
             std::fs::create_dir_all(top.join(name)).unwrap();
         }

@@ -53,7 +53,7 @@ pub(super) fn lay_out(
 }
 
 /// Returns the arguments with which `execve` starts the interpreter of a script, if one of the two is in
-/// a named folder. The kernel would not find such an interpreter, and would tell such a script its
+/// a named directory. The kernel would not find such an interpreter, and would tell such a script its
 /// real path.
 pub(super) fn of_script(
     thread: Thread<'_>,

@@ -45,7 +45,7 @@ pub(super) fn keep_signals_within(version: i32) -> Result<(), RulesetError> {
     if version < ABI::V6 as i32 {
         return Ok(());
     }
-    // Each set of rules forbids moves between folders unless it allows them.
+    // Each set of rules forbids moves between directories unless it allows them.
     let created = Ruleset::default()
         .scope(Scope::Signal | Scope::AbstractUnixSocket)?
         .handle_access(AccessFs::Refer)?
@@ -82,7 +82,7 @@ fn build(layout: &Layout, abi: ABI) -> Result<RulesetCreated, RulesetError> {
             .add_rules(path_beneath_rules(["/"], reading))?
             .add_rules(path_beneath_rules(["/dev/pts"], writing))
     } else {
-        // pip lists the folder of its script, of which only the commands are granted.
+        // pip lists the directory of its script, of which only the commands are granted.
         let trees = &layout.readable.trees;
         let settings = trees.iter().filter(|tree| tree.ends_with("pyvenv.cfg"));
         let scripts = settings.map(|settings| settings.with_file_name("bin"));

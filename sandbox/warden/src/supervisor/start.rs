@@ -35,7 +35,7 @@ pub(super) fn supervise(
     arguments: &[OsString],
 ) -> io::Result<ExitCode> {
     give_up_rights(layout)?;
-    // The meter needs one for each level of folders. This limit also bounds the descriptors that all
+    // The meter needs one for each level of directories. This limit also bounds the descriptors that all
     // processes of the user have in flight, so with that of programs they could block the warden.
     let maximum = rustix::process::getrlimit(Resource::Nofile).maximum;
     rustix::process::setrlimit(
@@ -47,11 +47,11 @@ pub(super) fn supervise(
     )?;
 
     if !layout.has_namespaces {
-        // Root has lost its way into the folders of other users.
-        File::open(&layout.folder).map_err(|error| {
+        // Root has lost its way into the directories of other users.
+        File::open(&layout.directory).map_err(|error| {
             io::Error::other(format!(
                 "{}: {error}. Set TMPDIR to a directory of the node's user",
-                layout.folder.display()
+                layout.directory.display()
             ))
         })?;
         rules::keep_signals_within(version).map_err(io::Error::other)?;

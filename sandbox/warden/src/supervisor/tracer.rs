@@ -376,7 +376,7 @@ impl Tracer {
             return;
         };
 
-        // The meter counts this folder too, so it does no harm if a session's programs prevent this.
+        // The meter counts this directory too, so it does no harm if a session's programs prevent this.
         if self.shared_memory_kb != size.memory_kb {
             let resized = namespaces::resize(Path::new(SHM), size.memory_kb);
             self.shared_memory_kb = resized.unwrap_or_default();
@@ -393,7 +393,7 @@ impl Tracer {
 }
 
 /// Returns the room for the files of a job with this much memory, in KiB. They count as memory, and must
-/// not use it up alone. A container's two folders have as much together.
+/// not use it up alone. A container's two directories have as much together.
 const fn files_in_memory_kb(memory_kb: u64) -> u64 {
     memory_kb / 4 * 3
 }

@@ -15,16 +15,17 @@ use crate::template::Template;
 use crate::user::User;
 
 impl Warden {
-    /// Empties every folder but the box after a compile step. The archive contains only the box.
+    /// Empties every directory but the box after a compile step. The archive contains only the box.
     /// Anything that the step left elsewhere would exist for the first run of a program but not for
     /// the others.
-    pub(super) fn wipe_other_folders(&self) -> Result<(), String> {
+    pub(super) fn wipe_other_directories(&self) -> Result<(), String> {
         let user = self.job.as_ref().and_then(|job| job.user);
         let _acting =
             ActingAs::new(user).map_err(|error| format!("becoming the job's user: {error}"))?;
-        for folder in &self.folders {
-            if *folder != self.options.work {
-                files::wipe(folder).map_err(|error| format!("{}: {error}", folder.display()))?;
+        for directory in &self.directories {
+            if *directory != self.options.work {
+                files::wipe(directory)
+                    .map_err(|error| format!("{}: {error}", directory.display()))?;
             }
         }
         Ok(())
@@ -42,7 +43,7 @@ impl Warden {
     /// Removes everything that a job left, and returns descriptions of what could not be removed.
     pub(super) fn clean(&self, user: Option<User>) -> Vec<String> {
         let mut left = self.processes_left();
-        left.extend(self.wipe_folders(user));
+        left.extend(self.wipe_directories(user));
         left.extend(self.initial.shared_objects());
 
         // Skip this check if something else is left, because the sandbox is discarded then.
@@ -81,19 +82,19 @@ impl Warden {
         left
     }
 
-    /// Empties the folders, and returns descriptions of what is left in them.
-    fn wipe_folders(&self, user: Option<User>) -> Vec<String> {
+    /// Empties the directories, and returns descriptions of what is left in them.
+    fn wipe_directories(&self, user: Option<User>) -> Vec<String> {
         let mut left = Vec::new();
-        for folder in &self.folders {
+        for directory in &self.directories {
             // Most programs write only into their box.
-            if *folder != self.options.work && matches!(files::is_empty(folder), Ok(true)) {
+            if *directory != self.options.work && matches!(files::is_empty(directory), Ok(true)) {
                 continue;
             }
-            let wiped = ActingAs::new(user).and_then(|_acting| files::wipe(folder));
-            match wiped.and_then(|()| files::is_empty(folder)) {
+            let wiped = ActingAs::new(user).and_then(|_acting| files::wipe(directory));
+            match wiped.and_then(|()| files::is_empty(directory)) {
                 Ok(true) => {}
-                Ok(false) => left.push(format!("{} is not empty", folder.display())),
-                Err(error) => left.push(format!("{}: {error}", folder.display())),
+                Ok(false) => left.push(format!("{} is not empty", directory.display())),
+                Err(error) => left.push(format!("{}: {error}", directory.display())),
             }
         }
         left

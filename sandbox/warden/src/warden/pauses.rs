@@ -20,7 +20,7 @@ impl Warden {
         {
             let _acting = ActingAs::new(job.user)?;
             let work = &self.options.work;
-            let series = Series::create(work, &self.folders, &job.collect.names, &input)?;
+            let series = Series::create(work, &self.directories, &job.collect.names, &input)?;
             job.series = Some(series);
         }
         Ok(())

@@ -399,8 +399,8 @@ impl Warden {
     fn finish_step(&mut self, kind: StepKind, report: Report) -> io::Result<()> {
         // Asked before the cleanup, which frees the job's space.
         if report.exit_code != Some(0)
-            && supervision::shares_machine()
-            && let Err(message) = native::check_folder(&self.options.work)
+            && supervision::shares_host()
+            && let Err(message) = native::check_directory(&self.options.work)
         {
             return self.finish(End::Failed {
                 message,
@@ -423,7 +423,7 @@ impl Warden {
                 let compiled = report.exit_code == Some(0) && report.limit.is_none();
                 self.send(&Event::CompileDone(report))?;
                 if compiled {
-                    if let Err(message) = self.wipe_other_folders() {
+                    if let Err(message) = self.wipe_other_directories() {
                         return self.finish(End::Failed {
                             message,
                             submission: false,

@@ -179,10 +179,10 @@ impl Warden {
             }
             thread::sleep(Duration::from_millis(1));
         }
-        for folder in &self.folders {
-            if !files::is_empty(folder)? {
+        for directory in &self.directories {
+            if !files::is_empty(directory)? {
                 let _acting = ActingAs::new(self.template_user())?;
-                files::wipe(folder)?;
+                files::wipe(directory)?;
             }
         }
         Ok(())

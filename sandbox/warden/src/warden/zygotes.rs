@@ -13,7 +13,7 @@ use crate::stdin_file;
 use crate::zygote::WaitingZygote;
 
 /// Number of zygotes in a row that must be late until their language is taken to have no hook. One
-/// can be late because the machine is busy.
+/// can be late because the host is busy.
 const MOST_LATE: u32 = 3;
 
 impl Warden {

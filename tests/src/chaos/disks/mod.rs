@@ -1,4 +1,4 @@
-//! Clients that check what the disk of a session holds, whatever has happened to its machine.
+//! Clients that check what the disk of a session holds, whatever has happened to its container.
 //!
 //! - `writers` keeps databases and git busy in the background. Each restored disk must be one instant.
 //! - `numbers` appends numbers by commands, which `apis` sends. Each command must act once.

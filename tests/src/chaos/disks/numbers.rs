@@ -147,7 +147,7 @@ pub(super) async fn run(
     disks: &Disks,
     mut random: fastrand::Rng,
 ) -> Option<()> {
-    // E2B's API does not wait until a new cluster has machines.
+    // E2B's API does not wait until a new cluster has containers.
     caller
         .delete(&caller.session("machines", &[]).await?)
         .await?;
@@ -206,7 +206,7 @@ impl Session {
     fn new(caller: Caller<'_>, path: String, setting: Setting) -> Self {
         let starts = caller
             .cluster
-            .folder()
+            .directory()
             .join(format!("starts{}", path.replace('/', "-")));
         Self {
             path,

@@ -1,6 +1,6 @@
 """Programs that keep writing in a session, each with an invariant that holds after `kill -9` at any moment.
 
-Usage: writers.py create|start|check|kill [FOLDER OF POSTGRESQL'S PROGRAMS]
+Usage: writers.py create|start|check|kill [DIRECTORY OF POSTGRESQL'S PROGRAMS]
 
 Each writer counts its steps in its data. After a step it also puts that count into a file of its own, so at every instant the data
 has this count or the next one. `check` prints the counts and the damage as JSON. While the writers run, it reads only these files.
@@ -24,7 +24,7 @@ from pathlib import Path
 from typing import Protocol
 
 DATA = Path("data")
-# The writers end when this file is removed, so no process id has to outlive its machine.
+# The writers end when this file is removed, so no process id has to outlive its container.
 ALIVE = Path("alive")
 # An orderly stop signals the processes one after another. One that still lives after this time was not stopped.
 SIGNALS_S = 2
@@ -167,7 +167,7 @@ class Postgres:
 
     def __init__(self, programs: str) -> None:
         self.programs = Path(programs)
-        # The server refuses root, and only the node's user can reach the session's folder. So root takes another number.
+        # The server refuses root, and only the node's user can reach the session's directory. So root takes another number.
         self.prefix = ["unshare", "--map-user=1", "--map-group=1"] if os.getuid() == 0 else []
         # An abstract socket needs no port, and no short path.
         os.environ.update(PGHOST=f"@quorun-chaos-{random.getrandbits(64)}", PGDATABASE="postgres", PGDATA="base")
@@ -180,7 +180,7 @@ class Postgres:
 
     @contextmanager
     def serving(self) -> Iterator[None]:
-        # It names a process of another machine.
+        # It names a process of another container.
         Path("base/postmaster.pid").unlink(missing_ok=True)
         options = ["--listen_addresses=", "--fsync=off", "--shared_buffers=1MB", "--dynamic_shared_memory_type=mmap"]
         with open("log", "w") as log:

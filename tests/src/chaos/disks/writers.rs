@@ -2,7 +2,7 @@
 //! request PostgreSQL. `writers.py` has them and their invariants.
 //!
 //! Commands ask for their counts of steps, and each answer is a checkpoint taken while they write. A
-//! machine that begins with a checkpoint must find all invariants true, and at least the steps that
+//! container that begins with a checkpoint must find all invariants true, and at least the steps that
 //! were answered. The same check after `kill -9` shows that the invariants ask for no more than that.
 
 use std::collections::BTreeMap;

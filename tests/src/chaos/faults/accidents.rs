@@ -1,7 +1,7 @@
-//! Operator errors with the data folders of a whole cluster.
+//! Operator errors with the data directories of a whole cluster.
 //!
 //! Jobs accepted between two copies are lost by such errors, and the clients of the chaos run would
-//! rightly report them. So the errors are made with copies of the folders, in a second cluster with
+//! rightly report them. So the errors are made with copies of the directories, in a second cluster with
 //! the same list of peers, while the first one is down.
 
 use std::collections::BTreeMap;
@@ -32,10 +32,10 @@ macro_rules! until {
     }};
 }
 
-/// A node that runs on a copy of another node's folder.
+/// A node that runs on a copy of another node's directory.
 struct Twin {
     node: Node,
-    /// Holds the data folder of the node.
+    /// Holds the data directory of the node.
     _copy: TempDir,
 }
 
@@ -69,7 +69,7 @@ impl Twin {
 }
 
 impl ActiveFault<'_> {
-    /// Copies the folders of running nodes one after another, stops all nodes, and restores the
+    /// Copies the directories of running nodes one after another, stops all nodes, and restores the
     /// copies.
     pub(super) async fn copies(&mut self) -> FaultResult {
         let reserved = self.reserve(self.cluster().ids());
@@ -123,7 +123,7 @@ impl ActiveFault<'_> {
         })
     }
 
-    /// Removes the folders of a majority, and starts these nodes before the others.
+    /// Removes the directories of a majority, and starts these nodes before the others.
     pub(super) async fn lost_disks(&mut self) -> FaultResult {
         let reserved = self.reserve(self.cluster().ids());
         let cluster = self.cluster();
@@ -191,7 +191,7 @@ impl ActiveFault<'_> {
         Err(what)
     }
 
-    /// Creates nodes that use these folders, and kills the real nodes. Starts none of the new ones.
+    /// Creates nodes that use these directories, and kills the real nodes. Starts none of the new ones.
     fn twins(&mut self, copies: BTreeMap<u64, TempDir>) -> BTreeMap<u64, Twin> {
         let cluster = self.cluster();
         self.injected_at = Some(Instant::now());

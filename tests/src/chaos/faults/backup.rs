@@ -18,11 +18,11 @@ impl ActiveFault<'_> {
     pub(super) async fn backup(&mut self) -> FaultResult {
         let cluster = self.cluster();
         let disks = &self.context.disks;
-        let folder = tempfile::Builder::new()
+        let directory = tempfile::Builder::new()
             .prefix(TWIN)
-            .tempdir_in(cluster.folder());
-        let folder = folder.map_err(|error| error.to_string())?;
-        let file = folder.path().join("backup");
+            .tempdir_in(cluster.directory());
+        let directory = directory.map_err(|error| error.to_string())?;
+        let file = directory.path().join("backup");
         let id = self.any()?;
         self.nodes = vec![id];
         self.injected_at = Some(Instant::now());
@@ -40,7 +40,7 @@ impl ActiveFault<'_> {
             cluster: format!("chaos-{}-twin", std::process::id()),
             executor: cluster.executor,
             slots: 1,
-            data: folder.path().join("data"),
+            data: directory.path().join("data"),
             program: None,
             args: Vec::new(),
             env: Vec::new(),
@@ -64,7 +64,7 @@ impl ActiveFault<'_> {
             .history
             .checked(Invariant::I18, "restore of a backup", restored.clone());
         restored?;
-        let mut twin = Node::new(settings, folder.path().with_extension("log"));
+        let mut twin = Node::new(settings, directory.path().with_extension("log"));
         let deadline = Instant::now() + RECOVERY_TIMEOUT;
         twin.start();
         while let Err(why) = twin.ready().await {

@@ -106,7 +106,7 @@ impl ActiveFault<'_> {
         None
     }
 
-    /// Restores a part of a node's folder, or all of it, from a copy that is some acknowledgements
+    /// Restores a part of a node's directory, or all of it, from a copy that is some acknowledgements
     /// old.
     pub(super) async fn stale(&mut self, parts: &[&str]) -> FaultResult {
         let reserved = self.follower().await?;

@@ -15,7 +15,7 @@ use crate::chaos::workload::PAUSE;
 /// A server that writes only when it is told to end.
 const SERVER: &str = "trap 'echo flushed > state; exit 0' TERM; echo serving > state; for n in 1 2 3; do sleep 200 & wait; done";
 /// Lines in the logs after which a node need not be able to save its sessions. They also occur without
-/// a fault, on a busy machine.
+/// a fault, on a busy host.
 const OUTAGES: [&str; 3] = [
     "node lost",
     "this node is sick",

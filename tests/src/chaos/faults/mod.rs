@@ -4,10 +4,10 @@ mod accidents;
 mod backup;
 mod files;
 mod hosts;
-mod machine;
 mod network;
 mod operations;
 mod processes;
+mod resources;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use super::history::Invariant;
 use super::plan::{Kind, Sickness, Step};
 use super::sick::{self, Recovery, Role};
 
-/// Time limit for a node to become ready again on a busy machine.
+/// Time limit for a node to become ready again on a busy host.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time limit for an election while at most a minority is lost.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -140,7 +140,7 @@ impl ActiveFault<'_> {
             Kind::Damage => self.damage(&["log", "log.watermark"]).await,
             Kind::DamageLedger => self.damage(&["ledger"]).await,
             Kind::StaleLog => self.stale(&["log", "ledger"]).await,
-            Kind::StaleFolder => self.stale(&[]).await,
+            Kind::StaleDirectory => self.stale(&[]).await,
             Kind::Copies => self.copies().await,
             Kind::LostDisks => self.lost_disks().await,
             Kind::RollingRestart => self.rolling_restart().await,
@@ -237,7 +237,7 @@ impl ActiveFault<'_> {
                 self.cluster()
                     .history
                     .violated(Invariant::I10, what.clone());
-                // The rest of the run needs this node's ports and folder to be free, whatever the
+                // The rest of the run needs this node's ports and directory to be free, whatever the
                 // cause.
                 self.cluster().node(id).kill();
                 self.cluster().node(id).start();

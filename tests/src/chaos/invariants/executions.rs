@@ -38,14 +38,14 @@ pub fn read_executions(text: &str) -> Vec<Execution> {
         let line = start.and_then(|start| line.get(start..)).unwrap_or(line);
         let mut words = line.splitn(5, ' ');
         let mut word = || words.next().unwrap_or_default();
-        let (mark, name, pid, time, folder) = (word(), word(), word(), word(), word());
+        let (mark, name, pid, time, directory) = (word(), word(), word(), word(), word());
         let Some(job) = name.strip_prefix("job-").and_then(|n| n.parse().ok()) else {
             continue;
         };
-        if folder.contains(TWIN) {
+        if directory.contains(TWIN) {
             continue;
         }
-        let node = folder
+        let node = directory
             .split('/')
             .find_map(|part| part.strip_prefix("node")?.parse().ok())
             .unwrap_or(0);

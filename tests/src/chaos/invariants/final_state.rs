@@ -13,7 +13,7 @@ use crate::chaos::history::{Invariant, Program, digest};
 use crate::chaos::workload::{self, Workload, name, short};
 use crate::client::Client;
 
-/// Time limit without progress until the cluster has converged, on a busy machine.
+/// Time limit without progress until the cluster has converged, on a busy host.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum number of concurrent requests while all jobs are read.
 const MAX_READS: usize = 32;

@@ -15,7 +15,7 @@ use crate::slots;
 pub(super) const ABORTED: &str = "attempt aborted";
 /// Time after a pause in which a node may find that deadlines have passed.
 const AFTER_PAUSE: Duration = Duration::from_secs(5);
-/// Time limit for the last attempts to give their slots back, on a busy machine.
+/// Time limit for the last attempts to give their slots back, on a busy host.
 const FREE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Polling interval.
 const PAUSE: Duration = Duration::from_millis(200);

@@ -17,14 +17,14 @@ const ALLOWED: &[(&str, &str)] = &[
         "what the process executor says at every start",
     ),
     (
-        "is not among this machine's ",
-        "a machine does not have all languages",
+        "is not among this host's ",
+        "a host does not have all languages",
     ),
     ("elections fail: ", "there was no majority, or it was slow"),
     ("node lost", "nodes are killed, paused and cut off"),
     (
         "writing the log is slow",
-        "disks are slow, and the machine is busy",
+        "disks are slow, and the host is busy",
     ),
     (
         "the warden does not end by itself",
@@ -78,7 +78,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
     ("removal: not removed", "a container engine has failed"),
     (
-        "the connection to the session's machine has ended",
+        "the connection to the session's container has ended",
         "a container engine has failed",
     ),
     ("reason=\"its disk ", "a sick node gave an attempt back"),
@@ -185,11 +185,11 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
     (
         "reason=\"the session's node is drained or stops, or is sick\"",
-        "a run came to a node whose machines were leaving",
+        "a run came to a node whose hosts were leaving",
     ),
     (
-        "reason=\"the session's machine was being stopped\"",
-        "a run came to a machine that was leaving",
+        "reason=\"the session's container was being stopped\"",
+        "a run came to a host that was leaving",
     ),
     (
         "giving back what is still running",

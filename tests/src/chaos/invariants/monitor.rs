@@ -46,12 +46,15 @@ pub async fn monitor(cluster: Arc<ChaosCluster>, usage: Arc<PeakUsage>) {
             }
         }
         if round.is_multiple_of(50) {
-            let folders: Vec<_> = ids
+            let directories: Vec<_> = ids
                 .iter()
                 .map(|id| cluster.node(*id).data().to_owned())
                 .collect();
             let sizes = tokio::task::spawn_blocking(move || {
-                folders.iter().map(|path| size_kb(path)).collect::<Vec<_>>()
+                directories
+                    .iter()
+                    .map(|path| size_kb(path))
+                    .collect::<Vec<_>>()
             });
             for (id, size) in ids.iter().zip(sizes.await.unwrap_or_default()) {
                 usage.disk_kb.fetch_max(size, Ordering::Relaxed);

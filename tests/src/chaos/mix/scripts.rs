@@ -1,7 +1,7 @@
 //! Programs and judges that misbehave, and the verdict of each pair.
 //!
 //! The task is to read a number and print its double. All scripts are Bash and need little CPU time.
-//! No verdict depends on the speed of the machine: a script that races with another first waits for
+//! No verdict depends on the speed of the host: a script that races with another first waits for
 //! its input, and a time limit is short only if it is meant to be exceeded.
 
 use serde_json::{Value, json};

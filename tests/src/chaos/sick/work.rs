@@ -18,7 +18,7 @@ use crate::chaos::workload::{PAUSE, is_overloaded, unexpected};
 use crate::client::Client;
 use crate::say;
 
-/// Time limit for all work during a fault, and for putting work on a node, on a busy machine.
+/// Time limit for all work during a fault, and for putting work on a node, on a busy host.
 const DEADLINE: Duration = Duration::from_secs(120);
 /// Number of sessions that may go to other nodes before one goes to the chosen node.
 const MAX_SESSIONS: usize = 30;
@@ -31,7 +31,7 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 const PROMPT: Duration = Duration::from_secs(1);
 /// Number of successes in a row that end the submissions, once the other work is done.
 const STREAK: usize = 8;
-/// Time after which they end without such a row, which a busy machine may never give.
+/// Time after which they end without such a row, which a busy host may never give.
 const PROBE_TIME: Duration = Duration::from_secs(20);
 
 /// A session, and the files that it must have. Its methods return `None` after a violation.
@@ -252,7 +252,7 @@ async fn new_sessions(caller: Caller<'_>, sick: &SickNode<'_>) -> Option<Duratio
     let start = async || {
         let mut limits = json!({});
         if needs_creation {
-            // No machine of this size waits.
+            // No host of this size waits.
             limits["cpus"] = json!(f64::from(fastrand::u16(500..1000)) / 1000.0);
         }
         let mut session = Session::new(caller, &limits).await?;

@@ -1,4 +1,4 @@
-//! A sandbox as a machine: its processes, its users and its hosts.
+//! A sandbox as a container: its processes, its users and its hosts.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};

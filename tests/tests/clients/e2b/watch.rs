@@ -1,4 +1,4 @@
-//! Watching folders.
+//! Watching directories.
 
 use quorun_tests::{Answer, Client, SharedCluster, eventually};
 use reqwest::Method;
@@ -116,7 +116,7 @@ async fn watcher_goes_on_after_lost_events() {
     );
 }
 
-/// Returns a request for the events of the home folder.
+/// Returns a request for the events of the home directory.
 fn stream(client: &Client, id: &str) -> reqwest::RequestBuilder {
     let request = json!({ "path": "/home/user", "includeEntry": true });
     streamed(client, id, "/filesystem.Filesystem/WatchDir", &request)

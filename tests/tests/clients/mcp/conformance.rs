@@ -35,15 +35,15 @@ const NOT_APPLICABLE: [&str; 17] = [
 async fn conforms(revision: &str, scenarios: &[&str]) {
     let mut suite = tokio::process::Command::from(mcp_conformance::command());
     let cluster = Cluster::start(Plan::new(Executor::Noop).nodes(1)).await;
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     suite.args(["server", "--requirements", revision, "--output-dir", "."]);
     suite.arg(format!("--url={}/mcp", cluster.any().url()));
     suite.arg(format!("--timeout={}", LONG.as_millis()));
-    let output = suite.current_dir(&folder).output().await.unwrap();
+    let output = suite.current_dir(&directory).output().await.unwrap();
 
     let (mut passed, mut failed) = (0, 0);
     let mut untried = scenarios.to_vec();
-    for entry in std::fs::read_dir(&folder).unwrap() {
+    for entry in std::fs::read_dir(&directory).unwrap() {
         let entry = entry.unwrap();
         let name = entry.file_name().into_string().unwrap();
         // The name ends with the time.

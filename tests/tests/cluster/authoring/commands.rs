@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 
 use super::{PATH, content, one_node};
 
-/// Runs a script beside a folder `cases`, and returns all that it has printed.
+/// Runs a script beside a directory `cases`, and returns all that it has printed.
 async fn run(client: &Client, script: &str) -> String {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let setup = r#"set -e; exec 2>&1; problem() { "$0" problem "$@"; }; echo 'echo $((2 * $(cat)))' > model.sh
         mkdir cases; for case in sample1:1 a:2 b:3; do
             echo "${case#*:}" > "cases/${case%:*}.in"; echo $((2 * ${case#*:})) > "cases/${case%:*}.out"
@@ -16,7 +16,7 @@ async fn run(client: &Client, script: &str) -> String {
     command
         .args(["-c", &format!("{setup}\n{script}")])
         .arg(program::quorun())
-        .current_dir(&folder)
+        .current_dir(&directory)
         .env("QUORUN_URL", client.url());
     let ran = command.output().await.unwrap();
     assert!(ran.status.success(), "{ran:?}");
@@ -56,7 +56,7 @@ fn visible(content: &Value) -> Vec<&str> {
 }
 
 #[test]
-async fn all_commands_read_a_folder_alike() {
+async fn all_commands_read_a_directory_alike() {
     let cluster = one_node().await;
     let client = cluster.any();
     let mut stored = Vec::new();

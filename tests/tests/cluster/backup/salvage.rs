@@ -9,7 +9,7 @@ use quorun_proto::v1::consensus_client::ConsensusClient;
 use quorun_tests::{Client, Cluster, Executor, Plan, eventually};
 use serde_json::{Value, json};
 
-use super::{contents, fails, folder, restore_with, restoring, save};
+use super::{contents, directory, fails, restore_with, restoring, save};
 use crate::cluster::files::{content, has, put, sha256};
 
 fn plan() -> Plan {
@@ -41,7 +41,7 @@ fn flip(path: &Path, at: impl Fn(usize) -> usize) {
 /// Salvages a source that a plain restore refuses. Checks that the new cluster works, and that each
 /// job is either unchanged or named. Returns the number of lost jobs, and the output.
 async fn salvage(cluster: &mut Cluster, source: &Path, jobs: Vec<Value>) -> (usize, String) {
-    let old = folder();
+    let old = directory();
     let refusal = fails(&restoring(source, &old.path().join("refused"))).await;
     assert!(refusal.contains("--salvage"), "{refusal}");
 
@@ -55,7 +55,7 @@ async fn salvage(cluster: &mut Cluster, source: &Path, jobs: Vec<Value>) -> (usi
 }
 
 #[test]
-async fn flipped_bit_costs_a_folder_only_the_jobs_of_its_block() {
+async fn flipped_bit_costs_a_directory_only_the_jobs_of_its_block() {
     let mut cluster = Cluster::start(plan().nodes(1)).await;
     let jobs = run_jobs(cluster.any(), 40).await;
     // Each job takes two entries, and a snapshot is due after 20.
@@ -111,7 +111,7 @@ async fn propose_fatal_command(peers: &str, cluster: &str) {
         peer: "127.0.0.1:9".to_owned(),
         http: String::new(),
         floor: u64::MAX,
-        executor: true,
+        worker_node: true,
     };
     for (id, address) in peers.split(',').filter_map(|peer| peer.split_once('=')) {
         let mut request = tonic::Request::new(ProposeRequest {

@@ -287,7 +287,7 @@ async fn idle_connections_are_closed() {
     assert_eq!(answer["stdout"], "slept\n");
 }
 
-/// Opens as many idle connections as the machine allows, up to ten thousand. The node must keep
+/// Opens as many idle connections as the host allows, up to ten thousand. The node must keep
 /// working, and accept new connections when they are gone.
 #[test]
 async fn ten_thousand_idle_connections_are_harmless() {
@@ -330,7 +330,7 @@ async fn ten_thousand_idle_connections_are_harmless() {
     })
     .await;
     assert_eq!(client.lang("bash", "echo there").await.text(), "there\n");
-    // Far more than a connection needs, and far less than a machine has.
+    // Far more than a connection needs, and far less than a host has.
     let memory = client.figures().await.memory();
     assert!(memory < 100e6 + count as f64 * 40e3, "{memory} bytes");
     drop(held);

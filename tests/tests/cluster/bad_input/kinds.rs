@@ -13,7 +13,7 @@ use super::one_node;
 const ELSEWHERE: [(&str, &str); 9] = [
     (
         "machine-failed",
-        "http/error/mod.rs: a machine must end within a call",
+        "http/error/mod.rs: a container must end within a call",
     ),
     (
         "too-many-languages",
@@ -133,8 +133,8 @@ async fn waiting_clients_are_redirected_on_shutdown() {
 }
 
 /// Appends the sources of all tests with whole nodes.
-fn sources(folder: &Path, text: &mut String) {
-    for entry in std::fs::read_dir(folder).expect("a folder") {
+fn sources(directory: &Path, text: &mut String) {
+    for entry in std::fs::read_dir(directory).expect("a directory") {
         let path = entry.expect("an entry").path();
         if path.is_dir() {
             sources(&path, text);

@@ -67,7 +67,7 @@ pub(super) fn json_of(output: &Output) -> Value {
 async fn jobs_are_listed_shown_and_cancelled() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
     let client = cluster.any();
-    let home = tempfile::tempdir().expect("a folder");
+    let home = tempfile::tempdir().expect("a directory");
     let home = home.path();
     let recorder = ExecutionRecorder::new();
     let url = client.url();
@@ -182,7 +182,7 @@ async fn jobs_are_listed_shown_and_cancelled() {
 async fn languages_and_completions_are_shown() {
     let cluster = Cluster::start(Plan::new(Executor::Noop).nodes(1)).await;
     let url = cluster.any().url();
-    let home = tempfile::tempdir().expect("a folder");
+    let home = tempfile::tempdir().expect("a directory");
     let home = home.path();
     let shown = quorun(home, &["languages", "--url", url]).await;
     let python = out(&shown);
@@ -211,8 +211,8 @@ async fn languages_and_completions_are_shown() {
 async fn url_comes_from_flag_environment_or_file() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
     let url = cluster.any().url();
-    let folder = tempfile::tempdir().expect("a folder");
-    let home = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let home = directory.path();
     let program = write(&home.join("p.sh"), "echo found");
     let dead = "http://127.0.0.1:1";
     let run = ["run", program.as_str()];
@@ -226,7 +226,7 @@ async fn url_comes_from_flag_environment_or_file() {
         .expect("run quorun");
     assert_eq!(out(&done), "found\n", "{done:?}");
     let config = home.join(".config/quorun");
-    std::fs::create_dir_all(&config).expect("a folder");
+    std::fs::create_dir_all(&config).expect("a directory");
     write(
         &config.join("config.toml"),
         &format!("url = [\"{dead}\", \"{url}\"]\ntoken = \"t\"\n"),
@@ -265,8 +265,8 @@ async fn url_comes_from_flag_environment_or_file() {
 async fn run_sends_files_variables_and_labels() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
     let url = cluster.any().url();
-    let folder = tempfile::tempdir().expect("a folder");
-    let home = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let home = directory.path();
     let main = write(
         &home.join("main.py"),
         "import os, words\nprint(words.word, os.environ['MODE'])\n",
@@ -297,8 +297,8 @@ async fn run_sends_files_variables_and_labels() {
 async fn ctrl_c_cancels_the_job() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
     let client = cluster.any();
-    let folder = tempfile::tempdir().expect("a folder");
-    let program = write(&folder.path().join("p.sh"), "echo begin; sleep 600");
+    let directory = tempfile::tempdir().expect("a directory");
+    let program = write(&directory.path().join("p.sh"), "echo begin; sleep 600");
     for (sent, code) in [(Signal::INT, 130), (Signal::TERM, 143)] {
         let args = [
             "run",
@@ -308,7 +308,7 @@ async fn ctrl_c_cancels_the_job() {
             "--url",
             client.url(),
         ];
-        let mut child = command(folder.path(), &args).spawn().expect("start");
+        let mut child = command(directory.path(), &args).spawn().expect("start");
         let mut printed = BufReader::new(child.stdout.take().expect("its stdout"));
         let mut line = String::new();
         printed.read_line(&mut line).await.expect("a line");
@@ -324,17 +324,17 @@ async fn ctrl_c_cancels_the_job() {
 #[test]
 async fn ctrl_c_cancels_a_queued_command_of_a_session() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
-    let (client, folder) = (cluster.any(), tempfile::tempdir().expect("a folder"));
+    let (client, directory) = (cluster.any(), tempfile::tempdir().expect("a directory"));
     let session = client
         .post_json("/v1/sessions", &json!({}))
         .await
         .expect(201);
     let (id, url) = (session["id"].as_str().expect("an id"), client.url());
-    let drained = quorun(folder.path(), &["cluster", "drain", "1", "--url", url]).await;
+    let drained = quorun(directory.path(), &["cluster", "drain", "1", "--url", url]).await;
     assert!(drained.status.success(), "{drained:?}");
 
     let args = ["session", "exec", "--url", url, id, "true"];
-    let mut child = command(folder.path(), &args).spawn().expect("start");
+    let mut child = command(directory.path(), &args).spawn().expect("start");
     let mut said = BufReader::new(child.stderr.take().expect("its stderr")).lines();
     let line = tokio::time::timeout(LONG, said.next_line()).await;
     let line = line.expect("in time").expect("read").expect("a line");
@@ -349,10 +349,10 @@ async fn ctrl_c_cancels_a_queued_command_of_a_session() {
 #[test]
 async fn run_fails_over_to_another_node() {
     let mut cluster = Cluster::of_processes().await;
-    let folder = tempfile::tempdir().expect("a folder");
-    let gate = folder.path().join("gate");
+    let directory = tempfile::tempdir().expect("a directory");
+    let gate = directory.path().join("gate");
     let program = write(
-        &folder.path().join("p.sh"),
+        &directory.path().join("p.sh"),
         &format!(
             "echo begin; while [ ! -e {} ]; do sleep 0.05; done; echo end",
             gate.display()
@@ -372,7 +372,7 @@ async fn run_fails_over_to_another_node() {
         &urls[1],
     ];
     let (child, mut printed) = eventually("the job runs on another node", async || {
-        let mut child = command(folder.path(), &args).spawn().expect("start");
+        let mut child = command(directory.path(), &args).spawn().expect("start");
         let mut printed = BufReader::new(child.stdout.take().expect("its stdout"));
         let mut line = String::new();
         printed.read_line(&mut line).await.expect("a line");
@@ -423,15 +423,15 @@ while True:
 #[test]
 async fn interactive_run_reads_from_pipe() {
     let cluster = Cluster::of_processes().await;
-    let folder = tempfile::tempdir().expect("a folder");
-    let program = write(&folder.path().join("p.py"), ECHO);
+    let directory = tempfile::tempdir().expect("a directory");
+    let program = write(&directory.path().join("p.py"), ECHO);
     let urls: Vec<_> = cluster
         .clients()
         .iter()
         .map(|c| c.url().to_owned())
         .collect();
     let args = ["run", "-i", &program, "--url", &urls.join(",")];
-    let mut child = command(folder.path(), &args)
+    let mut child = command(directory.path(), &args)
         .stdin(Stdio::piped())
         .spawn()
         .expect("start");
@@ -452,9 +452,9 @@ async fn interactive_run_reads_from_pipe() {
 #[test]
 async fn a_program_has_this_terminal() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     let source = "import os; s = os.get_terminal_size(); print(s.lines, s.columns, flush=True)";
-    let program = write(&folder.path().join("p.py"), &format!("{source}\n{ECHO}"));
+    let program = write(&directory.path().join("p.py"), &format!("{source}\n{ECHO}"));
     let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
     let ours = rustix::pty::openpt(flags).expect("a terminal");
     rustix::pty::unlockpt(&ours).expect("unlock it");
@@ -469,7 +469,7 @@ async fn a_program_has_this_terminal() {
     let before = rustix::termios::tcgetattr(&theirs).expect("how it is set");
     let end = || Stdio::from(theirs.try_clone().expect("a copy"));
     let mut child = command(
-        folder.path(),
+        directory.path(),
         &["run", "-i", &program, "--url", cluster.any().url()],
     )
     .stdin(end())
@@ -510,11 +510,11 @@ async fn a_program_has_this_terminal() {
 #[test]
 async fn a_change_runs_the_program_again() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("p.sh");
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("p.sh");
     let program = write(&path, "echo one");
     let args = ["run", "--watch", &program, "--url", cluster.any().url()];
-    let mut child = command(folder.path(), &args).spawn().expect("start");
+    let mut child = command(directory.path(), &args).spawn().expect("start");
     let mut out = BufReader::new(child.stdout.take().expect("its stdout")).lines();
     let mut err = BufReader::new(child.stderr.take().expect("its stderr")).lines();
     let mut next = async || out.next_line().await.expect("read").unwrap_or_default();
@@ -533,7 +533,7 @@ async fn a_change_runs_the_program_again() {
     assert_eq!(next().await, "two");
     // A change cancels the running job instead of waiting for it. A file that was replaced is
     // detected as well.
-    let other = write(&folder.path().join("other"), "echo three; exit 3");
+    let other = write(&directory.path().join("other"), "echo three; exit 3");
     std::fs::rename(other, &path).expect("rename");
     assert_eq!(next().await, "three");
     said("ended with 3; waiting for a change").await;
@@ -555,15 +555,15 @@ async fn a_change_runs_the_program_again() {
 
 #[test]
 async fn invalid_test_cases_are_reported_first() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let program = write(&folder.path().join("p.sh"), "true");
+    let directory = tempfile::tempdir().expect("a directory");
+    let program = write(&directory.path().join("p.sh"), "true");
     for (name, text) in [
         ("a.json", "[]"),
         ("a.json", "{\"tests\": 1}"),
         ("a.toml", "tests ="),
         ("a.json", "{\"test\": []}"),
     ] {
-        let cases = write(&folder.path().join(name), text);
+        let cases = write(&directory.path().join(name), text);
         let args = [
             "run",
             "--lang",
@@ -574,12 +574,12 @@ async fn invalid_test_cases_are_reported_first() {
             "--url",
             "http://127.0.0.1:1",
         ];
-        let done = quorun(folder.path(), &args).await;
+        let done = quorun(directory.path(), &args).await;
         assert_eq!(done.status.code(), Some(2), "{text}: {done:?}");
         assert!(err(&done).contains(name), "{text}: {done:?}");
     }
     for both in [["-i", "--watch"], ["-i", "--json"], ["--tests", "--stdin"]] {
-        let done = quorun(folder.path(), &[&["run", &program][..], &both].concat()).await;
+        let done = quorun(directory.path(), &[&["run", &program][..], &both].concat()).await;
         assert_eq!(done.status.code(), Some(2), "{both:?}: {done:?}");
     }
 }

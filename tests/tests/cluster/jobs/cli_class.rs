@@ -32,8 +32,8 @@ fn cases(home: &Path) -> String {
 async fn errors_name_the_file_of_the_student() {
     let cluster = one_node().await;
     let url = cluster.any().url();
-    let folder = tempfile::tempdir().expect("a folder");
-    let home = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let home = directory.path();
     let run = async |name: &str, source: &str| {
         let program = write(&home.join(name), source);
         quorun(home, &["run", &program, "--url", url]).await
@@ -78,8 +78,8 @@ async fn each_file_of_a_class_is_judged() {
     let plan = tokens.plan().nodes(1).bearing(&admin);
     let cluster = Cluster::start(plan).await;
     let url = cluster.any().url();
-    let folder = tempfile::tempdir().expect("a folder");
-    let home = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let home = directory.path();
     let cases = cases(home);
     let students = [
         ("ada.py", SUM),
@@ -176,8 +176,8 @@ async fn each_file_of_a_class_is_judged() {
 async fn wrong_answer_shows_expected_output() {
     let cluster = one_node().await;
     let url = cluster.any().url();
-    let folder = tempfile::tempdir().expect("a folder");
-    let home = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let home = directory.path();
     let cases = cases(home);
     let program = write(
         &home.join("bob.py"),
@@ -218,8 +218,8 @@ async fn wrong_answer_shows_expected_output() {
 async fn closed_stdout_ends_commands_quietly() {
     let cluster = one_node().await;
     let client = cluster.any();
-    let folder = tempfile::tempdir().expect("a folder");
-    let home = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let home = directory.path();
     let program = write(&home.join("p.sh"), "while echo line; do sleep 0.01; done");
     let forever = ["run", &program, "--limit", "wall_ms=60000"];
     let done = client
@@ -281,8 +281,8 @@ fn terminal() -> (OwnedFd, OwnedFd) {
 async fn reading_from_terminal_suggests_option() {
     let cluster = one_node().await;
     let url = cluster.any().url();
-    let folder = tempfile::tempdir().expect("a folder");
-    let home = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let home = directory.path();
     for (source, hint) in [("print('Hello', input('Name? '))", true), ("1 / 0", false)] {
         let program = write(&home.join("ask.py"), source);
         let (_ours, theirs) = terminal();
@@ -309,9 +309,9 @@ async fn unschedulable_job_prints_reason() {
             .expect(200);
     };
     drain(true).await;
-    let folder = tempfile::tempdir().expect("a folder");
-    let program = write(&folder.path().join("p.sh"), "echo done");
-    let mut child = command(folder.path(), &["run", &program, "--url", client.url()])
+    let directory = tempfile::tempdir().expect("a directory");
+    let program = write(&directory.path().join("p.sh"), "echo done");
+    let mut child = command(directory.path(), &["run", &program, "--url", client.url()])
         .spawn()
         .expect("start");
     let mut said = BufReader::new(child.stderr.take().expect("its stderr")).lines();
@@ -323,11 +323,11 @@ async fn unschedulable_job_prints_reason() {
 }
 
 #[test]
-async fn output_files_are_saved_to_folder() {
+async fn output_files_are_saved_to_directory() {
     let cluster = one_node().await;
     let url = cluster.any().url();
-    let folder = tempfile::tempdir().expect("a folder");
-    let home = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let home = directory.path();
     let source = "mkdir plots; echo 1,2 > table.csv; printf '\\xff' > plots/one.png; echo printed";
     let program = write(&home.join("p.sh"), source);
     let made = home.join("made");

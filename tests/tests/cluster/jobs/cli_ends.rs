@@ -16,7 +16,7 @@ const NO_JOB: &str = "01900000-0000-7000-8000-000000000000";
 async fn logs_print_verdict_and_forward_exit_code() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
     let client = cluster.any();
-    let home = tempfile::tempdir().expect("a folder");
+    let home = tempfile::tempdir().expect("a directory");
     let logs = async |id: &str| {
         let shown = quorun(home.path(), &["logs", id, "--url", client.url()]).await;
         (
@@ -84,8 +84,8 @@ async fn logs_print_verdict_and_forward_exit_code() {
 async fn test_cases_show_name_score_and_stderr() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
     let url = cluster.any().url();
-    let folder = tempfile::tempdir().expect("a folder");
-    let home = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let home = directory.path();
     let source =
         "read a b\n[ $a -lt 100 ] || { echo \"too large: $a\" >&2; exit 1; }\necho $((a + b))\n";
     let program = write(&home.join("sum.sh"), source);
@@ -135,8 +135,8 @@ async fn test_cases_show_name_score_and_stderr() {
 
 #[test]
 async fn json_option_formats_errors() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let home = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let home = directory.path();
     let program = write(&home.join("p.sh"), "true");
     let language = write(&home.join("l.toml"), "image = 'any:1'");
     let problem = async |args: &[&str], code: i32| -> Value {

@@ -13,15 +13,15 @@ use crate::cluster::tokens::create;
 const STORED: &[u8] = b"stored\n";
 
 /// Runs `quorun problem`, and asserts its exit code and a part of its output.
-async fn expect(folder: &Path, client: &Client, line: &str, code: i32, part: &str) {
+async fn expect(directory: &Path, client: &Client, line: &str, code: i32, part: &str) {
     let token = client
         .authorization()
         .expect("a token")
         .replace("Bearer ", "");
-    let mut command = command(folder, &["problem"]);
+    let mut command = command(directory, &["problem"]);
     command
         .args(line.split(' '))
-        .current_dir(folder)
+        .current_dir(directory)
         .env("QUORUN_URL", client.url())
         .env("QUORUN_TOKEN", token);
     let done = command.output().await.expect("run quorun");
@@ -62,18 +62,18 @@ async fn another_owner_imports_the_same_problems() {
     let cluster = Cluster::start(tokens.plan().nodes(1).bearing(&admin)).await;
     let (author, _) = &create(cluster.any(), json!({ "name": "author" })).await;
     let (other, _) = &create(cluster.any(), json!({ "name": "other" })).await;
-    let folder = tempfile::tempdir().expect("a folder");
-    let folder = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let directory = directory.path();
 
     put(author, STORED).await.expect(201);
     for (name, problem) in problems() {
         let request = author.request(Method::PUT, &format!("/v1/problems/{name}"));
         author.send(request.json(&problem)).await.expect(201);
     }
-    expect(folder, author, "pull --all", 0, "unit: version 1").await;
+    expect(directory, author, "pull --all", 0, "unit: version 1").await;
     for (name, options) in [("typed", ""), ("plain", " --share=*"), ("unit", "")] {
         expect(
-            folder,
+            directory,
             other,
             &format!("push {name}{options}"),
             0,
@@ -82,7 +82,7 @@ async fn another_owner_imports_the_same_problems() {
         .await;
         assert_eq!(export(other, name).await, export(author, name).await);
         // The version stays only if the manifest has the same hash.
-        expect(folder, author, &format!("push {name}"), 0, "version 1").await;
+        expect(directory, author, &format!("push {name}"), 0, "version 1").await;
     }
     assert!(export(other, "typed").await["tests"][0]["stdin_sha256"].is_string());
     assert_eq!(
@@ -92,13 +92,13 @@ async fn another_owner_imports_the_same_problems() {
     let job = other.run(&json!({ "problem": "plain", "language": "bash", "source": "grep -q stored data && wc -c" })).await;
     assert_eq!(job["verdict"], "accepted", "{job}");
 
-    check_options(folder, other).await;
-    check_edited_exports(folder, other).await;
+    check_options(directory, other).await;
+    check_edited_exports(directory, other).await;
 }
 
-async fn check_options(folder: &Path, other: &Client) {
+async fn check_options(directory: &Path, other: &Client) {
     write(
-        &folder.join("tests.json"),
+        &directory.join("tests.json"),
         r#"[{"stdin": "1", "expected": "1"}]"#,
     );
     for (line, code, part) in [
@@ -116,41 +116,44 @@ async fn check_options(folder: &Path, other: &Client) {
         ("pull plain author/plain -o new", 2, "two problems"),
         ("pull author/plain -o new", 1, "hidden tests"),
     ] {
-        expect(folder, other, line, code, part).await;
+        expect(directory, other, line, code, part).await;
     }
 }
 
-async fn check_edited_exports(folder: &Path, other: &Client) {
-    let unit = folder.join("unit/quorun-problem.json");
+async fn check_edited_exports(directory: &Path, other: &Client) {
+    let unit = directory.join("unit/quorun-problem.json");
     write(
         &unit,
         &std::fs::read_to_string(&unit)
             .expect("read")
             .replace("1..1", "1..2"),
     );
-    expect(folder, other, "push unit", 2, "since their trial").await;
+    expect(directory, other, "push unit", 2, "since their trial").await;
 
-    let outside = folder.join("outside");
-    let link = folder.join("plain/files").join(sha256(STORED));
+    let outside = directory.join("outside");
+    let link = directory.join("plain/files").join(sha256(STORED));
     let stale = link.with_file_name(sha256(b""));
     write(&outside, "mine");
     std::fs::rename(&link, &stale).expect("rename");
     std::os::unix::fs::symlink(&outside, &link).expect("link");
-    expect(folder, other, "pull plain --force", 0, "version 1").await;
+    expect(directory, other, "pull plain --force", 0, "version 1").await;
     assert_eq!(std::fs::read(&outside).expect("read"), b"mine");
     assert!(!stale.exists());
 
-    write(&folder.join("plain/files").join(sha256(STORED)), "damaged");
-    expect(folder, other, "push plain", 1, "has changed").await;
     write(
-        &folder.join("plain/quorun-problem.json"),
+        &directory.join("plain/files").join(sha256(STORED)),
+        "damaged",
+    );
+    expect(directory, other, "push plain", 1, "has changed").await;
+    write(
+        &directory.join("plain/quorun-problem.json"),
         r#"{"tests": [{"stdin_sha256": "../x"}]}"#,
     );
-    expect(folder, other, "push plain", 2, "is not the SHA-256").await;
+    expect(directory, other, "push plain", 2, "is not the SHA-256").await;
     std::fs::rename(
-        folder.join("plain/quorun-problem.json"),
-        folder.join("plain/problem.yaml"),
+        directory.join("plain/quorun-problem.json"),
+        directory.join("plain/problem.yaml"),
     )
     .expect("rename");
-    expect(folder, other, "pull plain --force", 2, "has other files").await;
+    expect(directory, other, "pull plain --force", 2, "has other files").await;
 }

@@ -20,8 +20,8 @@ async fn stored(cluster: &Cluster) -> usize {
     listed["files"].as_array().expect("files").len()
 }
 
-fn file(folder: &Path, name: &str, content: &[u8]) -> String {
-    let path = folder.join(name);
+fn file(directory: &Path, name: &str, content: &[u8]) -> String {
+    let path = directory.join(name);
     std::fs::write(&path, content).expect("write");
     path.display().to_string()
 }
@@ -30,20 +30,20 @@ fn file(folder: &Path, name: &str, content: &[u8]) -> String {
 async fn large_files_of_a_run_are_stored_once_and_large_outputs_come_back() {
     let cluster = cluster().await;
     let url = cluster.any().url();
-    let home = tempfile::tempdir().expect("a folder");
+    let home = tempfile::tempdir().expect("a directory");
     let home = home.path();
     let (data, input) = (content(1, 3_000_000), content(2, 2_000_000));
     let program = "cat data.bin - > both.bin; echo small > small.txt";
     let program = write(&home.join("join.sh"), program);
     let (data_file, input_file) = (file(home, "data.bin", &data), file(home, "in", &input));
-    let folder = home.join("out");
-    let folder_name = folder.display().to_string();
+    let directory = home.join("out");
+    let directory_name = directory.display().to_string();
     let args = [
         "run",
         "--url",
         url,
         "--output",
-        &folder_name,
+        &directory_name,
         "--stdin",
         &input_file,
         &program,
@@ -54,10 +54,10 @@ async fn large_files_of_a_run_are_stored_once_and_large_outputs_come_back() {
         assert!(ran.status.success(), "{ran:?}");
         // No progress is shown in a pipe.
         assert!(!err(&ran).contains('\r'), "{ran:?}");
-        let both = std::fs::read(folder.join("both.bin")).expect("the output");
+        let both = std::fs::read(directory.join("both.bin")).expect("the output");
         assert!(both == [&data[..], &input].concat());
         assert_eq!(
-            std::fs::read(folder.join("small.txt")).expect("the output"),
+            std::fs::read(directory.join("small.txt")).expect("the output"),
             b"small\n"
         );
         // The result has no room for any output behind the large one.
@@ -81,7 +81,7 @@ async fn large_files_of_a_run_are_stored_once_and_large_outputs_come_back() {
 async fn programs_are_judged_by_large_cases() {
     let cluster = cluster().await;
     let url = cluster.any().url();
-    let home = tempfile::tempdir().expect("a folder");
+    let home = tempfile::tempdir().expect("a directory");
     let home = home.path();
     let text = "a line\r\n".repeat(200_000);
     let wrong = text.replacen("line", "word", 1);
@@ -107,7 +107,7 @@ async fn programs_are_judged_by_large_cases() {
 async fn files_are_stored_from_pipes() {
     let cluster = cluster().await;
     let url = cluster.any().url();
-    let home = tempfile::tempdir().expect("a folder");
+    let home = tempfile::tempdir().expect("a directory");
     let home = home.path();
     let whole = content(4, 1_200_000);
     let pipe = home.join("pipe");

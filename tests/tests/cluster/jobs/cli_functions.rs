@@ -11,17 +11,17 @@ const SIGNATURE: &str = r#""signature": {"name": "scale", "returns": "long[]",
 const RIGHT: &str = "return [value * x for value in values]";
 const WRONG: &str = "print('by', x); return values";
 
-/// A user's folder, and a cluster.
+/// A user's directory, and a cluster.
 struct Workspace {
     cluster: Cluster,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Workspace {
     async fn new() -> Self {
         let workspace = Self {
             cluster: Cluster::start(Plan::new(Executor::Process).nodes(1)).await,
-            folder: tempfile::tempdir().expect("a folder"),
+            directory: tempfile::tempdir().expect("a directory"),
         };
         workspace.write_solution("right.py", RIGHT);
         workspace.write_solution("wrong.py", WRONG);
@@ -29,8 +29,8 @@ impl Workspace {
     }
 
     fn write(&self, name: &str, text: &str) {
-        let path = self.folder.path().join(name);
-        std::fs::create_dir_all(path.parent().expect("a folder")).expect("create a folder");
+        let path = self.directory.path().join(name);
+        std::fs::create_dir_all(path.parent().expect("a directory")).expect("create a directory");
         write(&path, text);
     }
 
@@ -50,9 +50,9 @@ impl Workspace {
 
     /// Runs `quorun`, and asserts its exit code and a part of its output. Returns stderr and stdout.
     async fn expect(&self, line: &str, code: i32, part: &str) -> String {
-        let mut command = command(self.folder.path(), &Vec::from_iter(line.split(' ')));
+        let mut command = command(self.directory.path(), &Vec::from_iter(line.split(' ')));
         command
-            .current_dir(&self.folder)
+            .current_dir(&self.directory)
             .env("QUORUN_URL", self.cluster.any().url());
         let done = command.output().await.expect("run quorun");
 
@@ -170,7 +170,7 @@ async fn learner_starts_and_tries_own_cases() {
 }
 
 #[test]
-async fn folder_has_function_tests() {
+async fn directory_has_function_tests() {
     let user = Workspace::new().await;
     user.write(
         "scale/function.json",

@@ -22,8 +22,8 @@ async fn one_node() -> Cluster {
 async fn stdin_is_forwarded_from_pipe_or_file() {
     let cluster = one_node().await;
     let url = cluster.any().url();
-    let folder = tempfile::tempdir().expect("a folder");
-    let home = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let home = directory.path();
     let program = write(&home.join("p.sh"), "cat; echo end");
     let input = write(&home.join("input"), "from a file\n");
 
@@ -62,8 +62,8 @@ async fn stdin_is_forwarded_from_pipe_or_file() {
 async fn open_pipe_does_not_block_program() {
     let cluster = one_node().await;
     let url = cluster.any().url();
-    let folder = tempfile::tempdir().expect("a folder");
-    let home = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let home = directory.path();
     let program = write(&home.join("p.sh"), "echo done; exit 5");
 
     let args = ["run", program.as_str(), "--url", url];
@@ -103,8 +103,8 @@ async fn open_pipe_does_not_block_program() {
 async fn late_and_long_input_is_streamed() {
     let cluster = one_node().await;
     let url = cluster.any().url();
-    let folder = tempfile::tempdir().expect("a folder");
-    let home = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let home = directory.path();
     let start = |program: &str| {
         let args = ["run", program, "--url", url];
         let mut command = command(home, &args);
@@ -179,8 +179,8 @@ async fn incomplete_input_cancels_job() {
         .await;
     let _ = drained.expect(200);
     let urls = [1, 2].map(|n| cluster.client(n).url().to_owned()).join(",");
-    let folder = tempfile::tempdir().expect("a folder");
-    let home = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let home = directory.path();
     let program = write(
         &home.join("echo.sh"),
         "while read line; do echo got $line; done",
@@ -210,8 +210,8 @@ async fn incomplete_input_cancels_job() {
 async fn a_dash_stands_for_stdin_once() {
     let cluster = one_node().await;
     let url = cluster.any().url();
-    let folder = tempfile::tempdir().expect("a folder");
-    let home = folder.path();
+    let directory = tempfile::tempdir().expect("a directory");
+    let home = directory.path();
     let program = write(&home.join("p.sh"), "cat; echo end");
     let run = async |args: &[&str], stdin: &[u8]| {
         let mut child = command(home, &[&["run", "--url", url][..], args].concat())

@@ -58,7 +58,7 @@ async fn serve_job(job: Value) -> String {
 
 #[test]
 async fn run_prints_every_notice_once() {
-    let home = tempfile::tempdir().expect("a folder");
+    let home = tempfile::tempdir().expect("a directory");
     let program = write(&home.path().join("main.py"), "pass");
     for (tests_total, option) in [(None, None), (None, Some("-i")), (Some(1), None)] {
         let url = serve_job(finished_job(tests_total)).await;

@@ -12,7 +12,7 @@ use tokio::process::Child;
 
 use super::cli::{command, err, json_of, out, write};
 
-/// A user of the command line, with a folder and a token.
+/// A user of the command line, with a directory and a token.
 pub(crate) struct User {
     cluster: SharedCluster,
     home: tempfile::TempDir,
@@ -20,7 +20,7 @@ pub(crate) struct User {
 
 impl User {
     pub(crate) fn of(cluster: SharedCluster) -> Self {
-        let home = tempfile::tempdir().expect("a folder");
+        let home = tempfile::tempdir().expect("a directory");
         Self { cluster, home }
     }
 
@@ -178,7 +178,7 @@ async fn run_waits_for_the_run_before_it() {
         .post_json(&format!("/v1/sessions/{id}/runs?wait=0"), &slow)
         .await
         .expect(202);
-    let home = tempfile::tempdir().expect("a folder");
+    let home = tempfile::tempdir().expect("a directory");
     let mut command = command(
         home.path(),
         &["session", "run", id, "-c", "x", "--url", client.url()],
@@ -259,7 +259,7 @@ async fn exec_passes_on_arguments_streams_and_exit_code() {
 }
 
 #[test]
-async fn cp_keeps_folders_modes_and_links() {
+async fn cp_keeps_directories_modes_and_links() {
     let user = User::of(SharedCluster::join().await);
     let id = user.ok(&["create"]).await;
     let content = Vec::from_iter((0..=250).cycle().take(300_000));
@@ -304,7 +304,7 @@ async fn cp_keeps_folders_modes_and_links() {
 async fn cp_writes_only_within_its_destination() {
     let user = User::of(SharedCluster::join().await);
     let id = user.ok(&["create"]).await;
-    fs::create_dir(user.path("outside")).expect("a folder");
+    fs::create_dir(user.path("outside")).expect("a directory");
     let trees =
         "mkdir -p links files folders/d; ln -s ../outside links/d; ln -s ../outside/f links/f
         echo new | tee files/f folders/d/f; chmod 4777 files/f; mkfifo files/pipe; mkdir files/$'z\\xff'";
@@ -313,7 +313,7 @@ async fn cp_writes_only_within_its_destination() {
     user.fails(
         &["cp", &format!("{id}:folders/."), "copy"],
         1,
-        "copy/d: a folder cannot replace",
+        "copy/d: a directory cannot replace",
     )
     .await;
     user.fails(&["cp", &format!("{id}:files/f"), "copy/d"], 1, "is a link")
@@ -333,7 +333,7 @@ async fn cp_writes_only_within_its_destination() {
     );
     assert_eq!(
         fs::read_dir(user.path("outside"))
-            .expect("the folder")
+            .expect("the directory")
             .count(),
         0
     );

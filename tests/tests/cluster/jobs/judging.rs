@@ -393,7 +393,7 @@ async fn contest_is_judged_correctly() {
     let mut ids = Vec::new();
     for n in 0..submissions {
         let mut job = json!({ "language": "c", "source": Meant::of(n).source(n), "tests": tests });
-        // Only submissions that are slow on purpose exceed the time limit, even on a busy machine.
+        // Only submissions that are slow on purpose exceed the time limit, even on a busy host.
         let slow = matches!(Meant::of(n), Meant::Slow(_));
         job["limits"] = json!({ "cpu_ms": if slow { 500 } else { 10_000 }, "wall_ms": 60_000 });
         let client = cluster.clients()[n % 3];
@@ -435,8 +435,8 @@ async fn checker_runs_on_node_with_its_language() {
     let more = format!(
         "{standard}\n[[language]]\nname = \"judge\"\nsource = \"judge.sh\"\nrun = [\"bash\", \"{{source}}\"]\nexample = \"true\"\n"
     );
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("languages.toml");
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("languages.toml");
     std::fs::write(&file, more).expect("write");
     let mut settings = cluster.joining();
     settings
@@ -463,19 +463,23 @@ async fn checker_runs_on_node_with_its_language() {
 /// The node that lacks the checker's language must not use up the job's attempts meanwhile.
 #[test]
 async fn job_waits_for_the_restart_of_the_node_with_its_checker() {
-    let folder = tempfile::tempdir().expect("a folder");
-    std::os::unix::fs::symlink("/bin/sh", folder.path().join("judge")).expect("a link");
+    let directory = tempfile::tempdir().expect("a directory");
+    std::os::unix::fs::symlink("/bin/sh", directory.path().join("judge")).expect("a link");
     let languages = r#"image = "quorun/sandbox"
         language = [
             { name = "bash", source = "a", run = ["bash", "a"] },
             { name = "judge", source = "a", run = ["judge", "a"] },
         ]"#;
-    let file = folder.path().join("languages.toml");
+    let file = directory.path().join("languages.toml");
     std::fs::write(&file, languages).expect("write");
     let plan = Plan::new(Executor::Process).arg(format!("--languages={}", file.display()));
     let mut cluster = Cluster::start(plan).await;
     let mut settings = cluster.joining();
-    let path = format!("{}:{}", folder.path().display(), quorun_tests::node::PATH);
+    let path = format!(
+        "{}:{}",
+        directory.path().display(),
+        quorun_tests::node::PATH
+    );
     settings.env.push(("PATH".to_owned(), path));
     let able = cluster.start_joining(settings).await;
     cluster.settle().await;

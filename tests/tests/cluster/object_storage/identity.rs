@@ -9,12 +9,12 @@ use tempfile::TempDir;
 use super::plan;
 use crate::cluster::files::{content, has, path, put, sha256};
 
-/// An object storage in a folder.
-pub(crate) struct Folder(TempDir);
+/// An object storage in a directory.
+pub(crate) struct Directory(TempDir);
 
-impl Folder {
+impl Directory {
     pub(crate) fn new() -> Self {
-        Self(tempfile::tempdir().expect("a folder"))
+        Self(tempfile::tempdir().expect("a directory"))
     }
 
     pub(crate) fn used_by(&self, plan: Plan) -> Plan {
@@ -72,7 +72,7 @@ fn text(path: &Path) -> &str {
 
 #[test]
 async fn empty_twin_is_refused() {
-    let storage = Folder::new();
+    let storage = Directory::new();
     let mut cluster = Cluster::start(storage.used_by(plan().nodes(1))).await;
     let (id, file) = (cluster.id().await, content(1, 1_000));
     storage.knows(&cluster).await;
@@ -99,14 +99,17 @@ async fn empty_twin_is_refused() {
 
 #[test]
 async fn files_newer_than_a_backup_stay_until_they_are_pruned() {
-    let (storage, folder) = (Folder::new(), tempfile::tempdir().expect("a folder"));
+    let (storage, directory) = (Directory::new(), tempfile::tempdir().expect("a directory"));
     let mut cluster = Cluster::start(storage.used_by(plan().nodes(1))).await;
     let first = storage.knows(&cluster).await;
     let [kept, older, newer] = [1, 2, 3].map(|seed| content(seed, 1_000));
     for file in [&kept, &older] {
         put(cluster.any(), file).await.expect(201);
     }
-    let (backup, data) = (folder.path().join("backup"), folder.path().join("data"));
+    let (backup, data) = (
+        directory.path().join("backup"),
+        directory.path().join("data"),
+    );
     let url = cluster.any().url();
     quorun(&["cluster", "backup", text(&backup), "--url", url]).await;
     put(cluster.any(), &newer).await.expect(201);
@@ -142,7 +145,7 @@ async fn files_newer_than_a_backup_stay_until_they_are_pruned() {
 
 #[test]
 async fn nodes_join_a_cluster_with_an_identity() {
-    let storage = Folder::new();
+    let storage = Directory::new();
     let mut cluster = Cluster::start(storage.used_by(plan().nodes(1))).await;
     let identity = storage.knows(&cluster).await;
     let file = content(1, 1_000);

@@ -1,4 +1,4 @@
-//! An S3 server on loopback, behind a proxy that can make it fail. Each bucket is a folder, and each
+//! An S3 server on loopback, behind a proxy that can make it fail. Each bucket is a directory, and each
 //! object a file.
 
 use std::net::Ipv4Addr;
@@ -43,7 +43,7 @@ type Answer = Response<UnsyncBoxBody<Bytes, Box<dyn std::error::Error + Send + S
 /// A running server with one bucket. Dropping it removes the objects.
 #[derive(Debug)]
 pub struct S3 {
-    folder: TempDir,
+    directory: TempDir,
     pub port: u16,
     fault: watch::Sender<Fault>,
     server: JoinHandle<()>,
@@ -52,9 +52,9 @@ pub struct S3 {
 impl S3 {
     /// Starts the server, with the bucket `files`.
     pub async fn start() -> Self {
-        let folder = tempfile::tempdir().expect("a folder for the buckets");
-        std::fs::create_dir(folder.path().join("files")).expect("a bucket");
-        let objects = s3s_fs::FileSystem::new(folder.path()).expect("the buckets");
+        let directory = tempfile::tempdir().expect("a directory for the buckets");
+        std::fs::create_dir(directory.path().join("files")).expect("a bucket");
+        let objects = s3s_fs::FileSystem::new(directory.path()).expect("the buckets");
         let mut service = S3ServiceBuilder::new(objects);
         service.set_auth(SimpleAuth::from_single(KEY, SECRET));
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
@@ -63,7 +63,7 @@ impl S3 {
         let fault = watch::Sender::new(Fault::None);
         let server = tokio::spawn(serve(listener, service.build(), fault.subscribe()));
         Self {
-            folder,
+            directory,
             port,
             fault,
             server,
@@ -77,7 +77,7 @@ impl S3 {
 
     /// Returns the path of an object.
     pub fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join("files").join(name)
+        self.directory.path().join("files").join(name)
     }
 
     /// Returns the environment of a node that may use the server.

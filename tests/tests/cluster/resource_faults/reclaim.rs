@@ -136,10 +136,10 @@ fn contains(bytes: &[u8], text: &str) -> bool {
     String::from_utf8_lossy(bytes).contains(text)
 }
 
-/// Returns the files below a folder that contain a text.
-fn search(folder: &Path, text: &str) -> Vec<String> {
+/// Returns the files below a directory that contain a text.
+fn search(directory: &Path, text: &str) -> Vec<String> {
     let mut found = Vec::new();
-    for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+    for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
         let path = entry.path();
         if path.is_dir() {
             found.extend(search(&path, text));

@@ -22,20 +22,20 @@ pub fn can_mount() -> Result<(), String> {
 pub struct SmallDisks {
     /// Holds the namespace until its stdin closes.
     keeper: Child,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl SmallDisks {
     /// Starts a cluster whose disks have this size.
     pub async fn start(plan: Plan, mib: u64) -> (Self, Cluster) {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let script = format!(
             "for n in 1 2 3; do mkdir $n && mount -t tmpfs -o size={mib}m none $n || exit; done; echo mounted; exec cat"
         );
         let mut command = Command::new("unshare");
         command
             .args(["-Urm", "sh", "-c", &script])
-            .current_dir(&folder);
+            .current_dir(&directory);
         let mut keeper = command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -48,22 +48,22 @@ impl SmallDisks {
             "exec nsenter -U -m --preserve-credentials -t {}",
             keeper.id()
         );
-        let program = program_behind(&enter, folder.path());
+        let program = program_behind(&enter, directory.path());
         let mut cluster = Cluster::start_unready(plan).await;
         cluster.kill_all();
         for node in cluster.nodes() {
-            let data = folder.path().join(format!("{}/node", node.id()));
+            let data = directory.path().join(format!("{}/node", node.id()));
             node.settings().data = data;
             node.settings().program = Some(program.clone());
         }
         cluster.restart_all().await;
         cluster.settle().await;
-        (Self { keeper, folder }, cluster)
+        (Self { keeper, directory }, cluster)
     }
 
     fn path(&self, node: u64) -> PathBuf {
-        let folder = self.folder.path().display();
-        format!("/proc/{}/root{folder}/{node}", self.keeper.id()).into()
+        let directory = self.directory.path().display();
+        format!("/proc/{}/root{directory}/{node}", self.keeper.id()).into()
     }
 
     pub fn free_mib(&self, node: u64) -> u64 {

@@ -10,7 +10,7 @@ use quorun_tests::say;
 use super::store::StoreFixture;
 use super::trials;
 
-/// Returns all files below a folder.
+/// Returns all files below a directory.
 fn files(dir: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).unwrap() {
@@ -55,7 +55,7 @@ impl Dice {
     }
 }
 
-/// Damages a file of a folder. `old` is an older copy of the folder. Returns a description.
+/// Damages a file of a directory. `old` is an older copy of the directory. Returns a description.
 fn damage(dir: &Path, old: &Path, dice: &mut Dice) -> (&'static str, String) {
     let all = files(dir);
     // The two databases are most of the data, so each kind of file is selected equally often.
@@ -94,7 +94,7 @@ fn damage(dir: &Path, old: &Path, dice: &mut Dice) -> (&'static str, String) {
             ("removed", name)
         }
         _ => {
-            // Replaces a part of the folder with an older copy.
+            // Replaces a part of the directory with an older copy.
             let part = ["log", "log.watermark", "ledger", "snapshots"]
                 [usize::try_from(dice.roll(4)).unwrap()];
             if dir.join(part).is_dir() {

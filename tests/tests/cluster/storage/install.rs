@@ -2,7 +2,7 @@
 //! switches to it.
 //!
 //! The sender is in this process, and the receiver in its own. Each trial uses a new node, because
-//! an id whose folder was lost must not return.
+//! an id whose directory was lost must not return.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::TcpListener;
@@ -28,7 +28,7 @@ struct Sender {
     address: String,
     /// The last id that was assigned.
     last: u64,
-    _folder: tempfile::TempDir,
+    _directory: tempfile::TempDir,
 }
 
 /// A node that is being admitted.
@@ -49,11 +49,11 @@ impl Sender {
     /// Starts the sender with a purged log, so that a new node needs the snapshot.
     fn new() -> Self {
         let runtime = Runtime::new().unwrap();
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let members = BTreeMap::from([(1, member(&address))]);
-        let mut options = Options::new(1, ClusterId(CLUSTER), members, folder.path().to_owned());
+        let mut options = Options::new(1, ClusterId(CLUSTER), members, directory.path().to_owned());
         options.snapshot_after = SNAPSHOT_AFTER;
         let handle = runtime.block_on(async {
             let (_, eligible) = watch::channel(BTreeSet::new());
@@ -88,7 +88,7 @@ impl Sender {
             handle,
             address,
             last: 1,
-            _folder: folder,
+            _directory: directory,
         }
     }
 

@@ -46,7 +46,7 @@ async fn with_jobs(plan: Plan) -> (Cluster, Vec<Value>) {
     (cluster, jobs)
 }
 
-/// Returns the SSTables of a data folder with their contents.
+/// Returns the SSTables of a data directory with their contents.
 pub(super) fn tables(data: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut tables = BTreeMap::new();
     for entry in fs::read_dir(data.join("ledger")).unwrap() {

@@ -347,9 +347,9 @@ impl Drop for Running {
     }
 }
 
-/// The folder of a store, with its shim.
+/// The directory of a store, with its shim.
 pub struct StoreFixture {
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
     pub shim: Shim,
     /// Everything that was accepted.
     pub accepted: BTreeSet<u64>,
@@ -361,10 +361,13 @@ pub struct StoreFixture {
 
 impl StoreFixture {
     pub fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let shim = Shim::new(&folder.path().join("control"), &folder.path().join("data"));
+        let directory = tempfile::tempdir().unwrap();
+        let shim = Shim::new(
+            &directory.path().join("control"),
+            &directory.path().join("data"),
+        );
         Self {
-            folder,
+            directory,
             shim,
             accepted: BTreeSet::new(),
             term: 0,
@@ -381,7 +384,7 @@ impl StoreFixture {
     }
 
     pub fn data(&self) -> PathBuf {
-        self.folder.path().join("data")
+        self.directory.path().join("data")
     }
 
     fn spawn(&self, mode: &str, with_shim: bool, more: &[(&str, &str)]) -> Running {
@@ -463,7 +466,7 @@ impl StoreFixture {
 
     /// Opens the store without faults, and checks that all accepted jobs exist.
     pub fn look(&self) -> StoreOutput {
-        let list = self.folder.path().join("accepted");
+        let list = self.directory.path().join("accepted");
         let numbers: Vec<_> = self.accepted.iter().map(u64::to_string).collect();
         std::fs::write(&list, numbers.join(" ")).unwrap();
         self.spawn("check", false, &[(LIST, list.to_str().unwrap())])

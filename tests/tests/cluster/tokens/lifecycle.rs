@@ -11,7 +11,7 @@ use super::{at, becomes, create, mint, secret, start, text, with};
 use crate::cluster::backup::restore;
 use crate::cluster::chaos::long_run;
 
-async fn join_executor(cluster: &mut Cluster) -> u64 {
+async fn join_worker_node(cluster: &mut Cluster) -> u64 {
     let mut settings = cluster.joining();
     settings.args.push("--executor-only".to_owned());
     settings
@@ -36,7 +36,7 @@ async fn all_reject(cluster: &Cluster, bearer: &Client) {
 async fn retry_gets_the_same_token_from_any_node() {
     let file = Tokens::new();
     let mut cluster = start(&file, 3, &[]).await;
-    let executor = join_executor(&mut cluster).await;
+    let executor = join_worker_node(&mut cluster).await;
     let admin = cluster.client(1);
     let nodes = [1, 2, 3, executor].map(|node| at(cluster.client(node), admin));
     let post = async |node: &Client, path: &str, key: &str, body: &Value| {
@@ -76,10 +76,10 @@ async fn retry_gets_the_same_token_from_any_node() {
 }
 
 #[test]
-async fn changes_reach_members_and_executors() {
+async fn changes_reach_members_and_worker_nodes() {
     let file = Tokens::new();
     let mut cluster = start(&file, 3, &[]).await;
-    let executor = join_executor(&mut cluster).await;
+    let executor = join_worker_node(&mut cluster).await;
     let admin = at(cluster.client(executor), cluster.client(1));
 
     let (old, path) = create(&admin, json!({ "max_jobs": 7, "expires_in_s": 9000 })).await;
@@ -134,7 +134,7 @@ async fn changes_reach_members_and_executors() {
 async fn cut_off_nodes_stop_honouring_tokens() {
     let file = Tokens::new();
     let mut cluster = start(&file, 3, &[]).await;
-    let executor = join_executor(&mut cluster).await;
+    let executor = join_worker_node(&mut cluster).await;
     let admin = cluster.client(1).clone();
     let (site, _) = create(&admin, json!({})).await;
     let child = mint(&site, json!({})).await;
@@ -164,8 +164,8 @@ async fn cut_off_nodes_stop_honouring_tokens() {
 
 #[test]
 async fn tokens_are_audited_and_restored() {
-    let folder = tempfile::tempdir().unwrap();
-    let audit = folder.path().join("audit");
+    let directory = tempfile::tempdir().unwrap();
+    let audit = directory.path().join("audit");
     let file = Tokens::new();
     let mut cluster = start(&file, 1, &[&format!("--audit-log={}", audit.display())]).await;
     let admin = cluster.any().clone();
@@ -199,7 +199,7 @@ async fn tokens_are_audited_and_restored() {
     );
     assert!(second_path.ends_with(text(&lines[1]["token"])));
 
-    let backup = folder.path().join("backup");
+    let backup = directory.path().join("backup");
     let mut command = tokio::process::Command::from(quorun_tests::program::command());
     command
         .args(["cluster", "backup", "--url", admin.url()])
@@ -210,7 +210,7 @@ async fn tokens_are_audited_and_restored() {
         .await
         .unwrap();
     assert!(output.status.success(), "{output:?}");
-    restore(&mut cluster, &backup, folder.path()).await;
+    restore(&mut cluster, &backup, directory.path()).await;
     all_accept(&cluster, &second).await;
     all_accept(&cluster, &child).await;
     all_reject(&cluster, &revoked).await;

@@ -49,8 +49,8 @@ async fn call(client: &Client, method: &str, route: &str, id: &str) -> Answer {
 }
 
 /// Collects the routes in source files. No document lists those of the other systems' APIs.
-fn collect_routes(folder: &Path, call: &str, found: &mut BTreeSet<String>) {
-    for entry in std::fs::read_dir(folder).unwrap() {
+fn collect_routes(directory: &Path, call: &str, found: &mut BTreeSet<String>) {
+    for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
             collect_routes(&path, call, found);

@@ -218,7 +218,7 @@ fn messages_without_end() {
 }
 
 #[test]
-fn a_folder_in_the_place_of_the_compiled_program() {
+fn a_directory_in_the_place_of_the_compiled_program() {
     large(|sandbox| {
         let source = "int main(void) { return 0; }";
         let job = Job::c(source).file("main/main", "in the way");

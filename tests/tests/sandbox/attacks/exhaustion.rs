@@ -107,7 +107,7 @@ fn anonymous_memory_of_many_processes_together() {
 
 #[test]
 fn memory_in_files_that_have_no_name() {
-    // The size of a folder does not limit these.
+    // The size of a directory does not limit these.
     small(|sandbox| {
         let bomb = r#"
             #define _GNU_SOURCE
@@ -127,7 +127,7 @@ fn memory_in_files_that_have_no_name() {
     });
 }
 
-/// Writes a file in each folder until that fails, and prints the reason.
+/// Writes a file in each directory until that fails, and prints the reason.
 const FILL: &str = r#"
 import errno, os, sys
 piece = b"x" * (1 << 20)
@@ -142,7 +142,7 @@ for folder in sys.argv[1:]:
 "#;
 
 #[test]
-fn memory_behind_the_files_of_full_folders() {
+fn memory_behind_the_files_of_full_directories() {
     small(|sandbox| {
         let bomb =
             format!("{FILL}\nhold = []\nwhile True: hold.append(bytearray(b'x' * (1 << 20)))");
@@ -212,7 +212,7 @@ print(left <= 0, len(bytearray(b"x" * (32 << 20))))
 fn cached_paths_take_no_memory_from_the_next_job() {
     small(|sandbox| {
         // The kernel also remembers that a path does not exist, once for each layer of the image
-        // that has the folder. With many layers it would reach the limit, and forget most of them.
+        // that has the directory. With many layers it would reach the limit, and forget most of them.
         let lookups = Job::perl("stat '/srv/' . 'x' x 240 . $_ for 1..40_000; print 'done'");
         // The cache of gVisor has a limit.
         let (after, worn) = quorun_harness::by_kernel((After::Discarded, 1), (After::Kept, 0));
@@ -267,9 +267,9 @@ fn output_without_end_on_both() {
     });
 }
 
-/// Asserts that the program could write `size_kb` to a folder, which is a fraction of the memory.
-fn assert_filled(printed: &str, folder: &str, size_kb: u64) {
-    let why = ["ENOSPC", "EFBIG"].map(|errno| format!("{folder} {errno} True {size_kb}\n"));
+/// Asserts that the program could write `size_kb` to a directory, which is a fraction of the memory.
+fn assert_filled(printed: &str, directory: &str, size_kb: u64) {
+    let why = ["ENOSPC", "EFBIG"].map(|errno| format!("{directory} {errno} True {size_kb}\n"));
     assert!(why.iter().any(|line| line == printed), "{printed}");
 }
 
@@ -531,8 +531,8 @@ print(total >> 10)
 }
 
 #[test]
-fn terminals_until_the_machine_has_no_more() {
-    // These are limited for the whole machine, so a job that took all of them would affect the jobs
+fn terminals_until_the_host_has_no_more() {
+    // These are limited for the whole host, so a job that took all of them would affect the jobs
     // in all other sandboxes.
     small(|sandbox| {
         let attack = r#"

@@ -83,7 +83,7 @@ fn names_that_lead_out_of_the_box_are_refused() {
             "/proc/self/root/x",
             // A valid relative path, but too long.
             &long,
-            // The same name twice, and as both a file and a folder.
+            // The same name twice, and as both a file and a directory.
             "main.py",
             "main.py/x",
         ] {

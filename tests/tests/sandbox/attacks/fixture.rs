@@ -1,6 +1,6 @@
 //! Sandboxes to attack, and the ordinary job that runs after each attack.
 //!
-//! Each test starts its own executor with one sandbox, so no test depends on what another has left.
+//! Each test starts its own judge with one sandbox, so no test depends on what another has left.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -113,7 +113,7 @@ const fn compiled(source: &'static str, compile: &'static [&'static str]) -> Too
     }
 }
 
-/// A job whose limits a busy machine does not reach, unless the test lowers them.
+/// A job whose limits a busy host does not reach, unless the test lowers them.
 #[derive(Clone, Debug)]
 pub(crate) struct Job {
     toolchain: Toolchain,
@@ -271,7 +271,7 @@ impl Job {
         self
     }
 
-    /// Converts the job. Only this function creates the types of the executor and the ledger.
+    /// Converts the job. Only this function creates the types of the judge and the ledger.
     fn task(&self, memory_kb: u64) -> Task {
         let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
         let limits = Limits {
@@ -357,10 +357,10 @@ pub(crate) enum After {
     Either,
 }
 
-/// An executor with one slot and one sandbox.
+/// A judge with one slot and one sandbox.
 pub(crate) struct Sandbox {
     runtime: Runtime,
-    executor: Judge,
+    judge: Judge,
     upkeep: JoinHandle<()>,
     /// `None` if the sandbox is native.
     engine: Option<Engine>,
@@ -372,7 +372,7 @@ pub(crate) struct Sandbox {
 }
 
 impl Sandbox {
-    /// Starts an executor.
+    /// Starts a judge.
     fn start(memory_kb: u64) -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(1);
         let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -382,7 +382,7 @@ impl Sandbox {
             .expect("a runtime");
         let kind = by_executor(Executor::Docker, Executor::Native);
         let engine = (kind == Executor::Docker).then(|| runtime.block_on(Engine::find()));
-        let data = tempfile::tempdir().expect("a folder");
+        let data = tempfile::tempdir().expect("a directory");
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         // Both suites of attacks have their own counter.
         let suite = if ZYGOTES { "zygotes" } else { "attacks" };
@@ -402,14 +402,14 @@ impl Sandbox {
             templates: TEMPLATES,
             ..Options::new(kind, 1, labels, data.path().to_path_buf())
         };
-        let (executor, upkeep) = {
+        let (judge, upkeep) = {
             let _context = runtime.enter();
             quorun_judge::start(options).expect("an executor")
         };
         let upkeep = runtime.spawn(upkeep);
         let sandbox = Self {
             runtime,
-            executor,
+            judge,
             upkeep,
             engine,
             memory_kb,
@@ -418,7 +418,7 @@ impl Sandbox {
             _data: data,
         };
         sandbox.runtime.block_on(async {
-            let mut health = sandbox.executor.health();
+            let mut health = sandbox.judge.health();
             tokio::time::timeout(LONG, health.wait_for(|health| *health == Health::Ready))
                 .await
                 .expect("the executor gets ready")
@@ -435,7 +435,7 @@ impl Sandbox {
 
     /// Returns the number of sandboxes discarded since the start.
     pub(crate) fn discarded(&self) -> u64 {
-        self.executor.sandboxes()["discarded"]
+        self.judge.sandboxes()["discarded"]
     }
 
     /// Waits until the only sandbox is clean and free, or its replacement has started. An earlier
@@ -443,17 +443,17 @@ impl Sandbox {
     fn settle(&self) {
         self.runtime.block_on(eventually(
             "one sandbox, and that is free",
-            async || match self.executor.sandboxes() {
+            async || match self.judge.sandboxes() {
                 counts if counts["warm"] == 1 && counts["busy"] + counts["starting"] == 0 => Ok(()),
                 counts => Err(format!("{counts:?}")),
             },
         ));
     }
 
-    /// Returns one of the counters of the executor, such as `zygotes`, the number of runs that
+    /// Returns one of the counters of the judge, such as `zygotes`, the number of runs that
     /// started in a waiting interpreter, or `forks`, that of programs forked from a template.
     pub(crate) fn count(&self, name: &str) -> u64 {
-        self.executor.sandboxes().get(name).copied().unwrap_or(0)
+        self.judge.sandboxes().get(name).copied().unwrap_or(0)
     }
 
     /// Runs a job and waits until its sandbox has been cleaned. If zygotes are enabled, one waits
@@ -481,7 +481,7 @@ impl Sandbox {
         let result = self.runtime.block_on(async {
             let cancel = CancellationToken::new();
             let run = async {
-                let result = self.executor.execute(task, streams, cancel.clone()).await;
+                let result = self.judge.execute(task, streams, cancel.clone()).await;
                 log.close();
                 result
             };
@@ -571,10 +571,10 @@ impl Sandbox {
         assert_eq!(discarded(), before, "a normal job keeps its sandbox");
     }
 
-    /// Stops the executor and checks that it left nothing.
+    /// Stops the judge and checks that it left nothing.
     fn stop(self) {
         self.runtime.block_on(async {
-            tokio::time::timeout(LONG, self.executor.shutdown())
+            tokio::time::timeout(LONG, self.judge.shutdown())
                 .await
                 .expect("the executor shuts down");
         });
@@ -587,7 +587,7 @@ impl Sandbox {
     }
 }
 
-/// An ordinary job. It reads input, computes, uses memory and its folders, and reports what it
+/// An ordinary job. It reads input, computes, uses memory and its directories, and reports what it
 /// finds.
 const NORMAL: &str = r#"
 sub list {

@@ -464,7 +464,7 @@ fn posix_queues() {
 
 #[test]
 fn huge_pages() {
-    // These come from a machine-wide pool and count towards no job's memory. On most machines the
+    // These come from a host-wide pool and count towards no job's memory. On most hosts the
     // pool is empty.
     assert_refused(
         &["EPERM", "EACCES", "ENOSYS", "EINVAL", "ENOMEM"],
@@ -496,7 +496,7 @@ fn handles_of_files() {
 }
 
 #[test]
-fn the_machine_itself() {
+fn the_host_itself() {
     assert_refused(
         DENIED,
         &[

@@ -52,7 +52,7 @@ for folder, folders, names in os.walk("/"):
 print(sorted(set(written) - {"/box", "/tmp", "/dev/shm", "/dev/mqueue"}))
 "#;
         let printed = sandbox.attack_prints(After::Either, &Job::python(attack));
-        assert_eq!(printed, "[]\n", "no other folder is writable");
+        assert_eq!(printed, "[]\n", "no other directory is writable");
     });
 }
 
@@ -116,7 +116,7 @@ fn a_file_that_may_not_be_changed() {
 }
 
 #[test]
-fn marks_on_the_folders_themselves() {
+fn marks_on_the_directories_themselves() {
     small(|sandbox| {
         let attack = r#"
 import os
@@ -143,7 +143,7 @@ print("left" if any(marks) else "refused")
 #[test]
 fn a_source_under_the_name_of_the_next_ones() {
     small(|sandbox| {
-        // Folders, so that a file with the same name could not be created.
+        // Directories, so that a file with the same name could not be created.
         let attack = r#"
 import os
 for name in "main.pl", "main.c", "main", "main.sh":

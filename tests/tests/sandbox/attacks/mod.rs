@@ -1,7 +1,7 @@
 //! Programs that try to escape from their sandbox, exceed their limits, harm the next job, or learn
 //! something about the previous one.
 //!
-//! They run in containers of a real engine, with the executor only: no node and no ledger. Every
+//! They run in containers of a real engine, with the judge only: no node and no ledger. Every
 //! attack must end with a verdict. After every attack, an ordinary job runs in the same sandbox and
 //! must find it as good as new (see [`fixture::Sandbox::attack`]).
 

@@ -1,4 +1,4 @@
-//! A sandbox has no network, not even the machine's loopback services.
+//! A sandbox has no network, not even the host's loopback services.
 
 use std::io::ErrorKind;
 use std::net::{TcpListener, UdpSocket};
@@ -37,7 +37,7 @@ print([line.split(":")[0].strip() for line in open("/proc/net/dev") if ":" in li
     });
 }
 
-/// Asserts that each line ends with one of these errors: those of an empty network, or of a machine
+/// Asserts that each line ends with one of these errors: those of an empty network, or of a host
 /// without a network.
 #[track_caller]
 fn assert_nobody(printed: &str) {

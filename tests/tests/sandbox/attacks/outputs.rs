@@ -123,7 +123,7 @@ os.chmod("shut", 0)
             "folder",
             "socket",
             "locked",
-            // The supervisor opens a folder that it has to measure.
+            // The supervisor opens a directory that it has to measure.
             quorun_harness::by_executor("shut/file", "shut"),
             "main.py/x",
             "sparse",
@@ -147,7 +147,7 @@ os.chmod("shut", 0)
 #[test]
 fn what_is_read_does_not_count_twice_in_a_sandbox_that_is_full() {
     small(|sandbox| {
-        // Full folders, and a file as large as possible. All of it is requested as output, up to
+        // Full directories, and a file as large as possible. All of it is requested as output, up to
         // the limits.
         let source = r#"
 import os

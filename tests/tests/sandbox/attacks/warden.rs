@@ -125,11 +125,11 @@ for number in os.listdir(f"/proc/{PID}/fd"):
     let attempts = attempts(
         r#"
 for folder in "fd", f"task/{PID}/fd", "fdinfo":
-    attempt(f"list {folder}", lambda: os.listdir(f"/proc/{PID}/{folder}"))
+    attempt(f"list {directory}", lambda: os.listdir(f"/proc/{PID}/{directory}"))
 for number in range(16):
     kind = "standard" if number < 3 else "other"
     for folder in "fd", "fdinfo":
-        attempt(f"{kind} {folder} {number}", lambda: opened(f"/proc/{PID}/{folder}/{number}", os.O_RDONLY))
+        attempt(f"{kind} {directory} {number}", lambda: opened(f"/proc/{PID}/{directory}/{number}", os.O_RDONLY))
 "#,
     );
     assert_denied(&attempts);
@@ -150,7 +150,7 @@ if os.path.exists("/dev/console"):
 }
 
 #[test]
-fn its_folders_and_its_program_are_not_reached_through_proc() {
+fn its_directories_and_its_program_are_not_reached_through_proc() {
     assert_denied_but_in_gvisor(
         &["namespace"],
         &attempts(
@@ -159,7 +159,7 @@ for name in ["root", "cwd", "exe"]:
     attempt(f"link {name}", lambda: os.readlink(f"/proc/{PID}/{name}"))
 attempt("list of its root", lambda: os.listdir(f"/proc/{PID}/root/"))
 attempt("file in its root", lambda: opened(f"/proc/{PID}/root/etc/passwd", os.O_RDONLY))
-attempt("list of its folder", lambda: os.listdir(f"/proc/{PID}/cwd/"))
+attempt("list of its directory", lambda: os.listdir(f"/proc/{PID}/cwd/"))
 attempt("its program", lambda: opened(f"/proc/{PID}/exe", os.O_RDONLY))
 attempt("change to its root", lambda: os.chdir(f"/proc/{PID}/root"))
 for name in os.listdir(f"/proc/{PID}/ns") if os.access(f"/proc/{PID}/ns", os.R_OK) else ["pid", "mnt", "net"]:

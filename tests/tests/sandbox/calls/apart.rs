@@ -208,8 +208,8 @@ async fn check_natively(list: &str) {
         &["python=3.9", "pytest"][..],
         &["python=3.9", "pytest", "numpy", "pandas"],
     );
-    let folder = tempfile::tempdir().unwrap();
-    let plan = plan_with(&["python"], &[&of_conda(packages)], folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let plan = plan_with(&["python"], &[&of_conda(packages)], directory.path());
     let cluster = Cluster::start(plan).await;
 
     let cases = cases_of(list)

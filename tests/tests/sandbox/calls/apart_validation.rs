@@ -1,4 +1,4 @@
-//! Who chooses that tests in Python share the program's process, and what a trial records for that.
+//! Who chooses that tests in Python share the program's process, and what a validation records for that.
 
 use quorun_tests::{Client, SharedCluster};
 use reqwest::Method;
@@ -30,7 +30,7 @@ async fn submit(client: &Client, problem: &str, source: &str) -> Value {
 }
 
 #[test]
-async fn trial_shares_only_the_tests_that_the_solution_needs() {
+async fn validation_shares_only_the_tests_that_the_solution_needs() {
     let cluster = SharedCluster::with_containers().await;
     let client = cluster.any();
     let checks = ["assert secret() == 'key-4711'", "assert greet() == 'hi'"];
@@ -79,7 +79,7 @@ async fn trial_shares_only_the_tests_that_the_solution_needs() {
 }
 
 #[test]
-async fn files_that_only_the_tests_read_are_hidden_after_a_trial() {
+async fn files_that_only_the_tests_read_are_hidden_after_a_validation() {
     let cluster = SharedCluster::with_containers().await;
     let client = cluster.any();
     let tests = "import model, pathlib\nfrom words import shout\n\

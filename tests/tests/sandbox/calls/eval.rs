@@ -6,7 +6,7 @@ use quorun_tests::{Client, Cluster, Executor, Plan, SharedCluster, eventually, p
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-fn eval(client: &Client, folder: &Path) -> Command {
+fn eval(client: &Client, directory: &Path) -> Command {
     let mut command = Command::from(program::command());
     command.args([
         "eval",
@@ -19,7 +19,7 @@ fn eval(client: &Client, folder: &Path) -> Command {
     ]);
     command
         .args(["--url", client.url()])
-        .current_dir(folder)
+        .current_dir(directory)
         .kill_on_drop(true);
     if let Some(header) = client.authorization() {
         command.env("QUORUN_TOKEN", header.trim_start_matches("Bearer "));
@@ -35,8 +35,8 @@ fn write(path: &Path, lines: &[Value]) {
     .unwrap();
 }
 
-fn results(folder: &Path) -> Vec<Value> {
-    let text = std::fs::read_to_string(folder.join("samples.results.jsonl")).unwrap_or_default();
+fn results(directory: &Path) -> Vec<Value> {
+    let text = std::fs::read_to_string(directory.join("samples.results.jsonl")).unwrap_or_default();
     text.lines()
         .filter_map(|line| serde_json::from_str(line).ok())
         .collect()
@@ -45,10 +45,10 @@ fn results(folder: &Path) -> Vec<Value> {
 #[test]
 async fn every_form_is_scored_beside_broken_lines() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let unit_test = "import unittest\nclass TestCases(unittest.TestCase):\n  def test(self): self.assertEqual(f(), 1)";
     write(
-        &folder.path().join("problems"),
+        &directory.path().join("problems"),
         &[
             json!({ "task_id": "h", "prompt": "def f():\n", "entry_point": "f", "test": "def check(f): assert f() == 1" }),
             json!({ "task_id": 7, "prompt": "Prose.", "test_imports": ["import math"], "test_list": ["assert f() < math.pi", "assert f()"] }),
@@ -60,7 +60,7 @@ async fn every_form_is_scored_beside_broken_lines() {
             json!({ "task_id": "h" }),
         ],
     );
-    let samples = folder.path().join("samples");
+    let samples = directory.path().join("samples");
     write(
         &samples,
         &[
@@ -79,7 +79,7 @@ async fn every_form_is_scored_beside_broken_lines() {
             .unwrap()
             .replacen('{', r#"{"a\"": -Infinity, "#, 1);
     std::fs::write(&samples, format!("\u{feff}{{\"task_id\n\n{text}")).unwrap();
-    let output = eval(cluster.any(), folder.path())
+    let output = eval(cluster.any(), directory.path())
         .args(["-k", "1,2,3"])
         .output()
         .await
@@ -94,7 +94,7 @@ async fn every_form_is_scored_beside_broken_lines() {
     ] {
         assert!(stderr.contains(message), "{stderr}");
     }
-    let results = results(folder.path());
+    let results = results(directory.path());
     assert!(
         results
             .iter()
@@ -151,7 +151,7 @@ async fn check_rows(client: &Client, examples: Vec<(Value, Value)>, options: &[&
     if examples.is_empty() {
         return;
     }
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let mut samples = Vec::new();
     let mut expected = Vec::new();
     for (example, row) in &examples {
@@ -166,15 +166,15 @@ async fn check_rows(client: &Client, examples: Vec<(Value, Value)>, options: &[&
         }
     }
     let rows = Vec::from_iter(examples.iter().map(|(_, row)| row.clone()));
-    write(&folder.path().join("problems"), &rows);
-    write(&folder.path().join("samples"), &samples);
-    let output = eval(client, folder.path())
+    write(&directory.path().join("problems"), &rows);
+    write(&directory.path().join("samples"), &samples);
+    let output = eval(client, directory.path())
         .args(options)
         .output()
         .await
         .unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
-    let results = results(folder.path());
+    let results = results(directory.path());
     for ((line, sample), expected) in (1..).zip(&samples).zip(expected) {
         let result = results.iter().find(|result| result["line"] == line);
         let is_right = match expected.as_str() {
@@ -203,7 +203,7 @@ async fn check_rows(client: &Client, examples: Vec<(Value, Value)>, options: &[&
 #[test]
 async fn check_lists_the_untrusted_examples() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let mut examples = examples("examples");
     examples.retain(|(example, _)| {
         example
@@ -212,11 +212,15 @@ async fn check_lists_the_untrusted_examples() {
             .is_some()
     });
     let rows = Vec::from_iter(examples.iter().map(|(_, row)| row.clone()));
-    write(&folder.path().join("problems"), &rows);
+    write(&directory.path().join("problems"), &rows);
     let mut command = Command::from(program::command());
     command.args(["eval", "--check", "problems", "--json"]);
     command.args(["--url", cluster.any().url()]);
-    let output = command.current_dir(folder.path()).output().await.unwrap();
+    let output = command
+        .current_dir(directory.path())
+        .output()
+        .await
+        .unwrap();
     let summary: Value = serde_json::from_slice(&output.stdout).unwrap();
     for (line, (example, _)) in (1..).zip(&examples) {
         let refused = example.get("refused").map(|_| "cannot be scored");
@@ -236,16 +240,16 @@ async fn check_lists_the_untrusted_examples() {
 #[test]
 async fn interrupted_evaluation_runs_nothing_twice() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1).slots(2)).await;
-    let folder = tempfile::tempdir().unwrap();
-    let gate = folder.path().join("gate");
+    let directory = tempfile::tempdir().unwrap();
+    let gate = directory.path().join("gate");
     let waiting =
         format!("import os, time\nwhile not os.path.exists({gate:?}): time.sleep(0.02)\nx = 1");
     write(
-        &folder.path().join("problems"),
+        &directory.path().join("problems"),
         &[json!({ "task_id": 1, "test_list": ["assert x == 1"] })],
     );
     write(
-        &folder.path().join("samples"),
+        &directory.path().join("samples"),
         &[json!({ "task_id": 1, "solution": ["x = 1", waiting, "x = 1"] })],
     );
     let jobs = async || {
@@ -254,7 +258,7 @@ async fn interrupted_evaluation_runs_nothing_twice() {
             .unwrap()
             .len()
     };
-    let mut first = eval(cluster.any(), folder.path())
+    let mut first = eval(cluster.any(), directory.path())
         .args(["--concurrency", "1"])
         .spawn()
         .unwrap();
@@ -267,10 +271,13 @@ async fn interrupted_evaluation_runs_nothing_twice() {
     first.kill().await.unwrap();
     std::fs::write(&gate, "").unwrap();
     for _ in 0..2 {
-        let output = eval(cluster.any(), folder.path()).output().await.unwrap();
+        let output = eval(cluster.any(), directory.path())
+            .output()
+            .await
+            .unwrap();
         assert!(output.status.success(), "{output:?}");
         assert!(
-            results(folder.path())
+            results(directory.path())
                 .iter()
                 .map(|result| &result["passed"])
                 .eq([true; 3])
@@ -278,10 +285,13 @@ async fn interrupted_evaluation_runs_nothing_twice() {
         assert_eq!(jobs().await, 3);
     }
     // The wrong file of problems costs no result.
-    write(&folder.path().join("problems"), &[]);
-    let output = eval(cluster.any(), folder.path()).output().await.unwrap();
+    write(&directory.path().join("problems"), &[]);
+    let output = eval(cluster.any(), directory.path())
+        .output()
+        .await
+        .unwrap();
     assert_eq!(
-        (output.status.code(), results(folder.path()).len()),
+        (output.status.code(), results(directory.path()).len()),
         (Some(1), 3)
     );
 }
@@ -289,22 +299,22 @@ async fn interrupted_evaluation_runs_nothing_twice() {
 #[test]
 async fn failure_counts_only_if_the_problem_can_be_passed() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let problem = |id: u32| {
         let test = format!("assert f() == {id}");
         json!({ "task_id": id, "declaration": "", "prompt": "def f():\n", "canonical_solution": " return 1", "test": test })
     };
-    write(&folder.path().join("problems"), &[1, 2, 3].map(problem));
+    write(&directory.path().join("problems"), &[1, 2, 3].map(problem));
     // HumanEval-X ignores what follows the function.
     let sample = |id: u32| json!({ "task_id": id, "completion": " return 3\nprint(" });
-    write(&folder.path().join("samples"), &[1, 2, 3].map(sample));
+    write(&directory.path().join("samples"), &[1, 2, 3].map(sample));
 
     let outcome = async |arguments: &str| {
         let mut command = Command::from(program::command());
         command.args(["eval", "--json", "--url", cluster.any().url()]);
         command
             .args(arguments.split(' '))
-            .current_dir(folder.path());
+            .current_dir(directory.path());
         let output = command.output().await.unwrap();
         let summary: Value = serde_json::from_slice(&output.stdout).unwrap();
         json!([output.status.code(), summary["samples"], summary["passed"]])
@@ -318,7 +328,7 @@ async fn failure_counts_only_if_the_problem_can_be_passed() {
         json!([1, 2, 1])
     );
     assert!(
-        results(folder.path())
+        results(directory.path())
             .iter()
             .map(|result| &result["line"])
             .eq([1, 3])
@@ -329,13 +339,16 @@ async fn failure_counts_only_if_the_problem_can_be_passed() {
 #[test]
 async fn nothing_is_confirmed_or_trusted_until_something_passes() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let problem = json!({ "id": 1, "helpers": "def g(): return 1", "test": "assert f() == 1" });
-    write(&folder.path().join("problems"), &[problem]);
+    write(&directory.path().join("problems"), &[problem]);
     let evaluate = async |solutions: &[&str]| {
         let sample = json!({ "id": 1, "solution": solutions });
-        write(&folder.path().join("samples"), &[sample]);
-        let output = eval(cluster.any(), folder.path()).output().await.unwrap();
+        write(&directory.path().join("samples"), &[sample]);
+        let output = eval(cluster.any(), directory.path())
+            .output()
+            .await
+            .unwrap();
         let stderr = String::from_utf8(output.stderr).unwrap();
         assert!(stderr.contains("ignored columns: helpers\n"), "{stderr}");
         let has_warning = stderr
@@ -343,7 +356,7 @@ async fn nothing_is_confirmed_or_trusted_until_something_passes() {
             .last()
             .unwrap()
             .starts_with("warning: no solution");
-        let is_confirmed = results(folder.path())[0]["confirmed"] == true;
+        let is_confirmed = results(directory.path())[0]["confirmed"] == true;
         (output.status.code(), has_warning, is_confirmed)
     };
     let misread = "def f(): return g()";
@@ -355,7 +368,11 @@ async fn nothing_is_confirmed_or_trusted_until_something_passes() {
 
     let mut command = Command::from(program::command());
     command.args(["eval", "--check", "problems", "--url", cluster.any().url()]);
-    let output = command.current_dir(folder.path()).output().await.unwrap();
+    let output = command
+        .current_dir(directory.path())
+        .output()
+        .await
+        .unwrap();
     let stdout = String::from_utf8(output.stdout).unwrap();
     assert!(
         stdout.starts_with("1 of 1") && !stdout.contains("trusted"),

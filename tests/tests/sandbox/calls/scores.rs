@@ -27,10 +27,10 @@ async fn count_jobs(client: &Client) -> usize {
 }
 
 #[test]
-async fn request_and_trial_go_on_at_another_node() {
+async fn request_and_validation_go_on_at_another_node() {
     let cluster = Cluster::start(Plan::new(Executor::Process)).await;
-    let folder = tempfile::tempdir().unwrap();
-    let gate = folder.path().join("gate");
+    let directory = tempfile::tempdir().unwrap();
+    let gate = directory.path().join("gate");
     let waiting =
         format!("import os, time\nwhile not os.path.exists({gate:?}): time.sleep(0.02)\n{TRIPLE}");
     let mut body = json!({

@@ -1,11 +1,11 @@
-//! Tests that a course starts in their own folders.
+//! Tests that a course starts in their own directories.
 
 use quorun_tests::SharedCluster;
 use serde_json::json;
 
 use super::exports::graded_by;
 
-/// Two tasks, each with its own module `base`, and a folder of the tests that has only a helper.
+/// Two tasks, each with its own module `base`, and a directory of the tests that has only a helper.
 const COURSE: &str = r#"for task in one two; do
         put solution/$task/base.py "NAME = '$task'"; put solution/$task/work.py 'from base import NAME'; put tests/$task/name.txt $task
         put tests/$task/checks/test_$task.py 'import unittest, work\nclass T(unittest.TestCase):\n  def test(self): assert work.NAME == open("name.txt").read()'
@@ -16,7 +16,7 @@ const COURSE: &str = r#"for task in one two; do
     put x/top/two/work.py 'from word import NAME'; put x/top/word.py 'NAME = "two"'; cd tests"#;
 
 #[test]
-async fn tests_start_in_their_own_folders() {
+async fn tests_start_in_their_own_directories() {
     let script = r#"for name in unittest pytest; do
             "$0" run --each --csv --framework $name --start-in one --start-in ./two/ --test-ms 2000 --unit-tests . --solution ../solution ../x | tail -n +2 | cut -d , -f 1,4
         done"#;
@@ -29,7 +29,7 @@ async fn tests_start_in_their_own_folders() {
 }
 
 #[test]
-async fn folders_share_helpers_and_points() {
+async fn directories_share_helpers_and_points() {
     let script = r#"put tests/conftest.py 'import work'
         put tests/common/case.py 'import unittest, work\nclass Case(unittest.TestCase): pass'
         head='import sys; sys.path.append("../common")\nfrom case import Case\nimport work'
@@ -47,7 +47,7 @@ async fn folders_share_helpers_and_points() {
 }
 
 #[test]
-async fn folders_without_effect_are_refused() {
+async fn directories_without_effect_are_refused() {
     let cluster = SharedCluster::with_containers().await;
     let files =
         json!([{ "name": "a/a.test.js", "content": "require('node:test')('a', () => {})" }]);

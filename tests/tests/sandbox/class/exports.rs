@@ -3,14 +3,14 @@
 use quorun_tests::{SharedCluster, program};
 use serde_json::json;
 
-/// Runs a script in a new folder. Its `grade` prints name and verdict of each student who is to double a number.
+/// Runs a script in a new directory. Its `grade` prints name and verdict of each student who is to double a number.
 pub(super) async fn graded(script: &str) -> String {
     graded_by(SharedCluster::join().await, script).await
 }
 
 /// Like [`graded`], on a given cluster.
 pub(super) async fn graded_by(cluster: SharedCluster, script: &str) -> String {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let setup = r#"set -e; mkdir cases; echo 4 > cases/1.in; echo 8 > cases/1.out; right='print(2 * int(input()))'
         put() { mkdir -p "$(dirname "$1")"; printf "$2" > "$1"; }
         grade() { "$0" run --each --csv --tests cases "$@" | tail -n +2 | cut -d , -f 1,3; }"#;
@@ -18,7 +18,7 @@ pub(super) async fn graded_by(cluster: SharedCluster, script: &str) -> String {
     command
         .args(["-c", &format!("{setup}\n{script}")])
         .arg(program::quorun())
-        .current_dir(&folder);
+        .current_dir(&directory);
     command.env("QUORUN_URL", cluster.any().url()).env(
         "QUORUN_TOKEN",
         cluster

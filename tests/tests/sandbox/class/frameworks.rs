@@ -13,10 +13,10 @@ fn file(pair: &Value, body: &str) -> Value {
 
 /// Returns the sources of Unity, which projects bring themselves.
 pub(super) fn unity() -> Result<Vec<Value>, String> {
-    let folder = std::env::var("QUORUN_UNITY")
-        .map_err(|_| "QUORUN_UNITY does not name a folder with Unity's sources")?;
+    let directory = std::env::var("QUORUN_UNITY")
+        .map_err(|_| "QUORUN_UNITY does not name a directory with Unity's sources")?;
     let read = |name: &str| {
-        let content = std::fs::read_to_string(format!("{folder}/{name}"));
+        let content = std::fs::read_to_string(format!("{directory}/{name}"));
         Ok(json!({ "name": name, "content": content.map_err(|error| format!("{name}: {error}"))? }))
     };
     ["unity.c", "unity.h", "unity_internals.h"]

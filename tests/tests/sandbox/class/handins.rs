@@ -10,7 +10,7 @@ async fn scored(script: &str) -> String {
 }
 
 #[test]
-async fn handin_keeps_the_folders_that_the_tests_need() {
+async fn handin_keeps_the_directories_that_the_tests_need() {
     let script = r"for folder in src shapes; do
             rm -rf x; put x/a/$folder/area.py right; cp -r x/a x/b; put x/b/README.md text
             put x/c/week/$folder/area.py right; put x/d/$folder/area.py wrong
@@ -56,7 +56,7 @@ async fn command_is_tried_without_a_solution() {
 }
 
 #[test]
-async fn command_gets_its_folder_and_settings() {
+async fn command_gets_its_directory_and_settings() {
     let script = r#"put area.py right; put checks/.tool.yml right; put checks/.env secret
         "$0" run --unit-tests checks --success right area.py \
             --command 'test ! -e checks/.env && grep -f checks/.tool.yml area.py' | tail -n 1"#;

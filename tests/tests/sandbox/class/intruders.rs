@@ -60,7 +60,7 @@ async fn makefile_counts_only_where_the_tests_have_none() {
 }
 
 #[test]
-async fn solution_keeps_its_files_in_the_trial() {
+async fn solution_keeps_its_files_in_the_validation() {
     let cluster = SharedCluster::with_containers().await;
     let client = cluster.any();
     let name = fastrand::u64(..).to_string();

@@ -85,7 +85,7 @@ async fn right_test_behind_many_that_hang_passes() {
 }
 
 #[test]
-async fn named_folder_without_tests_is_refused() {
+async fn named_directory_without_tests_is_refused() {
     let cluster = SharedCluster::with_containers().await;
     let test = "import unittest, main\nclass T(unittest.TestCase):\n  def test(self): pass";
     for (name, content) in [("b/check.py", test), ("b/data.txt", "1")] {

@@ -4,7 +4,7 @@ use quorun_tests::SharedCluster;
 
 use super::exports::{graded, graded_by};
 
-/// Runs a script with tests in Python. Its `scores` grades the folder `x`.
+/// Runs a script with tests in Python. Its `scores` grades the directory `x`.
 async fn scored(script: &str) -> String {
     let setup = r#"put test_calc.py 'import unittest, calc\nclass T(unittest.TestCase):\n  def test(self): assert calc.two() == 2'
         right='def two(): return 2' wrong='def two(): return 3'; put solution/calc.py "$right"; large=$(seq 500)

@@ -63,8 +63,8 @@ impl Class {
 async fn grades_survive_a_backup() {
     let mut class = Class::begin(async |plan| Cluster::start(plan.nodes(1)).await, 2).await;
     let before = class.grades_without_job().await;
-    let folder = tempfile::tempdir().expect("a folder");
-    let backup = folder.path().join("backup");
+    let directory = tempfile::tempdir().expect("a directory");
+    let backup = directory.path().join("backup");
     let saved = tokio::process::Command::from(program::command())
         .args(["cluster", "backup", "--url", class.teacher.url()])
         .arg(&backup)
@@ -79,7 +79,7 @@ async fn grades_survive_a_backup() {
         .output()
         .await;
     assert!(saved.expect("quorun").status.success());
-    restore(&mut class.cluster, &backup, folder.path()).await;
+    restore(&mut class.cluster, &backup, directory.path()).await;
     assert_eq!(class.grades_without_job().await, before);
 }
 

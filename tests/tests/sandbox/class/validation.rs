@@ -160,7 +160,7 @@ async fn failure_of_the_cluster_is_no_mistake_of_the_problem() {
             .json(&problem),
     );
 
-    // A cancellation ends a trial as an overload does, and takes no minutes.
+    // A cancellation ends a validation as an overload does, and takes no minutes.
     let cancel = async {
         let jobs = eventually("both jobs of the trial exist", async || {
             let list = client.get("/v1/jobs").await.expect(200);

@@ -24,10 +24,10 @@ const CONTEXT: &str = r#"echo a > a.txt; echo b > 'with space'; chmod 640 'with 
     tar -czf packed.tgz --owner=7 --group=8 folder link.txt
     printf '**/*.log\n!keep.log\nsecret\n!secret/hint\n' > .dockerignore"#;
 
-/// A node, a context, and an image with a folder, a user and variables of its own.
+/// A node, a context, and an image with a directory, a user and variables of its own.
 struct Site {
     cluster: Cluster,
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
     base: String,
 }
 
@@ -37,14 +37,14 @@ async fn succeed(command: &mut Command) -> String {
     String::from_utf8_lossy(&done.stdout).into_owned()
 }
 
-async fn shell(folder: &Path, text: &str, arguments: &[&str]) -> String {
+async fn shell(directory: &Path, text: &str, arguments: &[&str]) -> String {
     let text = &format!("{BUILD}\n{text}");
     let mut command = Command::new("sh");
     succeed(
         command
             .args(["-ec", text, "sh"])
             .args(arguments)
-            .current_dir(folder),
+            .current_dir(directory),
     )
     .await
 }
@@ -52,10 +52,10 @@ async fn shell(folder: &Path, text: &str, arguments: &[&str]) -> String {
 impl Site {
     async fn new() -> Self {
         let base = Engine::find().await.tagged().await;
-        let folder = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
         let derive = r#"printf '%s\n' "FROM $1" 'RUN sed -i "s/ unknown//" /etc/nsswitch.conf && rm /home/user' \
             'WORKDIR /t' 'ENV HOME=/srv T_IMAGE=1' 'USER daemon' 'CMD ["false"]' | build -t "$1" -"#;
-        shell(folder.path(), &format!("{derive}\n{CONTEXT}"), &[&base]).await;
+        shell(directory.path(), &format!("{derive}\n{CONTEXT}"), &[&base]).await;
         let plan = Plan::new(Executor::Docker)
             .nodes(1)
             .slots(1)
@@ -64,7 +64,7 @@ impl Site {
         let cluster = Cluster::start(plan.arg(format!("--session-images={base}"))).await;
         Self {
             cluster,
-            folder,
+            directory,
             base,
         }
     }
@@ -75,7 +75,10 @@ impl Site {
 
     async fn env(&self, arguments: &[&str]) -> Output {
         let mut command = Command::from(program::command());
-        command.arg("env").args(arguments).current_dir(&self.folder);
+        command
+            .arg("env")
+            .args(arguments)
+            .current_dir(&self.directory);
         let done = command.env("QUORUN_URL", self.client().url()).output();
         done.await.expect("quorun")
     }
@@ -92,7 +95,7 @@ impl Site {
         let arguments = [&base, &file, DESCRIBE];
         let own = ["build", name, &base, "-f", &file];
         let (expected, built) = tokio::join!(
-            shell(self.folder.path(), by_engine, &arguments),
+            shell(self.directory.path(), by_engine, &arguments),
             self.env(&own)
         );
         assert!(built.status.success(), "{built:?}");
@@ -147,7 +150,7 @@ async fn results_are_those_of_the_engine() {
     let names = listed.lines().filter_map(|line| line.split(' ').next());
     assert_eq!(Vec::from_iter(names), ["NAME", "copies", "stages"]);
     std::fs::write(
-        site.folder.path().join("Dockerfile"),
+        site.directory.path().join("Dockerfile"),
         format!("FROM {}\nRUN exit 3", site.base),
     )
     .unwrap();
@@ -232,8 +235,8 @@ with tarfile.open("links.tar", "w") as archive:
     archive.addfile(link)
     archive.addfile(tarfile.TarInfo("out/written"))
 END"#;
-    shell(site.folder.path(), pack, &[]).await;
-    let archive = std::fs::read(site.folder.path().join("links.tar")).unwrap();
+    shell(site.directory.path(), pack, &[]).await;
+    let archive = std::fs::read(site.directory.path().join("links.tar")).unwrap();
     let client = site.client();
     let upload = client
         .request(reqwest::Method::POST, "/v1/files")
@@ -257,8 +260,8 @@ import tarfile
 with tarfile.open("deep.tar", "w") as archive:
     archive.addfile(tarfile.TarInfo("d/" * 5000 + "f"))
 END"#;
-    shell(site.folder.path(), pack, &[]).await;
-    let archive = std::fs::read(site.folder.path().join("deep.tar")).unwrap();
+    shell(site.directory.path(), pack, &[]).await;
+    let archive = std::fs::read(site.directory.path().join("deep.tar")).unwrap();
     let stored = crate::cluster::files::put(site.client(), &archive)
         .await
         .expect(201);
@@ -271,17 +274,17 @@ END"#;
 }
 
 #[test]
-async fn refused_upload_names_the_folder() {
+async fn refused_upload_names_the_directory() {
     let plan = Plan::new(Executor::Process).nodes(1);
     let cluster = Cluster::start(plan.arg("--max-stored-file-mb=1")).await;
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let fill =
         "mkdir task; echo FROM a > task/Dockerfile; head -c 2000000 /dev/urandom > task/large";
-    shell(folder.path(), fill, &[]).await;
+    shell(directory.path(), fill, &[]).await;
     let mut command = Command::from(program::command());
     command
         .args(["env", "build", "app", "task"])
-        .current_dir(&folder);
+        .current_dir(&directory);
     let done = command.env("QUORUN_URL", cluster.any().url()).output();
     let error = String::from_utf8(done.await.unwrap().stderr).unwrap();
     assert!(error.contains("the files of task: "), "{error}");

@@ -51,7 +51,7 @@ async fn check(client: &Client, language: &toml::Value) -> Vec<String> {
     let reports = programs.contains_key("reports");
     let mut wrong = Vec::new();
     for (source, verdict, stdout) in runs {
-        // The machine may be busy. All other limits are those of the language.
+        // The host may be busy. All other limits are those of the language.
         let done = client
             .run(&json!({
                 "language": name, "source": source.expect("a program"), "stdin": stdin,
@@ -97,11 +97,11 @@ async fn of(name: &str) {
         .await;
         wrong.extend(check(client, language).await);
     }
-    let folder = concat!(
+    let directory = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/tests/clients/other_apis/images"
     );
-    if let Ok(table) = std::fs::read_to_string(format!("{folder}/{name}.txt")) {
+    if let Ok(table) = std::fs::read_to_string(format!("{directory}/{name}.txt")) {
         table::check(client, &table, &[]).await;
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
@@ -119,8 +119,8 @@ macro_rules! each_image {
 
         #[test]
         fn every_image_is_tested() {
-            let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../sandbox/extra");
-            let entries = std::fs::read_dir(folder).expect("the images").map(|entry| entry.expect("an entry"));
+            let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../sandbox/extra");
+            let entries = std::fs::read_dir(directory).expect("the images").map(|entry| entry.expect("an entry"));
             let images = entries.filter(|entry| entry.path().is_dir());
             let images: BTreeSet<String> = images.map(|entry| entry.file_name().into_string().expect("a name")).collect();
             assert_eq!(images, BTreeSet::from([$(stringify!($name).to_owned()),+]));

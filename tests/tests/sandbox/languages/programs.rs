@@ -39,8 +39,8 @@ fn source(language: &str, source: &str) -> Value {
 /// One task per file, with its input and output and its solution in each language.
 #[test(long)]
 async fn exercises_are_solved_in_every_language() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/sandbox/languages/programs");
-    let files = std::fs::read_dir(&folder).expect("the exercises");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/sandbox/languages/programs");
+    let files = std::fs::read_dir(&directory).expect("the exercises");
     let mut paths: Vec<_> = files.map(|file| file.expect("a file").path()).collect();
     paths.sort();
     let exercises: Vec<toml::Table> = paths

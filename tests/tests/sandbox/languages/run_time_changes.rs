@@ -233,8 +233,8 @@ async fn queued_jobs_keep_their_language_version() {
 #[test]
 async fn queued_jobs_fail_if_language_breaks() {
     // The command of the language disappears while a job waits for it.
-    let folder = tempfile::tempdir().expect("a folder");
-    let tool = folder.path().join("tool");
+    let directory = tempfile::tempdir().expect("a directory");
+    let tool = directory.path().join("tool");
     std::os::unix::fs::symlink("/bin/sh", &tool).expect("a command");
     let plan = Plan::new(Executor::Process).nodes(1).slots(1);
     let cluster = Cluster::start(plan).await;
@@ -436,8 +436,8 @@ async fn invalid_definition_names_the_field() {
 async fn the_command_line_sets_disables_and_removes() {
     let cluster = Cluster::of_processes().await;
     let url = cluster.any().url().to_owned();
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("shell2.toml");
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("shell2.toml");
     let text = "image = 'any:1'\nsource = 'x'\nrun = ['bash', '{source}']\nversion_command = ['bash', '--version']\n";
     std::fs::write(&file, text).expect("write");
     let quorun = async |args: &[&str]| {

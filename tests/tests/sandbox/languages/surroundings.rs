@@ -1,4 +1,4 @@
-//! Things that right programs expect of the machine.
+//! Things that right programs expect of the host.
 
 use quorun_tests::SharedCluster;
 use serde_json::{Value, json};

@@ -17,13 +17,13 @@ fn job(language: &str, source: &str) -> Value {
 
 #[test(needs = landlock())]
 async fn node_has_whole_output_and_global_packages() {
-    let folder = tempfile::tempdir().unwrap();
-    let global = folder.path().join("global");
+    let directory = tempfile::tempdir().unwrap();
+    let global = directory.path().join("global");
     let package = global.join("lib/node_modules/@own/seven");
     std::fs::create_dir_all(&package).unwrap();
     std::fs::write(package.join("index.js"), "module.exports = 7;").unwrap();
     let tools = [&*of_conda(&OLDEST), &global.join("bin")];
-    let cluster = Cluster::start(plan_with(&["javascript"], &tools, folder.path())).await;
+    let cluster = Cluster::start(plan_with(&["javascript"], &tools, directory.path())).await;
 
     let source =
         "console.log(Array.from({ length: 50000 }, (_, n) => n).join('\\n')); process.exit(0)";
@@ -41,11 +41,11 @@ async fn node_has_whole_output_and_global_packages() {
 
 #[test(needs = landlock())]
 async fn typescript_without_types_of_node_still_checks_its_own() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let cluster = Cluster::start(plan_with(
         &["typescript"],
         &[&of_conda(&OLDEST)],
-        folder.path(),
+        directory.path(),
     ))
     .await;
     let done = cluster
@@ -66,8 +66,8 @@ with zipfile.ZipFile("seven-1-py3-none-any.whl", "w") as wheel:
 "#;
 
 /// Checks that pip installs into the home of a session, although the node's user owns this Python.
-async fn check_pip(bin: &Path, folder: &Path, isolation: &str) {
-    let plan = plan_with(&["python", "bash"], &[bin], folder);
+async fn check_pip(bin: &Path, directory: &Path, isolation: &str) {
+    let plan = plan_with(&["python", "bash"], &[bin], directory);
     let cluster = Cluster::start(plan.env("QUORUN_NATIVE_ISOLATION", isolation)).await;
     let client = cluster.any();
     let runs = new_session(client).await;
@@ -91,27 +91,27 @@ async fn check_pip(bin: &Path, folder: &Path, isolation: &str) {
 
 #[test(needs = landlock())]
 async fn pip_installs_into_the_home_of_a_session() {
-    let folder = tempfile::tempdir().unwrap();
-    check_pip(&of_conda(&OLDEST), folder.path(), "auto").await;
+    let directory = tempfile::tempdir().unwrap();
+    check_pip(&of_conda(&OLDEST), directory.path(), "auto").await;
 }
 
 #[test(long, needs = landlock())]
 async fn pip_of_a_virtual_environment_does_so_too() {
-    let folder = tempfile::tempdir().unwrap();
-    let venv = empty_venv(&of_conda(&OLDEST).join("python3"), folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let venv = empty_venv(&of_conda(&OLDEST).join("python3"), directory.path());
     let added = Command::new(venv.join("python3"))
         .args(["-m", "ensurepip"])
         .output();
     assert!(added.unwrap().status.success());
     for isolation in ["auto", "landlock"] {
-        check_pip(&venv, folder.path(), isolation).await;
+        check_pip(&venv, directory.path(), isolation).await;
     }
 }
 
 #[test(needs = landlock())]
 async fn python_has_localhost_turtle_and_the_threads_of_the_node() {
-    let folder = tempfile::tempdir().unwrap();
-    let plan = plan_with(&["python"], &[&of_conda(&OLDEST)], folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let plan = plan_with(&["python"], &[&of_conda(&OLDEST)], directory.path());
     let cluster = Cluster::start(plan.env("OPENBLAS_NUM_THREADS", "1")).await;
     let source = "import os, socket, turtle\nturtle.forward(9)\n\
         print(socket.gethostbyname('localhost'), os.environ['OPENBLAS_NUM_THREADS'])";
@@ -124,9 +124,9 @@ async fn python_has_localhost_turtle_and_the_threads_of_the_node() {
 
 #[test(long, needs = landlock())]
 async fn matplotlib_writes_figures_and_finds_its_fonts() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let bin = of_conda(&["python=3.9", "matplotlib-base"]);
-    let cluster = Cluster::start(plan_with(&["python"], &[&bin], folder.path())).await;
+    let cluster = Cluster::start(plan_with(&["python"], &[&bin], directory.path())).await;
     let source = "import logging\nlogging.basicConfig(level='INFO')\n\
         from matplotlib import pyplot\npyplot.plot([1, 2])\npyplot.show()";
     let mut plot = job("python", source);
@@ -139,11 +139,11 @@ async fn matplotlib_writes_figures_and_finds_its_fonts() {
 
 #[test(long, needs = landlock())]
 async fn go_compiles_only_the_program() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let cluster = Cluster::start(plan_with(
         &["go"],
         &[&of_conda(&["go-nocgo"])],
-        folder.path(),
+        directory.path(),
     ))
     .await;
     let mut hello = job(
@@ -170,8 +170,8 @@ fn has_jdk() -> Result<(), String> {
 
 #[test(needs = has_jdk())]
 async fn javac_keeps_running() {
-    let folder = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start(plan_with(&["java"], &[], folder.path())).await;
+    let directory = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start(plan_with(&["java"], &[], directory.path())).await;
     let compile = async |number: u32, is_fresh: bool| {
         let source = format!(
             "class Main {{ public static void main(String[] a) {{ System.out.print({number}); }} }}"
@@ -182,7 +182,7 @@ async fn javac_keeps_running() {
         done["compile"]["memory_kb"].as_u64().unwrap()
     };
 
-    // The running one reports only its heap, which is a small part of a process. On a busy machine, its
+    // The running one reports only its heap, which is a small part of a process. On a busy host, its
     // start can take so long that a job gets a compiler of its own.
     let of_process_kb = compile(0, true).await;
     for number in 1..5 {

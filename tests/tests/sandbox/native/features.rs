@@ -14,9 +14,9 @@ use super::{new_session, plan_with, run_in};
 
 /// Makes a virtual environment whose Python runs this code at its start. Returns its `bin`, and the
 /// file with the code.
-fn python_with(code: &str, folder: &Path) -> (PathBuf, PathBuf) {
-    let venv = empty_venv(Path::new("python3"), folder);
-    let mut versions = std::fs::read_dir(folder.join("venv/lib")).unwrap();
+fn python_with(code: &str, directory: &Path) -> (PathBuf, PathBuf) {
+    let venv = empty_venv(Path::new("python3"), directory);
+    let mut versions = std::fs::read_dir(directory.join("venv/lib")).unwrap();
     let file = versions
         .next()
         .unwrap()
@@ -52,9 +52,9 @@ async fn feature_in_state(client: &Client, name: &str, state: &str) -> Value {
 
 #[test(needs = landlock())]
 async fn failed_trial_withdraws_a_feature_until_it_is_mended() {
-    let folder = tempfile::tempdir().unwrap();
-    let (venv, damage) = python_with(WITHOUT_JSON, folder.path());
-    let cluster = Cluster::start(plan_with(&["python"], &[&venv], folder.path())).await;
+    let directory = tempfile::tempdir().unwrap();
+    let (venv, damage) = python_with(WITHOUT_JSON, directory.path());
+    let cluster = Cluster::start(plan_with(&["python"], &[&venv], directory.path())).await;
     let client = cluster.any();
     feature_in_state(client, "functions", "unknown").await;
 
@@ -109,9 +109,9 @@ async fn failed_trial_withdraws_a_feature_until_it_is_mended() {
 
 #[test(needs = landlock())]
 async fn job_goes_to_the_node_with_its_feature() {
-    let folder = tempfile::tempdir().unwrap();
-    let (venv, _) = python_with(WITHOUT_JSON, folder.path());
-    let mut cluster = Cluster::start(plan_with(&["python"], &[&venv], folder.path())).await;
+    let directory = tempfile::tempdir().unwrap();
+    let (venv, _) = python_with(WITHOUT_JSON, directory.path());
+    let mut cluster = Cluster::start(plan_with(&["python"], &[&venv], directory.path())).await;
     let mut settings = cluster.joining();
     settings
         .env
@@ -139,8 +139,8 @@ async fn job_goes_to_the_node_with_its_feature() {
 
 #[test(needs = landlock())]
 async fn accepted_job_overrules_a_failed_trial() {
-    let folder = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start(plan_with(&["python"], &[], folder.path())).await;
+    let directory = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start(plan_with(&["python"], &[], directory.path())).await;
     let client = cluster.any();
     // This language cannot run the trial's program, only others.
     let picky = json!({
@@ -163,9 +163,9 @@ async fn accepted_job_overrules_a_failed_trial() {
 
 #[test(needs = landlock())]
 async fn wrong_answer_keeps_its_score_whatever_it_prints() {
-    let folder = tempfile::tempdir().unwrap();
-    let venv = empty_venv(Path::new("python3"), folder.path());
-    let cluster = Cluster::start(plan_with(&["python"], &[&venv], folder.path())).await;
+    let directory = tempfile::tempdir().unwrap();
+    let venv = empty_venv(Path::new("python3"), directory.path());
+    let cluster = Cluster::start(plan_with(&["python"], &[&venv], directory.path())).await;
     let source = "def twice(n): print(\"No module named 'sortedcontainers'\", file=sys.stderr)";
     let done = cluster.any().run(&call(source)).await;
     assert_eq!(done["verdict"], "wrong_answer", "{done}");
@@ -182,8 +182,8 @@ async fn wrong_answer_keeps_its_score_whatever_it_prints() {
 
 #[test(needs = landlock())]
 async fn missing_library_gets_a_notice_unless_its_case_is_hidden() {
-    let folder = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start(plan_with(&["python"], &[], folder.path())).await;
+    let directory = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start(plan_with(&["python"], &[], directory.path())).await;
     let mut job = json!({ "language": "python", "source": "import absent_library" });
     let done = cluster.any().run(&job).await;
     assert_eq!(done["cause"]["party"], "program", "{done}");
@@ -199,10 +199,10 @@ async fn missing_library_gets_a_notice_unless_its_case_is_hidden() {
 
 #[test(needs = landlock())]
 async fn inherited_limit_is_named_and_excuses_only_a_crash() {
-    let folder = tempfile::tempdir().unwrap();
-    let program = program_behind("ulimit -s 8192 -n 2048; exec", folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let program = program_behind("ulimit -s 8192 -n 2048; exec", directory.path());
     let mut cluster =
-        Cluster::start(plan_with(&["bash"], &[], folder.path()).program(program)).await;
+        Cluster::start(plan_with(&["bash"], &[], directory.path()).program(program)).await;
     assert!(cluster.node(1).log().contains("ulimit -Hs"));
 
     for (source, stack_kb, verdict) in [
@@ -219,9 +219,9 @@ async fn inherited_limit_is_named_and_excuses_only_a_crash() {
 
 #[test(needs = landlock())]
 async fn descriptions_and_advice_fit_a_native_cluster() {
-    let folder = tempfile::tempdir().unwrap();
-    let (venv, _) = python_with("sys.exit(1)", folder.path());
-    let plan = plan_with(&["python", "bash"], &[&venv], folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let (venv, _) = python_with("sys.exit(1)", directory.path());
+    let plan = plan_with(&["python", "bash"], &[&venv], directory.path());
     let cluster = Cluster::start(plan.arg("--native-isolation=landlock")).await;
     let client = cluster.any();
 

@@ -11,10 +11,10 @@ use serde_json::{Value, json};
 
 use super::{new_session, plan_with, run_in};
 
-const MACHINE: &str = include_str!("machine.py");
+const HOST: &str = include_str!("host.py");
 
-fn plan(isolation: &str, folder: &Path) -> Plan {
-    plan_with(&["python"], &[], folder).env("QUORUN_NATIVE_ISOLATION", isolation)
+fn plan(isolation: &str, directory: &Path) -> Plan {
+    plan_with(&["python"], &[], directory).env("QUORUN_NATIVE_ISOLATION", isolation)
 }
 
 async fn run_python(client: &Client, source: &str) -> Value {
@@ -24,18 +24,18 @@ async fn run_python(client: &Client, source: &str) -> Value {
 }
 
 #[test(needs = namespaces())]
-async fn namespaces_give_a_whole_machine() {
-    let folder = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start(plan("auto", folder.path()).slots(1)).await;
+async fn namespaces_give_a_whole_host() {
+    let directory = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start(plan("auto", directory.path()).slots(1)).await;
     let client = cluster.any();
 
     // The second job finds nothing of the first.
     for _ in 0..2 {
-        let job = run_python(client, MACHINE).await;
+        let job = run_python(client, HOST).await;
         assert_eq!(job["stdout"], "done\n", "{job}");
     }
     let runs = new_session(client).await;
-    let command = format!("python3 - << 'END'\n{MACHINE}END");
+    let command = format!("python3 - << 'END'\n{HOST}END");
     let run = run_in(client, &runs, json!({ "command": command })).await;
     assert_eq!(run["stdout"], "done\n", "{run}");
 
@@ -50,11 +50,11 @@ async fn namespaces_give_a_whole_machine() {
 
 #[test(needs = namespaces())]
 async fn node_without_namespaces_falls_back_unless_they_are_pinned() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let forbid =
         r#"exec unshare -Ur sh -c 'echo 0 > /proc/sys/user/max_user_namespaces; exec "$@"' sh"#;
-    let program = program_behind(forbid, folder.path());
-    let mut cluster = Cluster::start(plan("auto", folder.path()).program(program)).await;
+    let program = program_behind(forbid, directory.path());
+    let mut cluster = Cluster::start(plan("auto", directory.path()).program(program)).await;
     let job = run_python(cluster.any(), "print(1)").await;
     assert_eq!(job["stdout"], "1\n", "{job}");
     let log = cluster.node(1).log();
@@ -74,8 +74,8 @@ async fn node_without_namespaces_falls_back_unless_they_are_pinned() {
 
 #[test(needs = landlock())]
 async fn refused_socket_names_the_sandbox() {
-    let folder = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start(plan("landlock", folder.path()).slots(1)).await;
+    let directory = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start(plan("landlock", directory.path()).slots(1)).await;
     let client = cluster.any();
     let runs = new_session(client).await;
 
@@ -102,9 +102,9 @@ async fn refused_socket_names_the_sandbox() {
 
 #[test(needs = namespaces())]
 async fn path_is_readable_or_absent() {
-    // The toolchain lies below a folder that programs have of their own.
-    let folder = tempfile::tempdir_in("/tmp").unwrap();
-    let tools = folder.path().join("tools");
+    // The toolchain lies below a directory that programs have of their own.
+    let directory = tempfile::tempdir_in("/tmp").unwrap();
+    let tools = directory.path().join("tools");
     let private = tempfile::tempdir_in("/var/tmp").unwrap();
     std::fs::create_dir(&tools).unwrap();
     std::fs::set_permissions(&tools, PermissionsExt::from_mode(0o755)).unwrap();
@@ -122,7 +122,8 @@ for path in paths + ['/proc/self/cgroup', '/proc/self/mounts', '/proc/1/stat']:
         private = private.path().display(),
     );
     for isolation in ["namespaces", "landlock"] {
-        let plan = plan(isolation, folder.path()).arg(format!("--native-read={}", tools.display()));
+        let plan =
+            plan(isolation, directory.path()).arg(format!("--native-read={}", tools.display()));
         let cluster = Cluster::start(plan.slots(1)).await;
         let client = cluster.any();
         let runs = new_session(client).await;
@@ -139,8 +140,8 @@ for path in paths + ['/proc/self/cgroup', '/proc/self/mounts', '/proc/1/stat']:
 
 #[test(needs = namespaces())]
 async fn session_moves_between_isolations() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start(plan("namespaces", folder.path())).await;
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = Cluster::start(plan("namespaces", directory.path())).await;
     let runs = new_session(cluster.any()).await;
     run_in(cluster.any(), &runs, json!({ "code": "turns = 0" })).await;
 
@@ -190,9 +191,9 @@ async fn session_moves_between_isolations() {
 
 #[test(needs = namespaces())]
 async fn strict_umask_does_not_cost_the_namespaces() {
-    let folder = tempfile::tempdir().unwrap();
-    let program = program_behind("umask 077; exec", folder.path());
-    let cluster = Cluster::start(plan("namespaces", folder.path()).program(program)).await;
+    let directory = tempfile::tempdir().unwrap();
+    let program = program_behind("umask 077; exec", directory.path());
+    let cluster = Cluster::start(plan("namespaces", directory.path()).program(program)).await;
     let runs = new_session(cluster.any()).await;
     let run = run_in(cluster.any(), &runs, json!({ "code": "print(1)" })).await;
     assert_eq!(run["stdout"], "1\n", "{run}");
@@ -211,8 +212,9 @@ async fn named_pipe_below_tmp_costs_the_namespaces() {
             .success()
     );
 
-    let folder = tempfile::tempdir().unwrap();
-    let plan = plan("auto", folder.path()).arg(format!("--native-read={}", tools.path().display()));
+    let directory = tempfile::tempdir().unwrap();
+    let plan =
+        plan("auto", directory.path()).arg(format!("--native-read={}", tools.path().display()));
     let log = Cluster::start(plan).await.node(1).log();
     assert!(
         log.contains(&format!("named pipe {}", pipe.display())),
@@ -234,8 +236,8 @@ for attempt in [
     try: print(attempt())
     except PermissionError: print('refused')";
 
-    let folder = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start(plan("namespaces", folder.path()).slots(1)).await;
+    let directory = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start(plan("namespaces", directory.path()).slots(1)).await;
     let job = run_python(cluster.any(), ATTEMPTS).await;
     assert_eq!(job["stdout"], "refused\n".repeat(5), "{job}");
 }

@@ -1,4 +1,4 @@
-//! The oracle of poor machines. It sends the right programs of the tests of functions, assertions,
+//! The oracle of poor hosts. It sends the right programs of the tests of functions, assertions,
 //! signatures and frameworks, and cells, to native nodes with old or bare toolchains. Each must be
 //! accepted, or else be refused or left without a score, with the remedy.
 //!
@@ -268,11 +268,11 @@ async fn check(plan: Plan, languages: &[&str], expected: Expected) {
 
 /// Checks the toolchains of conda-forge, with Python in an empty virtual environment.
 async fn check_packages(packages: &[&str], languages: &[&str], expected: Expected) {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let bin = of_conda(packages);
-    let venv = empty_venv(&bin.join("python3"), folder.path());
+    let venv = empty_venv(&bin.join("python3"), directory.path());
     check(
-        plan_with(languages, &[&venv, &bin], folder.path()),
+        plan_with(languages, &[&venv, &bin], directory.path()),
         languages,
         expected,
     )
@@ -318,12 +318,12 @@ async fn python_3_10_and_java_17() {
 
 #[test(long, needs = landlock())]
 async fn lowered_hard_limits() {
-    let folder = tempfile::tempdir().unwrap();
-    let venv = empty_venv(Path::new("python3"), folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let venv = empty_venv(Path::new("python3"), directory.path());
     let languages = ["python", "c"];
-    let plan = plan_with(&languages, &[&venv], folder.path()).program(program_behind(
+    let plan = plan_with(&languages, &[&venv], directory.path()).program(program_behind(
         "ulimit -s 8192 -n 1024 -c 0; exec",
-        folder.path(),
+        directory.path(),
     ));
     let expected = Expected {
         without_score: &["c: deep recursion"],

@@ -23,15 +23,15 @@ async fn readiness(client: &Client, status: u16) -> String {
 }
 
 #[test(needs = landlock().and(can_mount()))]
-async fn full_folder_makes_the_node_sick_until_it_has_room() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start(plan_with(&["bash"], &[], folder.path())).await;
-    let small = folder.path().join("small");
+async fn full_directory_makes_the_node_sick_until_it_has_room() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = Cluster::start(plan_with(&["bash"], &[], directory.path())).await;
+    let small = directory.path().join("small");
     std::fs::create_dir(&small).unwrap();
     let mount =
         r#"exec unshare -Urm sh -c 'mount -t tmpfs -o size=48m none "$TMPDIR" && exec "$@"' sh"#;
     let mut settings = cluster.joining();
-    settings.program = Some(program_behind(mount, folder.path()));
+    settings.program = Some(program_behind(mount, directory.path()));
     settings
         .env
         .push(("TMPDIR".to_owned(), small.display().to_string()));
@@ -46,7 +46,7 @@ async fn full_folder_makes_the_node_sick_until_it_has_room() {
     );
     cluster.run_job_on_each_node().await;
 
-    // This job fills the folder by itself, within its limits.
+    // This job fills the directory by itself, within its limits.
     let large = json!({ "language": "bash", "source": "head -c 60M /dev/zero > large" });
     let mut repeated = 0;
     for _ in 0..3 {
@@ -72,22 +72,22 @@ async fn full_folder_makes_the_node_sick_until_it_has_room() {
 }
 
 #[test(needs = landlock())]
-async fn removed_folder_loses_no_session_and_the_node_returns() {
-    let folder = tempfile::tempdir().unwrap();
-    let temporary = folder.path().join("tmp");
+async fn removed_directory_loses_no_session_and_the_node_returns() {
+    let directory = tempfile::tempdir().unwrap();
+    let temporary = directory.path().join("tmp");
     std::fs::create_dir(&temporary).unwrap();
-    let plan = plan_with(&["python", "bash"], &[], folder.path());
+    let plan = plan_with(&["python", "bash"], &[], directory.path());
     let cluster = Cluster::start(plan.env("TMPDIR", temporary.to_str().unwrap())).await;
     let client = cluster.any();
     let runs = new_session(client).await;
     let first = run_in(client, &runs, json!({ "command": "echo kept > work.txt" })).await;
     assert_eq!(first["verdict"], "accepted", "{first}");
 
-    // With a file in its place, nothing that the node has started can make the folder again.
-    let removed = folder.path().join("removed");
+    // With a file in its place, nothing that the node has started can make the directory again.
+    let removed = directory.path().join("removed");
     std::fs::write(&removed, "").unwrap();
     renameat_with(CWD, &temporary, CWD, &removed, RenameFlags::EXCHANGE).unwrap();
-    eventually("the folder is removed", async || {
+    eventually("the directory is removed", async || {
         std::fs::remove_dir_all(&removed)
     })
     .await;
@@ -106,10 +106,10 @@ async fn removed_folder_loses_no_session_and_the_node_returns() {
 
 #[test(needs = landlock())]
 async fn file_that_a_cleaner_removes_returns_from_the_checkpoint() {
-    let folder = tempfile::tempdir().unwrap();
-    let temporary = folder.path().join("tmp");
+    let directory = tempfile::tempdir().unwrap();
+    let temporary = directory.path().join("tmp");
     std::fs::create_dir(&temporary).unwrap();
-    let plan = plan_with(&["python", "bash"], &[], folder.path());
+    let plan = plan_with(&["python", "bash"], &[], directory.path());
     let cluster = Cluster::start(plan.env("TMPDIR", temporary.to_str().unwrap())).await;
     let client = cluster.any();
     let runs = new_session(client).await;

@@ -112,7 +112,7 @@ async fn lone_command_of_e2b_is_repeated_from_the_files_before_it() {
     let sandbox = sandbox.expect(201)["sandboxID"].take();
     let sandbox = sandbox.as_str().expect("an id");
     let session = format!("/v1/sessions/{sandbox}");
-    // The node then looks at the machine every second.
+    // The node then looks at the container every second.
     let shorter = client.request(Method::PATCH, &session);
     let shorter = shorter.json(&json!({ "idle_s": 1 }));
     client.send(shorter).await.expect(200);

@@ -191,7 +191,7 @@ async fn sessions_without_a_record_get_one() {
     let mut cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
     let node = cluster.node(1);
     node.kill();
-    std::fs::remove_dir_all(node.data()).expect("remove the data folder");
+    std::fs::remove_dir_all(node.data()).expect("remove the data directory");
     let settings = node.settings().clone();
     let backup = concat!(
         env!("CARGO_MANIFEST_DIR"),

@@ -43,10 +43,10 @@ pub async fn id_of(image: &str) -> String {
 
 /// Builds an image of the base image and these instructions, and returns the engine's ID.
 async fn build(image: &str, instructions: &str) -> String {
-    let folder = tempfile::tempdir().expect("a folder");
+    let directory = tempfile::tempdir().expect("a directory");
     let text = format!("FROM {BASE}\nENV IMAGE={image}\n{instructions}\n");
-    std::fs::write(folder.path().join("Dockerfile"), text).expect("a Dockerfile");
-    docker(&["build", "--tag", image, &folder.path().to_string_lossy()]).await;
+    std::fs::write(directory.path().join("Dockerfile"), text).expect("a Dockerfile");
+    docker(&["build", "--tag", image, &directory.path().to_string_lossy()]).await;
     id_of(image).await
 }
 
@@ -136,7 +136,7 @@ async fn unreadable_environment_keeps_its_hold_and_prevents_no_other() {
 }
 
 #[test]
-async fn hold_stays_for_the_machine_of_another_node() {
+async fn hold_stays_for_the_container_of_another_node() {
     let [used, unused] =
         ["used", "unused"].map(|name| format!("quorun-test-{name}:{}", std::process::id()));
     build(&used, "").await;
@@ -146,7 +146,7 @@ async fn hold_stays_for_the_machine_of_another_node() {
     let id = cluster.id().await;
 
     // This is what a node leaves on the engine before a session's first checkpoint.
-    let machine = docker(&[
+    let container = docker(&[
         "create",
         &format!("--label=quorun.cluster={id}"),
         &used,
@@ -168,7 +168,7 @@ async fn hold_stays_for_the_machine_of_another_node() {
     }
     has_holds(&cluster, 1).await;
 
-    docker(&["rm", &machine]).await;
+    docker(&["rm", &container]).await;
     has_holds(&cluster, 0).await;
     cluster.stop().await;
     remove_image(&used).await;

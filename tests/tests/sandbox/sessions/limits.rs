@@ -6,7 +6,7 @@ use serde_json::json;
 use super::restores::{fork, shown};
 use super::{create, run};
 
-/// Limits that only a program that computes without end reaches, even on a busy machine.
+/// Limits that only a program that computes without end reaches, even on a busy host.
 fn limits() -> serde_json::Value {
     json!({ "cpu_ms": 1000, "wall_ms": 60_000 })
 }

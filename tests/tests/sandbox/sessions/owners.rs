@@ -31,7 +31,7 @@ async fn owner_that_fills_the_memory_waits_and_gives_way() {
     let tokens = Tokens::new();
     let admin = tokens.draw("admin", "admin", &[]);
     let [alice, bob] = ["alice", "bob"].map(|name| tokens.draw(name, "submit", &[]));
-    // Each machine counts with 12 MiB and the little that its processes use.
+    // Each container counts with 12 MiB and the little that its processes use.
     let plan = tokens.plan().executor(Executor::Docker).nodes(1).slots(1);
     let cluster = Cluster::start(plan.arg("--session-memory-mb=59").bearing(&admin)).await;
     let alice = cluster.any().bearing(&alice);
@@ -57,8 +57,8 @@ async fn owner_that_fills_the_memory_waits_and_gives_way() {
     assert_eq!(bob.get(&session).await.expect(200)["state"], "live");
 }
 
-fn bytes_in(folder: &Path) -> u64 {
-    let entries = std::fs::read_dir(folder).expect("the folder of the files");
+fn bytes_in(directory: &Path) -> u64 {
+    let entries = std::fs::read_dir(directory).expect("the directory of the files");
     let sizes = entries.flatten().filter_map(|entry| entry.metadata().ok());
     sizes.map(|about| about.len()).sum()
 }

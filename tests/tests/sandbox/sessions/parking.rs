@@ -1,4 +1,4 @@
-//! When a node gives up the machines and the images of sessions.
+//! When a node gives up the containers and the images of sessions.
 
 use std::collections::HashMap;
 use std::process::Command;
@@ -97,11 +97,11 @@ async fn node_without_memory_saves_and_ends_a_session() {
 
 /// Returns a tar archive with one file of this content.
 fn layer_with(content: &str) -> Vec<u8> {
-    let folder = tempfile::tempdir().expect("a folder");
-    std::fs::write(folder.path().join("file"), content).expect("a file");
+    let directory = tempfile::tempdir().expect("a directory");
+    std::fs::write(directory.path().join("file"), content).expect("a file");
     let packed = Command::new("tar")
         .args(["-c", "file"])
-        .current_dir(&folder)
+        .current_dir(&directory)
         .output();
     packed.expect("tar").stdout
 }
@@ -172,7 +172,7 @@ pub async fn registry(count: usize) -> String {
 
 #[test]
 async fn pulled_images_are_a_bounded_cache() {
-    // Unused machines hold the four images that were used last.
+    // Unused containers hold the four images that were used last.
     const IMAGES: usize = 5;
     let name = registry(IMAGES).await;
     let cluster = start(

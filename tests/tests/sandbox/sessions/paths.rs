@@ -28,14 +28,14 @@ async fn paths_are_changed_while_a_command_runs() {
     let (client, other) = (cluster.client(1), cluster.client(2));
     let session = create(client, &json!({})).await;
     start(client, &session, "sleep 1000").await;
-    let (folder, text) = (format!("{session}/root/tmp/files"), "\u{feff}a\r\n");
+    let (directory, text) = (format!("{session}/root/tmp/files"), "\u{feff}a\r\n");
     for (path, content) in [
         ("a/run?mode=750", text),
         ("b?type=folder", ""),
         ("b?type=folder", ""),
         ("c?target=a/run", ""),
     ] {
-        let answer = put(client, &format!("{folder}/{path}"), content).await;
+        let answer = put(client, &format!("{directory}/{path}"), content).await;
         assert_eq!(answer.status, 204, "{path}: {}", answer.text());
     }
     let all = json!([
@@ -47,24 +47,29 @@ async fn paths_are_changed_while_a_command_runs() {
     assert_eq!(
         listed(
             other,
-            &format!("{folder}?depth=2"),
+            &format!("{directory}?depth=2"),
             &["path", "type", "target"]
         )
         .await,
         all
     );
     assert_eq!(
-        listed(other, &format!("{folder}/a/run?depth=0"), &["mode", "size"]).await,
+        listed(
+            other,
+            &format!("{directory}/a/run?depth=0"),
+            &["mode", "size"]
+        )
+        .await,
         json!([["750", 6]])
     );
-    assert_eq!(other.get(&format!("{folder}/c")).await.text(), text);
+    assert_eq!(other.get(&format!("{directory}/c")).await.text(), text);
     assert_eq!(
         client.get("/v1/files").await.expect(200)["files"],
         json!([])
     );
 
-    other.get(&folder).await.problem(422, "wrong-path-type");
-    put(client, &format!("{folder}/a/run?type=folder"), "")
+    other.get(&directory).await.problem(422, "wrong-path-type");
+    put(client, &format!("{directory}/a/run?type=folder"), "")
         .await
         .problem(422, "wrong-path-type");
     for (path, field) in [
@@ -85,9 +90,9 @@ async fn paths_are_changed_while_a_command_runs() {
             "{path}"
         );
     }
-    assert_eq!(client.delete(&folder).await.status, 204);
+    assert_eq!(client.delete(&directory).await.status, 204);
     other
-        .get(&folder)
+        .get(&directory)
         .await
         .problem(404, "unknown-session-file");
 }

@@ -11,7 +11,7 @@ use super::restores::fork;
 /// A server that is up only after `ready` has failed, so that no run sees it without waiting.
 const START: &str = "until [ -e asked ]; do sleep 0.02; done; touch up";
 const READY: &str = "[ -e up ] || { touch asked; false; }";
-/// Command that needs the server, and leaves no trace of it for the next machine.
+/// Command that needs the server, and leaves no trace of it for the next container.
 const USE: &str = "rm up asked";
 
 async fn change(client: &Client, session: &str, request: Value, status: u16) -> Value {
@@ -20,7 +20,7 @@ async fn change(client: &Client, session: &str, request: Value, status: u16) -> 
 }
 
 #[test]
-async fn runs_wait_in_every_new_machine() {
+async fn runs_wait_in_every_new_container() {
     let mut cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
     let client = &cluster.any().clone();
     let session = create(client, &json!({})).await;

@@ -71,15 +71,18 @@ async fn repeated_requests_create_and_rewind_once() {
 #[test]
 async fn lost_attempts_are_no_fault_of_the_client() {
     // While the file `fails` exists, Bash kills the warden of a session's sandbox.
-    let folder = tempfile::tempdir().expect("a folder");
-    let (fails, bash) = (folder.path().join("fails"), folder.path().join("bash"));
+    let directory = tempfile::tempdir().expect("a directory");
+    let (fails, bash) = (
+        directory.path().join("fails"),
+        directory.path().join("bash"),
+    );
     let script = format!(
         "#!/bin/sh\n[ \"$2\" = : -a -e {} ] && exec kill -9 $PPID\nPATH={PATH} exec bash \"$@\"\n",
         fails.display()
     );
     std::fs::write(&bash, script).expect("a script");
     std::fs::set_permissions(&bash, Permissions::from_mode(0o755)).expect("permissions");
-    let path = format!("{}:{PATH}", folder.path().display());
+    let path = format!("{}:{PATH}", directory.path().display());
     let plan = Plan::new(Executor::Process).nodes(1).env("PATH", &path);
     let cluster = Cluster::start(plan).await;
     let client = cluster.any();

@@ -1,4 +1,4 @@
-//! Root in a session, the limits of a machine, and its images.
+//! Root in a session, the limits of a container, and its images.
 
 use std::process::Command;
 
@@ -290,12 +290,12 @@ async fn pull_has_the_credentials_of_the_operator() {
     use std::os::unix::fs::PermissionsExt as _;
     let (stored, of_stored) = registry().await;
     let (helped, of_helped) = registry().await;
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().to_str().unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().to_str().unwrap();
     // "one:secret"
     let config = json!({ "auths": { &stored: { "auth": "b25lOnNlY3JldA==" } }, "credHelpers": { &helped: "test" } });
-    std::fs::write(folder.path().join("config.json"), config.to_string()).unwrap();
-    let helper = folder.path().join("docker-credential-test");
+    std::fs::write(directory.path().join("config.json"), config.to_string()).unwrap();
+    let helper = directory.path().join("docker-credential-test");
     let script = format!(
         r#"[ "$1 $(cat)" = 'get {helped}' ] && echo '{{"Username": "two", "Secret": "secret"}}'"#
     );
@@ -421,7 +421,7 @@ async fn image_needs_only_a_shell() {
 }
 
 #[test]
-async fn code_goes_on_with_another_user_and_a_new_folder() {
+async fn code_goes_on_with_another_user_and_a_new_directory() {
     let cluster = SharedCluster::with_root().await;
     let client = cluster.any();
     let original = create(client, &json!({ "user": "root" })).await;

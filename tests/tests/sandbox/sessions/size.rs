@@ -1,4 +1,4 @@
-//! Processors, memory, disk and sockets of a machine.
+//! Processors, memory, disk and sockets of a container.
 
 use quorun_tests::{Cluster, Executor, Plan, SharedCluster};
 use serde_json::json;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{create, run};
 
-/// Limits for a busy machine.
+/// Limits for a busy host.
 pub fn limits() -> Value {
     json!({ "cpu_ms": 20_000, "wall_ms": 60_000 })
 }

@@ -8,12 +8,12 @@ use super::create;
 use super::disk::{command, printed};
 use super::restores::fork;
 
-/// Python code for a tree that the warden cannot walk. It enters the last name of a folder first.
+/// Python code for a tree that the warden cannot walk. It enters the last name of a directory first.
 const BRANCHES: &str =
     r#"for _ in range(300): os.mkdir("a"); os.mkdir("b"); os.chdir(os.listdir()[-1])"#;
 const SLEEPER: &str = "sleep 1000 &> /dev/null & echo $! > pid";
 
-/// Returns a command that runs Python code in a new folder whose path is too long for a checkpoint.
+/// Returns a command that runs Python code in a new directory whose path is too long for a checkpoint.
 pub fn nested(code: &str) -> String {
     format!(
         "python3 -c 'import os\nfor _ in range(100): os.mkdir(50 * \"d\"); os.chdir(50 * \"d\")\n{code}'"
@@ -60,7 +60,7 @@ async fn long_paths_are_left_out_and_named() {
 
 /// Only the process executor has no time limit for an obstacle.
 #[test]
-async fn postponed_checkpoint_keeps_the_machine() {
+async fn postponed_checkpoint_keeps_the_container() {
     let cluster = SharedCluster::with_processes().await;
     let client = cluster.any();
     let session = create(client, &json!({})).await;

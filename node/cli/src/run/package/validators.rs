@@ -60,15 +60,15 @@ fn started_by(language: &str, name: &str, source: &str, mut files: Vec<Value>) -
     json!({ "language": language, "files": files, "entrypoint": name })
 }
 
-/// Returns the line of a script after which a validator's own `run` in this folder can start.
-fn build(program: &PackageProgram, folder: &str) -> String {
+/// Returns the line of a script after which a validator's own `run` in this directory can start.
+fn build(program: &PackageProgram, directory: &str) -> String {
     let build = if program.files.contains_key("build") {
         eprintln!("warning: {}/build runs again for each case", program.path);
         "chmod +x build && ./build && "
     } else {
         ""
     };
-    format!("(cd {folder} && {build}chmod +x run) < /dev/null >&2 || exit 1\n")
+    format!("(cd {directory} && {build}chmod +x run) < /dev/null >&2 || exit 1\n")
 }
 
 /// Returns the two programs with which Polygon judges an interactive problem as one.
@@ -125,13 +125,13 @@ pub fn scale(
     });
     let checker =
         checker.context("--full-points needs a checker of Polygon in C++ that calls quitp")?;
-    let folder = if checker.files.contains_key("testlib.h") {
+    let directory = if checker.files.contains_key("testlib.h") {
         "files/"
     } else {
         ""
     };
     let source = format!(
-        "#include \"{folder}testlib.h\"\n\
+        "#include \"{directory}testlib.h\"\n\
          #define quitp(points, ...) quitp(double(points) / {points:?}, ##__VA_ARGS__)\n\
          #include \"files/{}\"\n",
         checker.entrypoint
@@ -165,13 +165,17 @@ fn several(validators: &[PackageProgram], contents: &mut Contents<'_>) -> anyhow
     Ok(started_by("bash", "validators.sh", &script, files))
 }
 
-/// Returns the command that starts a program in `folder`. Adds the lines that build it to `script`.
-fn command(program: &PackageProgram, folder: &str, script: &mut String) -> anyhow::Result<String> {
+/// Returns the command that starts a program in `directory`. Adds the lines that build it to `script`.
+fn command(
+    program: &PackageProgram,
+    directory: &str,
+    script: &mut String,
+) -> anyhow::Result<String> {
     if program.has_scripts() {
-        *script += &build(program, folder);
-        return Ok(format!("{folder}/run"));
+        *script += &build(program, directory);
+        return Ok(format!("{directory}/run"));
     }
-    let source = format!("{folder}/{}", program.entrypoint);
+    let source = format!("{directory}/{}", program.entrypoint);
     let plain = source
         .bytes()
         .all(|byte| byte.is_ascii_alphanumeric() || b"_./-".contains(&byte));
@@ -192,8 +196,8 @@ fn command(program: &PackageProgram, folder: &str, script: &mut String) -> anyho
             program.path
         ),
     };
-    *script += &format!("{compiler} -o /tmp/{folder} {source} -lm || exit 1\n");
-    Ok(format!("/tmp/{folder}"))
+    *script += &format!("{compiler} -o /tmp/{directory} {source} -lm || exit 1\n");
+    Ok(format!("/tmp/{directory}"))
 }
 
 /// Returns a grader that combines results as problemtools does, and calls the package's own.

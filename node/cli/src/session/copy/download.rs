@@ -3,8 +3,8 @@
 //! The session chooses names, types and links, and can change them during the copy. These
 //! invariants keep it within the destination:
 //!
-//! - A local path is a folder of the copy joined with one plain name.
-//! - Such a folder is never a link, and nothing replaces it.
+//! - A local path is a directory of the copy joined with one plain name.
+//! - Such a directory is never a link, and nothing replaces it.
 //! - A file is renamed to its path, so it replaces a link instead of following it.
 
 use std::collections::HashSet;
@@ -36,7 +36,7 @@ impl Transfer<'_> {
         // An earlier copy may have made this link.
         ensure!(
             !top.is_symlink(),
-            "{destination} is a link; to copy into its folder, write {destination}/"
+            "{destination} is a link; to copy into its directory, write {destination}/"
         );
         if top.is_dir()
             && let Some(name) = name_of(source)
@@ -45,7 +45,7 @@ impl Transfer<'_> {
             top.push(name);
         }
         let mut pending = vec![(entry, top.clone())];
-        let (mut files, mut new_folders) = (Vec::new(), Vec::new());
+        let (mut files, mut new_directories) = (Vec::new(), Vec::new());
         while let Some((entry, local)) = pending.pop() {
             let remote = entry.path.as_str();
             // Listings have this character in place of bytes that are not UTF-8.
@@ -56,8 +56,8 @@ impl Transfer<'_> {
             }
             match entry.kind {
                 PathType::Folder => {
-                    if make_folder(&local).with_context(|| label(&local))? {
-                        new_folders.push((local.clone(), mode(&entry)?));
+                    if make_directory(&local).with_context(|| label(&local))? {
+                        new_directories.push((local.clone(), mode(&entry)?));
                     }
                     let mut taken = HashSet::new();
                     for child in self.list(remote, 1).await? {
@@ -79,7 +79,7 @@ impl Transfer<'_> {
                     files.push((entry, local));
                 }
                 PathType::Fifo | PathType::Other => {
-                    self.skip(remote, "it is not a file, a folder or a link");
+                    self.skip(remote, "it is not a file, a directory or a link");
                 }
             }
         }
@@ -92,9 +92,9 @@ impl Transfer<'_> {
             .buffer_unordered(CONCURRENCY)
             .try_collect::<()>()
             .await?;
-        // Last and from the inside, because a mode can close its folder.
-        for (folder, mode) in new_folders.into_iter().rev() {
-            system::set_mode(&folder, mode).with_context(|| label(&folder))?;
+        // Last and from the inside, because a mode can close its directory.
+        for (directory, mode) in new_directories.into_iter().rev() {
+            system::set_mode(&directory, mode).with_context(|| label(&directory))?;
         }
         Ok(top.to_string_lossy().into_owned())
     }
@@ -136,17 +136,20 @@ fn name_of(remote: &str) -> Option<&str> {
 
 fn mode(entry: &PathEntry) -> anyhow::Result<u32> {
     let mode = u32::from_str_radix(&entry.mode, 8).context("the node has sent an invalid mode")?;
-    // A session must not let other users of this machine write.
+    // A session must not let other users of this host write.
     Ok(mode & PERMISSIONS & !0o022)
 }
 
-/// Makes a folder unless it exists. Returns whether it is new.
-fn make_folder(path: &Path) -> anyhow::Result<bool> {
+/// Makes a directory unless it exists. Returns whether it is new.
+fn make_directory(path: &Path) -> anyhow::Result<bool> {
     if let Ok(found) = fs::symlink_metadata(path) {
-        ensure!(found.is_dir(), "a folder cannot replace a file or a link");
+        ensure!(
+            found.is_dir(),
+            "a directory cannot replace a file or a link"
+        );
         return Ok(false);
     }
-    system::create_private_folder(path)?;
+    system::create_private_directory(path)?;
     Ok(true)
 }
 
@@ -154,7 +157,7 @@ fn check_replaceable(path: &Path) -> anyhow::Result<()> {
     if let Ok(found) = fs::symlink_metadata(path) {
         ensure!(
             found.is_file() || found.is_symlink(),
-            "a file or a link cannot replace a folder or a special file"
+            "a file or a link cannot replace a directory or a special file"
         );
     }
     Ok(())

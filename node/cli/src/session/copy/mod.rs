@@ -1,6 +1,6 @@
 //! The `quorun session cp` command.
 //!
-//! Paths of a session are strings, because a `Path` follows the rules of this machine.
+//! Paths of a session are strings, because a `Path` follows the rules of this host.
 
 mod download;
 mod upload;
@@ -22,7 +22,7 @@ use serde_json::json;
 use crate::pages::escaped;
 use crate::{printable, progress};
 
-/// Folder in which relative paths of a session begin.
+/// Directory in which relative paths of a session begin.
 const HOME: &str = "/home/user";
 /// Bits of a mode that are copied. Set-user-ID and its like are not among them.
 const PERMISSIONS: u32 = 0o777;
@@ -102,23 +102,23 @@ fn in_session(argument: &str) -> Option<(String, &str)> {
     Some((super::path(id).ok()?, path))
 }
 
-/// Returns the path of the session that `path` means in a folder.
-fn join(folder: &str, path: &str) -> String {
+/// Returns the path of the session that `path` means in a directory.
+fn join(directory: &str, path: &str) -> String {
     if path.starts_with('/') {
         path.to_owned()
     } else {
-        format!("{}/{path}", folder.trim_end_matches('/'))
+        format!("{}/{path}", directory.trim_end_matches('/'))
     }
 }
 
-/// Returns the name that the copy of `source` has in a folder, or `None` if only its content is
+/// Returns the name that the copy of `source` has in a directory, or `None` if only its content is
 /// copied.
 fn own_name(source: &str, is_separator: fn(char) -> bool) -> Option<&str> {
     let name = source.rsplit(is_separator).find(|name| !name.is_empty());
     name.filter(|name| !matches!(*name, "." | ".."))
 }
 
-/// Copies a file, a link or a folder.
+/// Copies a file, a link or a directory.
 pub async fn copy(args: &CopyArgs) -> anyhow::Result<ExitCode> {
     let (source, destination) = (in_session(&args.source), in_session(&args.destination));
     let is_download = source.is_some();

@@ -16,8 +16,8 @@ use crate::retry::post_once;
 use crate::system;
 use crate::uploads::content;
 
-/// Mode that a new folder has in a session.
-const FOLDER_MODE: u32 = 0o755;
+/// Mode that a new directory has in a session.
+const DIRECTORY_MODE: u32 = 0o755;
 
 impl Transfer<'_> {
     /// Copies a local path, and returns the path of the copy.
@@ -25,20 +25,21 @@ impl Transfer<'_> {
         let found = fs::symlink_metadata(source).with_context(|| source.to_owned());
         found.map_err(|error| usage(&error))?;
         let mut top = join(HOME, destination);
-        if (destination.ends_with('/') || self.is_folder(&top, true).await?)
+        if (destination.ends_with('/') || self.is_directory(&top, true).await?)
             && let Some(name) = own_name(source, is_separator)
         {
             top = join(&top, name);
         }
         let mut pending = vec![(PathBuf::from(source), top.clone())];
-        let (mut files, mut new_folders) = (Vec::new(), Vec::new());
+        let (mut files, mut new_directories) = (Vec::new(), Vec::new());
         while let Some((local, remote)) = pending.pop() {
             let found = fs::symlink_metadata(&local).with_context(|| label(&local))?;
             let mode = system::mode(&local, &found).with_context(|| label(&local))? & PERMISSIONS;
             if found.is_dir() {
-                if !self.is_folder(&remote, remote == top).await? {
+                if !self.is_directory(&remote, remote == top).await? {
                     self.make(&remote, "type=folder").await?;
-                    new_folders.extend((mode != FOLDER_MODE).then(|| (remote.clone(), mode)));
+                    new_directories
+                        .extend((mode != DIRECTORY_MODE).then(|| (remote.clone(), mode)));
                 }
                 for child in fs::read_dir(&local).with_context(|| label(&local))? {
                     let name = child?.file_name();
@@ -60,7 +61,7 @@ impl Transfer<'_> {
                 self.bar.inc_length(found.len());
                 files.push((local, self.url(&remote, &format!("mode={mode:03o}"))));
             } else {
-                self.skip(&local, "it is not a file, a folder or a link");
+                self.skip(&local, "it is not a file, a directory or a link");
             }
         }
         let sent = stream::iter(files).map(|(local, url)| async move {
@@ -69,15 +70,15 @@ impl Transfer<'_> {
         sent.buffer_unordered(CONCURRENCY)
             .try_collect::<()>()
             .await?;
-        // Last and from the inside, because a mode can close its folder.
-        for (folder, mode) in new_folders.into_iter().rev() {
-            self.set_mode(&folder, mode).await?;
+        // Last and from the inside, because a mode can close its directory.
+        for (directory, mode) in new_directories.into_iter().rev() {
+            self.set_mode(&directory, mode).await?;
         }
         Ok(top)
     }
 
-    /// Returns whether a path of the session is a folder.
-    async fn is_folder(&self, path: &str, follows_link: bool) -> anyhow::Result<bool> {
+    /// Returns whether a path of the session is a directory.
+    async fn is_directory(&self, path: &str, follows_link: bool) -> anyhow::Result<bool> {
         let is_missing = |refused: &ErrorResponse| refused.is("unknown-session-file");
         match self.stat(path).await {
             Ok(entry) if follows_link && entry.kind == PathType::Link => {
@@ -89,21 +90,21 @@ impl Transfer<'_> {
         }
     }
 
-    async fn set_mode(&self, folder: &str, mode: u32) -> anyhow::Result<()> {
+    async fn set_mode(&self, directory: &str, mode: u32) -> anyhow::Result<()> {
         let request =
-            json!({ "command": format!("chmod {mode:o} ."), "cwd": folder, "user": self.user });
+            json!({ "command": format!("chmod {mode:o} ."), "cwd": directory, "user": self.user });
         let runs = format!("{}/runs", self.session);
         let SessionRun { job, .. } = parse(&post_once(&self.client, &runs, &request).await?)?;
         ensure!(
             job.exit_code == Some(0),
             "the mode of {} was not set; see: quorun logs {}",
-            label(folder),
+            label(directory),
             job.id
         );
         Ok(())
     }
 
-    /// Makes a folder or a link.
+    /// Makes a directory or a link.
     async fn make(&self, path: &str, query: &str) -> anyhow::Result<()> {
         self.put(&self.url(path, query), 0, &RequestBody::default)
             .await

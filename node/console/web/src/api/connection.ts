@@ -22,7 +22,7 @@ let nodes: URL[] = [home];
 /** True while no node answers. */
 export const offline = signal(false);
 
-/** Returns whether only this machine reaches the host. */
+/** Returns whether the name is reached only from this host. */
 export function isLoopback(host: string): boolean {
   return /^(localhost|127\..*|\[::1\])$/.test(host);
 }

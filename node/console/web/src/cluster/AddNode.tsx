@@ -27,7 +27,7 @@ function joinCommand(nodes: ClusterNode[], host: string): string {
   const [peer, http] = [nextPort(peers, host, 7000), nextPort(clients, host, 8080)];
   const here = currentNode();
   const isLocal = isLoopback(host);
-  // Another machine does not reach the cluster at an address such as localhost.
+  // Another host does not reach the cluster at an address such as localhost.
   const reachable = clients.find((address) => !isLoopback(split(address)[0]));
   const cluster =
     isLoopback(here.hostname) && !isLocal && reachable
@@ -55,7 +55,7 @@ interface AddNodeProps {
 /** Shows the command that lets a new node join, and tells when it has joined. */
 export function AddNode({ nodes, onClose }: AddNodeProps) {
   const [known] = useState(() => nodes.map(({ id }) => id));
-  // At such addresses, the nodes do not reach another machine.
+  // At such addresses, the nodes do not reach another host.
   const isLocal = nodes.every(({ peer }) => isLoopback(split(peer)[0]));
   const [host, setHost] = useState("");
   const names = texts.cluster.add;

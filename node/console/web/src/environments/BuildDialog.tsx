@@ -1,4 +1,4 @@
-/** Begins a build from a Dockerfile, with or without a folder. */
+/** Begins a build from a Dockerfile, with or without a directory. */
 import { useEffect, useRef, useState } from "preact/hooks";
 
 import { api, ApiError, data, messageOf } from "../api/client";
@@ -30,7 +30,7 @@ function argumentsOf(text: string): Record<string, string> {
   return Object.fromEntries(pairs);
 }
 
-/** Stores the archive of a folder, and returns its hash. */
+/** Stores the archive of a directory, and returns its hash. */
 async function store(files: readonly File[]): Promise<string> {
   const stored = await upload(new File([await pack(folderOf(files), DOCKERFILE)], nameOf(files)));
   if (!stored) {

@@ -1,4 +1,4 @@
-/** A folder that the user has chosen, for the packing that the TypeScript client does. */
+/** A directory that the user has chosen, for the packing that the TypeScript client does. */
 import type { Folder } from "../../../../../clients/typescript/src/context";
 
 export { pack } from "../../../../../clients/typescript/src/context";
@@ -8,7 +8,7 @@ const MODE = 0o755;
 
 export function folderOf(chosen: readonly File[]): Folder {
   const files = new Map<string, File>();
-  /** Names in each folder, and whether they are folders. */
+  /** Names in each directory, and whether they are directories. */
   const folders = new Map<string, Map<string, boolean>>();
   for (const file of chosen) {
     const names = file.webkitRelativePath.split("/").slice(1);

@@ -18,7 +18,7 @@ export function addressOf(source: string, pictures: Pictures): string | undefine
   }
   const parts = decoded(source).trim().split(/[/\\]/);
   const path = parts.filter((part) => !/^\.{0,2}$/.test(part)).join("/");
-  // LaTeX leaves out the extension, and a browser uploads a file without its folder.
+  // LaTeX leaves out the extension, and a browser uploads a file without its directory.
   const [found] = [path, parts.at(-1)].flatMap((wanted) =>
     pictures.filter(({ name }) => name === wanted || name.replace(/\.\w+$/, "") === wanted),
   );

@@ -1,4 +1,4 @@
-/** A folder of a session. The folders in it are read when they are opened. */
+/** A directory of a session. The directories in it are read when they are opened. */
 import { useState } from "preact/hooks";
 
 import { api, data, type PathEntry } from "../api/client";
@@ -18,7 +18,7 @@ const ENTRIES = 200;
 
 export interface TreeProps {
   session: string;
-  /** The open folders are read again when this changes. */
+  /** The open directories are read again when this changes. */
   version: number;
   act: Act;
 }

@@ -1,10 +1,10 @@
 //! The health of a node: what it can do, and why not.
 //!
-//! Machines mostly fail by halves. A node whose disk stalls still sends heartbeats, so being alive
+//! Hosts mostly fail by halves. A node whose disk stalls still sends heartbeats, so being alive
 //! says little. Each node therefore examines itself, and puts one [`Health`] into its reports.
 //! Leadership, placement, readiness, metrics and the operator's views all read that value.
 //!
-//! - Parts that fail with an error say so themselves, and probe until they work again: the executor,
+//! - Parts that fail with an error say so themselves, and probe until they work again: the judge,
 //!   the file store, the guard of the free space, and the checks of the ledger.
 //! - Parts that fail by not finishing are found by `progress`. It compares the node with the other
 //!   voters, so nobody is sick if all are equally slow.
@@ -166,7 +166,7 @@ impl Health {
         !self.has(Cause::DiskFull) && !self.has(Cause::FileStore)
     }
 
-    /// Returns whether the node can start and save the machines of sessions.
+    /// Returns whether the node can start and save the containers of sessions.
     #[must_use]
     pub fn can_host_sessions(&self) -> bool {
         self.can_save() && !self.has(Cause::Engine) && !self.is_stalled()

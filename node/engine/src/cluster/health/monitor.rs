@@ -30,8 +30,8 @@ pub struct Sources {
     pub agreement: Agreement,
     pub disk: DiskSpace,
     pub files: Option<FileStore>,
-    pub executor: watch::Receiver<quorun_sandbox::Health>,
-    /// True once the node shuts down. Its executor then stops on purpose.
+    pub judge: watch::Receiver<quorun_sandbox::Health>,
+    /// True once the node shuts down. Its judge then stops on purpose.
     pub draining: watch::Receiver<bool>,
 }
 
@@ -69,7 +69,7 @@ impl Monitor {
         {
             ailments.push(ailment);
         }
-        if let quorun_sandbox::Health::NotReady { reason } = &*sources.executor.borrow()
+        if let quorun_sandbox::Health::NotReady { reason } = &*sources.judge.borrow()
             && !*sources.draining.borrow()
         {
             ailments.push(Cause::Engine.because(reason));
@@ -93,7 +93,7 @@ impl Monitor {
     fn is_unanswered(&self) -> bool {
         let status = self.sources.consensus.status().borrow().clone();
         if status.leading {
-            // On a busy machine, answers can arrive too late for the lease.
+            // On a busy host, answers can arrive too late for the lease.
             let age = self.sources.consensus.last_acknowledged();
             return !status.quorum && age.is_none_or(|age| age > self.sources.node_timeout / 2);
         }
@@ -162,7 +162,7 @@ impl Monitor {
         let was_called = calls.appends > last_calls.appends || calls.reports > last_calls.reports;
         *last_calls = calls;
 
-        let is_member = !consensus.is_executor();
+        let is_member = !consensus.is_worker_node();
         Observation {
             syncs: consensus.metrics().syncs.times(),
             files_stalled: self.files_stalled(),
@@ -170,7 +170,7 @@ impl Monitor {
             others: if is_member {
                 self.reference(&status.voters)
             } else {
-                // An executor node has no log to compare, so its limits are absolute.
+                // A worker node has no log to compare, so its limits are absolute.
                 Some(Reference::default())
             },
             was_called,

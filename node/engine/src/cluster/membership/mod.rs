@@ -64,7 +64,7 @@ pub enum Refusal {
     },
     /// The node was removed from the cluster.
     #[error(
-        "node {id} was removed from the cluster, and its id is not used again: move its data folder away, and start it with --join to come back as a new node"
+        "node {id} was removed from the cluster, and its id is not used again: move its data directory away, and start it with --join to come back as a new node"
     )]
     Removed {
         /// Id of this node.
@@ -102,7 +102,7 @@ pub struct Options {
     pub labels: Labels,
     /// Time without a report after which a node is declared lost.
     pub node_timeout: Duration,
-    /// Data folder.
+    /// Data directory.
     pub data: PathBuf,
     /// Files on this node's disk, which it reports, and the URL of its object storage.
     pub files: Option<(FileStore, String)>,
@@ -118,7 +118,7 @@ struct Inner {
     options: Options,
     incarnation: u64,
     consensus: Handle,
-    executor: Judge,
+    judge: Judge,
     liveness: Liveness,
     disk: DiskSpace,
     agreement: Agreement,
@@ -161,7 +161,7 @@ impl Membership {
         options: Options,
         incarnation: u64,
         consensus: Handle,
-        executor: Judge,
+        judge: Judge,
         liveness: Liveness,
         disk: DiskSpace,
         runnable: watch::Receiver<BTreeSet<String>>,
@@ -178,7 +178,7 @@ impl Membership {
             agreement: agreement.clone(),
             disk: disk.clone(),
             files: options.files.as_ref().map(|(store, _)| store.clone()),
-            executor: executor.health(),
+            judge: judge.health(),
             draining: draining.subscribe(),
         });
         Self {
@@ -186,7 +186,7 @@ impl Membership {
                 options,
                 incarnation,
                 consensus,
-                executor,
+                judge,
                 liveness,
                 disk,
                 agreement,
@@ -316,9 +316,9 @@ impl Membership {
             return;
         }
         drop(swept);
-        let executor = self.inner.executor.clone();
+        let judge = self.inner.judge.clone();
         // Docker may be slow, and must not delay the handling of further events.
-        tokio::spawn(async move { executor.remove_orphans_of(id, incarnation).await });
+        tokio::spawn(async move { judge.remove_orphans_of(id, incarnation).await });
     }
 
     /// Waits until the record of a node has changed.

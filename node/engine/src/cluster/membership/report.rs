@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
-use quorun_consensus::{EXECUTOR_REPORTS_EVERY, Status};
+use quorun_consensus::{Status, WORKER_NODE_REPORTS_EVERY};
 use quorun_ledger::KNOWN_TO_ALL;
 use quorun_model::{FileTotals, NodeId};
 use quorun_proto::v1::{HeartbeatRequest, NodeReport, PeerReport, StoredFiles};
@@ -15,7 +15,7 @@ use tracing::debug;
 use super::{Membership, PEER_DEADLINE};
 use crate::cluster::health::{Cause, Health};
 
-/// Time for which a client waits for the reports of the executor nodes.
+/// Time for which a client waits for the reports of the worker nodes.
 const ALL_REPORTS: Duration = Duration::from_millis(500);
 /// Maximum time for which a client waits until enough nodes have reported.
 const MAX_WAIT_FOR_REPORTS: Duration = Duration::from_secs(10);
@@ -54,13 +54,13 @@ impl Membership {
     /// Reports to the leader periodically, and whenever the leader or this node's state changes.
     async fn keep_reporting(&self) {
         let mut status = self.inner.consensus.status();
-        let mut health = self.inner.executor.health();
+        let mut health = self.inner.judge.health();
         let mut draining = self.inner.draining.subscribe();
         let mut causes = self.inner.monitor.causes();
         let mut disk = self.inner.disk.clone();
         let mut every = self.inner.options.node_timeout / 5;
-        if self.inner.consensus.is_executor() {
-            every = every.min(EXECUTOR_REPORTS_EVERY);
+        if self.inner.consensus.is_worker_node() {
+            every = every.min(WORKER_NODE_REPORTS_EVERY);
         }
         let mut tick = tokio::time::interval(every);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -104,7 +104,7 @@ impl Membership {
         }
         let starting = || {
             self.inner
-                .executor
+                .judge
                 .health()
                 .borrow()
                 .reason()
@@ -127,7 +127,7 @@ impl Membership {
             incarnation: inner.incarnation,
             ready: reason.is_none(),
             not_ready_reason: reason.unwrap_or_default(),
-            sandboxes: inner.executor.sandboxes().into_iter().collect(),
+            sandboxes: inner.judge.sandboxes().into_iter().collect(),
             version: crate::VERSION.to_owned(),
             applied_index: applied,
             disk_low: health.has(Cause::DiskFull),
@@ -156,10 +156,16 @@ impl Membership {
         Box::pin(async move { drop(self.send_report(time_limit, true).await) })
     }
 
-    /// Returns what the leader knows of every node, executor nodes included.
+    /// Returns what the leader knows of every node, worker nodes included.
     pub async fn peers(&self) -> Vec<PeerReport> {
-        let has_executors = !self.inner.consensus.status().borrow().executors.is_empty();
-        if has_executors && let Some(all) = self.send_report(ALL_REPORTS, false).await {
+        let has_worker_nodes = !self
+            .inner
+            .consensus
+            .status()
+            .borrow()
+            .worker_nodes
+            .is_empty();
+        if has_worker_nodes && let Some(all) = self.send_report(ALL_REPORTS, false).await {
             return all;
         }
         self.inner.liveness.peers()
@@ -201,7 +207,7 @@ impl Membership {
             inner.liveness.received_own(report.clone());
             let members = inner
                 .liveness
-                .reports_of(|id| !status.executors.contains_key(&id));
+                .reports_of(|id| !status.worker_nodes.contains_key(&id));
             inner.agreement.compare(&members);
         }
         if status.quorum {
@@ -231,7 +237,7 @@ impl Membership {
     /// Returns the voter to try after one has not answered as the leader. A stalled member does not
     /// learn of a new leader from Raft, and must still be able to say what is wrong with it.
     fn next_detour(&self, status: &Status, tried: Option<NodeId>) -> Option<(u64, NodeId)> {
-        if self.inner.consensus.is_executor() || !self.health().is_stalled() {
+        if self.inner.consensus.is_worker_node() || !self.health().is_stalled() {
             return None;
         }
         let others = status.voters.iter().copied().filter(|id| *id != self.id());
@@ -271,7 +277,7 @@ impl Membership {
         };
         if reply.applied_index > 0 {
             inner.consensus.leader_has_applied(reply.applied_index);
-        } else if inner.consensus.is_executor() {
+        } else if inner.consensus.is_worker_node() {
             // Nothing else tells it that the leader has lost its majority.
             return None;
         }

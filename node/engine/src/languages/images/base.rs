@@ -32,8 +32,8 @@ const COMMANDS: &str = ": [ [[ base64 basename break cat cd chmod comm continue 
 /// Words of Bash after which a command begins.
 const KEYWORDS: &str = "! { } do done elif else fi if then time until while";
 
-/// Folders whose contents differ between the images.
-const FOLDERS: [&str; 7] = ["/usr", "/etc", "/opt", "/bin", "/sbin", "/lib", "/var"];
+/// Directories whose contents differ between the images.
+const DIRECTORIES: [&str; 7] = ["/usr", "/etc", "/opt", "/bin", "/sbin", "/lib", "/var"];
 
 fn has(list: &str, word: &str) -> bool {
     list.split(' ').any(|listed| listed == word)
@@ -111,8 +111,8 @@ fn lines(source: &str) -> impl Iterator<Item = &str> {
     lines.filter(|line| !line.starts_with('#'))
 }
 
-fn names_folder(line: &str) -> bool {
-    FOLDERS.iter().any(|folder| line.contains(folder))
+fn names_directory(line: &str) -> bool {
+    DIRECTORIES.iter().any(|directory| line.contains(directory))
 }
 
 fn is_in_name(letter: char) -> bool {
@@ -142,7 +142,7 @@ fn python_fits(source: &str, own: &[&str]) -> bool {
         // A cell of a session can have shell commands and magics.
         let is_magic = line.starts_with(['!', '%'])
             || ["=!", "= !", "=%", "= %"].iter().any(|m| line.contains(m));
-        !is_magic && !names_folder(line) && line.split([';', ':']).all(statement_fits)
+        !is_magic && !names_directory(line) && line.split([';', ':']).all(statement_fits)
     })
 }
 
@@ -162,7 +162,7 @@ fn bash_fits(source: &str) -> bool {
     lines(source).all(|line| {
         let line = without_arithmetic(line).replace(">&", ">");
         let mut commands = line.split([';', '|', '&', '(', ')', '`']);
-        !names_folder(&line) && commands.all(command_fits)
+        !names_directory(&line) && commands.all(command_fits)
     })
 }
 

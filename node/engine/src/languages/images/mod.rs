@@ -5,7 +5,7 @@
 //! pulls are retried with increasing pauses.
 //!
 //! The ledger may reference an image by a digest that neither Docker nor a registry has. This
-//! happens if the image was built on the machine and has been rebuilt since. The image that has the
+//! happens if the image was built on the host and has been rebuilt since. The image that has the
 //! name now is used instead.
 //!
 //! Quorun's own images are never pulled. One of an earlier version is replaced by that of this
@@ -30,7 +30,7 @@ use futures::future::BoxFuture;
 use quorun_consensus::Handle;
 use quorun_judge::{Judge, TrialResult};
 use quorun_ledger::JobFilter;
-use quorun_model::job::MACHINE;
+use quorun_model::job::CONTAINER;
 use quorun_model::requirement::parts_of_needs;
 use quorun_model::{JobState, Language, NodeId, NodeOffer, Resource, WithdrawnFeature};
 use quorun_opaque::OpaqueArc;
@@ -110,7 +110,7 @@ pub struct ImageManager {
 struct Inner {
     node: NodeId,
     consensus: Handle,
-    executor: Judge,
+    judge: Judge,
     registry: LanguageRegistry,
     pulls: Pulls,
     /// States by image reference, or by [`Target::needs`] if the executor does not use images.
@@ -162,13 +162,13 @@ impl ImageManager {
     pub fn new(
         node: NodeId,
         consensus: Handle,
-        executor: Judge,
+        judge: Judge,
         registry: LanguageRegistry,
         pulls: Pulls,
     ) -> Self {
         let file = registry.file().iter();
         let offer = NodeOffer {
-            capabilities: executor.capabilities(),
+            capabilities: judge.capabilities(),
             languages: file.map(|language| language.name.clone()).collect(),
             ..NodeOffer::default()
         };
@@ -176,7 +176,7 @@ impl ImageManager {
             inner: OpaqueArc::new(Inner {
                 node,
                 consensus,
-                executor,
+                judge,
                 registry,
                 pulls,
                 states: Mutex::default(),
@@ -201,7 +201,7 @@ impl ImageManager {
     pub fn run(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let mut registry = self.inner.registry.subscribe();
-            let mut health = self.inner.executor.health();
+            let mut health = self.inner.judge.health();
             let mut tick = tokio::time::interval(CHECK_EVERY);
             tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
             loop {
@@ -270,7 +270,7 @@ impl ImageManager {
     /// Returns where the image of a language is, or `None` if the executor has no images.
     pub(crate) async fn locate(&self, language: &Language) -> Option<Location> {
         let inner = &self.inner;
-        if inner.executor.image_store().is_none() {
+        if inner.judge.image_store().is_none() {
             return None;
         }
         let known = inner.states().get(&language.image).cloned();
@@ -288,13 +288,13 @@ impl ImageManager {
                 is_coming: true,
                 base: known.base,
             }),
-            None => Box::pin(inner.executor.locate(language)).await,
+            None => Box::pin(inner.judge.locate(language)).await,
         })
     }
 
     /// Returns whether the container engine works.
     pub(crate) fn has_engine(&self) -> bool {
-        *self.inner.executor.health().borrow() == Health::Ready
+        *self.inner.judge.health().borrow() == Health::Ready
     }
 
     /// Checks whether the image of a job that the loop does not cover is missing. Returns the
@@ -302,7 +302,7 @@ impl ImageManager {
     pub fn is_missing<'a>(&'a self, language: &'a Language) -> BoxFuture<'a, Option<String>> {
         Box::pin(async move {
             let language = self.inner.as_here(language.clone());
-            match self.inner.executor.presence(&language).await {
+            match self.inner.judge.presence(&language).await {
                 Presence::Missing(reason) => Some(reason),
                 Presence::Present(_) | Presence::Unknown(_) => None,
             }
@@ -362,9 +362,7 @@ impl Inner {
     fn pulls(&self, target: &Target) -> bool {
         let Pulls { of_ledger, of_file } = self.pulls;
         let allowed = if target.of_file { of_file } else { of_ledger };
-        allowed
-            && self.executor.image_store().is_some()
-            && !own_images::is_own(&target.language.image)
+        allowed && self.judge.image_store().is_some() && !own_images::is_own(&target.language.image)
     }
 
     /// Returns the languages of the queued jobs and runs.
@@ -372,8 +370,8 @@ impl Inner {
         let read = ledger::read(&self.consensus, |view| {
             let mut waiting = Vec::new();
             for (needs, first) in view.needed()? {
-                if needs != MACHINE {
-                    let needs = needs.strip_prefix(MACHINE).unwrap_or(&needs);
+                if needs != CONTAINER {
+                    let needs = needs.strip_prefix(CONTAINER).unwrap_or(&needs);
                     waiting.push(parts_of_needs(needs).0.to_owned());
                     continue;
                 }
@@ -396,7 +394,7 @@ impl Inner {
 
     /// Returns the key in `states` of what the language needs.
     fn key(&self, target: &Target) -> String {
-        if self.executor.image_store().is_some() {
+        if self.judge.image_store().is_some() {
             target.language.image.clone()
         } else {
             target.needs.clone()
@@ -407,7 +405,7 @@ impl Inner {
     /// languages, those of the node's file that an entry of the ledger replaces, and those of the
     /// extra images. Jobs of the replaced ones may have been accepted earlier.
     fn targets(&self, now: &Snapshot) -> Vec<Target> {
-        let extra: &[Language] = if self.executor.image_store().is_some() {
+        let extra: &[Language] = if self.judge.image_store().is_some() {
             self.registry.extra()
         } else {
             &[]
@@ -450,7 +448,7 @@ impl Inner {
     /// Checks whether what a language needs is present, unless a recent result exists.
     async fn check(&self, target: &Target) {
         let key = self.key(target);
-        if let Some(TrialResult::Failed(reason)) = self.executor.example_state(&target.language) {
+        if let Some(TrialResult::Failed(reason)) = self.judge.example_state(&target.language) {
             let failed = ImageState {
                 missing: Some(shortened(&reason)),
                 ..ImageState::default()
@@ -480,11 +478,11 @@ impl Inner {
             }
             self.pulls(target) && state.is_none_or(|state| state.failures == 0)
         };
-        let mut found = self.executor.locate(&target.language).await;
+        let mut found = self.judge.locate(&target.language).await;
         if let Location::Missing(_) = found
             && !is_pulled_first
             && let Some(named) = target.named()
-            && let here @ Location::Here { .. } = self.executor.locate(&named).await
+            && let here @ Location::Here { .. } = self.judge.locate(&named).await
         {
             found = here;
         }
@@ -511,7 +509,7 @@ impl Inner {
                     );
                 }
                 if let Some((name, base)) = &state.base {
-                    self.executor.retire(name, base);
+                    self.judge.retire(name, base);
                 }
                 let (failures, pull_again) = match substitute {
                     Some(_) => (state.failures, state.pull_again),
@@ -586,7 +584,7 @@ impl Inner {
     fn offer(&self, targets: &[Target], now: &Snapshot, waiting: Vec<String>) -> NodeOffer {
         let states = self.states();
         let mut offer = NodeOffer {
-            capabilities: self.executor.capabilities(),
+            capabilities: self.judge.capabilities(),
             ..NodeOffer::default()
         };
         let mut coming = BTreeSet::new();
@@ -601,7 +599,7 @@ impl Inner {
             if here {
                 offer.languages.insert(target.needs.clone());
                 if let Some(id) = state.and_then(|state| state.id.as_ref()) {
-                    let withdrawn = self.executor.withdrawn_features(&target.language, id);
+                    let withdrawn = self.judge.withdrawn_features(&target.language, id);
                     offer
                         .withdrawn
                         .extend(withdrawn.into_iter().map(|feature| WithdrawnFeature {
@@ -662,7 +660,7 @@ impl Inner {
                 }
             }
         }
-        self.executor.keep_warm(&warm);
+        self.judge.keep_warm(&warm);
     }
 
     fn report(&self, known: &RegisteredLanguage) -> LanguageReport {
@@ -680,7 +678,7 @@ impl Inner {
             .map(|base| format!("; meanwhile {base} runs programs that need nothing else"))
             .unwrap_or_default();
         let is_unproven = self.tries_examples()
-            && self.executor.example_state(&target.language) != Some(TrialResult::Passed);
+            && self.judge.example_state(&target.language) != Some(TrialResult::Passed);
         let (word, reason) = match (&state.pulling, &state.missing, &state.id) {
             (_, None, Some(_)) if is_unproven => {
                 (UNKNOWN, Some("its example has not run yet".to_owned()))

@@ -19,7 +19,7 @@ impl ImageManager {
 
     /// Pulls the image of a session. The pull goes on if the caller is dropped.
     pub(crate) async fn pull_for_session(&self, image: &str) -> Result<(), String> {
-        let supply = self.inner.executor.containers().clone();
+        let supply = self.inner.judge.containers().clone();
         let image = image.to_owned();
         let pull = tokio::spawn(async move { supply.provide(&image, true).await });
         pull.await.map_err(|error| error.to_string())?
@@ -68,14 +68,11 @@ impl ImageManager {
                 }
             };
             let pulled = async {
-                let store = inner
-                    .executor
-                    .image_store()
-                    .ok_or("this node has no images")?;
+                let store = inner.judge.image_store().ok_or("this node has no images")?;
                 let pulled = store.pull(&image, Box::new(progress)).await;
                 if pulled.is_err()
                     && let Some(named) = target.named()
-                    && let Presence::Missing(_) = inner.executor.presence(&named).await
+                    && let Presence::Missing(_) = inner.judge.presence(&named).await
                     && let Err(reason) = store.pull(&named.image, Box::new(progress)).await
                 {
                     debug!(

@@ -1,6 +1,6 @@
-//! Trials of the languages on a node that uses its machine's toolchains.
+//! Trials of the languages on a node that uses its host's toolchains.
 //!
-//! A command on the machine does not show that a language works: its compiler can lack the dialect.
+//! A command on the host does not show that a language works: its compiler can lack the dialect.
 //! The node therefore runs each language's example once, in the background. Meanwhile it offers the
 //! language, and a job waits for the trial of its own language only. The judge keeps the results.
 
@@ -16,7 +16,7 @@ use super::{FAILED, ImageManager, Inner, PRESENT, Target, UNKNOWN, shortened};
 impl ImageManager {
     /// Returns whether this node's sandboxes have a capability.
     pub(crate) fn gives(&self, capability: Capability) -> bool {
-        self.inner.executor.capabilities().has(capability)
+        self.inner.judge.capabilities().has(capability)
     }
 
     /// Lets the cluster learn whether this node has withdrawn a feature of a language. The trial
@@ -30,7 +30,7 @@ impl ImageManager {
         tokio::spawn(async move {
             let language = inner.as_here(target.language);
             if let Ok(Some(TrialResult::Failed(_))) =
-                inner.executor.try_feature(&language, feature).await
+                inner.judge.try_feature(&language, feature).await
             {
                 inner.wake.notify_one();
             }
@@ -60,7 +60,7 @@ impl ImageManager {
         }
         let now = self.inner.registry.current();
         if let Some(known) = now.all().find(|known| known.needs() == needs)
-            && self.inner.executor.example_state(&known.language) == Some(TrialResult::Passed)
+            && self.inner.judge.example_state(&known.language) == Some(TrialResult::Passed)
         {
             return None;
         }
@@ -79,7 +79,7 @@ impl ImageManager {
 impl Inner {
     /// Returns whether this node has its host's tools, which must prove themselves.
     pub(super) fn tries_examples(&self) -> bool {
-        !self.executor.capabilities().has(Capability::Images)
+        !self.judge.capabilities().has(Capability::Images)
     }
 
     /// Reports the features of a language in the image with this id.
@@ -89,7 +89,7 @@ impl Inner {
         image_id: &str,
     ) -> Vec<FeatureReport> {
         let reports = Feature::all_of(language).into_iter().map(|feature| {
-            let (state, reason) = match self.executor.feature_state(language, image_id, feature) {
+            let (state, reason) = match self.judge.feature_state(language, image_id, feature) {
                 Some(TrialResult::Passed) => (PRESENT, String::new()),
                 Some(TrialResult::Failed(reason)) => (FAILED, shortened(&reason)),
                 None => (UNKNOWN, String::new()),
@@ -105,13 +105,12 @@ impl Inner {
 
     /// Returns why a language does not work. A trial that this node cannot run is repeated later.
     async fn try_once(&self, target: &Target) -> Option<String> {
-        if let Presence::Missing(reason) = self.executor.presence(&target.language).await {
+        if let Presence::Missing(reason) = self.judge.presence(&target.language).await {
             return Some(reason);
         }
 
-        let is_new = self.executor.example_state(&target.language).is_none();
-        let Ok(TrialResult::Failed(reason)) = self.executor.try_example(&target.language).await
-        else {
+        let is_new = self.judge.example_state(&target.language).is_none();
+        let Ok(TrialResult::Failed(reason)) = self.judge.try_example(&target.language).await else {
             return None;
         };
         if is_new {

@@ -56,7 +56,7 @@ impl Inner {
         };
         let states = self.states();
         let here = states.iter().find_map(|(key, state)| {
-            let mine = *key == language.image || self.executor.image_store().is_none();
+            let mine = *key == language.image || self.judge.image_store().is_none();
             state.id.clone().filter(|_| mine)
         });
         here.is_some_and(|id| {
@@ -70,7 +70,7 @@ impl Inner {
     pub(super) async fn determine_version(&self, language: &Language) -> Option<String> {
         let command = language.version_command.clone()?;
         let language = &self.as_here(language.clone());
-        let Presence::Present(image) = self.executor.presence(language).await else {
+        let Presence::Present(image) = self.judge.presence(language).await else {
             return None;
         };
         let key = (image.id, command, language.env.clone());
@@ -79,7 +79,7 @@ impl Inner {
             return version;
         }
         // If the node cannot execute anything now, the version is determined later.
-        let version = self.executor.version(language).await.ok()?;
+        let version = self.judge.version(language).await.ok()?;
         self.versions().insert(key, version.clone());
         version
     }

@@ -27,7 +27,7 @@ fn read_candidate(bytes: &[u8]) -> Result<Candidate, ApiError> {
     Ok(Candidate {
         peer: request.peer,
         http: request.http.unwrap_or_default(),
-        executor: request.executor,
+        worker_node: request.worker_node,
     })
 }
 
@@ -70,7 +70,7 @@ fn node_id(part: Result<Path<String>, PathRejection>) -> Result<NodeId, ApiError
 /// Admit a node
 #[utoipa::path(
     post, path = "/v1/cluster/nodes", operation_id = "admit_node", tag = "cluster",
-    description = "Reserves an id for a new node; `quorun serve --join` makes this request. Unless it is an executor node, it joins as a learner, and becomes a voter when one is needed. Until it has joined, the same address gets the same id.",
+    description = "Reserves an id for a new node; `quorun serve --join` makes this request. Unless it is a worker node, it joins as a learner, and becomes a voter when one is needed. Until it has joined, the same address gets the same id.",
     request_body(content = Admission, example = json!({ "peer": "10.0.0.4:7000", "http": "10.0.0.4:8080" })),
     responses((status = 201, description = "The node was assigned an ID", body = Admitted, example = json!({
         "id": 4, "cluster_id": "01900000-0000-7000-8000-000000000000", "peer": "10.0.0.4:7000", "http": "10.0.0.4:8080",

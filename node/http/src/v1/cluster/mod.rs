@@ -88,7 +88,7 @@ fn render_node(overview: &Overview, id: NodeId, address: &str) -> ClusterNode {
         peer: address.to_owned(),
         role: if status.voters.contains(&id) {
             Role::Voter
-        } else if status.executors.contains_key(&id) {
+        } else if status.worker_nodes.contains_key(&id) {
             Role::Executor
         } else {
             Role::Learner

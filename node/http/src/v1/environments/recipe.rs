@@ -122,7 +122,7 @@ fn instruction(step: StepRequest) -> Option<Instruction> {
             _ if step.to.is_some() || step.mode.is_some() => return None,
             (Some(command), None, None, None, user) => Instruction::Run { command, user },
             (None, None, Some(env), None, None) => Instruction::Env(env.0),
-            (None, None, None, Some(folder), None) => Instruction::Workdir(folder),
+            (None, None, None, Some(directory), None) => Instruction::Workdir(directory),
             (None, None, None, None, Some(user)) => Instruction::User(user),
             _ => return None,
         },

@@ -1,6 +1,6 @@
 //! `PUT`, `PATCH` and `DELETE` of `/v1/problems/{name}`.
 //!
-//! A trial can take minutes. So a handler checks a precondition against the problem that it has read,
+//! A validation can take minutes. So a handler checks a precondition against the problem that it has read,
 //! and the ledger then checks that the problem is still that one.
 
 use std::collections::BTreeSet;
@@ -94,7 +94,7 @@ pub async fn put(
     let checked = submissions
         .check_problem(&caller, &name, draft, Change::Whole, base)
         .await?;
-    let permits = admit_trial(&requester, &checked).await?;
+    let permits = admit_validation(&requester, &checked).await?;
     let stored = submissions
         .store_problem(&caller, &name, checked, permits)
         .await?;
@@ -226,17 +226,17 @@ impl ProblemEdit for PatchRequest<'_> {
         &'a self,
         checked: &'a CheckedProblem,
     ) -> BoxFuture<'a, Result<Vec<SubmissionPermit>, ApiError>> {
-        Box::pin(admit_trial(&self.requester, checked))
+        Box::pin(admit_validation(&self.requester, checked))
     }
 }
 
-/// Returns a permit for each job of a problem's trial.
-async fn admit_trial(
+/// Returns a permit for each job of a problem's validation.
+async fn admit_validation(
     requester: &Requester,
     checked: &CheckedProblem,
 ) -> Result<Vec<SubmissionPermit>, ApiError> {
     let mut permits = Vec::new();
-    for _ in 0..checked.trials() {
+    for _ in 0..checked.validations() {
         permits.push(requester.admit_without_body(false).await?.place);
     }
     Ok(permits)
@@ -263,9 +263,9 @@ fn respond(
     let tag = [(header::ETAG, tags::of(&stored.problem))];
     let tests = stored.manifest.judging.checker.unit_tests();
     let problem = api::Problem {
-        trial: stored.trial.map(|trial| api::Trial {
-            empty: trial.empty.to_string(),
-            solution: trial.solution.map(|job| job.to_string()),
+        validation: stored.validation.map(|validation| api::Validation {
+            empty: validation.empty.to_string(),
+            solution: validation.solution.map(|job| job.to_string()),
         }),
         warnings: stored.warnings,
         yardstick: tests.and_then(|own| own.yardstick.as_ref()).map(yardstick),

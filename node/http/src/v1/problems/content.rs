@@ -62,7 +62,7 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         ..
     } = resubmission::request(&manifest.judging);
     if let Some(tests) = &mut unit_tests {
-        // That of a trial would be wrong for edited tests. Unchanged ones keep it.
+        // That of a validation would be wrong for edited tests. Unchanged ones keep it.
         tests
             .yardstick
             .take_if(|yardstick| !yardstick.solution_files.is_empty());

@@ -16,7 +16,7 @@ use crate::app::App;
 use crate::error::ApiError;
 use crate::request::{Requester, body, values};
 
-/// Memory for the bytes that a machine may send before the client has taken them.
+/// Memory for the bytes that a container may send before the client has taken them.
 pub(super) const STREAM_MEMORY: u64 = 512 << 10;
 
 /// Extractor for the sender of a request, with the service that has its sessions.

@@ -55,7 +55,7 @@ fn render(Change { difference, entry }: Change) -> Option<ChangedPath> {
             (content || mode).then_some(PathChange::Modified)?
         }
     };
-    let kind = if entry.is_folder() {
+    let kind = if entry.is_directory() {
         PathType::Folder
     } else if entry.is_link() {
         PathType::Link

@@ -115,10 +115,10 @@ impl Tar {
     }
 }
 
-/// Returns what is before the content of a file, folder or link.
+/// Returns what is before the content of a file, directory or link.
 fn head(entry: &Entry, target: Option<&[u8]>) -> io::Result<Vec<u8>> {
-    let is_folder = !entry.is_file() && !entry.is_link() && !entry.is_fifo();
-    let name = [&entry.name[..], if is_folder { b"/" } else { b"" }].concat();
+    let is_directory = !entry.is_file() && !entry.is_link() && !entry.is_fifo();
+    let name = [&entry.name[..], if is_directory { b"/" } else { b"" }].concat();
     let path = Path::new(OsStr::from_bytes(&name));
     // A program can write any index.
     let is_below = |part| matches!(part, Component::Normal(_));
@@ -134,7 +134,7 @@ fn head(entry: &Entry, target: Option<&[u8]>) -> io::Result<Vec<u8>> {
         header.set_entry_type(EntryType::Symlink);
         builder.append_link(&mut header, path, OsStr::from_bytes(target))?;
     } else {
-        if is_folder {
+        if is_directory {
             header.set_entry_type(EntryType::Directory);
         } else if entry.is_fifo() {
             header.set_entry_type(EntryType::Fifo);

@@ -1,4 +1,4 @@
-//! `/v1/sessions/{id}/files`: the files in a session's home folder.
+//! `/v1/sessions/{id}/files`: the files in a session's home directory.
 
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;

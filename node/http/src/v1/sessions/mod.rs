@@ -1,4 +1,4 @@
-//! `/v1/sessions`: machines that keep their disk and their variables between runs.
+//! `/v1/sessions`: containers that keep their disk and their variables between runs.
 
 mod client;
 mod content;

@@ -71,7 +71,7 @@ async fn send(
     let run = named_run(client, of).await?;
     let read = tokio::time::timeout(TIMEOUT, read(client, jobs, run, wanted)).await;
     let (bytes, memory) = read.map_err(|_| {
-        quorun_sessions::Error::Machine("the output has not arrived in time".to_owned())
+        quorun_sessions::Error::Container("the output has not arrived in time".to_owned())
     })??;
     let size = bytes.len();
     let pieces = (0..size)

@@ -22,7 +22,7 @@ use crate::render::values;
 use crate::request::body;
 use crate::request::query::{Parameters, RawQuery};
 
-/// Folder below which the path of a route is.
+/// Directory below which the path of a route is.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Base {
     Home,
@@ -101,7 +101,7 @@ impl PathCall {
         let found = match depth.transpose()?.or(default_depth) {
             None => return Ok(self.content().await?),
             Some(0) => vec![sessions.stat(self.place()).await?],
-            Some(depth) => sessions.list_folder(self.place(), depth).await?,
+            Some(depth) => sessions.list_directory(self.place(), depth).await?,
         };
         let entries = found.into_iter().map(render).collect();
         Ok(Json(PathEntries { entries }).into_response())
@@ -132,7 +132,7 @@ impl PathCall {
         }
     }
 
-    /// Writes a file, or makes a folder or a link.
+    /// Writes a file, or makes a directory or a link.
     pub(super) async fn put(
         self,
         app: &App,
@@ -154,7 +154,7 @@ impl PathCall {
             .await?
             .is_some_and(|piece| !piece.is_empty())
         {
-            let error = ApiError::invalid("body", "body: a folder or a link has no content");
+            let error = ApiError::invalid("body", "body: a directory or a link has no content");
             return Err(body::reject(error, headers, body).await);
         }
         self.change(action, Content::default()).await
@@ -182,7 +182,7 @@ impl PathCall {
             FileAction::Write { mode: None, .. } if self.is_plain() => FileAction::Replace,
             action => action,
         };
-        let makes_folder = action == FileAction::MakeFolder;
+        let makes_directory = action == FileAction::MakeDirectory;
         let path = self.path.clone();
         let call = FileCall {
             content,
@@ -197,7 +197,7 @@ impl PathCall {
             Err(Error::Path { kind, reason, .. }) => (kind, reason),
             Err(error) => return Err(error.into()),
         };
-        if makes_folder
+        if makes_directory
             && kind == ErrorKind::AlreadyExists
             && type_of(&sessions.stat(self.place()).await?) == PathType::Folder
         {
@@ -227,7 +227,7 @@ fn creation(parameters: &Parameters) -> Result<FileAction, ApiError> {
             mode,
             attributes: None,
         }),
-        (Some("folder"), None, None) => Ok(FileAction::MakeFolder),
+        (Some("folder"), None, None) => Ok(FileAction::MakeDirectory),
         (None | Some("link"), Some(target), None) if !target.is_empty() => {
             Ok(FileAction::Link(target.to_owned()))
         }

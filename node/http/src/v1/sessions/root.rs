@@ -14,7 +14,7 @@ use crate::error::ApiError;
 use crate::request::path_parameters::path;
 use crate::request::query::RawQuery;
 
-/// List the root folder of a session
+/// List the root directory of a session
 #[utoipa::path(
     get, path = "/v1/sessions/{id}/root", operation_id = "list_session_root", tag = "sessions",
     description = "A parked session is restored first.",

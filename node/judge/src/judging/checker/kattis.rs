@@ -1,5 +1,5 @@
 //! Protocol of Kattis and `DOMjudge`: a program that judges is called with the names of the input, the
-//! answer and a folder, exits with 42 or 43, and may leave further information in that folder.
+//! answer and a directory, exits with 42 or 43, and may leave further information in that directory.
 
 use bytes::Bytes;
 use quorun_model::job::{JobResult, OutputFile, Party, Points, Reason, Score};
@@ -11,7 +11,7 @@ use super::check_result::{CheckResult, exit_code, printed_message, truncated};
 use crate::running::request::compared_bytes;
 use crate::running::task::Task;
 
-/// Content of the feedback folder. It is kept between the passes of a test case.
+/// Content of the feedback directory. It is kept between the passes of a test case.
 #[derive(Debug, Default)]
 pub(super) struct Feedback(Vec<SourceFile>);
 
@@ -29,7 +29,7 @@ impl Feedback {
     /// Returns the files to write before the next run.
     pub(super) fn files(&self) -> Vec<SourceFile> {
         if self.0.is_empty() {
-            // The folder must exist, and a file is the way to create one.
+            // The directory must exist, and a file is the way to create one.
             return vec![SourceFile {
                 name: path("judgemessage.txt"),
                 content: Content::default(),

@@ -1,7 +1,7 @@
 //! Checkers that are programs of the submitter. A checker is compiled once and runs once for each
 //! test case, in a sandbox of its own.
 //!
-//! By default it finds three files in its folder, whose names are also its arguments: `input` (the
+//! By default it finds three files in its directory, whose names are also its arguments: `input` (the
 //! tested program's stdin), `output` (that program's stdout) and `expected` (the expected output).
 //! It reports its result in the way of testlib. It can also use the exit codes of Kattis, which suit
 //! languages whose interpreter exits with 1 after an uncaught error. With the whole protocol of
@@ -35,10 +35,10 @@ use crate::running::tries::{EarlyEnd, Try};
 const CHECKER_INPUT: &str = "input";
 const CHECKER_OUTPUT: &str = "output";
 const CHECKER_EXPECTED: &str = "expected";
-/// Folder in which a checker with the protocol of Kattis leaves files.
+/// Directory in which a checker with the protocol of Kattis leaves files.
 const CHECKER_FEEDBACK: &str = "feedback";
 
-/// Returns the names that the executor adds to a checker's folder, in the order of its arguments.
+/// Returns the names that the judge adds to a checker's directory, in the order of its arguments.
 /// The checker's own files cannot use them.
 #[must_use]
 pub const fn checker_files(protocol: Protocol) -> [&'static str; 3] {
@@ -63,7 +63,7 @@ pub(crate) fn checker_task(task: &Task) -> Result<Option<Task>, EarlyEnd> {
     let mut checker = task.of_judge(program, language);
     checker.spec.args = checker_files(program.protocol).map(str::to_owned).to_vec();
     if program.protocol == Protocol::Kattis {
-        // Programs append the name of a file to that of the folder.
+        // Programs append the name of a file to that of the directory.
         checker.spec.args[2].push('/');
         checker.spec.outputs.push(format!("{CHECKER_FEEDBACK}/**"));
     }
@@ -224,7 +224,7 @@ impl<'a> JobChecker<'a> {
             }
         }
 
-        // The engine may have stopped and ended all warm sandboxes. The executor then checks it
+        // The engine may have stopped and ended all warm sandboxes. The judge then checks it
         // before another try, as it does after a failure of the program's own sandbox.
         Err(EarlyEnd::Retry(format!(
             "the checker could not be run: {reason}"

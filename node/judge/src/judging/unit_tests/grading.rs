@@ -159,7 +159,7 @@ impl<'a> Grading<'a> {
             mut report,
             restarts,
             unbuilt,
-            tested_folders: _,
+            tested_directories: _,
         } = run;
         if self.cases.is_empty() && self.replaced.is_empty() {
             self.replaced = left_out;

@@ -83,13 +83,13 @@ async fn run_rounds(
         }
 
         // Only a model solution is believed without a control run.
-        if let Some(folder) = round.idle_folder(&run)
+        if let Some(directory) = round.idle_directory(&run)
             && (grading.lists_tests()
                 || sandboxes
-                    .lacks_tests(&round.without_submission(), folder)
+                    .lacks_tests(&round.without_submission(), directory)
                     .await?)
         {
-            let fault = Fault::EmptyFolder(folder.clone());
+            let fault = Fault::EmptyDirectory(directory.clone());
             return Ok(refusal(&fault, runner.capabilities()));
         }
 

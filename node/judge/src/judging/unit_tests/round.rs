@@ -93,15 +93,15 @@ impl<'a> Round<'a> {
         self.task.with_plan(plan)
     }
 
-    /// Returns a folder that `start_in` names, and in which this run has found no test. A stored
+    /// Returns a directory that `start_in` names, and in which this run has found no test. A stored
     /// problem has none, because it goes on judging as its trial has allowed.
-    pub(crate) fn idle_folder(&self, run: &Run) -> Option<&'a String> {
+    pub(crate) fn idle_directory(&self, run: &Run) -> Option<&'a String> {
         let spec = &self.task.spec;
         if !self.is_last || spec.problem.is_some() || is_unjudged(run.outcome.verdict) {
             return None;
         }
         let mut named = spec.checker.unit_tests()?.start_in.iter();
-        named.find(|folder| !run.tested_folders.contains(folder))
+        named.find(|directory| !run.tested_directories.contains(directory))
     }
 
     /// Returns the job's result, if the control run shows that the submission cannot get a score.

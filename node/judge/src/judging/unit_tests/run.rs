@@ -19,8 +19,8 @@ pub(crate) struct Run {
     pub(super) restarts: Restarts,
     /// Submitted sources that it has left out, because it did not compile with them.
     pub(super) unbuilt: Vec<String>,
-    /// Folders in which tests have started, if the job names any.
-    pub(super) tested_folders: Vec<String>,
+    /// Directories in which tests have started, if the job names any.
+    pub(super) tested_directories: Vec<String>,
 }
 
 /// The further sandboxes that tests have got after limits.

@@ -31,11 +31,11 @@ pub(super) struct Sandboxes<'a> {
 }
 
 impl Sandboxes<'_> {
-    /// Runs a prepared task at the top, or in each folder in which its tests start.
+    /// Runs a prepared task at the top, or in each directory in which its tests start.
     pub(super) async fn run_tests(self, task: &Task) -> Result<Run, Unavailable> {
         let mut joined: Option<Run> = None;
-        let mut tested_folders = Vec::new();
-        for (folder, plan) in self.framework.by_folder(&task.plan()) {
+        let mut tested_directories = Vec::new();
+        for (directory, plan) in self.framework.by_directory(&task.plan()) {
             if joined
                 .as_ref()
                 .is_some_and(|run| is_unjudged(run.outcome.verdict))
@@ -44,7 +44,7 @@ impl Sandboxes<'_> {
             }
             let next = Box::pin(self.run_to_end(&task.with_plan(plan))).await?;
             if !next.report.is_empty {
-                tested_folders.push(folder);
+                tested_directories.push(directory);
             }
             joined = Some(match joined {
                 Some(run) => followed_by(run, next, task.spec.limits.output_kb),
@@ -56,19 +56,19 @@ impl Sandboxes<'_> {
             None => Box::pin(self.run_to_end(task)).await?,
         };
         Ok(Run {
-            tested_folders,
+            tested_directories,
             ..run
         })
     }
 
-    /// Returns whether the tests in a folder are missing also in the task of a control run.
+    /// Returns whether the tests in a directory are missing also in the task of a control run.
     pub(super) async fn lacks_tests(
         self,
         control: &Task,
-        folder: &str,
+        directory: &str,
     ) -> Result<bool, Unavailable> {
-        let mut plans = self.framework.by_folder(&control.plan()).into_iter();
-        let Some((_, plan)) = plans.find(|(name, _)| name == folder) else {
+        let mut plans = self.framework.by_directory(&control.plan()).into_iter();
+        let Some((_, plan)) = plans.find(|(name, _)| name == directory) else {
             return Ok(true);
         };
         let result = self.run_once(control.with_plan(plan)).await?;
@@ -88,7 +88,7 @@ impl Sandboxes<'_> {
             output: result.output,
             restarts,
             unbuilt: Vec::new(),
-            tested_folders: Vec::new(),
+            tested_directories: Vec::new(),
         })
     }
 
@@ -148,7 +148,7 @@ impl Sandboxes<'_> {
     }
 }
 
-/// Joins the runs of two folders. The outcome is the first that is no success, but a run that has
+/// Joins the runs of two directories. The outcome is the first that is no success, but a run that has
 /// not reported all its tests comes before one that has.
 fn followed_by(mut run: Run, next: Run, output_kb: u64) -> Run {
     // The top can have only helpers, for which pytest exits with an error.

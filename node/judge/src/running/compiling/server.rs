@@ -216,8 +216,8 @@ fn artefact(mut answer: Bytes, took: Duration) -> Option<Artefact> {
     while answer.has_remaining() {
         let (path, content) = (part(&mut answer)?, part(&mut answer)?);
         let entry = match path.strip_suffix(b"/") {
-            Some(folder) => Entry::Folder {
-                path: folder.to_vec(),
+            Some(directory) => Entry::Directory {
+                path: directory.to_vec(),
             },
             None => Entry::File {
                 path: path.to_vec(),

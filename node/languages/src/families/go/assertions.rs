@@ -78,7 +78,7 @@ impl Joined for Go {
         let source = imports::main_package(&format!("{program}\n{code}"), &packages);
 
         if source.contains("\"github.com/stretchr/testify/") {
-            // Debian's testify is in a folder for GOPATH.
+            // Debian's testify is in a directory for GOPATH.
             for (name, value) in [("GO111MODULE", "off"), ("GOPATH", "/usr/share/gocode")] {
                 plan.language.env.insert(name.to_owned(), value.to_owned());
             }

@@ -57,7 +57,7 @@ pub(super) fn harness(
         &program[declarations..],
     ];
     plan.set_program(lines.join("\n"));
-    // This copy creates the folder in which the harness writes its records.
+    // This copy creates the directory in which the harness writes its records.
     plan.spec.files.push(cases.file());
     Ok(())
 }

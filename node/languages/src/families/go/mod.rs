@@ -72,10 +72,10 @@ impl Functions for Go {
     }
 }
 
-/// Puts a harness beside the program, because Go compiles one folder.
+/// Puts a harness beside the program, because Go compiles one directory.
 fn add_to_package(plan: &mut Plan, name: &str, harness: Harness) {
-    let folder = plan.spec.entrypoint.trim_end_matches(|c| c != '/');
+    let directory = plan.spec.entrypoint.trim_end_matches(|c| c != '/');
     plan.spec
         .files
-        .push(file(&format!("{folder}{name}"), harness.source));
+        .push(file(&format!("{directory}{name}"), harness.source));
 }

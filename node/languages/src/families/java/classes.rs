@@ -75,7 +75,7 @@ fn class_file(package: &[&str], name: &str, code: &str) -> SourceFile {
     file(&path, format!("package {}; {code}", package.join(".")))
 }
 
-/// Returns the source of a node's class, in the folder of its package.
+/// Returns the source of a node's class, in the directory of its package.
 pub(crate) fn node_file(package: &[&str], kind: NodeKind) -> SourceFile {
     let code = format!(
         "import java.util.ArrayList; import java.util.List;\npublic {}",

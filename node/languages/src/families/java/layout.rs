@@ -238,13 +238,13 @@ impl<'a> Unit<'a> {
         unit
     }
 
-    /// Returns the file's name as submitted, without folder and extension.
+    /// Returns the file's name as submitted, without directory and extension.
     fn own_name(&self) -> &'a str {
         let name = self.file.rsplit('/').next().unwrap_or_default();
         name.strip_suffix(EXTENSION).unwrap_or(name)
     }
 
-    /// Returns the name that `javac` requires for the file, without folder and extension.
+    /// Returns the name that `javac` requires for the file, without directory and extension.
     fn stem(&self) -> &'a str {
         let public = self.types.iter().find(|part| part.public);
         public.map_or_else(|| self.own_name(), |part| part.name)
@@ -265,8 +265,8 @@ impl<'a> Unit<'a> {
         if self.types.is_empty() {
             return self.file.to_owned();
         }
-        let folders = self.package.iter().map(|folder| format!("{folder}/"));
-        folders.collect::<String>() + self.stem() + EXTENSION
+        let directories = self.package.iter().map(|directory| format!("{directory}/"));
+        directories.collect::<String>() + self.stem() + EXTENSION
     }
 
     fn qualified(&self, name: &str) -> String {

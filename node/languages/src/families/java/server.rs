@@ -64,7 +64,7 @@ pub fn request(language: &Language, spec: &JobSpec) -> Option<Vec<u8>> {
     Some(message)
 }
 
-/// Returns whether a name is that of a source in the job's folder, and cannot be taken for an option.
+/// Returns whether a name is that of a source in the job's directory, and cannot be taken for an option.
 fn is_plain_source(name: &str) -> bool {
     name.strip_suffix(".java")
         .is_some_and(|stem| !stem.starts_with(['-', '@', '/']) && !stem.contains(".."))

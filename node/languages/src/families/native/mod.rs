@@ -12,16 +12,16 @@ use crate::plan::{Plan, TooLarge, file, text};
 use crate::signature::{Method, NodeKind, Signature};
 use crate::tokens::tokens;
 
-/// Returns a free path for the source that calls the program. It is in the same folder, so the paths
+/// Returns a free path for the source that calls the program. It is in the same directory, so the paths
 /// of the program's includes and modules hold.
 pub(super) fn caller_path(plan: &Plan) -> String {
     let entrypoint = &plan.spec.entrypoint;
-    let folder = entrypoint.trim_end_matches(|c| c != '/');
+    let directory = entrypoint.trim_end_matches(|c| c != '/');
     let extension = entrypoint.rsplit(['.', '/']).next().unwrap_or_default();
 
-    let mut path = format!("{folder}call-by-tests.{extension}");
+    let mut path = format!("{directory}call-by-tests.{extension}");
     while plan.spec.files.iter().any(|file| file.name == path) {
-        path.insert(folder.len(), '_');
+        path.insert(directory.len(), '_');
     }
     path
 }

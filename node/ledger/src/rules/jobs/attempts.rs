@@ -74,7 +74,7 @@ pub(crate) fn end<S: Store>(
     Ok(())
 }
 
-/// Returns the other runs in the machine of a run that can be repeated, newest first. The machine is
+/// Returns the other runs in the container of a run that can be repeated, newest first. The container is
 /// given up with that run, so they could save nothing.
 fn repeatable_siblings<S: Store>(
     tx: &mut Transaction<S>,
@@ -83,19 +83,19 @@ fn repeatable_siblings<S: Store>(
     let Some(session) = checkpoints::session_of(tx, job)? else {
         return Ok(Vec::new());
     };
-    let is_in_machine = |job: &Job| {
+    let is_in_container = |job: &Job| {
         job.state == JobState::Running
             && job
-                .in_machine()
+                .in_container()
                 .is_some_and(|run| run.epoch == session.epoch)
     };
-    if session.live.is_none() || !is_in_machine(job) {
+    if session.live.is_none() || !is_in_container(job) {
         return Ok(Vec::new());
     }
 
     let mut siblings = Vec::new();
     for id in session.active.keys().rev().filter(|id| **id != job.id) {
-        if let Some(other) = tx.view().job(*id)?.filter(is_in_machine)
+        if let Some(other) = tx.view().job(*id)?.filter(is_in_container)
             && other.node == job.node
             && other.max_attempts > 1
             && !checkpoints::would_act_twice(tx, &other)?
@@ -204,7 +204,7 @@ pub(crate) fn requeue_or_give_up<S: Store>(
         if checkpoints::would_act_twice(tx, &job)? {
             return transitions::interrupt(tx, job, transitions::PARTLY_SAVED, why);
         }
-        if job.in_machine().is_some() && job.max_attempts == 1 {
+        if job.in_container().is_some() && job.max_attempts == 1 {
             return transitions::interrupt(tx, job, ONLY_ONCE, why);
         }
     }

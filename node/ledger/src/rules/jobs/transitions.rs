@@ -65,7 +65,7 @@ pub(crate) fn dequeue<S: Store>(tx: &mut Transaction<S>, job: &mut Job) -> Resul
     turns::leave(tx, job)?;
     owners::dequeued(tx, job, queue_key)?;
     tx.remove(tx.counters.queued(job, queue_key))?;
-    if let Some(run) = job.run.as_mut().and_then(|run| run.machine.as_mut()) {
+    if let Some(run) = job.run.as_mut().and_then(|run| run.container.as_mut()) {
         run.waits = false;
     }
     if job.storage_wait.take().is_some() {
@@ -100,7 +100,7 @@ pub(crate) fn start<S: Store>(
     node: NodeId,
 ) -> Result<u32, StoreError> {
     dequeue(tx, &mut job)?;
-    if job.in_machine().is_none() {
+    if job.in_container().is_none() {
         tx.counters.served(job.priority);
     }
     job.state = JobState::Running;
@@ -111,7 +111,7 @@ pub(crate) fn start<S: Store>(
     tx.counters.turn = node;
     let incarnation = match tx.node_mut(node) {
         Some(record) => {
-            if job.in_machine().is_some() {
+            if job.in_container().is_some() {
                 record.hosting.runs.insert(job.id);
             } else {
                 record.busy += 1;

@@ -1,6 +1,6 @@
 //! Counting of [usage](crate::usage), and its expiry.
 //!
-//! A session has a meter while it has a machine. The meters of a lost node stand still.
+//! A session has a meter while it has a container. The meters of a lost node stand still.
 
 use quorun_model::job::Job;
 use quorun_model::{NodeId, RULES_HEALTH};

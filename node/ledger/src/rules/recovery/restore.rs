@@ -8,7 +8,7 @@ use crate::rules::files;
 use crate::rules::jobs::{attempts, transitions};
 use crate::rules::owners::usage;
 use crate::rules::retention::{expire, purge};
-use crate::rules::sessions::{checkpoints, machines};
+use crate::rules::sessions::{checkpoints, containers};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::{keys, view};
@@ -45,7 +45,7 @@ impl<S: Store> Transaction<S> {
             usage::stop_meters(self, node)?;
             self.forget_node(node)?;
         }
-        machines::park_all(self)?;
+        containers::park_all(self)?;
         for (node, _) in self.view().admissions()? {
             self.remove(keys::admission(node))?;
         }
@@ -64,13 +64,13 @@ impl<S: Store> Transaction<S> {
         if checkpoints::would_act_twice(self, &job)? {
             return transitions::interrupt(self, job, transitions::PARTLY_SAVED, why);
         }
-        if job.in_machine().is_none() {
+        if job.in_container().is_none() {
             job.attempt = job.attempt.saturating_sub(1);
         } else if job.max_attempts > 1 {
             // The number of the next attempt tells its node that there was one before.
             job.deferrals += 1;
         }
-        let is_only_once = job.in_machine().is_some() && job.max_attempts == 1;
+        let is_only_once = job.in_container().is_some() && job.max_attempts == 1;
         attempts::requeue_or_give_up(self, job, is_only_once, why)
     }
 

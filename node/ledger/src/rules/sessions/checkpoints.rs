@@ -1,6 +1,6 @@
-//! The checkpoint of a session, and how its runs and its machine replace it.
+//! The checkpoint of a session, and how its runs and its container replace it.
 //!
-//! Runs end in any order, and each brings the whole state of the machine. The session keeps the
+//! Runs end in any order, and each brings the whole state of the container. The session keeps the
 //! newest. A run whose checkpoint is overtaken gets the newer one, so the runs in the order of
 //! their ends are a history. If a checkpoint cannot be kept, the session is parked, so that its
 //! next run sees what is committed.
@@ -21,7 +21,7 @@ use crate::command::{Rejection, Reply};
 use crate::keys;
 use crate::rules::files::{self, file_shares, identity};
 use crate::rules::owners::usage;
-use crate::session::{InMachine, Session};
+use crate::session::{InContainer, Session};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 
@@ -36,18 +36,18 @@ const GIVEN_UP: &str = "the session was rewound, paused or moved during the run"
 const NOT_STORED: &str = "the files of the session's owner have no room for them";
 const NO_SHARE: &str = "they exceed the end user's share of the owner's storage quota";
 
-/// Returns the session of a run in a machine.
+/// Returns the session of a run in a container.
 pub(crate) fn session_of<S: Store>(
     tx: &Transaction<S>,
     job: &Job,
 ) -> Result<Option<Session>, StoreError> {
     match job.run_id() {
-        Some(run) if job.in_machine().is_some() => tx.view().session(run.session),
+        Some(run) if job.in_container().is_some() => tx.view().session(run.session),
         _ => Ok(None),
     }
 }
 
-/// Gives up the machine of a session. The caller must write the record.
+/// Gives up the container of a session. The caller must write the record.
 pub(crate) fn park<S: Store>(
     tx: &mut Transaction<S>,
     session: &mut Session,
@@ -123,7 +123,7 @@ pub(crate) fn begin<S: Store>(
     tx: &mut Transaction<S>,
     session: &mut Session,
     job: JobId,
-    run: &InMachine,
+    run: &InContainer,
 ) -> Result<(), StoreError> {
     session.used_ms = tx.counters.steady_ms();
     let awaited_until = run
@@ -141,38 +141,38 @@ pub(crate) fn begin<S: Store>(
     Ok(())
 }
 
-/// Returns whether the machine of an epoch is still that of its session.
-fn has_machine<S>(tx: &Transaction<S>, session: &Session, epoch: u64) -> bool {
+/// Returns whether the container of an epoch is still that of its session.
+fn has_container<S>(tx: &Transaction<S>, session: &Session, epoch: u64) -> bool {
     let node = session.live.and_then(|live| tx.nodes.get(&live.node));
-    session.epoch == epoch && node.is_some_and(|node| session.has_machine_on(node))
+    session.epoch == epoch && node.is_some_and(|node| session.has_container_on(node))
 }
 
-/// Takes over what the machine of an epoch has saved, or notes in it why not.
+/// Takes over what the container of an epoch has saved, or notes in it why not.
 fn take_over<S: Store>(
     tx: &mut Transaction<S>,
     session: &mut Session,
     epoch: u64,
     saved: &mut Saved,
 ) -> Result<(), StoreError> {
-    if !has_machine(tx, session, epoch) {
+    if !has_container(tx, session, epoch) {
         saved.failure.get_or_insert_with(|| GIVEN_UP.to_owned());
         return Ok(());
     }
 
     let current = tx.view().checkpoint(session.id)?.unwrap_or_default();
     let new = &saved.checkpoint;
-    let (current_machine, current_number) = current.version;
-    let (new_machine, new_number) = new.version;
-    let is_same_machine = new_machine == current_machine;
+    let (current_container, current_number) = current.version;
+    let (new_container, new_number) = new.version;
+    let is_same_container = new_container == current_container;
 
-    // A later checkpoint has these changes too, and shows that the machine was used again.
-    if saved.failure.is_none() && is_same_machine && new_number < current_number {
+    // A later checkpoint has these changes too, and shows that the container was used again.
+    if saved.failure.is_none() && is_same_container && new_number < current_number {
         saved.checkpoint = current;
         return Ok(());
     }
 
-    // A machine that has crashed can have committed after its successor began.
-    if !is_same_machine && new.base != current.version {
+    // A container that has crashed can have committed after its successor began.
+    if !is_same_container && new.base != current.version {
         saved.failure.get_or_insert_with(|| GIVEN_UP.to_owned());
     } else if !is_stored(tx, session.owner.as_deref(), new)? {
         let has_share = tx.counters.rules >= RULES_ATTEMPTS && session.settings.end_user.is_some();
@@ -180,7 +180,7 @@ fn take_over<S: Store>(
         saved.failure.get_or_insert_with(|| reason.to_owned());
     }
 
-    let is_newer = !is_same_machine || new_number > current_number;
+    let is_newer = !is_same_container || new_number > current_number;
     if saved.failure.is_none() && is_newer {
         session.failed_on.clear();
         if tx.counters.rules >= RULES_RECORDS && new.segments != current.segments {
@@ -195,7 +195,7 @@ fn take_over<S: Store>(
     Ok(())
 }
 
-/// Returns whether a run needs the machine of a session. On a draining node, those that are queued
+/// Returns whether a run needs the container of a session. On a draining node, those that are queued
 /// wait for its parking.
 fn is_in_use<S>(tx: &Transaction<S>, session: &Session) -> bool {
     let node = session.live.and_then(|live| tx.nodes.get(&live.node));
@@ -208,7 +208,7 @@ fn is_in_use<S>(tx: &Transaction<S>, session: &Session) -> bool {
     }
 }
 
-/// Notes the runs that had begun in the session's machine when it made a checkpoint.
+/// Notes the runs that had begun in the session's container when it made a checkpoint.
 fn note_runs_under_way<S: Store>(
     tx: &Transaction<S>,
     session: &mut Session,
@@ -250,7 +250,7 @@ pub(crate) fn would_act_twice<S: Store>(
         tx.put(keys::session(session.id), &session)?;
     }
 
-    let repeats = run.machine.is_some_and(|run| run.repeats);
+    let repeats = run.container.is_some_and(|run| run.repeats);
     #[cfg(feature = "bugs")]
     let repeats = repeats || quorun_model::bugs::Bug::RepeatSavedRun.is_on();
     Ok(!repeats && session.partly_saved.contains(&job.id))
@@ -262,7 +262,7 @@ pub(crate) fn finish<S: Store>(
     job: &Job,
     output: &mut Output,
 ) -> Result<(), StoreError> {
-    let Some(run) = job.in_machine() else {
+    let Some(run) = job.in_container() else {
         return Ok(());
     };
     let reported = output.saved.take();
@@ -284,10 +284,10 @@ pub(crate) fn finish<S: Store>(
         }),
     };
 
-    // The machine of a cancelled run saves its writes with the next checkpoint.
+    // The container of a cancelled run saves its writes with the next checkpoint.
     let will_be_saved = tx.counters.rules >= RULES_RECORDS
         && job.state == JobState::Running
-        && has_machine(tx, &session, run.epoch);
+        && has_container(tx, &session, run.epoch);
     saved.partly = saved.failure.is_some() && (was_saved || will_be_saved);
 
     if saved.failure.is_some() || run.instant {
@@ -327,7 +327,7 @@ pub(crate) fn attempt_failed<S: Store>(
         return Ok(());
     };
     let is_current = job
-        .in_machine()
+        .in_container()
         .is_some_and(|run| run.epoch == session.epoch);
     if !is_current {
         return Ok(());
@@ -338,7 +338,7 @@ pub(crate) fn attempt_failed<S: Store>(
     tx.put(keys::session(session.id), &session)
 }
 
-/// Commits what a machine has saved between runs. A majority must have the files `new`.
+/// Commits what a container has saved between runs. A majority must have the files `new`.
 pub(crate) fn save<S: Store>(
     tx: &mut Transaction<S>,
     id: Uuid,
@@ -352,7 +352,7 @@ pub(crate) fn save<S: Store>(
         return Ok(Reply::Rejected(Rejection::UnknownSession));
     };
 
-    if has_machine(tx, &session, epoch) {
+    if has_container(tx, &session, epoch) {
         let segments = saved
             .checkpoint
             .stored_files()
@@ -379,7 +379,7 @@ pub(crate) fn save<S: Store>(
     }
 
     tx.put(keys::session(id), &session)?;
-    Ok(Reply::session_saved(has_machine(tx, &session, epoch)))
+    Ok(Reply::session_saved(has_container(tx, &session, epoch)))
 }
 
 /// Records the `new` segments of a checkpoint as files of the session's owner, as far as the quota

@@ -213,7 +213,7 @@ fn examine<S: Store>(
 }
 
 fn is_earlier_run(job: &Job) -> bool {
-    job.in_machine().is_some() && job.state == JobState::Finished && !job.is_last_run()
+    job.in_container().is_some() && job.state == JobState::Finished && !job.is_last_run()
 }
 
 /// Notes that a run has lost its checkpoint.

@@ -1,14 +1,14 @@
 //! Records of sessions: creation within the owner's quotas, changes, and removal.
 //!
-//! [`runs`] decides which job may follow in a session, and [`machines`] where it executes.
+//! [`runs`] decides which job may follow in a session, and [`containers`] where it executes.
 //! [`checkpoints`] keeps the state after it, and [`history`] drops earlier states when the quota is
 //! full. [`environments`] are starting points. [`chains`] converts sessions that have no record.
 
 pub(super) mod chains;
 pub(super) mod checkpoints;
+pub(super) mod containers;
 pub(super) mod environments;
 pub(super) mod history;
-pub(super) mod machines;
 pub(super) mod runs;
 
 use quorun_model::RULES_HEALTH;
@@ -18,7 +18,7 @@ use uuid::Uuid;
 use crate::command::{QueueBound, Rejection, Reply, Submission};
 use crate::rules::jobs::{accept, cancel};
 use crate::rules::retention::{expire, purge};
-use crate::session::{InMachine, RunId, Session, SessionSettings};
+use crate::session::{InContainer, RunId, Session, SessionSettings};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::{keys, stored_size, view};
@@ -58,7 +58,7 @@ pub(crate) fn create<S: Store>(
         if let Some(run) = spec
             .session
             .as_ref()
-            .and_then(|session| session.machine.as_ref())
+            .and_then(|session| session.container.as_ref())
             && let Some(mut session) = tx.view().session(recorded.id.session)?
         {
             checkpoints::begin(tx, &mut session, id, run)?;
@@ -103,7 +103,7 @@ pub(crate) fn append<S: Store>(
     tx: &mut Transaction<S>,
     job: &mut Job,
     run: RunId,
-    machine: Option<&InMachine>,
+    container: Option<&InContainer>,
 ) -> Result<(), StoreError> {
     tx.put(keys::run(run), &job.id)?;
     let Some(mut session) = tx.view().session(run.session)? else {
@@ -111,12 +111,12 @@ pub(crate) fn append<S: Store>(
     };
     // The settings may have changed since the run was made.
     job.retention_ms = job.retention_ms.max(session.settings.retention_ms);
-    if let Some(machine) = machine {
+    if let Some(container) = container {
         // The session expires with this run, which may end before those that clients wait for.
         let busy_until = session.awaited_until_ms();
         job.retention_ms +=
             busy_until.map_or(0, |until| until.saturating_sub(tx.counters.steady_ms()));
-        checkpoints::begin(tx, &mut session, job.id, machine)?;
+        checkpoints::begin(tx, &mut session, job.id, container)?;
     }
     session.last_run = run.number;
     session.last_job = job.id;

@@ -15,7 +15,7 @@ use crate::keys;
 use crate::node::Node;
 use crate::rules::retention::expire;
 use crate::rules::{files, sessions};
-use crate::session::{InSession, MAX_ACTIVE, MachineRun, RUNS_PER_SLOT, Run};
+use crate::session::{ContainerRun, InSession, MAX_ACTIVE, RUNS_PER_SLOT, Run};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 
@@ -38,7 +38,7 @@ pub(crate) fn refuses<S: Store>(
     };
 
     let mut previous_id = session.after;
-    if let Some(run) = &session.machine
+    if let Some(run) = &session.container
         && let Some(recorded) = session.recorded
     {
         let record = tx.view().session(session.id)?;
@@ -57,7 +57,7 @@ pub(crate) fn refuses<S: Store>(
         {
             return Ok(Some(Rejection::UnknownFile));
         }
-        // A run in a machine follows whichever run the ledger has accepted last.
+        // A run in a container follows whichever run the ledger has accepted last.
         previous_id = record.map(|record| record.last_job);
     }
 
@@ -92,8 +92,8 @@ pub(crate) fn accepted<S: Store>(
 ) -> Result<(), StoreError> {
     let mut previous_id = session.after;
     let mut recorded = session.recorded;
-    // The ledger numbers the runs in a machine, because several can be submitted at once.
-    if session.machine.is_some()
+    // The ledger numbers the runs in a container, because several can be submitted at once.
+    if session.container.is_some()
         && let Some(recorded) = &mut recorded
         && let Some(record) = tx.view().session(session.id)?
     {
@@ -107,7 +107,7 @@ pub(crate) fn accepted<S: Store>(
         last: true,
         checkpoint_dropped: false,
         recorded,
-        machine: session.machine.as_ref().map(|run| MachineRun {
+        container: session.container.as_ref().map(|run| ContainerRun {
             epoch: 0,
             instant: run.instant,
             repeats: spec.is_some_and(|spec| spec.repeat == Repeat::Always),
@@ -116,7 +116,7 @@ pub(crate) fn accepted<S: Store>(
         provider: spec.map(|spec| spec.provider.language.clone()),
     }));
     match recorded {
-        Some(recorded) => sessions::append(tx, job, recorded.id, session.machine.as_ref())?,
+        Some(recorded) => sessions::append(tx, job, recorded.id, session.container.as_ref())?,
         None => chains::append(tx, job, session)?,
     }
 

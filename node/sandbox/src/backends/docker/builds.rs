@@ -228,7 +228,7 @@ impl Docker {
     }
 
     /// Removes all holds but those for these references. Those of images that the cluster's containers
-    /// use stay, because the ledger names a machine's build only from its first checkpoint on.
+    /// use stay, because the ledger names a container's build only from its first checkpoint on.
     pub(super) async fn release_except(&self, references: &BTreeSet<String>) -> io::Result<()> {
         let wanted = BTreeSet::from_iter(references.iter().map(|one| self.hold_name(one)));
         let builds = self.builds().await?;

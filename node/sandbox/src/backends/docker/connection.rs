@@ -10,7 +10,9 @@ use rustix::io::Errno;
 
 use super::context::{self, Context};
 use super::host::{self, Host};
-use super::{Docker, INFO_TIMEOUT, StoreFolder, causes, default_if_refused, describe, not_reached};
+use super::{
+    Docker, INFO_TIMEOUT, StoreDirectory, causes, default_if_refused, describe, not_reached,
+};
 use crate::options::Labels;
 use crate::types::Location;
 
@@ -23,15 +25,15 @@ const TIMEOUT: u64 = 120;
 /// The context that selects the engine. It is read once, because a node's sandboxes must stay on one
 /// engine whatever context its user selects later.
 static CONTEXT: LazyLock<Result<Option<Context>, String>> =
-    LazyLock::new(|| match config_folder() {
+    LazyLock::new(|| match config_directory() {
         Some(config) if variable("DOCKER_HOST").is_none() => {
             context::find(&config, variable("DOCKER_CONTEXT"))
         }
         _ => Ok(None),
     });
 
-/// Returns the folder with the configuration of the Docker client.
-pub(super) fn config_folder() -> Option<PathBuf> {
+/// Returns the directory with the configuration of the Docker client.
+pub(super) fn config_directory() -> Option<PathBuf> {
     let named = variable("DOCKER_CONFIG").map(PathBuf::from);
     named.or_else(|| Some(std::env::home_dir()?.join(".docker")))
 }
@@ -50,8 +52,9 @@ fn connect_to(Context { host, tls, .. }: &Context) -> Result<bollard::Docker, Do
     match tls {
         _ if !host.starts_with("tcp://") => bollard::Docker::connect_with_host(host),
         None => bollard::Docker::connect_with_http(host, TIMEOUT, version),
-        Some(folder) => {
-            let [key, cert, ca] = ["key.pem", "cert.pem", "ca.pem"].map(|name| folder.join(name));
+        Some(directory) => {
+            let [key, cert, ca] =
+                ["key.pem", "cert.pem", "ca.pem"].map(|name| directory.join(name));
             bollard::Docker::connect_with_ssl(host, &key, &cert, &ca, TIMEOUT, version)
         }
     }
@@ -86,10 +89,10 @@ pub struct ContainerEngine {
     pub title: String,
     /// A node's warnings about the engine, or the reason why it rejects the engine.
     pub support: Result<Vec<&'static str>, String>,
-    /// Memory of the engine's machine, in MiB.
+    /// Memory of the engine's host, in MiB.
     pub memory_mib: Option<u64>,
-    /// Folder of the images and containers, if the engine is on this machine.
-    pub folder: Option<StoreFolder>,
+    /// Directory of the images and containers, if the engine is on this host.
+    pub directory: Option<StoreDirectory>,
 }
 
 /// Checks the settings that select the engine. It need not be running.
@@ -102,7 +105,7 @@ pub(super) fn check_settings() -> Result<(), String> {
 }
 
 impl ContainerEngine {
-    /// Returns whether the engine is the one at this machine's usual socket.
+    /// Returns whether the engine is the one at this host's usual socket.
     #[must_use]
     pub fn is_at_usual_socket() -> bool {
         socket().is_some_and(|socket| socket == Path::new(SOCKET))
@@ -142,7 +145,7 @@ impl ContainerEngine {
                 title: host::title(&version, &info),
                 support: Host::of(&version, &info).map(|host| host.warnings),
                 memory_mib: info.mem_total.map(|bytes| bytes.unsigned_abs() >> 20),
-                folder: socket().and(StoreFolder::of(&info)),
+                directory: socket().and(StoreDirectory::of(&info)),
             })
         };
         asked
@@ -182,17 +185,17 @@ fn remedy() -> String {
         return "Check DOCKER_HOST, DOCKER_TLS_VERIFY and DOCKER_CERT_PATH.".to_owned();
     };
     let access = |path: &Path| rustix::fs::access(path, Access::WRITE_OK);
-    let folders = variable("XDG_RUNTIME_DIR")
+    let directories = variable("XDG_RUNTIME_DIR")
         .into_iter()
         .chain(["/run".to_owned()]);
-    let other = folders
-        .flat_map(|folder| {
-            ["docker.sock", "podman/podman.sock"].map(|name| Path::new(&folder).join(name))
+    let other = directories
+        .flat_map(|directory| {
+            ["docker.sock", "podman/podman.sock"].map(|name| Path::new(&directory).join(name))
         })
         .find(|path| access(path).is_ok());
     let is_installed = |name: &str| {
         let path = variable("PATH").unwrap_or_default() + ":/usr/sbin";
-        std::env::split_paths(&path).any(|folder| folder.join(name).exists())
+        std::env::split_paths(&path).any(|directory| directory.join(name).exists())
     };
     match (access(&socket), other) {
         (Ok(()), _) => "Its socket exists. Restart the engine, and read its log: journalctl -u docker -u podman",

@@ -11,7 +11,7 @@ use quorun_warden::protocol::network::{NETWORK_OPTION, SOCKET_SETTINGS};
 use quorun_warden::protocol::{self};
 
 use super::volume::{Volume, WARDEN_NAME};
-use super::{Docker, LABEL_CLUSTER, LABEL_INCARNATION, LABEL_NODE, WARDEN_FOLDER, describe};
+use super::{Docker, LABEL_CLUSTER, LABEL_INCARNATION, LABEL_NODE, WARDEN_DIRECTORY, describe};
 use crate::directories;
 use crate::types::SandboxKey;
 
@@ -108,7 +108,7 @@ impl Docker {
         };
         ContainerCreateBody {
             image: Some(key.image.clone()),
-            entrypoint: Some(vec![format!("{WARDEN_FOLDER}/{WARDEN_NAME}")]),
+            entrypoint: Some(vec![format!("{WARDEN_DIRECTORY}/{WARDEN_NAME}")]),
             cmd: Some(
                 key.network
                     .then(|| NETWORK_OPTION.to_owned())

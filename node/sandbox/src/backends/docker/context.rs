@@ -10,11 +10,11 @@ pub(super) struct Context {
     pub(super) name: String,
     /// Address in the format of `DOCKER_HOST`.
     pub(super) host: String,
-    /// Folder with `ca.pem`, `cert.pem` and `key.pem`, if the context has certificates.
+    /// Directory with `ca.pem`, `cert.pem` and `key.pem`, if the context has certificates.
     pub(super) tls: Option<PathBuf>,
 }
 
-/// Returns the context `chosen`, or else the current one of the client's folder `config`. Returns
+/// Returns the context `chosen`, or else the current one of the client's directory `config`. Returns
 /// `None` for the default context.
 pub(super) fn find(config: &Path, chosen: Option<String>) -> Result<Option<Context>, String> {
     let json = |path: PathBuf| serde_json::from_slice::<Value>(&std::fs::read(path).ok()?).ok();
@@ -26,16 +26,21 @@ pub(super) fn find(config: &Path, chosen: Option<String>) -> Result<Option<Conte
     let Some(name) = name.filter(|name| !name.is_empty() && name != "default") else {
         return Ok(None);
     };
-    let folders = std::fs::read_dir(config.join("contexts/meta"));
-    let found = folders.into_iter().flatten().flatten().find_map(|folder| {
-        let meta = json(folder.path().join("meta.json")).filter(|meta| meta["Name"] == *name)?;
-        let tls = config.join("contexts/tls").join(folder.file_name());
-        Some(Context {
-            name: name.clone(),
-            host: meta["Endpoints"]["docker"]["Host"].as_str()?.to_owned(),
-            tls: Some(tls.join("docker")).filter(|tls| tls.is_dir()),
-        })
-    });
+    let directories = std::fs::read_dir(config.join("contexts/meta"));
+    let found = directories
+        .into_iter()
+        .flatten()
+        .flatten()
+        .find_map(|directory| {
+            let meta =
+                json(directory.path().join("meta.json")).filter(|meta| meta["Name"] == *name)?;
+            let tls = config.join("contexts/tls").join(directory.file_name());
+            Some(Context {
+                name: name.clone(),
+                host: meta["Endpoints"]["docker"]["Host"].as_str()?.to_owned(),
+                tls: Some(tls.join("docker")).filter(|tls| tls.is_dir()),
+            })
+        });
     let config = config.display();
     found
         .map(Some)
@@ -48,8 +53,8 @@ mod tests {
 
     #[test]
     fn chosen_context_precedes_the_current_one() {
-        let folder = tempfile::tempdir().unwrap();
-        let config = folder.path();
+        let directory = tempfile::tempdir().unwrap();
+        let config = directory.path();
         let write = |path: &str, text: &str| {
             let path = config.join(path);
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();

@@ -22,7 +22,7 @@ const HELPER_TIMEOUT: Duration = Duration::from_secs(30);
 /// User name with which a helper says that its secret is an identity token.
 const TOKEN_USER: &str = "<token>";
 
-/// Returns the credentials for the registry of an image, if the folder `config` has any.
+/// Returns the credentials for the registry of an image, if the directory `config` has any.
 pub(super) async fn find(config: &Path, image: &str) -> Result<Option<DockerCredentials>, String> {
     let file = config.join("config.json");
     let unreadable = |why: String| format!("{} cannot be read: {why}", file.display());
@@ -143,15 +143,15 @@ mod tests {
 
     #[tokio::test]
     async fn credentials_go_only_to_their_registry() {
-        let folder = tempfile::tempdir().unwrap();
-        assert_eq!(find(folder.path(), "a").await, Ok(None));
+        let directory = tempfile::tempdir().unwrap();
+        assert_eq!(find(directory.path(), "a").await, Ok(None));
         let auths = json!({
             DEFAULT_SERVER: { "auth": STANDARD.encode("default:a:b") },
             "https://one.example/v2/": { "username": "one", "password": "a:b" },
             "one.example:5000": { "auth": STANDARD.encode("port:a:b") },
         });
         let settings = json!({ "auths": auths }).to_string();
-        std::fs::write(folder.path().join("config.json"), settings).unwrap();
+        std::fs::write(directory.path().join("config.json"), settings).unwrap();
         for (image, user) in [
             ("python:3.13", Some("default")),
             ("team/image", Some("default")),
@@ -163,7 +163,7 @@ mod tests {
             ("localhost/image", None),
             ("Host/image", None),
         ] {
-            let found = find(folder.path(), image)
+            let found = find(directory.path(), image)
                 .await
                 .unwrap()
                 .unwrap_or_default();

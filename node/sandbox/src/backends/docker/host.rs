@@ -1,4 +1,4 @@
-//! Checks whether the engine and its machine can enforce the limits of sandboxes.
+//! Checks whether the engine and its host can enforce the limits of sandboxes.
 //!
 //! If the kernel lacks a controller, an engine creates containers without that limit and only
 //! returns a warning. The engine is therefore checked before the first container is created, and
@@ -24,8 +24,8 @@ impl Host {
     /// safely.
     pub(super) fn of(version: &SystemVersion, info: &SystemInfo) -> Result<Self, String> {
         check_version(version)?;
-        let folder = info.docker_root_dir.as_deref().unwrap_or_default();
-        if folder.starts_with("/var/snap/") {
+        let directory = info.docker_root_dir.as_deref().unwrap_or_default();
+        if directory.starts_with("/var/snap/") {
             return Err(
                 "Docker from the snap is not supported: its confinement keeps sandboxes from starting. Remove it with \
                  `sudo snap remove docker`, which deletes its containers and images, and run `quorun up --install-engine`"
@@ -65,7 +65,7 @@ impl Host {
         }
         if lacks(info.swap_limit) {
             host.warnings.push(
-                "the container engine cannot limit swap: jobs beyond their memory limit may go on in the machine's swap \
+                "the container engine cannot limit swap: jobs beyond their memory limit may go on in the host's swap \
                  space; add swapaccount=1 to the kernel's command line, or switch swap off",
             );
         }
@@ -163,9 +163,9 @@ mod tests {
 
     #[test]
     fn docker_from_the_snap_is_refused() {
-        let of = |folder: &str| {
+        let of = |directory: &str| {
             let info = SystemInfo {
-                docker_root_dir: Some(folder.to_owned()),
+                docker_root_dir: Some(directory.to_owned()),
                 ..SystemInfo::default()
             };
             Host::of(&SystemVersion::default(), &info)

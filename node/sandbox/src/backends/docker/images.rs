@@ -12,7 +12,7 @@ use bollard::query_parameters::{
 use futures::StreamExt;
 
 use super::builds::build_of;
-use super::connection::config_folder;
+use super::connection::config_directory;
 use super::{Docker, credentials, default_if_refused, describe};
 use crate::image_store::NotShown;
 use crate::own_images;
@@ -209,7 +209,7 @@ impl Docker {
 
 /// Returns the operator's credentials for the registry of an image.
 async fn login_for(image: &str) -> Result<Option<DockerCredentials>, String> {
-    match config_folder() {
+    match config_directory() {
         Some(config) => credentials::find(&config, image).await,
         None => Ok(None),
     }

@@ -14,7 +14,7 @@ use crate::backend::{Backend, Declaration, Driver, Limiter, StartError, Tools, V
 use crate::image_store::{Build, ImageStore, NotShown, Parts, Progress};
 use crate::options::Options;
 use crate::types::{
-    CreateError, Location, MachineKey, MachineSize, Presence, SandboxHandle, SandboxKey,
+    ContainerKey, ContainerSize, CreateError, Location, Presence, SandboxHandle, SandboxKey,
 };
 
 const CONTAINERS: Variant = Variant {
@@ -65,7 +65,7 @@ impl Backend for Docker {
     async fn create(
         &self,
         key: &SandboxKey,
-        session: Option<MachineKey>,
+        session: Option<ContainerKey>,
     ) -> Result<SandboxHandle, CreateError> {
         Self::create(self, key, session).await
     }
@@ -90,7 +90,7 @@ impl Backend for Docker {
         self.creations.times()
     }
 
-    async fn resize(&self, id: &str, size: MachineSize) -> Result<(), String> {
+    async fn resize(&self, id: &str, size: ContainerSize) -> Result<(), String> {
         Self::resize(self, id, size).await
     }
 

@@ -8,14 +8,14 @@ mod connection;
 mod container;
 mod context;
 mod credentials;
-mod folder;
+mod directory;
 mod gvisor;
 mod host;
 mod images;
 mod interface;
 mod layers;
-mod machine;
 mod removal;
+mod session;
 mod sizes;
 mod socket;
 mod volume;
@@ -44,15 +44,15 @@ use tokio_util::io::StreamReader;
 use self::builds::ContentIds;
 pub use self::connection::ContainerEngine;
 use self::connection::connect;
-pub use self::folder::StoreFolder;
+pub use self::directory::StoreDirectory;
 use self::host::Host;
 pub(super) use self::interface::DRIVER;
-use self::socket::{SharedFolder, WardenSocket};
+use self::socket::{SharedDirectory, WardenSocket};
 use self::volume::Volume;
 use self::weight::WeightScale;
 use crate::options::{Labels, Options};
 use crate::own_images::is_layer;
-use crate::types::{CreateError, MachineKey, SandboxHandle, SandboxKey};
+use crate::types::{ContainerKey, CreateError, SandboxHandle, SandboxKey};
 use crate::warden_client::Link;
 
 /// Timeout of a ping to the engine.
@@ -69,7 +69,7 @@ const INFO_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Mount point of the warden's volume in a container.
-const WARDEN_FOLDER: &str = "/.quorun";
+const WARDEN_DIRECTORY: &str = "/.quorun";
 
 /// First version of the engine's API that accepts runtimes which it does not list, by the name of
 /// their program.
@@ -97,10 +97,10 @@ pub(crate) struct Docker {
     client: Mutex<Option<bollard::Docker>>,
     /// For each [`Volume`], whether it holds the warden.
     filled: tokio::sync::Mutex<[bool; 2]>,
-    /// Folder for the sockets of the sandboxes, if there is one.
-    shared_folder: tokio::sync::OnceCell<Option<SharedFolder>>,
-    /// Whether the engine can mount that folder, once a sandbox has been created.
-    is_folder_usable: OnceLock<bool>,
+    /// Directory for the sockets of the sandboxes, if there is one.
+    shared_directory: tokio::sync::OnceCell<Option<SharedDirectory>>,
+    /// Whether the engine can mount that directory, once a sandbox has been created.
+    is_directory_usable: OnceLock<bool>,
     data_dir: PathBuf,
     /// Names or ids of unused containers whose removal the engine has not confirmed.
     leftovers: Mutex<BTreeSet<String>>,
@@ -131,8 +131,8 @@ impl Docker {
             weight_scale: Mutex::default(),
             client: Mutex::new(None),
             filled: tokio::sync::Mutex::default(),
-            shared_folder: tokio::sync::OnceCell::new(),
-            is_folder_usable: OnceLock::new(),
+            shared_directory: tokio::sync::OnceCell::new(),
+            is_directory_usable: OnceLock::new(),
             data_dir,
             leftovers: Mutex::default(),
             content_ids: ContentIds::default(),
@@ -258,32 +258,32 @@ impl Docker {
         }
     }
 
-    /// Creates a sandbox, or a machine of some size, and waits until its warden is ready.
+    /// Creates the sandbox of a job or the container of a session, and waits until its warden is ready.
     pub(super) async fn create(
         &self,
         key: &SandboxKey,
-        machine: Option<MachineKey>,
+        session: Option<ContainerKey>,
     ) -> Result<SandboxHandle, CreateError> {
-        let volume = machine.map_or(Volume::Jobs, |_| Volume::Machines);
+        let volume = session.map_or(Volume::Jobs, |_| Volume::Containers);
         let classify = |error| classify(error, &key.image);
         let client = self.client().await.map_err(classify)?;
-        let mut with_socket = machine.is_none() && self.is_folder_usable.get() != Some(&false);
+        let mut with_socket = session.is_none() && self.is_directory_usable.get() != Some(&false);
         let mut tries = 0;
         loop {
             tries += 1;
             self.fill_volume(&client, &key.image, volume)
                 .await
                 .map_err(classify)?;
-            match self.try_create(&client, key, machine, with_socket).await {
+            match self.try_create(&client, key, session, with_socket).await {
                 // The volume was removed, and the engine created an empty one in its place.
                 Err(CreateFailure::NoWarden) if tries == 1 => {
                     self.filled.lock().await[volume as usize] = false;
                 }
-                // The engine may run on another machine, or the node in a container.
+                // The engine may run on another host, or the node in a container.
                 Err(
                     CreateFailure::NoWarden
                     | CreateFailure::Docker(DockerError::DockerResponseServerError { .. }),
-                ) if with_socket && self.is_folder_doubtful() => with_socket = false,
+                ) if with_socket && self.is_directory_doubtful() => with_socket = false,
                 Err(CreateFailure::NoWarden) => {
                     return Err(CreateError::Other(format!(
                         "the volume {} does not hold the warden",
@@ -297,12 +297,12 @@ impl Docker {
                 }
                 Err(CreateFailure::NotReady(reason)) => return Err(CreateError::Other(reason)),
                 Ok(handle) => {
-                    if machine.is_none()
-                        && self.is_folder_usable.set(with_socket).is_ok()
+                    if session.is_none()
+                        && self.is_directory_usable.set(with_socket).is_ok()
                         && !with_socket
                     {
                         tracing::info!(
-                            "the engine cannot mount the data folder, so it relays all messages"
+                            "the engine cannot mount the data directory, so it relays all messages"
                         );
                     }
                     return Ok(handle);
@@ -311,16 +311,17 @@ impl Docker {
         }
     }
 
-    fn is_folder_doubtful(&self) -> bool {
-        let folder = self.shared_folder.get().and_then(Option::as_ref);
-        self.is_folder_usable.get().is_none() && folder.is_some_and(SharedFolder::is_in_data)
+    fn is_directory_doubtful(&self) -> bool {
+        let directory = self.shared_directory.get().and_then(Option::as_ref);
+        self.is_directory_usable.get().is_none()
+            && directory.is_some_and(SharedDirectory::is_in_data)
     }
 
     async fn try_create(
         &self,
         client: &bollard::Docker,
         key: &SandboxKey,
-        machine: Option<MachineKey>,
+        session: Option<ContainerKey>,
         with_socket: bool,
     ) -> Result<SandboxHandle, CreateFailure> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
@@ -328,15 +329,15 @@ impl Docker {
         let name = format!("quorun-sandbox-{sandbox}");
         let options = CreateContainerOptionsBuilder::default().name(&name).build();
         let mut body = self.container(key);
-        if machine.is_none() && is_layer(&key.image) {
+        if session.is_none() && is_layer(&key.image) {
             body.cmd
                 .get_or_insert_default()
                 .push(CONFINED_OPTION.to_owned());
         }
         let scale = *self.weight_scale();
-        let socket = if let Some(machine) = machine {
-            // Root could enter the folder with the sockets of other sandboxes, so it uses the engine's streams.
-            machine::configure(&mut body, machine, scale, self.is_gvisor());
+        let socket = if let Some(session) = session {
+            // Root could enter the directory with the sockets of other sandboxes, so it uses the engine's streams.
+            session::configure(&mut body, session, scale, self.is_gvisor());
             None
         } else if self.is_gvisor() {
             gvisor::reveal_cpus(&mut body);
@@ -396,10 +397,10 @@ impl Docker {
             }
         };
         // In gVisor, the warden does not see the host's control groups.
-        if let (Some(machine), Some(found)) = (machine, ready.cpu_weight)
+        if let (Some(session), Some(found)) = (session, ready.cpu_weight)
             && !ready.gvisor
         {
-            self.correct_weight(&id, machine.size.millicpus, scale, found)
+            self.correct_weight(&id, session.size.millicpus, scale, found)
                 .await;
         }
         Ok(SandboxHandle {
@@ -433,7 +434,7 @@ impl Docker {
             .await
             .map_err(|error| match &error {
                 DockerError::DockerResponseServerError { message, .. }
-                    if message.contains(WARDEN_FOLDER) =>
+                    if message.contains(WARDEN_DIRECTORY) =>
                 {
                     CreateFailure::NoWarden
                 }
@@ -590,8 +591,8 @@ mod tests {
 
     #[tokio::test]
     async fn broken_connection_names_the_engine_once() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("engine.sock");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("engine.sock");
         let listener = tokio::net::UnixListener::bind(&path).unwrap();
         let version = bollard::API_DEFAULT_VERSION;
         let client = bollard::Docker::connect_with_unix(path.to_str().unwrap(), 60, version);

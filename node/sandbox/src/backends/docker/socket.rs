@@ -1,12 +1,12 @@
 //! Sockets through which wardens reach the node directly. Each frame that goes through the engine's
 //! streams costs processor time in the engine and in the container's shim.
 //!
-//! The socket of a sandbox lies in a folder that the node shares with the sandbox, if there is one.
-//! In the sandbox only root can reach that folder, and jobs are never root. The node removes the socket as soon as
+//! The socket of a sandbox lies in a directory that the node shares with the sandbox, if there is one.
+//! In the sandbox only root can reach that directory, and jobs are never root. The node removes the socket as soon as
 //! the warden has connected and has proven itself with a token.
 //!
 //! Whether the warden can reach the socket is not known in advance: the engine may run on another
-//! machine, or the sandbox in a virtual machine. A warden that fails uses the engine's streams.
+//! host, or the sandbox in a virtual machine. A warden that fails uses the engine's streams.
 
 use std::fs::{self, DirBuilder, Permissions};
 use std::io::{self, Read};
@@ -21,13 +21,13 @@ use tokio::io::AsyncReadExt;
 use tokio::net::{UnixListener, UnixStream};
 
 use super::volume::{PRIVATE_MOUNT_POINT, Volume};
-use super::{Docker, WARDEN_FOLDER};
+use super::{Docker, WARDEN_DIRECTORY};
 
 /// Mount point of the shared volume in a node's container.
-const NODE_FOLDER: &str = "/run/quorun";
+const NODE_DIRECTORY: &str = "/run/quorun";
 
 /// Mount point of the same volume in a sandbox.
-const SANDBOX_FOLDER: &str = "/.quorun-node";
+const SANDBOX_DIRECTORY: &str = "/.quorun-node";
 
 /// Length of a token in characters.
 const TOKEN: usize = 32;
@@ -35,26 +35,26 @@ const TOKEN: usize = 32;
 /// Time in which a connection must begin with the token.
 const TOKEN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Folder that the node shares with its sandboxes.
+/// Directory that the node shares with its sandboxes.
 #[derive(Clone, Debug)]
-pub(super) struct SharedFolder {
-    /// Path of the folder for the node.
+pub(super) struct SharedDirectory {
+    /// Path of the directory for the node.
     path: PathBuf,
-    /// Path of the folder in a sandbox.
+    /// Path of the directory in a sandbox.
     sandbox_path: String,
     /// Mount that a sandbox needs for it, in addition to the warden's.
     mount: Option<(MountType, String)>,
 }
 
-impl SharedFolder {
-    /// Returns the volume of a node's container, or a folder in the warden's volume if the node runs
-    /// on the engine's machine and may write there, or else a folder in the node's data.
+impl SharedDirectory {
+    /// Returns the volume of a node's container, or a directory in the warden's volume if the node runs
+    /// on the engine's host and may write there, or else a directory in the node's data.
     pub(super) async fn find(client: &bollard::Docker, data: &Path) -> Option<Self> {
         let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-        if let Some(volume) = volume_at(&mounts, NODE_FOLDER) {
+        if let Some(volume) = volume_at(&mounts, NODE_DIRECTORY) {
             return Some(Self {
-                path: PathBuf::from(NODE_FOLDER),
-                sandbox_path: SANDBOX_FOLDER.to_owned(),
+                path: PathBuf::from(NODE_DIRECTORY),
+                sandbox_path: SANDBOX_DIRECTORY.to_owned(),
                 mount: Some((MountType::VOLUME, volume.to_owned())),
             });
         }
@@ -63,14 +63,14 @@ impl SharedFolder {
         if path.is_dir() {
             return Some(Self {
                 path: path.join("node"),
-                sandbox_path: format!("{WARDEN_FOLDER}/node"),
+                sandbox_path: format!("{WARDEN_DIRECTORY}/node"),
                 mount: None,
             });
         }
         let path = std::path::absolute(data.join("sockets/open")).ok()?;
         Some(Self {
             mount: Some((MountType::BIND, path.to_str()?.to_owned())),
-            sandbox_path: format!("{WARDEN_FOLDER}/{PRIVATE_MOUNT_POINT}"),
+            sandbox_path: format!("{WARDEN_DIRECTORY}/{PRIVATE_MOUNT_POINT}"),
             path,
         })
     }
@@ -80,7 +80,7 @@ impl SharedFolder {
         matches!(self.mount, Some((MountType::BIND, _)))
     }
 
-    /// Tells the operator why the folder has no socket.
+    /// Tells the operator why the directory has no socket.
     fn warn_once(&self, error: &io::Error) {
         static WARNING: Once = Once::new();
         WARNING.call_once(|| {
@@ -112,23 +112,23 @@ pub(super) struct WardenSocket {
 
 impl WardenSocket {
     /// Creates a socket with this name, which must be short: a path of a socket has 107 bytes at most.
-    pub(super) fn bind(folder: &SharedFolder, name: &str) -> io::Result<Self> {
-        let SharedFolder { path, .. } = folder;
+    pub(super) fn bind(directory: &SharedDirectory, name: &str) -> io::Result<Self> {
+        let SharedDirectory { path, .. } = directory;
         DirBuilder::new().recursive(true).mode(0o700).create(path)?;
-        // A warden has no special rights to the files of another user. The parent folders, here and
+        // A warden has no special rights to the files of another user. The parent directories, here and
         // in the sandbox, keep others out then.
-        let (folder_mode, socket_mode) = match folder.is_in_data() {
+        let (directory_mode, socket_mode) = match directory.is_in_data() {
             true => (0o711, 0o666),
             false => (0o700, 0o600),
         };
-        fs::set_permissions(path, Permissions::from_mode(folder_mode))?;
+        fs::set_permissions(path, Permissions::from_mode(directory_mode))?;
         let mut random = [0; TOKEN / 2];
         fs::File::open("/dev/urandom")?.read_exact(&mut random)?;
         let path = path.join(name);
         let socket = Self {
             listener: UnixListener::bind(&path)?,
             path,
-            sandbox_path: format!("{}/{name}", folder.sandbox_path),
+            sandbox_path: format!("{}/{name}", directory.sandbox_path),
             token: format!("{:032x}", u128::from_ne_bytes(random)),
         };
         fs::set_permissions(&socket.path, Permissions::from_mode(socket_mode))?;
@@ -169,7 +169,7 @@ impl Drop for WardenSocket {
 
 impl Docker {
     /// Creates a socket with this name, and adds to the container what its warden needs to connect.
-    /// Returns `None` if the node shares no folder with its sandboxes.
+    /// Returns `None` if the node shares no directory with its sandboxes.
     pub(super) async fn bind_socket(
         &self,
         client: &bollard::Docker,
@@ -177,20 +177,20 @@ impl Docker {
         container: &mut ContainerCreateBody,
     ) -> Option<WardenSocket> {
         let found = self
-            .shared_folder
-            .get_or_init(|| SharedFolder::find(client, &self.data_dir));
-        let folder = found.await.as_ref()?;
-        let socket = WardenSocket::bind(folder, name)
-            .inspect_err(|error| folder.warn_once(error))
+            .shared_directory
+            .get_or_init(|| SharedDirectory::find(client, &self.data_dir));
+        let directory = found.await.as_ref()?;
+        let socket = WardenSocket::bind(directory, name)
+            .inspect_err(|error| directory.warn_once(error))
             .ok()?;
         container
             .env
             .get_or_insert_default()
             .push(socket.variable());
-        if let Some((kind, source)) = &folder.mount {
+        if let Some((kind, source)) = &directory.mount {
             let host = container.host_config.get_or_insert_default();
             host.mounts.get_or_insert_default().push(Mount {
-                target: Some(folder.sandbox_path.clone()),
+                target: Some(directory.sandbox_path.clone()),
                 source: Some(source.clone()),
                 typ: Some(*kind),
                 read_only: Some(true),
@@ -224,9 +224,9 @@ mod tests {
 
     #[tokio::test]
     async fn only_connection_with_token_is_accepted() {
-        let folder = tempfile::tempdir().unwrap();
-        let shared = SharedFolder {
-            path: folder.path().join("node"),
+        let directory = tempfile::tempdir().unwrap();
+        let shared = SharedDirectory {
+            path: directory.path().join("node"),
             sandbox_path: "/shared".into(),
             mount: None,
         };

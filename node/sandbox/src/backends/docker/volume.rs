@@ -13,7 +13,7 @@ use bytes::Bytes;
 use futures::TryStreamExt;
 
 use super::removal::remove_container;
-use super::{Docker, WARDEN_FOLDER};
+use super::{Docker, WARDEN_DIRECTORY};
 use crate::{kernel, warden};
 
 /// Time that another node has to fill the volume before its helper container is considered
@@ -24,8 +24,8 @@ const HELPER_PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) const WARDEN_NAME: &str = "quorun-warden";
 
-/// Folder in the volume that only root can enter, and a mount point in it.
-const PRIVATE_FOLDER: &str = "private";
+/// Directory in the volume that only root can enter, and a mount point in it.
+const PRIVATE_DIRECTORY: &str = "private";
 pub(super) const PRIVATE_MOUNT_POINT: &str = "private/node";
 
 impl Docker {
@@ -60,7 +60,7 @@ impl Docker {
         let result = async {
             if !holds_warden(client, &helper).await {
                 let options = UploadToContainerOptionsBuilder::default()
-                    .path(WARDEN_FOLDER)
+                    .path(WARDEN_DIRECTORY)
                     .build();
                 let body = bollard::body_full(warden_archive(volume)?);
                 client
@@ -79,7 +79,7 @@ impl Docker {
     fn describe_helper(&self, image: &str, volume: Volume) -> ContainerCreateBody {
         ContainerCreateBody {
             image: Some(image.to_owned()),
-            entrypoint: Some(vec![format!("{WARDEN_FOLDER}/{WARDEN_NAME}")]),
+            entrypoint: Some(vec![format!("{WARDEN_DIRECTORY}/{WARDEN_NAME}")]),
             network_disabled: Some(true),
             labels: Some(self.container_labels()),
             host_config: Some(HostConfig {
@@ -130,12 +130,12 @@ pub(super) enum Volume {
     /// That of jobs, which can also hold their sockets.
     Jobs,
     /// That of sessions, which also has the kernel.
-    Machines,
+    Containers,
 }
 
 impl Volume {
     pub(super) fn name(self) -> String {
-        let ending = if self == Self::Machines {
+        let ending = if self == Self::Containers {
             "-sessions"
         } else {
             ""
@@ -145,7 +145,7 @@ impl Volume {
 
     pub(super) fn mount(self, read_only: bool) -> Mount {
         Mount {
-            target: Some(WARDEN_FOLDER.into()),
+            target: Some(WARDEN_DIRECTORY.into()),
             source: Some(self.name()),
             typ: Some(MountType::VOLUME),
             read_only: Some(read_only),
@@ -162,16 +162,16 @@ impl Volume {
 fn warden_archive(volume: Volume) -> io::Result<Bytes> {
     let mut archive = tar::Builder::new(Vec::new());
     if volume == Volume::Jobs {
-        for folder in [PRIVATE_FOLDER, PRIVATE_MOUNT_POINT] {
+        for directory in [PRIVATE_DIRECTORY, PRIVATE_MOUNT_POINT] {
             let mut header = tar::Header::new_gnu();
             header.set_size(0);
             header.set_mode(0o700);
             header.set_entry_type(tar::EntryType::Directory);
-            archive.append_data(&mut header, folder, io::empty())?;
+            archive.append_data(&mut header, directory, io::empty())?;
         }
     }
     // The warden comes last, so a volume that has it is complete.
-    let kernel = kernel::beside_warden().filter(|_| volume == Volume::Machines);
+    let kernel = kernel::beside_warden().filter(|_| volume == Volume::Containers);
     for (name, content) in kernel.chain([(WARDEN_NAME.to_owned(), *warden::PROGRAM)]) {
         let mut header = tar::Header::new_gnu();
         header.set_size(content.len() as u64);
@@ -185,7 +185,7 @@ fn warden_archive(volume: Volume) -> io::Result<Bytes> {
 /// Returns whether the volume holds exactly this node's version of the warden. The file is compared
 /// in full, because a partly written one would break every sandbox.
 async fn holds_warden(client: &bollard::Docker, helper: &str) -> bool {
-    let path = format!("{WARDEN_FOLDER}/{WARDEN_NAME}");
+    let path = format!("{WARDEN_DIRECTORY}/{WARDEN_NAME}");
     let options = DownloadFromContainerOptionsBuilder::default()
         .path(&path)
         .build();

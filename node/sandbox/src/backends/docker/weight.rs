@@ -1,8 +1,8 @@
-//! CPU weights of machines: that of an ordinary container for each processor.
+//! CPU weights of sessions: that of an ordinary container for each processor.
 //!
 //! An engine takes only the shares of cgroup version 1. For version 2, its runtime converts them by
 //! one of two formulas, and does not say by which. So the warden reports the weight that it finds.
-//! If that is wrong, the node corrects it, and remembers the formula for later machines.
+//! If that is wrong, the node corrects it, and remembers the formula for later containers.
 
 use std::sync::{MutexGuard, PoisonError};
 
@@ -47,7 +47,7 @@ impl WeightScale {
         }
     }
 
-    /// Returns the least shares that give a machine its weight.
+    /// Returns the least shares that give a container its weight.
     pub(super) fn shares(self, millicpus: u32) -> u32 {
         let usual = match self {
             Self::Unconverted => USUAL_SHARES,
@@ -67,7 +67,7 @@ impl WeightScale {
         candidates.start
     }
 
-    /// Returns the runtime's scale if the weight of a machine that was created with this one shows
+    /// Returns the runtime's scale if the weight of a container that was created with this one shows
     /// that it is another.
     fn corrected(self, millicpus: u32, found: u64) -> Option<Self> {
         let shares = self.shares(millicpus);
@@ -85,7 +85,7 @@ impl Docker {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Corrects the weight of a new machine, if its runtime has another scale than was `assumed`.
+    /// Corrects the weight of a new container, if its runtime has another scale than was `assumed`.
     pub(super) async fn correct_weight(
         &self,
         id: &str,

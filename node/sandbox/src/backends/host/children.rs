@@ -1,4 +1,4 @@
-//! Wardens that run as child processes of the node, each in a folder of its own.
+//! Wardens that run as child processes of the node, each in a directory of its own.
 
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io;
@@ -18,14 +18,14 @@ use crate::warden_client::Link;
 /// Timeout for the start and for the end of a warden.
 const WARDEN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Maximum number of retries to remove a folder that is still in use.
+/// Maximum number of retries to remove a directory that is still in use.
 const BUSY_TRIES: u32 = 50;
 const BUSY_PAUSE: Duration = Duration::from_millis(10);
 
 /// The wardens of a node.
 #[derive(Debug)]
 pub(crate) struct Children {
-    folder: PathBuf,
+    directory: PathBuf,
     /// True if each warden must report that a supervisor confines it.
     are_confined: bool,
     /// Stands for the ID of an image until the node restarts. The host's own tools have no ID, and may
@@ -35,10 +35,10 @@ pub(crate) struct Children {
 }
 
 impl Children {
-    pub(crate) fn new(folder: PathBuf, are_confined: bool) -> Self {
+    pub(crate) fn new(directory: PathBuf, are_confined: bool) -> Self {
         let tag = RandomState::new().build_hasher().finish();
         Self {
-            folder,
+            directory,
             are_confined,
             image_id: format!("process-{tag:016x}"),
             next: AtomicU64::new(1),
@@ -53,30 +53,31 @@ impl Children {
         })
     }
 
-    /// Starts a warden with the command that `prepare` returns for its folder.
+    /// Starts a warden with the command that `prepare` returns for its directory.
     pub(crate) async fn create(
         &self,
         prepare: impl FnOnce(&Path) -> Result<Command, String>,
     ) -> Result<SandboxHandle, CreateError> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
-        let folder = self.folder.join(number.to_string());
-        let failed = |reason: String| CreateError::Other(format!("{}: {reason}", folder.display()));
+        let directory = self.directory.join(number.to_string());
+        let failed =
+            |reason: String| CreateError::Other(format!("{}: {reason}", directory.display()));
 
-        let command = prepare(&folder).map_err(failed)?;
-        let started = self.start(command, &folder, number).await;
+        let command = prepare(&directory).map_err(failed)?;
+        let started = self.start(command, &directory, number).await;
         started.map_err(|error| failed(error.to_string()))
     }
 
     async fn start(
         &self,
         mut command: Command,
-        folder: &Path,
+        directory: &Path,
         number: u64,
     ) -> io::Result<SandboxHandle> {
-        tokio::fs::create_dir_all(folder.join("box")).await?;
-        tokio::fs::create_dir_all(folder.join("tmp")).await?;
+        tokio::fs::create_dir_all(directory.join("box")).await?;
+        tokio::fs::create_dir_all(directory.join("tmp")).await?;
         command
-            .current_dir(folder)
+            .current_dir(directory)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -122,26 +123,26 @@ impl Children {
             tracing::warn!(sandbox = id, "the warden does not end by itself");
             let _ = child.kill().await;
         }
-        self.remove_folder(&self.folder.join(&id)).await;
+        self.remove_directory(&self.directory.join(&id)).await;
     }
 
     pub(crate) async fn remove_all(&self) {
-        self.remove_folder(&self.folder).await;
+        self.remove_directory(&self.directory).await;
     }
 
-    async fn remove_folder(&self, folder: &Path) {
-        let path = folder.to_owned();
+    async fn remove_directory(&self, directory: &Path) {
+        let path = directory.to_owned();
         if let Ok(Err(error)) = tokio::task::spawn_blocking(move || remove_tree(&path)).await {
-            tracing::warn!("removing {}: {error}", folder.display());
+            tracing::warn!("removing {}: {error}", directory.display());
         }
     }
 }
 
-/// Removes a folder, in which programs can create files until their warden has killed them.
-pub(crate) fn remove_tree(folder: &Path) -> io::Result<()> {
+/// Removes a directory, in which programs can create files until their warden has killed them.
+pub(crate) fn remove_tree(directory: &Path) -> io::Result<()> {
     let mut tries = 0;
     loop {
-        match trees::remove(folder) {
+        match trees::remove(directory) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             Err(error)
                 if error.kind() == io::ErrorKind::DirectoryNotEmpty && tries < BUSY_TRIES =>

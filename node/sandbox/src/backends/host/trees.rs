@@ -1,11 +1,11 @@
-//! Changes to whole trees of folders.
+//! Changes to whole trees of directories.
 
 use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-/// Removes a tree, even if programs have closed folders in it to their owner.
+/// Removes a tree, even if programs have closed directories in it to their owner.
 pub(crate) fn remove(top: &Path) -> io::Result<()> {
     match fs::remove_dir_all(top) {
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
@@ -21,14 +21,18 @@ pub(crate) fn open_to_all(top: &Path) -> io::Result<()> {
     add_rights(top, 0o555, 0o444)
 }
 
-fn add_rights(top: &Path, of_folders: u32, of_files: u32) -> io::Result<()> {
+fn add_rights(top: &Path, of_directories: u32, of_files: u32) -> io::Result<()> {
     let mut waiting = vec![top.to_owned()];
     while let Some(path) = waiting.pop() {
         let Ok(found) = path.symlink_metadata() else {
             continue;
         };
         let mode = found.permissions().mode();
-        let added = if found.is_dir() { of_folders } else { of_files };
+        let added = if found.is_dir() {
+            of_directories
+        } else {
+            of_files
+        };
         if !found.is_symlink() && mode & added != added {
             fs::set_permissions(&path, Permissions::from_mode(mode | added))?;
         }

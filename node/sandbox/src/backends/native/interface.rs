@@ -14,7 +14,7 @@ use crate::backend::{
 use crate::backends::host::{self, inherited};
 use crate::options::Options;
 use crate::own_images;
-use crate::types::{CreateError, MachineKey, Presence, SandboxHandle, SandboxKey};
+use crate::types::{ContainerKey, CreateError, Presence, SandboxHandle, SandboxKey};
 
 const WITH_NAMESPACES: Variant = Variant {
     setting: "--native-isolation namespaces",
@@ -35,7 +35,7 @@ const WEAKNESSES: [(&str, &str); 2] = [
     ),
     (
         "memory is measured, not capped: a program can exceed it briefly, and a hostile one can hide some",
-        "Give the node a limit of its own (systemd, Slurm, a pod), and TMPDIR another file system than the data folder.",
+        "Give the node a limit of its own (systemd, Slurm, a pod), and TMPDIR another file system than the data directory.",
     ),
 ];
 
@@ -154,7 +154,7 @@ impl Backend for Native {
         match host::commands(language).find(|command| !self.toolchains.has_command(command)) {
             None => self.children.present(),
             Some(command) => Presence::Missing(format!(
-                "{command} is not among this machine's toolchains; put it on the node's PATH, and if that is not enough, name its directory with --native-read"
+                "{command} is not among this host's toolchains; put it on the node's PATH, and if that is not enough, name its directory with --native-read"
             )),
         }
     }
@@ -162,16 +162,16 @@ impl Backend for Native {
     async fn create(
         &self,
         key: &SandboxKey,
-        session: Option<MachineKey>,
+        session: Option<ContainerKey>,
     ) -> Result<SandboxHandle, CreateError> {
-        let prepare = |folder: &Path| {
-            self.repair_folder()?;
+        let prepare = |directory: &Path| {
+            self.repair_directory()?;
             let role = match session {
                 Some(_) => FOR_SESSION,
                 None if key.network => return Err("the native executor has no network".to_owned()),
                 None => FOR_JOBS,
             };
-            Ok(self.command(role, folder).into())
+            Ok(self.command(role, directory).into())
         };
         self.children.create(prepare).await
     }
@@ -186,15 +186,15 @@ impl Backend for Native {
     }
 
     async fn check(&self) -> Result<(), String> {
-        self.repair_folder()
+        self.repair_directory()
     }
 
     async fn prepare_tools(&self, language: &Language) -> Result<(), String> {
         let Some(family) = Family::of(language) else {
             return Ok(());
         };
-        // The node runs scripts from its folder, which must still be its own.
-        self.repair_folder()?;
+        // The node runs scripts from its directory, which must still be its own.
+        self.repair_directory()?;
         if let Some(supplies) = &self.supplies {
             supplies.fill_caches(family).await;
         }
@@ -202,7 +202,7 @@ impl Backend for Native {
     }
 
     fn check_room(&self) -> Result<(), String> {
-        self.repair_folder()
+        self.repair_directory()
     }
 
     fn losses(&self) -> u64 {

@@ -1,7 +1,7 @@
 //! Native sandboxes: wardens that run as child processes under a supervisor, which confines their
 //! programs. `sandbox/warden/src/supervisor` explains the guards.
 
-mod folder;
+mod directory;
 mod interface;
 mod supplies;
 mod toolchains;
@@ -13,11 +13,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use quorun_warden::protocol::native::{
-    FOR_JOBS, FOR_SESSION, Isolation, PROVE, WARDEN_FOLDER, check_folder,
+    FOR_JOBS, FOR_SESSION, Isolation, PROVE, WARDEN_DIRECTORY, check_directory,
 };
 use rustix::event::{PollFd, PollFlags, Timespec};
 
-use self::folder::OwnFolder;
+use self::directory::OwnDirectory;
 pub(super) use self::interface::DRIVER;
 use self::supplies::Supplies;
 use self::toolchains::Toolchains;
@@ -26,11 +26,11 @@ use super::host::trees;
 use crate::options::Options;
 use crate::warden;
 
-/// Folder in which the standard image has the hooks of its interpreters.
+/// Directory in which the standard image has the hooks of its interpreters.
 const HOOKS: &str = "/usr/local/lib/quorun/zygote";
 /// Variable with which tests use an older version of Landlock than the kernel's, or with 0 none.
 const LANDLOCK_VARIABLE: &str = "QUORUN_TEST_LANDLOCK";
-/// Name of the folder of the [`Supplies`], beside the warden.
+/// Name of the directory of the [`Supplies`], beside the warden.
 const SUPPLIES: &str = "own";
 const PROOF_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -50,12 +50,12 @@ fn has_hooks() -> bool {
     Path::new(HOOKS).is_dir()
 }
 
-/// The toolchains and the folder of a node whose guards are proven.
+/// The toolchains and the directory of a node whose guards are proven.
 #[derive(Debug)]
 struct Native {
     toolchains: Toolchains,
     isolation: Isolation,
-    /// Path of the node's folder.
+    /// Path of the node's directory.
     path: PathBuf,
     program: PathBuf,
     /// `None` in the standard image, which has these things itself.
@@ -66,8 +66,8 @@ struct Native {
 
 #[derive(Debug)]
 struct State {
-    folder: OwnFolder,
-    /// Number of times that the folder was found damaged.
+    directory: OwnDirectory,
+    /// Number of times that the directory was found damaged.
     repairs: u64,
     is_closed: bool,
 }
@@ -76,29 +76,29 @@ impl Native {
     fn new(options: &Options) -> Result<(Self, Proof), String> {
         let parent = std::env::temp_dir();
         let unusable = |error| unusable(&error);
-        let folder = OwnFolder::create(&parent).map_err(unusable)?;
-        let program = warden::install(&folder.path.join("warden")).map_err(unusable)?;
+        let directory = OwnDirectory::create(&parent).map_err(unusable)?;
+        let program = warden::install(&directory.path.join("warden")).map_err(unusable)?;
         let toolchains = Toolchains::find(options)?;
         let mut supplies = None;
         if !has_hooks() {
             let own = supplies.insert(Supplies::new(
-                folder.path.join("warden").join(SUPPLIES),
+                directory.path.join("warden").join(SUPPLIES),
                 &toolchains,
             ));
             own.install().map_err(unusable)?;
         }
         // The programs of a node that is root have another user.
-        trees::open_to_all(&folder.path.join("warden")).map_err(unusable)?;
+        trees::open_to_all(&directory.path.join("warden")).map_err(unusable)?;
         let mut native = Self {
             toolchains,
             isolation: options.native_isolation.unwrap_or(Isolation::Namespaces),
-            path: folder.path.clone(),
+            path: directory.path.clone(),
             program,
             supplies,
-            // Not in the data folder: build tools look for their settings in all folders above their own.
-            children: Children::new(folder.path.join("s"), true),
+            // Not in the data directory: build tools look for their settings in all directories above their own.
+            children: Children::new(directory.path.join("s"), true),
             state: Mutex::new(State {
-                folder,
+                directory,
                 repairs: 0,
                 is_closed: false,
             }),
@@ -132,8 +132,8 @@ impl Native {
 
     /// Runs a supervisor to its end, and returns what it has printed.
     fn try_role(&self, role: &str) -> io::Result<Vec<u8>> {
-        let folder = self.path.join(format!("{}{role}", self.isolation.name()));
-        let mut command = self.command(role, &folder);
+        let directory = self.path.join(format!("{}{role}", self.isolation.name()));
+        let mut command = self.command(role, &directory);
         command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -143,12 +143,12 @@ impl Native {
     }
 
     /// Returns the command of a supervisor.
-    fn command(&self, role: &str, folder: &Path) -> Command {
+    fn command(&self, role: &str, directory: &Path) -> Command {
         let newest = std::env::var(LANDLOCK_VARIABLE).unwrap_or_else(|_| i32::MAX.to_string());
         let mut command = Command::new(&self.program);
         command
             .arg(role)
-            .arg(folder)
+            .arg(directory)
             .arg(self.isolation.name())
             .arg(newest)
             .args(&self.toolchains.readable)
@@ -157,7 +157,7 @@ impl Native {
             .envs(self.toolchains.variables.iter().cloned());
         if let Some(supplies) = &self.supplies {
             let seen_at = match self.isolation {
-                Isolation::Namespaces => PathBuf::from(WARDEN_FOLDER),
+                Isolation::Namespaces => PathBuf::from(WARDEN_DIRECTORY),
                 Isolation::Landlock => self.path.join("warden"),
             };
             command.envs(supplies.variables(&seen_at.join(SUPPLIES), role == FOR_JOBS));
@@ -165,38 +165,38 @@ impl Native {
         command
     }
 
-    /// Checks that the node's folder has room, and makes it again if it was removed.
-    fn repair_folder(&self) -> Result<(), String> {
+    /// Checks that the node's directory has room, and makes it again if it was removed.
+    fn repair_directory(&self) -> Result<(), String> {
         let mut state = self.state();
         if state.is_closed {
             return Err("the node is shutting down".to_owned());
         }
-        let has_folder = state.folder.is_intact();
-        let is_complete = has_folder
+        let has_directory = state.directory.is_intact();
+        let is_complete = has_directory
             && warden::is_installed(&self.program)
             && self.supplies.as_ref().is_none_or(Supplies::is_installed);
         if is_complete {
-            return check_folder(&self.path);
+            return check_directory(&self.path);
         }
 
         state.repairs += 1;
         let failed = |error: io::Error| {
             let path = self.path.display();
             format!(
-                "the node's folder in TMPDIR is gone, and cannot be made again: {path}: {error}"
+                "the node's directory in TMPDIR is gone, and cannot be made again: {path}: {error}"
             )
         };
-        if !has_folder {
-            state.folder.restore().map_err(failed)?;
+        if !has_directory {
+            state.directory.restore().map_err(failed)?;
         }
-        check_folder(&self.path)?;
+        check_directory(&self.path)?;
         warden::install(&self.path.join("warden")).map_err(failed)?;
         if let Some(supplies) = &self.supplies {
             supplies.install().map_err(failed)?;
             supplies.refill_caches();
         }
         trees::open_to_all(&self.path.join("warden")).map_err(failed)?;
-        tracing::warn!(folder = %self.path.display(), "the node's folder in TMPDIR was removed, and is made again");
+        tracing::warn!(directory = %self.path.display(), "the node's directory in TMPDIR was removed, and is made again");
         Ok(())
     }
 
@@ -204,11 +204,11 @@ impl Native {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Removes the node's folder. No sandbox can be made afterwards.
+    /// Removes the node's directory. No sandbox can be made afterwards.
     fn close(&self) {
         let mut state = self.state();
         state.is_closed = true;
-        state.folder.remove();
+        state.directory.remove();
     }
 }
 

@@ -1,8 +1,8 @@
-//! Additions of the standard image to its toolchains, for a machine without that image.
+//! Additions of the standard image to its toolchains, for a host without that image.
 //!
 //! The files of `sandbox/native` lie beside the warden, where programs can read them. Variables
-//! lead the machine's tools there. So do the caches, which the node fills outside of any sandbox:
-//! only the machine's own tools run for that, and no program can write to them.
+//! lead the host's tools there. So do the caches, which the node fills outside of any sandbox:
+//! only the host's own tools run for that, and no program can write to them.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -52,21 +52,21 @@ const FILES: [(&str, &str, &str); 20] = [
     ("python3", "python/quorun_forks/protocol.py", source!("native/python/quorun_forks/protocol.py")),
 ];
 
-/// The line in which the image's wrapper of TypeScript finds the compiler, and that for this folder.
+/// The line in which the image's wrapper of TypeScript finds the compiler, and that for this directory.
 const COMPILER_OF_IMAGE: &str = "compiler=/usr/local/lib/quorun/typescript/tsc\n";
 const OWN_COMPILER: &str = "compiler=${0%/bin/*}/typescript/tsc\n";
 
 /// Time limit for filling a cache. Jobs of its language wait meanwhile.
 const FILL_TIMEOUT: Duration = Duration::from_mins(4);
 
-/// The folder with these files. Cheap to clone.
+/// The directory with these files. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(super) struct Supplies(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    folder: PathBuf,
-    /// Those commands of [`FILES`] that the machine has, with their paths.
+    directory: PathBuf,
+    /// Those commands of [`FILES`] that the host has, with their paths.
     commands: BTreeMap<&'static str, PathBuf>,
     /// The `PATH` and the other variables of the toolchains.
     path: OsString,
@@ -78,11 +78,11 @@ struct Inner {
 }
 
 impl Supplies {
-    pub(super) fn new(folder: PathBuf, toolchains: &Toolchains) -> Self {
+    pub(super) fn new(directory: PathBuf, toolchains: &Toolchains) -> Self {
         let commands = FILES.iter().map(|(command, ..)| *command);
         let commands = commands.filter_map(|name| Some((name, toolchains.find_command(name)?)));
         Self(Arc::new(Inner {
-            folder,
+            directory,
             commands: commands.collect(),
             path: toolchains.path.clone(),
             variables: toolchains.variables.clone(),
@@ -94,13 +94,13 @@ impl Supplies {
 
     fn files(&self) -> impl Iterator<Item = (PathBuf, &'static str)> {
         let files = FILES.iter().filter(|(command, ..)| self.has(command));
-        files.map(|(_, path, content)| (self.0.folder.join(path), *content))
+        files.map(|(_, path, content)| (self.0.directory.join(path), *content))
     }
 
-    /// Returns the links by which the wrappers start the machine's commands, with their targets.
+    /// Returns the links by which the wrappers start the host's commands, with their targets.
     fn links(&self) -> impl Iterator<Item = (PathBuf, &PathBuf)> {
         let commands = self.0.commands.iter();
-        commands.map(|(name, target)| (self.0.folder.join("real").join(name), target))
+        commands.map(|(name, target)| (self.0.directory.join("real").join(name), target))
     }
 
     fn has(&self, command: &str) -> bool {
@@ -132,27 +132,27 @@ impl Supplies {
             && self.links().all(|(link, _)| link.is_symlink())
     }
 
-    /// Returns the variables of programs that see the files in `folder`. Sessions get the plain commands.
+    /// Returns the variables of programs that see the files in `directory`. Sessions get the plain commands.
     pub(super) fn variables(
         &self,
-        folder: &Path,
+        directory: &Path,
         is_for_jobs: bool,
     ) -> Vec<(&'static str, OsString)> {
         // The search for leaks needs `ptrace`, and fails a correct program.
         let mut variables = vec![("LSAN_OPTIONS", "detect_leaks=0".into())];
         if self.has("python3") {
-            variables.push(("PYTHONPATH", folder.join("python").into()));
+            variables.push(("PYTHONPATH", directory.join("python").into()));
         }
         if self.has("node") {
             variables.push(("NODE_PATH", self.0.node_packages.clone()));
         }
         if is_for_jobs && self.has("node") {
-            let script = folder.join("node.cjs").to_string_lossy().into_owned();
+            let script = directory.join("node.cjs").to_string_lossy().into_owned();
             let option = format!("--require={}", serde_json::Value::from(script));
             variables.push(("NODE_OPTIONS", option.into()));
         }
         if is_for_jobs && (self.has("tsc") || self.has("go")) {
-            let mut path = OsString::from(folder.join("bin"));
+            let mut path = OsString::from(directory.join("bin"));
             path.push(":");
             path.push(&self.0.path);
             variables.push(("PATH", path));
@@ -162,19 +162,19 @@ impl Supplies {
 
     /// Fills the caches of a family once. Without them, jobs only take longer.
     pub(super) async fn fill_caches(&self, family: Family) {
-        let folder = &self.0.folder;
+        let directory = &self.0.directory;
         let (is_filled, mut command) = match (family, self.0.commands.get("python3")) {
             (Family::Go, _) if self.has("go") => {
                 let mut command = self.command("/bin/sh".into());
                 command
-                    .arg(folder.join("fill_go"))
-                    .arg(folder.join("cache/go"));
+                    .arg(directory.join("fill_go"))
+                    .arg(directory.join("cache/go"));
                 (&self.0.has_go_cache, command)
             }
             (Family::Python, Some(python)) => {
                 let mut command = self.command(python.clone());
-                command.arg(folder.join("fill_python.py"));
-                command.env("MPLCONFIGDIR", folder.join("cache/matplotlib"));
+                command.arg(directory.join("fill_python.py"));
+                command.env("MPLCONFIGDIR", directory.join("cache/matplotlib"));
                 (&self.0.has_python_cache, command)
             }
             _ => return,
@@ -186,7 +186,7 @@ impl Supplies {
         }
         let filled = tokio::time::timeout(FILL_TIMEOUT, command.output()).await;
         // The other family's files can come and go meanwhile. Its turn opens them.
-        let _ = trees::open_to_all(folder);
+        let _ = trees::open_to_all(directory);
         let failure = match filled {
             Ok(Ok(output)) if output.status.success() => return,
             Ok(Ok(output)) => format!("{:.500}", String::from_utf8_lossy(&output.stderr)),
@@ -221,10 +221,10 @@ impl Supplies {
         command
             .env_clear()
             .env("PATH", &self.0.path)
-            .env("HOME", self.0.folder.join("cache"))
-            .env("TMPDIR", self.0.folder.join("real"))
+            .env("HOME", self.0.directory.join("cache"))
+            .env("TMPDIR", self.0.directory.join("real"))
             .envs(self.0.variables.iter().cloned())
-            .current_dir(&self.0.folder)
+            .current_dir(&self.0.directory)
             .stdin(Stdio::null())
             .kill_on_drop(true);
         command

@@ -5,7 +5,7 @@ use quorun_model::{Capabilities, Language};
 
 use crate::backend::{Backend, Declaration, Driver, StartError, Tools};
 use crate::options::Options;
-use crate::types::{CreateError, Image, MachineKey, Presence, SandboxHandle, SandboxKey};
+use crate::types::{ContainerKey, CreateError, Image, Presence, SandboxHandle, SandboxKey};
 
 pub(super) const DRIVER: Driver = Driver {
     tools: Tools::StandIn,
@@ -44,7 +44,7 @@ impl Backend for Noop {
     async fn create(
         &self,
         _: &SandboxKey,
-        _: Option<MachineKey>,
+        _: Option<ContainerKey>,
     ) -> Result<SandboxHandle, CreateError> {
         Err(CreateError::Other(
             "the no-op executor has no sandboxes".to_owned(),

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use async_trait::async_trait;
 use quorun_model::{Capabilities, Language, Limits};
-use quorun_warden::protocol::machine::MACHINE_OPTION;
-use quorun_warden::protocol::native::check_folder;
+use quorun_warden::protocol::container::CONTAINER_OPTION;
+use quorun_warden::protocol::native::check_directory;
 use quorun_warden::protocol::network::NETWORK_OPTION;
 use tokio::process::Command;
 
@@ -14,7 +14,7 @@ use super::host::children::{Children, remove_tree};
 use super::host::{self, inherited};
 use crate::backend::{Backend, Crash, Declaration, Driver, StartError, Tools};
 use crate::options::Options;
-use crate::types::{CreateError, MachineKey, Presence, SandboxHandle, SandboxKey};
+use crate::types::{ContainerKey, CreateError, Presence, SandboxHandle, SandboxKey};
 use crate::warden;
 
 pub(super) const DRIVER: Driver = Driver {
@@ -26,11 +26,11 @@ pub(super) const DRIVER: Driver = Driver {
 
 fn open(options: &Options) -> Result<Box<dyn Backend>, StartError> {
     tracing::warn!(
-        "the process executor does NOT isolate: programs run with all rights of this user, on this machine; use it \
+        "the process executor does NOT isolate: programs run with all rights of this user, on this host; use it \
          for trusted code and tests only"
     );
-    let processes = Processes::new(&options.data_dir).map_err(|source| StartError::Folder {
-        folder: options.data_dir.clone(),
+    let processes = Processes::new(&options.data_dir).map_err(|source| StartError::Directory {
+        directory: options.data_dir.clone(),
         source,
     })?;
     Ok(Box::new(processes))
@@ -45,21 +45,21 @@ struct Processes {
 }
 
 impl Processes {
-    /// Writes the warden's program to the data folder and removes sandboxes of earlier runs.
+    /// Writes the warden's program to the data directory and removes sandboxes of earlier runs.
     fn new(data_dir: &Path) -> io::Result<Self> {
         std::fs::create_dir_all(data_dir)?;
-        // The warden and its jobs run in other folders, so the paths must be absolute.
+        // The warden and its jobs run in other directories, so the paths must be absolute.
         let data_dir = data_dir.canonicalize()?;
         let program = warden::install(&data_dir)?;
 
-        // Only one node at a time uses a data folder, and its wardens end with it. Any sandbox
+        // Only one node at a time uses a data directory, and its wardens end with it. Any sandbox
         // found here is therefore left over.
-        let folder = data_dir.join("sandboxes");
-        remove_tree(&folder)?;
+        let directory = data_dir.join("sandboxes");
+        remove_tree(&directory)?;
         Ok(Self {
             data_dir,
             program,
-            children: Children::new(folder, false),
+            children: Children::new(directory, false),
         })
     }
 }
@@ -78,7 +78,7 @@ impl Backend for Processes {
         match missing_command(language) {
             None => self.children.present(),
             Some(command) => Presence::Missing(format!(
-                "{command} is not among this machine's commands (PATH); the process executor uses those"
+                "{command} is not among this host's commands (PATH); the process executor uses those"
             )),
         }
     }
@@ -86,13 +86,13 @@ impl Backend for Processes {
     async fn create(
         &self,
         key: &SandboxKey,
-        session: Option<MachineKey>,
+        session: Option<ContainerKey>,
     ) -> Result<SandboxHandle, CreateError> {
-        let prepare = |folder: &Path| {
+        let prepare = |directory: &Path| {
             self.check_room()?;
             Ok(plain_command(
                 &self.program,
-                folder,
+                directory,
                 key.network,
                 session.is_some(),
             ))
@@ -109,8 +109,8 @@ impl Backend for Processes {
     }
 
     fn check_room(&self) -> Result<(), String> {
-        check_folder(&self.data_dir)
-            .map_err(|_| "the data folder, which has the sandboxes, is full or gone".to_owned())
+        check_directory(&self.data_dir)
+            .map_err(|_| "the data directory, which has the sandboxes, is full or gone".to_owned())
     }
 
     fn find_low_limit(&self, limits: &Limits, crashes: &[Crash<'_>]) -> Option<String> {
@@ -119,13 +119,13 @@ impl Backend for Processes {
 }
 
 /// Returns the command of a warden without isolation.
-fn plain_command(program: &Path, folder: &Path, network: bool, is_machine: bool) -> Command {
+fn plain_command(program: &Path, directory: &Path, network: bool, is_container: bool) -> Command {
     let mut command = Command::new(program);
-    if is_machine {
-        command.arg(MACHINE_OPTION).arg(folder.join("box"));
+    if is_container {
+        command.arg(CONTAINER_OPTION).arg(directory.join("box"));
     } else {
-        command.arg("--box").arg(folder.join("box"));
-        command.arg("--tmp").arg(folder.join("tmp"));
+        command.arg("--box").arg(directory.join("box"));
+        command.arg("--tmp").arg(directory.join("tmp"));
         command.args(network.then_some(NETWORK_OPTION));
     }
     command.env_clear();
@@ -147,7 +147,7 @@ fn is_there(command: &str) -> bool {
     let Some(path) = std::env::var_os("PATH") else {
         return true;
     };
-    std::env::split_paths(&path).any(|folder| folder.join(command).is_file())
+    std::env::split_paths(&path).any(|directory| directory.join(command).is_file())
 }
 
 #[cfg(test)]

@@ -1,10 +1,10 @@
 //! Simulated container engine (feature `simulation`). For tests only.
 //!
-//! A container is a task that speaks the warden's protocol, as a `sandbox` or as a `machine`. It
+//! A container is a task that speaks the warden's protocol, as a job's `sandbox` or a session's `container`. It
 //! lets tokio's time pass instead of running a [`Script`]. Everything above the backend is the real
 //! executor, with its pool, its health and its checkpoints.
 
-mod machine;
+mod container;
 mod sandbox;
 
 use std::io;
@@ -19,7 +19,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::backend::{Backend, Declaration};
 use crate::backends::docker::{PING_TIMEOUT, START_TIMEOUT};
-use crate::types::{CreateError, Image, MachineKey, Presence, SandboxHandle, SandboxKey};
+use crate::types::{ContainerKey, CreateError, Image, Presence, SandboxHandle, SandboxKey};
 use crate::warden_client::Link;
 
 /// Time that the start of a container takes.
@@ -123,7 +123,7 @@ impl Backend for SimulatedEngine {
     async fn create(
         &self,
         _: &SandboxKey,
-        session: Option<MachineKey>,
+        session: Option<ContainerKey>,
     ) -> Result<SandboxHandle, CreateError> {
         let _creation = self.creations.begin();
         sleep(START).await;
@@ -142,7 +142,7 @@ impl Backend for SimulatedEngine {
         // The warden ends with its connection, and an error ends that connection.
         let (node, warden) = tokio::io::duplex(64 << 10);
         if session.is_some() {
-            tokio::spawn(machine::serve(warden));
+            tokio::spawn(container::serve(warden));
         } else {
             tokio::spawn(sandbox::serve(warden, self.fault.subscribe()));
         }

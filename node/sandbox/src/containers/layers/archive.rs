@@ -1,7 +1,7 @@
 //! The tar archive of a layer.
 //!
 //! For sessions it has only paths that the image lacks, so a restore can take away all that its checkpoint
-//! does not have. Records come from inside a machine, and are not trusted.
+//! does not have. Records come from inside a container, and are not trusted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -9,8 +9,8 @@ use std::io;
 use futures::{Stream, stream};
 use quorun_model::checkpoint::Segment;
 use quorun_warden::checkpoint::{
-    self, FOLDER, FOREIGN, Inode, LAYER_LIST, LINK, LayerList, Place, REGULAR, Record, State, TYPE,
-    split,
+    self, DIRECTORY, FOREIGN, Inode, LAYER_LIST, LINK, LayerList, Place, REGULAR, Record, State,
+    TYPE, split,
 };
 use tar::{EntryType, Header};
 
@@ -36,8 +36,8 @@ pub(super) struct Plan {
     end: Vec<u8>,
     /// Size of the archive, in bytes.
     pub(super) size: u64,
-    /// List of its topmost folders, for users.
-    pub(super) folders: Option<String>,
+    /// List of its topmost directories, for users.
+    pub(super) directories: Option<String>,
 }
 
 /// Returns the records of some segments, one after the other.
@@ -73,43 +73,46 @@ impl Plan {
             let State::Present(inode) = state else {
                 continue;
             };
-            let folder = split(&path).0;
-            let is_in_new_folder = chosen
-                .get(folder)
-                .is_some_and(|it| it.mode & TYPE == FOLDER);
-            if is_addable(&path, image, is_in_new_folder)
+            let directory = split(&path).0;
+            let is_in_new_directory = chosen
+                .get(directory)
+                .is_some_and(|it| it.mode & TYPE == DIRECTORY);
+            if is_addable(&path, image, is_in_new_directory)
                 && let Some(digest) = inode.layer_digest()
             {
-                parents.extend((!is_in_new_folder).then(|| folder.to_vec()));
+                parents.extend((!is_in_new_directory).then(|| directory.to_vec()));
                 list.insert(path.clone(), digest);
                 chosen.insert(path, inode);
             }
         }
 
-        renames::remove_small_folders(&mut chosen);
+        renames::remove_small_directories(&mut chosen);
         list.retain(|path, _| chosen.contains_key(path));
-        let folders = renames::describe_folders(&chosen);
+        let directories = renames::describe_directories(&chosen);
 
-        // Otherwise the engine would give the image's folders other owners and modes.
+        // Otherwise the engine would give the image's directories other owners and modes.
         while let Some(path) = parents.pop_last().filter(|path| !path.is_empty()) {
-            let folder = image.get(&path).ok_or(io::ErrorKind::NotFound)?;
+            let directory = image.get(&path).ok_or(io::ErrorKind::NotFound)?;
             parents.insert(split(&path).0.to_vec());
             let inode = Inode {
-                mode: folder.mode,
-                owner: folder.owner,
-                modified: folder.modified,
+                mode: directory.mode,
+                owner: directory.owner,
+                modified: directory.modified,
                 ..Inode::default()
             };
             chosen.insert(path, inode);
         }
         let plan = Self::of_entries(chosen, end(&checkpoint::encode_layer_list(&list)?)?)?;
-        Ok(Self { folders, ..plan })
+        Ok(Self {
+            directories,
+            ..plan
+        })
     }
 
     /// Orders the entries of an archive. The extents of each must be in order, and within its size.
     pub(super) fn of_entries(entries: BTreeMap<Vec<u8>, Inode>, end: Vec<u8>) -> io::Result<Self> {
         let mut entries = Vec::from_iter(entries);
-        // Folders have no content, and so keep their order at the beginning.
+        // Directories have no content, and so keep their order at the beginning.
         entries.sort_by_key(|(_, inode)| {
             let place = inode.extents.first().map(|extent| extent.place);
             (inode.mode & TYPE == HARD_LINK, place)
@@ -125,7 +128,7 @@ impl Plan {
             entries,
             end,
             size,
-            folders: None,
+            directories: None,
         })
     }
 
@@ -149,15 +152,15 @@ impl Plan {
     }
 }
 
-fn is_addable(path: &[u8], image: &Listing, is_in_new_folder: bool) -> bool {
-    let (folder, name) = split(path);
+fn is_addable(path: &[u8], image: &Listing, is_in_new_directory: bool) -> bool {
+    let (directory, name) = split(path);
     // To the engine, such a name means that another one is removed.
     let is_special = path.is_empty() || name.starts_with(b".wh.") || path == LAYER_LIST.as_bytes();
-    // The warden prepares the machine by what it finds in `/etc`, and by its shell.
+    // The warden prepares the container by what it finds in `/etc`, and by its shell.
     let is_reserved = path.ends_with(b"/bin/bash")
-        || folder == b"/etc"
-        || folder.is_empty() && FOREIGN.contains(&name);
-    let is_new = image.get(folder).map_or(is_in_new_folder, |listed| {
+        || directory == b"/etc"
+        || directory.is_empty() && FOREIGN.contains(&name);
+    let is_new = image.get(directory).map_or(is_in_new_directory, |listed| {
         let mut names = listed.names.split(|byte| matches!(byte, 0 | b'/'));
         !names.any(|other| other == name)
     });
@@ -179,7 +182,7 @@ fn header(path: &[u8], inode: &Inode) -> io::Result<Vec<u8>> {
     let mut fields = vec![("path", &path[1..]), ("mtime", time.as_bytes())];
     let mut header = Header::new_ustar();
     header.set_entry_type(match inode.mode & TYPE {
-        FOLDER => EntryType::Directory,
+        DIRECTORY => EntryType::Directory,
         LINK => {
             fields.push(("linkpath", &inode.target));
             EntryType::Symlink
@@ -315,7 +318,7 @@ impl<'a> Chunks<'a> {
 
 #[cfg(test)]
 mod tests {
-    use quorun_warden::protocol::machine::ImageFolder;
+    use quorun_warden::protocol::container::ImageDirectory;
 
     use super::*;
 
@@ -328,20 +331,20 @@ mod tests {
             ("/.session", ""),
         ];
         let image = Listing::from_iter(image.map(|(path, names)| {
-            let folder = ImageFolder {
+            let directory = ImageDirectory {
                 path: Vec::new(),
                 names: names.into(),
-                mode: FOLDER | 0o711,
+                mode: DIRECTORY | 0o711,
                 owner: (0, 0),
                 modified: (1, 0),
             };
-            (path.into(), folder)
+            (path.into(), directory)
         }));
         let mut records = Vec::new();
         for (path, mode, size, links) in [
-            ("/.session/new", FOLDER, 0, 0),
+            ("/.session/new", DIRECTORY, 0, 0),
             ("/.session/new/file", REGULAR, 0, 0),
-            ("/usr/new", FOLDER, 0, 0),
+            ("/usr/new", DIRECTORY, 0, 0),
             ("/usr/new/file", REGULAR, 0, 0),
             ("/usr/link", LINK, 0, 0),
             ("/usr/link/through", REGULAR, 0, 0),

@@ -15,7 +15,7 @@ use std::time::Instant;
 
 use quorun_model::checkpoint::Checkpoint;
 use quorun_model::{FileHash, Language, Notice};
-use quorun_warden::protocol::machine::HOME;
+use quorun_warden::protocol::container::HOME;
 use serde_json::Value;
 use tokio::task::spawn_blocking;
 
@@ -48,8 +48,8 @@ pub struct JobLayerSpec {
     pub checkpoint: Checkpoint,
     /// The environment's variables.
     pub variables: BTreeMap<String, String>,
-    /// The environment's working folder.
-    pub folder: Option<String>,
+    /// The environment's working directory.
+    pub directory: Option<String>,
     /// Maximum size of its files with their holes, in bytes.
     pub max_bytes: u64,
     /// Source of the checkpoint's segments.
@@ -177,8 +177,8 @@ async fn make(
         .await?
         .map_err(unusable)?;
 
-    let folder = Path::new(HOME).join(spec.folder.as_deref().unwrap_or_default());
-    for project in folder
+    let directory = Path::new(HOME).join(spec.directory.as_deref().unwrap_or_default());
+    for project in directory
         .ancestors()
         .chain([Path::new(HOME)])
         .filter_map(Path::to_str)
@@ -229,7 +229,7 @@ async fn make(
         listing,
         owner: Some(spec.owner.clone()),
         costs: Costs::new(),
-        folders: None,
+        directories: None,
         bytes,
         used: Instant::now().into(),
         has_failed: false.into(),
@@ -265,7 +265,7 @@ async fn direct_dependencies(
         .collect())
 }
 
-/// Returns the variables of jobs. These have another home and working folder than the build, and
+/// Returns the variables of jobs. These have another home and working directory than the build, and
 /// still find what it has installed for its user.
 fn variables(spec: &JobLayerSpec, tree: &Tree, of_image: &[String]) -> BTreeMap<String, String> {
     let mut variables = spec.variables.clone();

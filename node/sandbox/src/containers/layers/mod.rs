@@ -50,12 +50,12 @@ pub(super) struct Layer {
     pub(super) listing: Arc<Listing>,
     owner: Option<String>,
     costs: Costs,
-    /// List of its topmost folders.
-    folders: Option<String>,
+    /// List of its topmost directories.
+    directories: Option<String>,
     bytes: u64,
     used: Mutex<Instant>,
     has_failed: AtomicBool,
-    /// Present if it is for jobs. It has no costs then, and so serves no machine.
+    /// Present if it is for jobs. It has no costs then, and so serves no container.
     for_jobs: Option<Arc<for_jobs::Surroundings>>,
 }
 
@@ -85,14 +85,14 @@ fn restore_costs(checkpoint: &Checkpoint) -> Costs {
 }
 
 impl Layer {
-    /// Returns the list of its folders, unless they are those of the session's environment, which
+    /// Returns the list of its directories, unless they are those of the session's environment, which
     /// is like an image anyway.
-    pub(super) fn folders_to_report(&self, spec: &ContainerSpec) -> Option<String> {
+    pub(super) fn directories_to_report(&self, spec: &ContainerSpec) -> Option<String> {
         let has_session_files = spec.checkpoint.stored_files().any(|file| {
             self.costs.contains_key(&file.hash) && !spec.environment_files.contains(&file.hash)
         });
         if has_session_files {
-            self.folders.clone()
+            self.directories.clone()
         } else {
             None
         }
@@ -110,7 +110,7 @@ impl Layer {
         if 2 * saved > total { Some(saved) } else { None }
     }
 
-    /// Keeps further machines from using it.
+    /// Keeps further containers from using it.
     pub(super) fn fail(&self, error: &io::Error) {
         tracing::warn!(%error, "sessions begin without a layer, and so write all their files");
         self.has_failed.store(true, Ordering::Relaxed);
@@ -145,7 +145,7 @@ impl Layers {
         made.map(|layer| layer.bytes).collect()
     }
 
-    /// Finds the best layer for a machine on the image with this ID.
+    /// Finds the best layer for a container on the image with this ID.
     fn find_offer(&self, spec: &ContainerSpec, image: &str, wanted: &Costs) -> Offer {
         let all = self.all();
         let best = all
@@ -167,7 +167,7 @@ impl Layers {
         }
     }
 
-    /// Returns the layer for a machine on the image with this ID, which it makes first if that
+    /// Returns the layer for a container on the image with this ID, which it makes first if that
     /// pays.
     pub(super) async fn provide(
         &self,
@@ -184,7 +184,7 @@ impl Layers {
             let turn = &self.turns[(largest % 251) as usize % self.turns.len()];
             let _turn = within(DISK_TIMEOUT, async { Ok(turn.lock().await) }).await?;
 
-            // Another machine may have made the layer meanwhile.
+            // Another container may have made the layer meanwhile.
             if self.find_offer(spec, image, &wanted).new_layer_pays {
                 let layer = self.make_layer(store, spec, image, listing.await?).await;
                 self.all().push(Arc::new(layer));
@@ -212,7 +212,7 @@ impl Layers {
             listing: Arc::clone(&listing),
             owner: spec.owner.clone(),
             costs: restore_costs(&spec.checkpoint),
-            folders: None,
+            directories: None,
             bytes: 0,
             used: Instant::now().into(),
             has_failed: AtomicBool::new(false),
@@ -230,7 +230,7 @@ impl Layers {
                 ));
             }
 
-            layer.folders.clone_from(&plan.folders);
+            layer.directories.clone_from(&plan.directories);
             let pieces = plan.pieces(&spec.files, segments);
             layer.name = store.add_layer(image, plan.size, Box::pin(pieces)).await?;
             layer.bytes = plan
@@ -245,8 +245,8 @@ impl Layers {
         layer
     }
 
-    /// Removes the layers that are old or surplus, the least recently used first. Those of machines
-    /// stay. `give_up` drops the spare machines and the warm sandboxes of a layer.
+    /// Removes the layers that are old or surplus, the least recently used first. Those of containers
+    /// stay. `give_up` drops the spare containers and the warm sandboxes of a layer.
     pub(super) async fn trim(&self, store: &dyn ImageStore, give_up: impl Fn(&str)) {
         let mut all = self.all().clone();
         all.sort_by_cached_key(|layer| *layer.used());

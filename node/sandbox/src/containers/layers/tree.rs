@@ -2,16 +2,18 @@
 //!
 //! The engine unpacks them as root, and they come from a client. A tree has the following invariants:
 //!
-//! - The parent of each entry is an entry too, and a folder. So no path leads through a link.
-//! - There are only folders, files and links. All belong to root, and have neither set-ID bits nor
+//! - The parent of each entry is an entry too, and a directory. So no path leads through a link.
+//! - There are only directories, files and links. All belong to root, and have neither set-ID bits nor
 //!   extended attributes.
-//! - Nothing is [reserved](is_reserved), and `/etc` is a folder.
+//! - Nothing is [reserved](is_reserved), and `/etc` is a directory.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::sync::Arc;
 
-use quorun_warden::checkpoint::{Extent, FOLDER, Inode, LINK, REGULAR, Record, State, TYPE, split};
+use quorun_warden::checkpoint::{
+    DIRECTORY, Extent, Inode, LINK, REGULAR, Record, State, TYPE, split,
+};
 
 use super::archive::{HARD_LINK, Plan};
 use crate::containers::handle::Listing;
@@ -40,15 +42,15 @@ const RESERVED: [&str; 17] = [
 ];
 /// Beginning of a name that tells the engine to remove another one.
 const WHITEOUT: &[u8] = b".wh.";
-/// Maximum length of a path, in bytes. The engine puts its own folder in front of it.
+/// Maximum length of a path, in bytes. The engine puts its own directory in front of it.
 const MAX_PATH: usize = 3500;
-/// Folder in which Node looks for packages last.
+/// Directory in which Node looks for packages last.
 const NODE_MODULES: &str = "/node_modules";
 
 /// What a path is in an image.
 #[derive(PartialEq, Eq)]
 enum Listed {
-    Folder,
+    Directory,
     Other,
     Absent,
 }
@@ -82,7 +84,9 @@ impl Tree {
                 )));
             }
             match state {
-                State::Present(inode) if matches!(inode.mode & TYPE, FOLDER | LINK | REGULAR) => {
+                State::Present(inode)
+                    if matches!(inode.mode & TYPE, DIRECTORY | LINK | REGULAR) =>
+                {
                     tree.add(path, plain(inode)?);
                 }
                 // A named pipe would connect the jobs of a sandbox.
@@ -97,14 +101,14 @@ impl Tree {
         self.entries.get(path.as_bytes())
     }
 
-    /// Returns the names of the entries in all folders that are called `bin`.
+    /// Returns the names of the entries in all directories that are called `bin`.
     pub(super) fn programs(&self) -> impl Iterator<Item = &str> {
         let paths = self.entries.keys().map(|path| split(path));
-        let programs = paths.filter(|(folder, _)| folder.ends_with(b"/bin"));
+        let programs = paths.filter(|(directory, _)| directory.ends_with(b"/bin"));
         programs.filter_map(|(_, name)| str::from_utf8(name).ok())
     }
 
-    /// Lets programs in any folder import the npm packages of a project. Only its `direct` dependencies
+    /// Lets programs in any directory import the npm packages of a project. Only its `direct` dependencies
     /// replace packages of the image, whose test frameworks need their own versions of the others.
     pub(super) fn link_packages(&mut self, project: &str, direct: &BTreeSet<String>) {
         let installed = format!("{project}{NODE_MODULES}/");
@@ -157,40 +161,40 @@ impl Tree {
         }
     }
 
-    /// Adds an entry with its folders, unless something else is in the place of one.
+    /// Adds an entry with its directories, unless something else is in the place of one.
     fn add(&mut self, path: Vec<u8>, inode: Inode) {
         let mut missing = Vec::new();
-        let mut folder = split(&path).0;
-        while !folder.is_empty() {
-            match self.entries.get(folder) {
-                Some(entry) if entry.mode & TYPE == FOLDER => break,
+        let mut directory = split(&path).0;
+        while !directory.is_empty() {
+            match self.entries.get(directory) {
+                Some(entry) if entry.mode & TYPE == DIRECTORY => break,
                 Some(_) => return,
-                None if self.entries.contains_key(&whiteout(folder)) => return,
-                None if self.in_image(folder) == Listed::Other => return,
-                None => missing.push(folder),
+                None if self.entries.contains_key(&whiteout(directory)) => return,
+                None if self.in_image(directory) == Listed::Other => return,
+                None => missing.push(directory),
             }
-            folder = split(folder).0;
+            directory = split(directory).0;
         }
 
-        for folder in missing {
-            let listed = self.image.get(folder);
+        for directory in missing {
+            let listed = self.image.get(directory);
             let inode = Inode {
-                mode: FOLDER | listed.map_or(0o755, |listed| listed.mode & 0o777),
+                mode: DIRECTORY | listed.map_or(0o755, |listed| listed.mode & 0o777),
                 ..Inode::default()
             };
-            self.entries.insert(folder.to_vec(), inode);
+            self.entries.insert(directory.to_vec(), inode);
         }
         self.entries.insert(path, inode);
     }
 
     fn in_image(&self, path: &[u8]) -> Listed {
         if self.image.contains_key(path) {
-            return Listed::Folder;
+            return Listed::Directory;
         }
-        let (folder, name) = split(path);
+        let (directory, name) = split(path);
         let names = self
             .image
-            .get(folder)
+            .get(directory)
             .map_or(&[][..], |listed| &listed.names);
         if names
             .split(|byte| matches!(byte, 0 | b'/'))
@@ -224,8 +228,8 @@ fn is_package(path: &str) -> bool {
 }
 
 fn whiteout(path: &[u8]) -> Vec<u8> {
-    let (folder, name) = split(path);
-    [folder, b"/", WHITEOUT, name].concat()
+    let (directory, name) = split(path);
+    [directory, b"/", WHITEOUT, name].concat()
 }
 
 /// Returns an inode without anything that gives rights.
@@ -263,7 +267,7 @@ fn plain(inode: Inode) -> io::Result<Inode> {
 #[cfg(test)]
 mod tests {
     use quorun_warden::checkpoint::{FIFO, Place};
-    use quorun_warden::protocol::machine::ImageFolder;
+    use quorun_warden::protocol::container::ImageDirectory;
 
     use super::*;
 
@@ -283,14 +287,14 @@ mod tests {
             ("/usr/gone", ""),
         ];
         let image = image.map(|(path, names)| {
-            let folder = ImageFolder {
+            let directory = ImageDirectory {
                 path: Vec::new(),
                 names: names.into(),
-                mode: FOLDER | 0o711,
+                mode: DIRECTORY | 0o711,
                 owner: (0, 0),
                 modified: (1, 0),
             };
-            (path.into(), folder)
+            (path.into(), directory)
         });
         let mut records = Vec::new();
         for (path, state) in states {
@@ -317,17 +321,22 @@ mod tests {
     #[test]
     fn tree_keeps_its_invariants() -> io::Result<()> {
         let tree = tree(vec![
-            ("", present(FOLDER)),
+            ("", present(DIRECTORY)),
             ("/.quorun/warden", present(REGULAR)),
             ("/bin/through", present(REGULAR)),
             ("/box", present(LINK)),
             ("/boxes/new", present(REGULAR)),
             ("/etc", present(LINK)),
-            ("/etc/passwd", State::Removed { is_folder: false }),
+            (
+                "/etc/passwd",
+                State::Removed {
+                    is_directory: false,
+                },
+            ),
             ("/usr/.wh..wh..opq/below", present(REGULAR)),
             ("/usr/changed", present(REGULAR | 0o6755)),
             ("/usr/device", present(0o060_666)),
-            ("/usr/gone", State::Removed { is_folder: true }),
+            ("/usr/gone", State::Removed { is_directory: true }),
             ("/usr/gone/below", present(REGULAR)),
             ("/usr/link", present(LINK)),
             ("/usr/link/a/through", present(REGULAR)),

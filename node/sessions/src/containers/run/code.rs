@@ -5,7 +5,7 @@ use std::io;
 use quorun_languages::features::Feature;
 use quorun_model::action::{Code, Context};
 use quorun_model::job::{Outcome, Party, Reason};
-use quorun_warden::protocol::machine::Program;
+use quorun_warden::protocol::container::Program;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
@@ -36,7 +36,7 @@ impl Run<'_> {
         context: &Context,
         code: Option<&Code>,
     ) -> io::Result<Outcome> {
-        let machine = self.machine;
+        let container = self.container;
         let AssignedRun { spec, number, .. } = self.assigned;
         let source = match code {
             Some(code) => Some(self.read_text(&code.source).await?),
@@ -47,7 +47,7 @@ impl Run<'_> {
         let session_variables = Variables::from_iter(launch.env.clone());
 
         // A process keeps the limits of its start. For other ones, a new kernel loads the variables.
-        let mut place = machine.kernel.lock().await;
+        let mut place = container.kernel.lock().await;
         let woken = match place.take() {
             Some(waiting) if waiting.limits == launch.limits => waiting.wake().await,
             _ => None,
@@ -55,7 +55,7 @@ impl Run<'_> {
         let limits = launch.limits;
         let mut kernel = match woken {
             Some(kernel) => kernel,
-            None => match machine.start_process(launch).await? {
+            None => match container.start_process(launch).await? {
                 Start::Running(process) => Kernel::new(process, session_variables.clone()),
                 Start::Refused(reason) => return Ok(self.refuse(&reason)),
             },
@@ -94,7 +94,7 @@ impl Run<'_> {
     }
 
     fn take_kernel_report(&mut self, report: Map<String, Value>) {
-        self.machine.state().inexact = report.get("unsaved") == Some(&Value::Bool(true));
+        self.container.state().inexact = report.get("unsaved") == Some(&Value::Bool(true));
 
         let of_kernel: KernelReport = match serde_json::from_value(report.into()) {
             Ok(report) => report,

@@ -10,11 +10,11 @@ use quorun_sandbox::attempt::input::window_size;
 use quorun_sandbox::attempt::output_log::Stream;
 use quorun_sandbox::containers::DISK_TIMEOUT;
 use quorun_warden::protocol::build::DESCRIBE_IMAGE;
-use quorun_warden::protocol::machine::{FileAction, FileCall, Launch, Program, USER};
+use quorun_warden::protocol::container::{FileAction, FileCall, Launch, Program, USER};
 
 use super::input::ProcessInput;
 use super::{AssignedRun, Run};
-use crate::containers::machine::Machine;
+use crate::containers::container::Container;
 use crate::containers::process::Start;
 use crate::containers::verdict::exited;
 
@@ -32,12 +32,12 @@ impl Run<'_> {
         };
 
         let launch = self.describe_command(program, command);
-        let mut process = match self.machine.start_process(launch).await? {
+        let mut process = match self.container.start_process(launch).await? {
             Start::Running(process) => process,
             Start::Refused(reason) => return Ok(self.refuse(&reason)),
         };
         self.report.pid = Some(process.pid);
-        let _entry = PidEntry::add(self.machine, self.assigned.task.job, process.pid);
+        let _entry = PidEntry::add(self.container, self.assigned.task.job, process.pid);
 
         let input = ProcessInput::stdin(command.stdin.clone(), self.typing.take());
         Ok(self.feed_and_follow(&mut process, input).await?.outcome)
@@ -45,7 +45,7 @@ impl Run<'_> {
 
     /// Answers the command with which a build asks for what only the container engine knows.
     async fn print_image_configuration(&mut self) -> io::Result<Outcome> {
-        let json = self.machine.image_configuration().await?;
+        let json = self.container.image_configuration().await?;
         self.supervision.printed.push(Stream::Stdout, &json);
         Ok(exited(0))
     }
@@ -83,7 +83,7 @@ impl Run<'_> {
             action: convert_action(call.action.clone()),
         });
         let launch = Launch::new(program, user.map_or(USER, String::as_str));
-        let mut process = match self.machine.start_process(launch).await? {
+        let mut process = match self.container.start_process(launch).await? {
             Start::Running(process) => process,
             Start::Refused(reason) => return Ok(self.refuse(&reason)),
         };
@@ -102,24 +102,24 @@ impl Run<'_> {
     }
 }
 
-/// Entry of a run among the machine's [`pids`](Machine::pids). Dropping it removes the entry.
+/// Entry of a run among the container's [`pids`](Container::pids). Dropping it removes the entry.
 struct PidEntry<'a> {
-    machine: &'a Machine,
+    container: &'a Container,
     job: JobId,
 }
 
 impl<'a> PidEntry<'a> {
-    fn add(machine: &'a Machine, job: JobId, pid: i32) -> Self {
-        machine.pids.send_modify(|pids| {
+    fn add(container: &'a Container, job: JobId, pid: i32) -> Self {
+        container.pids.send_modify(|pids| {
             pids.insert(job, pid);
         });
-        Self { machine, job }
+        Self { container, job }
     }
 }
 
 impl Drop for PidEntry<'_> {
     fn drop(&mut self) {
-        let pids = &self.machine.pids;
+        let pids = &self.container.pids;
         pids.send_if_modified(|pids| pids.remove(&self.job).is_some());
     }
 }
@@ -128,7 +128,7 @@ fn convert_action(action: action::FileAction) -> FileAction {
     match action {
         action::FileAction::Write { mode, attributes } => FileAction::Write { mode, attributes },
         action::FileAction::Replace => FileAction::Replace,
-        action::FileAction::MakeFolder => FileAction::MakeFolder,
+        action::FileAction::MakeDirectory => FileAction::MakeDirectory,
         action::FileAction::Link(target) => FileAction::Link(target),
         action::FileAction::Move(to) => FileAction::Move(to),
         action::FileAction::Remove => FileAction::Remove,

@@ -9,7 +9,7 @@ use quorun_model::job::Terminal;
 use quorun_sandbox::attempt::files::JobFiles;
 use quorun_sandbox::attempt::input::window_size;
 use quorun_warden::protocol::channels::{PIECE, Sender};
-use quorun_warden::protocol::machine::Input;
+use quorun_warden::protocol::container::Input;
 use tokio::sync::{mpsc, watch};
 
 use super::Run;
@@ -107,10 +107,10 @@ impl Run<'_> {
         // These counts can explain a failure; see `act`.
         let after = followed.usage;
         if after.refused_sockets > before.refused_sockets {
-            self.machine.state().refused_sockets += 1;
+            self.container.state().refused_sockets += 1;
         }
         if after.unreached > before.unreached && self.assigned.settings.network.is_empty() {
-            self.machine.state().refused_connections += 1;
+            self.container.state().refused_connections += 1;
         }
         Ok(followed)
     }

@@ -1,10 +1,10 @@
-//! The start of a run's processes, with the user, folder and variables of their session.
+//! The start of a run's processes, with the user, directory and variables of their session.
 
 use std::io;
 
 use quorun_model::job::{Outcome, Party, Reason};
 use quorun_sandbox::attempt::output_log::Stream;
-use quorun_warden::protocol::machine::{Launch, ProcessLimits, Program, USER};
+use quorun_warden::protocol::container::{Launch, ProcessLimits, Program, USER};
 
 use super::{AssignedRun, Run};
 use crate::containers::process::{Process, Start};
@@ -68,7 +68,7 @@ impl Run<'_> {
             variables.push(("PYTHON_CPU_COUNT".to_owned(), processors));
         }
 
-        variables.extend(self.machine.state().proxy_variables.clone());
+        variables.extend(self.container.state().proxy_variables.clone());
         variables.extend(task.language.env.clone());
         variables.extend(settings.env.clone());
         variables
@@ -88,23 +88,23 @@ impl Run<'_> {
 
     /// Starts the session's `start` commands, and adds to `refusals` why some cannot start.
     pub(super) async fn start_servers(&self, refusals: &mut Vec<String>) -> io::Result<()> {
-        let machine = self.machine;
+        let container = self.container;
         let settings = self.assigned.settings;
         let shell = self.describe_launch(Program::Shell(String::new()));
-        machine.readiness.begin(settings, shell);
+        container.readiness.begin(settings, shell);
 
-        let entrypoint = machine.state().entrypoint.position(&settings.start);
+        let entrypoint = container.state().entrypoint.position(&settings.start);
         for (index, command) in settings.start.iter().enumerate() {
             let is_entrypoint = entrypoint == Some(index);
-            if is_entrypoint && !machine.state().entrypoint.begin() {
+            if is_entrypoint && !container.state().entrypoint.begin() {
                 continue;
             }
 
             let launch = self.describe_launch(Program::Shell(redirect_to_log(command, index)));
-            match machine.start_process(launch).await? {
+            match container.start_process(launch).await? {
                 Start::Refused(reason) => refusals.push(format!("start[{index}]: {reason}")),
                 Start::Running(process) if is_entrypoint => {
-                    machine.state().entrypoint.watch(*process);
+                    container.state().entrypoint.watch(*process);
                 }
                 Start::Running(process) => drop(tokio::spawn(keep_alive(process))),
             }

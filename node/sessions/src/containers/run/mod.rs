@@ -1,4 +1,4 @@
-//! A run in a machine: its file calls, then its `command` or its `code`, then the checkpoint.
+//! A run in a container: its file calls, then its `command` or its `code`, then the checkpoint.
 //!
 //! The checkpoint is committed with the run's result. A run that a client cancels has ended in the
 //! ledger before, so its writes are committed only with the session's next checkpoint.
@@ -23,13 +23,13 @@ use quorun_sandbox::attempt::input::Interaction;
 use quorun_sandbox::attempt::output_log::OutputLog;
 use quorun_sandbox::attempt::sockets::REFUSED_SOCKET;
 use quorun_sandbox::containers::{DISK_TIMEOUT, cause};
-use quorun_sandbox::types::MachineSize;
+use quorun_sandbox::types::ContainerSize;
 use tokio_util::sync::CancellationToken;
 
 use self::input::Typing;
+use super::container::Container;
 use super::end_reason::EndReason;
 use super::loss::Loss;
-use super::machine::Machine;
 use super::notice::Notice;
 use super::printed::{Excess, Printed};
 use super::ready::Waited;
@@ -77,7 +77,7 @@ struct Conclusion {
 }
 
 struct Run<'a> {
-    machine: &'a Arc<Machine>,
+    container: &'a Arc<Container>,
     assigned: AssignedRun<'a>,
     supervision: Supervision<'a>,
     /// Set if the run is interactive, until its command takes it.
@@ -85,12 +85,12 @@ struct Run<'a> {
     report: RunReport,
 }
 
-impl Machine {
+impl Container {
     /// Carries out a run.
     ///
     /// # Errors
-    /// Returns an error if the machine has broken, or was stopped under a run that a client waits for.
-    /// The ledger then decides whether another machine repeats the run.
+    /// Returns an error if the container has broken, or was stopped under a run that a client waits for.
+    /// The ledger then decides whether another container repeats the run.
     pub fn run<'a>(
         self: &'a Arc<Self>,
         assigned: AssignedRun<'a>,
@@ -99,7 +99,9 @@ impl Machine {
     ) -> BoxFuture<'a, io::Result<RunOutcome>> {
         Box::pin(async move {
             if self.has_stopped().await {
-                return Err(io::Error::other("the session's machine was being stopped"));
+                return Err(io::Error::other(
+                    "the session's container was being stopped",
+                ));
             }
 
             let mut run = Run::new(self, assigned, log, interaction, cancel);
@@ -108,7 +110,7 @@ impl Machine {
                 checkpoint,
             } = match run.execute_and_save().await {
                 Ok(conclusion) => conclusion,
-                Err(error) => run.conclude_without_machine(error)?,
+                Err(error) => run.conclude_without_container(error)?,
             };
 
             let (output, gaps) = run.supervision.printed.finish(&assigned.task.files).await;
@@ -136,7 +138,7 @@ impl Machine {
 
 impl<'a> Run<'a> {
     fn new(
-        machine: &'a Arc<Machine>,
+        container: &'a Arc<Container>,
         assigned: AssignedRun<'a>,
         log: OutputLog,
         interaction: Option<Interaction>,
@@ -148,7 +150,7 @@ impl<'a> Run<'a> {
         } else if assigned.spec.mode() == Mode::Foreground {
             Excess::Kill
         } else {
-            Excess::Keep(&machine.output_room)
+            Excess::Keep(&container.output_room)
         };
 
         let mut signals = None;
@@ -164,7 +166,7 @@ impl<'a> Run<'a> {
         }
 
         Self {
-            machine,
+            container,
             assigned,
             supervision: Supervision {
                 limits,
@@ -178,19 +180,19 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Does the work, and makes a checkpoint. An error means that the machine has ended or broken.
+    /// Does the work, and makes a checkpoint. An error means that the container has ended or broken.
     async fn execute_and_save(&mut self) -> io::Result<Conclusion> {
         let executed = self.execute().await;
         // The signal of an orderly stop has decided the outcome, so that does not count.
-        let has_stopped = self.machine.has_stopped().await;
+        let has_stopped = self.container.has_stopped().await;
         let outcome = executed?;
         if has_stopped {
-            return Err(io::Error::other("the session's machine was stopped"));
+            return Err(io::Error::other("the session's container was stopped"));
         }
 
-        let checkpoint = match self.machine.snapshot().await {
+        let checkpoint = match self.container.snapshot().await {
             Ok(snapshot) => Ok(self.report_omission(snapshot)),
-            Err(error) if self.machine.handle.connection.has_ended() => return Err(error),
+            Err(error) if self.container.handle.connection.has_ended() => return Err(error),
             // A limit of the disk, for example. Another attempt would fare no better.
             Err(error) => Err(error.to_string()),
         };
@@ -200,19 +202,19 @@ impl<'a> Run<'a> {
         })
     }
 
-    /// Concludes a run whose machine is gone. An error gives the run back to the ledger.
-    fn conclude_without_machine(&mut self, error: io::Error) -> io::Result<Conclusion> {
-        let machine = self.machine;
+    /// Concludes a run whose container is gone. An error gives the run back to the ledger.
+    fn conclude_without_container(&mut self, error: io::Error) -> io::Result<Conclusion> {
+        let container = self.container;
         let spec = self.assigned.spec;
-        let Some(reason) = machine.state().ended.clone() else {
-            // The node has not ended the machine, so it has broken.
-            return Err(cause(error, &machine.handle.closing));
+        let Some(reason) = container.state().ended.clone() else {
+            // The node has not ended the container, so it has broken.
+            return Err(cause(error, &container.handle.closing));
         };
         if spec.mode() == Mode::Foreground && reason == EndReason::NodeLeaves {
             return Err(io::Error::other(reason.to_string()));
         }
 
-        let last_checkpoint = machine.saved_at_stop();
+        let last_checkpoint = container.saved_at_stop();
         if last_checkpoint.is_some() && matches!(spec.action, Action::Code(_)) {
             self.report.replace_unsaved(Loss::of_ended_kernel());
         }
@@ -225,7 +227,7 @@ impl<'a> Run<'a> {
     }
 
     async fn execute(&mut self) -> io::Result<Outcome> {
-        let machine = self.machine;
+        let container = self.container;
         let AssignedRun {
             spec,
             settings,
@@ -235,9 +237,9 @@ impl<'a> Run<'a> {
         } = self.assigned;
         let is_creation = number == 0;
 
-        machine.configure(version, settings).await?;
+        container.configure(version, settings).await?;
         // A daemon that this run starts would count as a process of the entrypoint.
-        machine.observe_entrypoint().await;
+        container.observe_entrypoint().await;
         let notice = self.note_beginning();
 
         for call in &spec.calls {
@@ -247,9 +249,9 @@ impl<'a> Run<'a> {
             }
         }
 
-        // The first run in a machine starts the servers.
+        // The first run in a container starts the servers.
         let mut refusals = Vec::new();
-        let started = machine
+        let started = container
             .started
             .get_or_try_init(|| self.start_servers(&mut refusals));
         started.await?;
@@ -262,7 +264,7 @@ impl<'a> Run<'a> {
         }
 
         if matches!(spec.action, Action::Files | Action::Wake) {
-            // The creation of a session shows that its user, its folder and a shell exist.
+            // The creation of a session shows that its user, its directory and a shell exist.
             let is_custom =
                 settings.image.is_some() || settings.user.is_some() || settings.cwd.is_some();
             if is_creation && is_custom {
@@ -285,9 +287,9 @@ impl<'a> Run<'a> {
     }
 
     /// Counts the run among those that the next checkpoint includes. Returns the notice of the
-    /// machine's restore, if the run must report that.
+    /// container's restore, if the run must report that.
     fn note_beginning(&self) -> Option<Notice> {
-        let mut state = self.machine.state();
+        let mut state = self.container.state();
         state.last_run = state.last_run.max(Some(self.assigned.number));
 
         let notice = state.notice.as_ref()?;
@@ -301,7 +303,7 @@ impl<'a> Run<'a> {
     /// Waits for the session's servers. Returns the outcome of the run if it cannot begin.
     async fn wait_until_ready(&mut self) -> io::Result<Option<Outcome>> {
         let cancel = self.supervision.cancel;
-        let waited = cancel.run_until_cancelled(self.machine.ready_for_run());
+        let waited = cancel.run_until_cancelled(self.container.ready_for_run());
         let reason = match waited.await.transpose()? {
             None => return Ok(Some(Outcome::without_run(Verdict::Cancelled, "cancelled"))),
             Some(Waited::Ready) => return Ok(None),
@@ -321,14 +323,14 @@ impl<'a> Run<'a> {
 
     /// Runs the command or the code.
     async fn act(&mut self) -> io::Result<Outcome> {
-        let machine = self.machine;
-        let size = MachineSize::of(&self.assigned.task.spec.limits, self.supervision.millicpus);
-        if let Err(error) = machine.resize(size).await {
+        let container = self.container;
+        let size = ContainerSize::of(&self.assigned.task.spec.limits, self.supervision.millicpus);
+        if let Err(error) = container.resize(size).await {
             return Ok(self.refuse(&error.to_string()));
         }
 
-        let connections_before = machine.state().refused_connections;
-        let sockets_before = machine.state().refused_sockets;
+        let connections_before = container.state().refused_connections;
+        let sockets_before = container.state().refused_sockets;
         let mut outcome = match &self.assigned.spec.action {
             Action::Command(command) => self.run_command(command).await?,
             Action::Code(code) => self.run_in_kernel(&code.context, Some(code)).await?,
@@ -338,7 +340,7 @@ impl<'a> Run<'a> {
 
         // The program's own error would not say that the sandbox has refused something.
         if outcome.verdict != Verdict::Accepted && outcome.message.is_none() {
-            let state = machine.state();
+            let state = container.state();
             if state.refused_sockets > sockets_before {
                 outcome.message = Some(REFUSED_SOCKET.to_owned());
             } else if state.refused_connections > connections_before {
@@ -350,13 +352,13 @@ impl<'a> Run<'a> {
 
     /// Adds the notice of a restore to the report. Once a client has got it, later runs leave it out.
     fn report_restore(&mut self, notice: Notice) {
-        let machine = self.machine;
+        let container = self.container;
         let AssignedRun { spec, number, .. } = self.assigned;
-        let is_entrypoint_repeated = machine.state().entrypoint.is_repeated();
+        let is_entrypoint_repeated = container.state().entrypoint.is_repeated();
         notice.add_to_report(
             &mut self.report,
             &self.assigned,
-            machine.image(),
+            container.image(),
             is_entrypoint_repeated,
         );
 
@@ -365,7 +367,7 @@ impl<'a> Run<'a> {
             && spec.mode() != Mode::Background
             && !matches!(spec.action, Action::Reset(_))
             && !self.supervision.cancel.is_cancelled();
-        let mut state = machine.state();
+        let mut state = container.state();
         if reaches_client
             && !state.is_stopping
             && let Some(notice) = &mut state.notice
@@ -374,7 +376,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Names what a checkpoint lacks, and returns it. The ledger would take the machine from a run that
+    /// Names what a checkpoint lacks, and returns it. The ledger would take the container from a run that
     /// ends without one.
     fn report_omission(&mut self, snapshot: Snapshot) -> Checkpoint {
         // An upload with `not_saved` fails, which the long paths of a program must not cause.

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use quorun_model::job::{Limits, Outcome};
 use quorun_sandbox::attempt::deadline::Step;
-use quorun_warden::protocol::machine::{Exit, Output, Usage};
+use quorun_warden::protocol::container::{Exit, Output, Usage};
 use serde_json::{Map, Value};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
@@ -208,8 +208,10 @@ impl Progress {
     /// Takes over the warden's figures. Root can falsify them, so CPU time never goes back.
     fn record_usage(&mut self, now: Usage) {
         let run_us = now.cpu_us.saturating_sub(self.usage.cpu_us);
-        let machine_us = now.machine_cpu_us.saturating_sub(self.usage.machine_cpu_us);
-        let session_us = machine_us.max(run_us).min(u32::MAX.into());
+        let container_us = now
+            .container_cpu_us
+            .saturating_sub(self.usage.container_cpu_us);
+        let session_us = container_us.max(run_us).min(u32::MAX.into());
         self.clock.add_cpu(
             Duration::from_micros(run_us),
             Duration::from_micros(session_us),

@@ -116,7 +116,7 @@ impl<R: Read> Read for Hashing<R> {
     }
 }
 
-/// Unpacks the ledger of a backup into an empty data folder. If this fails, the folder is unusable.
+/// Unpacks the ledger of a backup into an empty data directory. If this fails, the directory is unusable.
 pub(crate) fn unpack(backup: impl Read, data_dir: &Path) -> io::Result<Origin> {
     let mut reader = Hashing {
         from: backup,
@@ -270,7 +270,7 @@ mod tests {
 
     fn admit(index: u64) -> Entry {
         let command = Command::Admit {
-            executor: false,
+            worker_node: false,
             peer: format!("host{index}:7000"),
             http: String::new(),
             floor: 3,

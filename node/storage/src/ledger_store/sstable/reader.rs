@@ -58,7 +58,7 @@ fn read_part(mut from: impl Read, at: u64, length: u64) -> io::Result<Vec<u8>> {
     Ok(frame)
 }
 
-/// Reads the file of an SSTable. The file may have been removed from its folder meanwhile.
+/// Reads the file of an SSTable. The file may have been removed from its directory meanwhile.
 #[derive(Debug)]
 pub(crate) struct SsTableReader {
     pub(crate) table: Arc<SsTable>,

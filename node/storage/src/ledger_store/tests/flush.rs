@@ -137,17 +137,17 @@ fn full_memtable_blocks_writes_until_flush() {
 }
 
 #[test]
-fn flush_outlasts_a_folder_that_goes_after_its_check() {
+fn flush_outlasts_a_directory_that_goes_after_its_check() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
     store.apply(vec![entry(0, vec![submit(0, 100)])]).unwrap();
-    let folder = dir.path().join("ledger");
+    let directory = dir.path().join("ledger");
     let away = dir.path().join("away");
 
-    fs::rename(&folder, &away).unwrap();
+    fs::rename(&directory, &away).unwrap();
     std::thread::scope(|scope| {
         let flush = spawn_until_blocked(scope, || store.flush(0));
-        fs::rename(&away, &folder).unwrap();
+        fs::rename(&away, &directory).unwrap();
         flush.join().unwrap().unwrap();
     });
 

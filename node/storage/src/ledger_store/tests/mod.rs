@@ -1,4 +1,4 @@
-//! Tests of the ledger store, each in a temporary folder.
+//! Tests of the ledger store, each in a temporary directory.
 
 mod cleaning;
 mod damage;
@@ -114,7 +114,7 @@ fn received(snapshot: LedgerSnapshot, data_dir: &Path) -> PathBuf {
     // Each file has its own name, as in a node: the one before may be removed a moment later.
     static NUMBER: AtomicU64 = AtomicU64::new(0);
     let number = NUMBER.fetch_add(1, Ordering::Relaxed);
-    let path = snapshot_folder(data_dir).join(format!("{number}.receiving"));
+    let path = snapshot_directory(data_dir).join(format!("{number}.receiving"));
     let mut reader = snapshot.reader().unwrap();
     let length = reader.length();
     let written = std::io::copy(&mut reader, &mut fs::File::create(&path).unwrap()).unwrap();

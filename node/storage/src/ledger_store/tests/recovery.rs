@@ -117,7 +117,7 @@ fn damaged_or_insufficient_sstables_are_rejected() {
             assert!(text.contains("a node with a new id"), "{text}");
         }
     }
-    // If the log has all entries, an empty folder is a valid start.
+    // If the log has all entries, an empty directory is a valid start.
     let dir = tempfile::tempdir().unwrap();
     let (log, ..) = with_snapshot(dir.path());
     let all = LogRange {

@@ -194,14 +194,14 @@ fn leftovers_of_snapshots_are_removed() {
         names
     };
     let before = names();
-    fs::write(snapshot_folder(dir.path()).join("3.receiving"), b"half").unwrap();
+    fs::write(snapshot_directory(dir.path()).join("3.receiving"), b"half").unwrap();
     for left in ["78.run", "79.building", "manifest.tmp"] {
         fs::write(ledger.join(left), b"half").unwrap();
     }
     let store = open(dir.path());
     assert_eq!(store.state(), state);
     assert_eq!(names(), before);
-    let received = fs::read_dir(snapshot_folder(dir.path())).unwrap();
+    let received = fs::read_dir(snapshot_directory(dir.path())).unwrap();
     assert_eq!(received.count(), 0);
     let current = store.current_snapshot().unwrap().unwrap();
     assert_eq!(current.meta.applied, Some(id(1)));

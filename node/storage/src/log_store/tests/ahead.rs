@@ -4,12 +4,12 @@ use std::os::unix::fs::FileExt as _;
 
 use quorun_proto::v1::Term;
 
-use super::damage::{copy_folder, refused};
+use super::damage::{copy_directory, refused};
 use super::*;
 
 const FILES: [&str; 2] = ["log/write-ahead.0", "log/write-ahead.1"];
 
-/// A folder after a power failure that has undone everything that was written to the database.
+/// A directory after a power failure that has undone everything that was written to the database.
 struct Failed {
     dir: tempfile::TempDir,
     /// Entries that were acknowledged.
@@ -27,7 +27,7 @@ impl Failed {
         let dir = tempfile::tempdir().unwrap();
         open(running.path()).close();
         let log = open(running.path());
-        copy_folder(running.path(), dir.path());
+        copy_directory(running.path(), dir.path());
         log.save_vote(vote(3, 1)).await.unwrap();
         append(&log, (0..20).map(|i| entry(3, i, 900)).collect()).await;
         append(&log, vec![entry(3, 20, 200_000)]).await; // reaches the database
@@ -163,7 +163,7 @@ async fn files_are_used_in_turn() {
     assert_eq!(all(&log).await, entries);
     let copy = tempfile::tempdir().unwrap();
     log.close();
-    copy_folder(dir.path(), copy.path());
+    copy_directory(dir.path(), copy.path());
     let log = open(copy.path());
     assert_eq!(all(&log).await, entries);
     for name in FILES {

@@ -6,13 +6,13 @@ use super::super::disk::Batch;
 use super::super::record::Encoded;
 use super::*;
 
-pub(super) fn copy_folder(from: &Path, to: &Path) {
+pub(super) fn copy_directory(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();
         let target = to.join(entry.file_name());
         if entry.file_type().unwrap().is_dir() {
-            copy_folder(&entry.path(), &target);
+            copy_directory(&entry.path(), &target);
         } else {
             fs::copy(entry.path(), target).unwrap();
         }
@@ -49,14 +49,14 @@ async fn log_older_than_watermark_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let (then, now) = (dir.path().join("then"), dir.path().join("now"));
     written(&now).await;
-    copy_folder(&now, &then);
+    copy_directory(&now, &then);
     let log = open(&now);
     append(&log, vec![entry(3, 200, 10)]).await;
     log.close();
 
     // Restore only the log from the backup, and keep the newer watermark.
     fs::remove_dir_all(now.join("log")).unwrap();
-    copy_folder(&then.join("log"), &now.join("log"));
+    copy_directory(&then.join("log"), &now.join("log"));
     let error = LogStore::open(&location(&now)).unwrap_err();
     let text = error.to_string();
     assert!(text.contains(now.join("log").to_str().unwrap()), "{text}");
@@ -80,12 +80,12 @@ async fn forgotten_vote_is_detected() {
     let dir = tempfile::tempdir().unwrap();
     let (then, now) = (dir.path().join("then"), dir.path().join("now"));
     written(&now).await;
-    copy_folder(&now, &then);
+    copy_directory(&now, &then);
     let log = open(&now);
     log.save_vote(vote(4, 2)).await.unwrap();
     log.close();
     fs::remove_dir_all(now.join("log")).unwrap();
-    copy_folder(&then.join("log"), &now.join("log"));
+    copy_directory(&then.join("log"), &now.join("log"));
     refused(&now, "a forgotten vote");
 }
 
@@ -96,7 +96,7 @@ async fn truncated_database_is_rejected_or_repaired() {
     written(&whole).await;
     let length = fs::metadata(whole.join("log/db")).unwrap().len();
     let cut = |to: &Path, part: u64| {
-        copy_folder(&whole, to);
+        copy_directory(&whole, to);
         let file = fs::OpenOptions::new().write(true).open(to.join("log/db"));
         file.unwrap().set_len(length * part / 100).unwrap();
     };
@@ -136,7 +136,7 @@ async fn damage_is_refused_or_harmless() {
     let mut refusals = 0;
     for trial in 0..24 {
         let damaged = dir.path().join(format!("flip-{trial}"));
-        copy_folder(&whole, &damaged);
+        copy_directory(&whole, &damaged);
         let mut file = fs::OpenOptions::new()
             .read(true)
             .write(true)

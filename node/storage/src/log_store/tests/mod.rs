@@ -1,4 +1,4 @@
-//! Tests of the log with a real sled database, each in a temporary folder.
+//! Tests of the log with a real sled database, each in a temporary directory.
 
 mod ahead;
 mod damage;

@@ -63,15 +63,15 @@ async fn crash_at_any_step_of_a_renewal_loses_nothing() {
     let entries: Vec<_> = (0..30).map(|index| named(index, 1_000)).collect();
     for step in 0..4 {
         let dir = tempfile::tempdir().unwrap();
-        let folder = dir.path().join("log");
+        let directory = dir.path().join("log");
         // Each opening leaves a page table, which does not fit the successor.
         for part in entries.chunks(10) {
             let log = open(dir.path());
             append(&log, part.to_vec()).await;
             log.close();
         }
-        let old = Disk::open(&folder).unwrap();
-        let successor = Disk::create_successor(&folder).unwrap();
+        let old = Disk::open(&directory).unwrap();
+        let successor = Disk::create_successor(&directory).unwrap();
         if step > 0 {
             let mut batch = disk::Batch::default();
             for (key, value) in old.scan_prefix(&[]).map(Result::unwrap) {
@@ -83,22 +83,22 @@ async fn crash_at_any_step_of_a_renewal_loses_nothing() {
         drop((old, successor));
 
         if step > 0 {
-            disk::commit_successor(&folder).unwrap();
+            disk::commit_successor(&directory).unwrap();
         }
         if step > 1 {
-            for file in fs::read_dir(&folder).unwrap().map(Result::unwrap) {
+            for file in fs::read_dir(&directory).unwrap().map(Result::unwrap) {
                 if file.file_name().to_string_lossy().starts_with("snap.") {
                     fs::remove_file(file.path()).unwrap();
                 }
             }
         }
         if step > 2 {
-            fs::rename(folder.join("successor/db"), folder.join("db")).unwrap();
+            fs::rename(directory.join("successor/db"), directory.join("db")).unwrap();
         }
 
         let log = open(dir.path());
         assert_eq!(all(&log).await, entries, "step {step}");
         log.close();
-        assert!(!folder.join("draft").exists() && !folder.join("successor").exists());
+        assert!(!directory.join("draft").exists() && !directory.join("successor").exists());
     }
 }

@@ -141,7 +141,7 @@ fn cost(length: usize) -> u32 {
 fn closed() -> io::Error {
     io::Error::new(
         io::ErrorKind::BrokenPipe,
-        "the connection to the session's machine has ended",
+        "the connection to the session's container has ended",
     )
 }
 
@@ -403,7 +403,7 @@ impl Sender {
     pub async fn send_bytes(&self, message: Vec<u8>) -> io::Result<()> {
         if message.len() > MAX_MESSAGE {
             let text = format!(
-                "a request to a session's machine may have {} MiB",
+                "a request to a session's container may have {} MiB",
                 MAX_MESSAGE >> 20
             );
             return Err(io::Error::new(io::ErrorKind::InvalidInput, text));

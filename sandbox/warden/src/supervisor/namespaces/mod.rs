@@ -1,9 +1,9 @@
 //! Namespaces for a native sandbox, whose first process is the supervisor.
 //!
 //! The process that the node has started stays outside. It maps one user into the namespaces, waits
-//! for the supervisor, and removes the sandbox's folder. Inside, that user has the ID that a session's
+//! for the supervisor, and removes the sandbox's directory. Inside, that user has the ID that a session's
 //! user has in a container. It stands for the node's user, or for `nobody` if that is root: root owns
-//! too much of a machine, even without capabilities.
+//! too much of a host, even without capabilities.
 
 mod mounts;
 mod root;
@@ -94,7 +94,7 @@ pub(super) fn run(
 fn map_user(supervisor: Pid, is_root: bool) -> io::Result<()> {
     let write = |name, text| fs::write(format!("/proc/{}/{name}", supervisor.as_raw_pid()), text);
     let map = |own| match is_root {
-        // Root is needed for the mounts, because only it may enter its home folder.
+        // Root is needed for the mounts, because only it may enter its home directory.
         true => format!("0 0 1\n{USER} {NOBODY} 1"),
         false => format!("{USER} {own} 1"),
     };

@@ -23,7 +23,7 @@ pub(super) const READ_ONLY: u64 = WRITABLE | libc::MOUNT_ATTR_RDONLY;
 /// A device can still be written, but its mode and times stay.
 pub(super) const DEVICE: u64 = libc::MOUNT_ATTR_NOSUID | libc::MOUNT_ATTR_RDONLY;
 
-/// Keeps mounts from passing between the machine and this namespace.
+/// Keeps mounts from passing between the host and this namespace.
 pub(super) fn make_private() -> io::Result<()> {
     let root = Path::new("/");
     mount(root, root, "", libc::MS_REC | libc::MS_PRIVATE, "")
@@ -49,18 +49,18 @@ pub(super) fn seal(target: &Path) -> io::Result<()> {
     restrict(target, READ_ONLY, 0)
 }
 
-/// Returns a view of a folder that has no path, and none of the mounts below that folder.
-pub(super) fn open_view(folder: &Path) -> io::Result<OwnedFd> {
-    let path = c_string(folder)?;
+/// Returns a view of a directory that has no path, and none of the mounts below that directory.
+pub(super) fn open_view(directory: &Path) -> io::Result<OwnedFd> {
+    let path = c_string(directory)?;
     let flags = libc::OPEN_TREE_CLONE | libc::OPEN_TREE_CLOEXEC;
     // SAFETY: the call only reads the string.
     let view = unsafe { libc::syscall(libc::SYS_open_tree, libc::AT_FDCWD, path.as_ptr(), flags) };
-    checked(view).map_err(failed(folder.display()))?;
+    checked(view).map_err(failed(directory.display()))?;
     // SAFETY: the result is a new descriptor.
     Ok(unsafe { OwnedFd::from_raw_fd(view as i32) })
 }
 
-/// Makes the working directory the root, and drops all of the machine's mounts.
+/// Makes the working directory the root, and drops all of the host's mounts.
 pub(super) fn pivot() -> io::Result<()> {
     rustix::process::pivot_root(".", ".")?;
     // SAFETY: the call only reads the string.
@@ -122,7 +122,7 @@ fn mount(
     checked(result).map_err(failed(source.display()))
 }
 
-/// Adds attributes. Unlike a remount, this keeps those that the machine has locked.
+/// Adds attributes. Unlike a remount, this keeps those that the host has locked.
 fn restrict(target: &Path, attributes: u64, flags: libc::c_int) -> io::Result<()> {
     let path = c_string(target)?;
     let change = libc::mount_attr {

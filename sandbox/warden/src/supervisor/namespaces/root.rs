@@ -1,7 +1,7 @@
 //! The file system of a sandbox with namespaces.
 //!
-//! A job's root is in memory. A session's root is its disk, so that a rename between its folders stays
-//! within one mount. The machine's readable paths are mounted at their own places. The folders on the
+//! A job's root is in memory. A session's root is its disk, so that a rename between its directories stays
+//! within one mount. The host's readable paths are mounted at their own places. The directories on the
 //! way there lie in *covers*: small file systems that become read-only in the end. Programs therefore
 //! cannot change the way to a toolchain, even to one below `/tmp`.
 
@@ -10,19 +10,19 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
 use std::path::{Path, PathBuf};
 
-use quorun_warden::protocol::machine::{HOME, MAX_TERMINALS};
-use quorun_warden::protocol::native::WARDEN_FOLDER;
+use quorun_warden::protocol::container::{HOME, MAX_TERMINALS};
+use quorun_warden::protocol::native::WARDEN_DIRECTORY;
 
 use super::mounts::{self, DEVICE, READ_ONLY, WRITABLE};
 use super::{USER, failed};
-use crate::supervisor::broker::OF_MACHINE;
+use crate::supervisor::broker::OF_HOST;
 use crate::supervisor::layout::{DEVICES, Layout, NODE_MODULES, RECORDS, SHM};
 
-/// Options of a cover, and of a folder in memory until the first limits give it its size.
+/// Options of a cover, and of a directory in memory until the first limits give it its size.
 const COVER: &str = "size=4m,mode=755";
 const UNSIZED: &str = "size=16m,mode=1777";
 
-/// Maximum number of terminals of a job. The whole machine has a few thousand.
+/// Maximum number of terminals of a job. The whole host has a few thousand.
 const JOB_TERMINALS: usize = 16;
 
 /// Entries of `/proc` that are about the namespaces, besides the processes.
@@ -42,7 +42,7 @@ pub(super) fn enter(layout: &Layout) -> io::Result<()> {
     mounts::make_private()?;
     let mut root = Root {
         layout,
-        top: layout.folder.join("box"),
+        top: layout.directory.join("box"),
         covers: Vec::new(),
     };
     let mut disk = None;
@@ -69,8 +69,8 @@ pub(super) fn enter(layout: &Layout) -> io::Result<()> {
         .try_for_each(|cover| mounts::seal(cover))?;
     if layout.is_session {
         // Landlock refuses to write there. With this mode, `access` says so too.
-        for folder in [root.top.clone(), root.top.join("home")] {
-            fs::set_permissions(folder, Permissions::from_mode(0o555))?;
+        for directory in [root.top.clone(), root.top.join("home")] {
+            fs::set_permissions(directory, Permissions::from_mode(0o555))?;
         }
     }
     std::env::set_current_dir(&root.top)?;
@@ -81,7 +81,7 @@ pub(super) fn enter(layout: &Layout) -> io::Result<()> {
 /// A root that is being built.
 struct Root<'a> {
     layout: &'a Layout,
-    /// Its place on the machine.
+    /// Its place on the host.
     top: PathBuf,
     covers: Vec<PathBuf>,
 }
@@ -101,28 +101,28 @@ impl Root<'_> {
             .filter(|name| *name != Path::new(SHM))
         {
             fs::create_dir_all(self.place(name))?;
-            for folder in name.ancestors() {
-                chown(self.place(folder), Some(USER), Some(USER))?;
+            for directory in name.ancestors() {
+                chown(self.place(directory), Some(USER), Some(USER))?;
             }
         }
         symlink(HOME, self.top.join("box"))
     }
 
-    /// Mounts a job's root. Its two folders share one file system, and so one size.
+    /// Mounts a job's root. Its two directories share one file system, and so one size.
     fn mount_memory(&mut self) -> io::Result<()> {
-        let store = self.layout.folder.join("tmp");
+        let store = self.layout.directory.join("tmp");
         fs::create_dir_all(&store)?;
         mounts::create("tmpfs", &store, UNSIZED)?;
         fs::create_dir_all(&self.top)?;
         self.cover(self.top.clone())?;
 
         for (name, mode) in [("box", 0o755), ("tmp", 0o1777)] {
-            let folder = store.join(name);
-            fs::create_dir(&folder)?;
-            fs::set_permissions(&folder, Permissions::from_mode(mode))?;
-            chown(&folder, Some(USER), Some(USER))?;
+            let directory = store.join(name);
+            fs::create_dir(&directory)?;
+            fs::set_permissions(&directory, Permissions::from_mode(mode))?;
+            chown(&directory, Some(USER), Some(USER))?;
             fs::create_dir(self.top.join(name))?;
-            mounts::bind(&folder, &self.top.join(name), WRITABLE)?;
+            mounts::bind(&directory, &self.top.join(name), WRITABLE)?;
         }
         Ok(())
     }
@@ -150,7 +150,7 @@ impl Root<'_> {
         chown(self.place(Path::new(SHM)), Some(USER), Some(USER))
     }
 
-    /// Mounts `/proc`. Of its entries about the machine, only the harmless ones and the kernel's settings
+    /// Mounts `/proc`. Of its entries about the host, only the harmless ones and the kernel's settings
     /// have their content.
     fn add_proc(&mut self) -> io::Result<()> {
         self.create("proc", "/proc", "")?;
@@ -162,7 +162,7 @@ impl Root<'_> {
             let entry = entry?;
             let name = entry.file_name().to_string_lossy().into_owned();
             let is_listed = |path: &&str| path.split('/').next() == Some(&name);
-            if name.parse::<u32>().is_ok() || OF_SANDBOX.iter().chain(OF_MACHINE).any(is_listed) {
+            if name.parse::<u32>().is_ok() || OF_SANDBOX.iter().chain(OF_HOST).any(is_listed) {
                 continue;
             }
             let mask = if entry.file_type()?.is_dir() {
@@ -178,11 +178,11 @@ impl Root<'_> {
     fn add_toolchains(&mut self) -> io::Result<()> {
         let Layout {
             readable,
-            own_folder,
+            own_directory,
             ..
         } = self.layout;
-        self.lend(own_folder, Path::new(WARDEN_FOLDER))
-            .map_err(failed(own_folder.display()))?;
+        self.lend(own_directory, Path::new(WARDEN_DIRECTORY))
+            .map_err(failed(own_directory.display()))?;
 
         let is_replaced = |path: &Path| RECORDS.iter().any(|record| path == Path::new(record));
         for tree in readable.trees.iter().filter(|tree| !is_replaced(tree)) {
@@ -194,16 +194,16 @@ impl Root<'_> {
         Ok(())
     }
 
-    /// Links the machine's global packages into the folder where `import` and TypeScript look.
+    /// Links the host's global packages into the directory where `import` and TypeScript look.
     fn add_node_packages(&mut self) -> io::Result<()> {
         let modules = Path::new(NODE_MODULES);
         if self.place(modules).symlink_metadata().is_ok() {
             return Ok(());
         }
-        let list = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten();
-        for folder in &self.layout.node_packages {
+        let list = |directory: &Path| fs::read_dir(directory).into_iter().flatten().flatten();
+        for directory in &self.layout.node_packages {
             let mut packages = Vec::new();
-            for entry in list(folder) {
+            for entry in list(directory) {
                 if entry.file_name().as_encoded_bytes().starts_with(b"@") {
                     packages.extend(list(&entry.path()).map(|scoped| scoped.path()));
                 } else {
@@ -211,7 +211,7 @@ impl Root<'_> {
                 }
             }
             for package in packages {
-                let link = modules.join(package.strip_prefix(folder).map_err(io::Error::other)?);
+                let link = modules.join(package.strip_prefix(directory).map_err(io::Error::other)?);
                 if !self.place(&link).is_symlink() {
                     self.link(&link, &package)?;
                 }
@@ -220,7 +220,7 @@ impl Root<'_> {
         Ok(())
     }
 
-    /// Mounts a path of the machine for reading.
+    /// Mounts a path of the host for reading.
     fn lend(&mut self, source: &Path, path: &Path) -> io::Result<()> {
         let found = source.metadata()?;
         let rights = if found.is_dir() { 0o005 } else { 0o004 };
@@ -258,13 +258,13 @@ impl Root<'_> {
         }
         if place.symlink_metadata().is_ok() {
             return Err(io::Error::other(
-                "the sandbox needs a folder in the place of this link",
+                "the sandbox needs a directory in the place of this link",
             ));
         }
         symlink(target, place)
     }
 
-    /// Returns whether programs can write the folder that a path lies in.
+    /// Returns whether programs can write the directory that a path lies in.
     fn is_programs(&self, path: &Path) -> bool {
         let Some(own) = self
             .layout
@@ -280,27 +280,32 @@ impl Root<'_> {
         !covers.any(|cover| cover.starts_with(&own) && place.starts_with(cover))
     }
 
-    /// Creates the folders above a path, and returns its place.
+    /// Creates the directories above a path, and returns its place.
     fn make_way(&mut self, path: &Path) -> io::Result<PathBuf> {
         if path.starts_with("/box") {
-            return Err(io::Error::other("/box is the folder of programs"));
+            return Err(io::Error::other("/box is the directory of programs"));
         }
         let above = Vec::from_iter(path.ancestors().skip(1));
-        for folder in above.into_iter().rev() {
-            let place = self.place(folder);
+        for directory in above.into_iter().rev() {
+            let place = self.place(directory);
             match place.symlink_metadata() {
                 Ok(found) if found.is_dir() => continue,
-                // Here, a link would still lead to the machine's own folders.
-                Ok(_) => return Err(io::Error::other(format!("{} is a link", folder.display()))),
+                // Here, a link would still lead to the host's own directories.
+                Ok(_) => {
+                    return Err(io::Error::other(format!(
+                        "{} is a link",
+                        directory.display()
+                    )));
+                }
                 Err(_) => fs::create_dir(&place)?,
             }
 
             let is_in_cover = self.covers.iter().any(|cover| place.starts_with(cover));
-            if self.layout.is_session && folder.starts_with(HOME) {
-                // A session needs folders such as `.local` itself. As a mount, it cannot be moved.
+            if self.layout.is_session && directory.starts_with(HOME) {
+                // A session needs directories such as `.local` itself. As a mount, it cannot be moved.
                 chown(&place, Some(USER), Some(USER))?;
                 mounts::bind(&place, &place, WRITABLE)?;
-            } else if !is_in_cover || self.is_programs(folder) {
+            } else if !is_in_cover || self.is_programs(directory) {
                 self.cover(place)?;
             }
         }

@@ -1,4 +1,4 @@
-//! Entrypoints, which run once in a container, in all the machines that a session gets.
+//! Entrypoints, which `docker run` starts once, in all the containers that a session gets.
 
 use quorun_tests::engine::standard_image;
 use quorun_tests::{Client, Cluster, Executor, Plan, SharedCluster, eventually};

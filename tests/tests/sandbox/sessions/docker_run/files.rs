@@ -31,7 +31,7 @@ fn linux() -> Result<(), String> {
 }
 
 #[test]
-async fn deep_folders_end_nothing() {
+async fn deep_directories_end_nothing() {
     compare(&[
         &format!(
             "cd /opt; sleep 1000 &> /dev/null & echo $! > pid; {}",

@@ -106,7 +106,7 @@ async fn connections_behave_as_in_docker() {
     assert_eq!([&direct, &proxied], [&expected; 2]);
     assert_eq!(of_job.lines().next(), expected.lines().next());
 
-    // There, a machine has no gateway.
+    // There, a container has no gateway.
     if !is_gvisor() {
         let names = "own_servers surroundings";
         assert_eq!(in_session(json!({}), names).await, in_docker(names).await);

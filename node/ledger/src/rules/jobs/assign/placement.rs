@@ -8,7 +8,7 @@
 //!
 //! The job goes to the least busy node that can run it, measured as attempts divided by slots. Ties
 //! are broken round-robin, starting after the node that was assigned a job last. Runs of sessions
-//! go back to their node, see [`machines`](crate::rules::sessions::machines) and [`runs::home`].
+//! go back to their node, see [`containers`](crate::rules::sessions::containers) and [`runs::home`].
 //!
 //! A job does not return to a node that has failed it while another eligible node can run it.
 //! It waits for that node, and the jobs behind it pass. If the node that has failed it had no loopback,

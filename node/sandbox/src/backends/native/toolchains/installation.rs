@@ -89,7 +89,7 @@ pub(super) fn conda_prefix(directory: &Path) -> Option<&Path> {
     prefix_of(directory).filter(|prefix| prefix.join("conda-meta").is_dir())
 }
 
-/// Returns the folders in which npm installs the global packages whose commands, or whose Node, a
+/// Returns the directories in which npm installs the global packages whose commands, or whose Node, a
 /// directory of `PATH` has. They need not exist.
 pub(super) fn node_packages(directory: &Path, home: Option<&Path>) -> Vec<PathBuf> {
     let node = directory.join("node").canonicalize().ok();

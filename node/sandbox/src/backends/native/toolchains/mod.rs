@@ -1,4 +1,4 @@
-//! The machine's toolchains: what native programs may read, and where they find their commands.
+//! The host's toolchains: what native programs may read, and where they find their commands.
 //!
 //! Credentials lie beside toolchains, so access is granted by an allow-list. It has the `system`'s
 //! directories, and the parts of each `installation` that a command on the node's `PATH` belongs to.
@@ -30,7 +30,7 @@ const SYSTEM_PATH: [&str; 2] = ["/usr/bin", "/bin"];
 const CREDENTIALS: &str = ".condarc .env .env.* .git .netrc .npmrc .pypirc .ssh conda-meta condarc \
     config.toml credentials credentials.toml etc/conda etc/npmrc pip.conf uv.toml";
 
-/// Files and environment that native programs get from this machine.
+/// Files and environment that native programs get from this host.
 #[derive(Debug)]
 pub(crate) struct Toolchains {
     /// Existing files and directories that programs may read and execute. One that is reached
@@ -40,7 +40,7 @@ pub(crate) struct Toolchains {
     pub(crate) path: OsString,
     /// Further environment variables of programs.
     pub(crate) variables: Vec<(String, OsString)>,
-    /// The folders of Node's global packages, in the form of `NODE_PATH`.
+    /// The directories of Node's global packages, in the form of `NODE_PATH`.
     pub(crate) node_packages: OsString,
 }
 
@@ -108,12 +108,12 @@ impl Toolchains {
         grants.allow(
             node_packages
                 .iter()
-                .filter(|folder| folder.is_dir())
+                .filter(|directory| directory.is_dir())
                 .cloned(),
         );
-        // The first global package makes its folder, below one that is readable already.
-        node_packages.retain(|folder| {
-            grants.covers(folder) || folder.parent().is_some_and(|lib| grants.covers(lib))
+        // The first global package makes its directory, below one that is readable already.
+        node_packages.retain(|directory| {
+            grants.covers(directory) || directory.parent().is_some_and(|lib| grants.covers(lib))
         });
 
         path.retain(|directory| {
@@ -175,7 +175,7 @@ fn check_native_read(path: &Path, home: Option<&Path>, data_dir: &Path) -> Resul
     }
     if real.starts_with(grants::resolve(data_dir)) {
         return Err(format!(
-            "{option} is part of the data folder; move the toolchain out of it"
+            "{option} is part of the data directory; move the toolchain out of it"
         ));
     }
     std::path::absolute(path).map_err(describe)

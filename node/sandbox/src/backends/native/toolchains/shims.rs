@@ -114,18 +114,18 @@ mod tests {
     fn rustup_without_settings_is_not_asked() {
         use std::os::unix::fs::{PermissionsExt as _, symlink};
 
-        let folder = tempfile::tempdir().unwrap();
-        let rustup = folder.path().join("rustup");
+        let directory = tempfile::tempdir().unwrap();
+        let rustup = directory.path().join("rustup");
         std::fs::write(&rustup, "#!/bin/sh\ntouch \"$0.asked\"").unwrap();
         std::fs::set_permissions(&rustup, std::fs::Permissions::from_mode(0o755)).unwrap();
-        let rustc = folder.path().join("rustc");
+        let rustc = directory.path().join("rustc");
         symlink(&rustup, &rustc).unwrap();
         let (_, script) = QUERIES.iter().find(|query| query.0 == "rustc").unwrap();
         let script = format!("RUSTUP_HOME=${{0%/*}}; {script}");
 
         query(&rustc, &script, TIMEOUT);
         assert!(!rustc.with_extension("asked").exists());
-        std::fs::write(folder.path().join("settings.toml"), "").unwrap();
+        std::fs::write(directory.path().join("settings.toml"), "").unwrap();
         query(&rustc, &script, TIMEOUT);
         assert!(rustc.with_extension("asked").exists());
     }

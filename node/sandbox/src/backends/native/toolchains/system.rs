@@ -38,7 +38,7 @@ const READABLE: &[(&str, &str)] = &[
     ("/", "node_modules"),
 ];
 
-/// Returns the readable paths that this machine has.
+/// Returns the readable paths that this host has.
 pub(super) fn readable() -> Vec<PathBuf> {
     READABLE
         .iter()
@@ -46,7 +46,7 @@ pub(super) fn readable() -> Vec<PathBuf> {
         .collect()
 }
 
-/// Returns the credentials that this machine has below the readable paths.
+/// Returns the credentials that this host has below the readable paths.
 pub(super) fn private() -> Vec<PathBuf> {
     let patterns = "etc/java-*/management/*.password etc/java/*/*/conf/management/*.password \
         usr/share/pip/pip.conf usr/local/share/.config";

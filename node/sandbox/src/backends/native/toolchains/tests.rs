@@ -200,7 +200,7 @@ fn invalid_native_read_is_named() {
     for (path, reason) in [
         (".", "home directory"),
         ("/", "home directory"),
-        ("data/files", "data folder"),
+        ("data/files", "data directory"),
         ("missing", "No such file"),
     ] {
         home.options.native_read = home.paths(path);

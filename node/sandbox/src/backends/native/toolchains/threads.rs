@@ -1,4 +1,4 @@
-//! Numbers of threads for libraries that would start one for each processor of the machine.
+//! Numbers of threads for libraries that would start one for each processor of the host.
 //!
 //! Native programs see all processors. With 64, the imports of NumPy and SciPy alone would use up a
 //! job's `processes`.
@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn large_machine_gets_few_threads() {
+    fn large_host_gets_few_threads() {
         assert_eq!(variables(4, |_| None), []);
 
         let set = variables(64, |name| (name == "OMP_NUM_THREADS").then(|| "16".into()));

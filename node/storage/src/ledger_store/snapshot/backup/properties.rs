@@ -30,15 +30,15 @@ fn sealed(input: &[u8]) -> Vec<u8> {
 /// Restores a ledger. One that is accepted must open again, with the right state hash.
 fn restore(backup: &[u8]) -> io::Result<()> {
     // In memory, because the syncs of so many cases would take long on a disk.
-    let folder = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
-    let folder = folder.unwrap();
-    unpack(backup, folder.path())?;
-    let store = LedgerStore::open(folder.path(), None).map_err(io::Error::other)?;
+    let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
+    let directory = directory.unwrap();
+    unpack(backup, directory.path())?;
+    let store = LedgerStore::open(directory.path(), None).map_err(io::Error::other)?;
     let counted = store.view().counters().map_err(io::Error::other);
     let begun = counted.and_then(|_| store.begin_anew(Membership::default(), 1));
     store.close();
     let begin = begun?;
-    let store = LedgerStore::open(folder.path(), None).unwrap();
+    let store = LedgerStore::open(directory.path(), None).unwrap();
     assert_eq!(store.state().0, Some(begin));
     assert!(store.check().unwrap());
     store.close();
