@@ -65,9 +65,9 @@ pub struct HealthState {
     probed: watch::Sender<u64>,
 }
 
-impl HealthState {
+impl Default for HealthState {
     /// Creates the state of an executor that is starting.
-    pub fn new() -> Self {
+    fn default() -> Self {
         Self {
             current: watch::Sender::new(Health::Starting),
             is_suspended: Arc::default(),
@@ -75,7 +75,9 @@ impl HealthState {
             probed: watch::Sender::default(),
         }
     }
+}
 
+impl HealthState {
     /// Returns the current health and all further changes.
     pub fn subscribe(&self) -> watch::Receiver<Health> {
         self.current.subscribe()

@@ -36,7 +36,7 @@ impl Sandboxes {
     pub fn new(backend: Box<dyn Backend>, options: &Options) -> Self {
         let config = pool_config(&*backend, options);
         let pool = Pool::new(backend, config);
-        let health = HealthState::new();
+        let health = HealthState::default();
         Self {
             containers: ContainerSupply::new(pool.clone(), health.clone(), options),
             pool,

@@ -132,7 +132,7 @@ async fn check_declaration(setting: &str, plan: Plan) {
         ) {
             (true, Use::Works) => {}
             (false, Use::Refused(error)) => {
-                assert!(error.contains(&settings_with(capability)), "{error}")
+                assert!(error.contains(&settings_with(capability)), "{error}");
             }
             (false, Use::Fails(result)) => {
                 let stderr = result["stderr"].as_str().unwrap_or_default();

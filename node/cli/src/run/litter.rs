@@ -47,7 +47,7 @@ pub fn remove_generated(files: &mut Tree, notes: &mut Vec<String>) {
                 prefixes.insert(directory.to_owned());
             }
             "pyvenv.cfg" => {
-                prefixes.extend(OF_ENVIRONMENT.map(|part| format!("{directory}{part}")))
+                prefixes.extend(OF_ENVIRONMENT.map(|part| format!("{directory}{part}")));
             }
             _ => {}
         }

@@ -270,9 +270,8 @@ impl ImageManager {
     /// Returns where the image of a language is, or `None` if the executor has no images.
     pub(crate) async fn locate(&self, language: &Language) -> Option<Location> {
         let inner = &self.inner;
-        if inner.judge.image_store().is_none() {
-            return None;
-        }
+        inner.judge.image_store()?;
+
         let known = inner.states().get(&language.image).cloned();
         let known = known.unwrap_or_default();
         Some(match known.id {

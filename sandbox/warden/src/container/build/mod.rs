@@ -60,7 +60,7 @@ pub(super) fn main(root: &Path) -> io::Result<u8> {
             return run(root, &argv, script, &unset);
         }
         Operation::Directory(to) => {
-            drop(Placer::new(root, &to)?.make_directories(Path::new(&to.path))?)
+            drop(Placer::new(root, &to)?.make_directories(Path::new(&to.path))?);
         }
         Operation::Copy(origin, to) => copy::copy(root, origin, &to)?,
         Operation::Export(selection) => copy::export(root, &selection)?,
