@@ -7,7 +7,7 @@
 //! One cache has the results of both. A failed trial is repeated, because the missing tool can be
 //! installed at any time.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -163,6 +163,15 @@ impl Trials {
         Arc::clone(&entry.turn)
     }
 
+    /// Forgets the examples of all other languages, except for those that somebody waits for.
+    fn retain_examples<'a>(&self, languages: impl Iterator<Item = &'a Language>) {
+        let kept: HashSet<Key> = languages.map(Key::of_example).collect();
+        self.entries().retain(|key, entry| {
+            let is_awaited = Arc::strong_count(&entry.turn) > 1;
+            matches!(key, Key::Feature(_)) || is_awaited || kept.contains(key)
+        });
+    }
+
     /// Returns the failed trials whose pause has passed, with their languages.
     fn due(&self) -> Vec<(Key, Language)> {
         let entries = self.entries();
@@ -198,6 +207,12 @@ impl Judge {
     #[must_use]
     pub fn example_state(&self, language: &Language) -> Option<TrialResult> {
         self.trials.result(&Key::of_example(language))
+    }
+
+    /// Forgets the examples of all languages but these. A removed language is then not tried any more,
+    /// and is tried anew if it returns.
+    pub fn retain_examples<'a>(&self, languages: impl Iterator<Item = &'a Language>) {
+        self.trials.retain_examples(languages);
     }
 
     /// Returns the result of a feature's trial, and runs that if necessary. Returns `None` if the
@@ -460,4 +475,30 @@ fn trial_task(language: &Language, feature: Feature) -> Option<Task> {
     plan.language.zygote.clear();
     plan.language.preload.clear();
     Some(own_task(language.clone(), String::new().into())?.with_plan(plan))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::running::task::tests::task;
+
+    #[test]
+    fn examples_of_removed_languages_are_forgotten() {
+        let [kept, removed, awaited] = ["kept", "removed", "awaited"].map(|name| Language {
+            name: name.to_owned(),
+            ..task(quorun_model::Limits::default()).language
+        });
+        let trials = Trials::default();
+        let feature = Key::of_feature("image", &removed, Feature::Cells);
+        trials.turn(&feature, &removed);
+        trials.turn(&Key::of_example(&kept), &kept);
+        trials.turn(&Key::of_example(&removed), &removed);
+        let _turn = trials.turn(&Key::of_example(&awaited), &awaited);
+
+        trials.retain_examples([&kept].into_iter());
+
+        let left: HashSet<Key> = trials.entries().keys().cloned().collect();
+        let expected = [feature, Key::of_example(&kept), Key::of_example(&awaited)];
+        assert_eq!(left, HashSet::from(expected));
+    }
 }

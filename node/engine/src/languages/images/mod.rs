@@ -561,6 +561,9 @@ impl Inner {
     }
 
     fn forget_all_but(&self, targets: &[Target]) {
+        let languages = targets.iter().map(|target| &target.language);
+        self.judge.retain_examples(languages);
+
         let keys: BTreeSet<String> = targets.iter().map(|target| self.key(target)).collect();
         let mut states = self.states();
         states.retain(|key, state| state.pulling.is_some() || keys.contains(key));
