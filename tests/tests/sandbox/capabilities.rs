@@ -136,10 +136,12 @@ async fn check_declaration(setting: &str, plan: Plan) {
             }
             (false, Use::Fails(result)) => {
                 let stderr = result["stderr"].as_str().unwrap_or_default();
-                assert!(
-                    stderr.contains("PermissionError") || stderr.contains("pty devices"),
-                    "{result}"
-                );
+                let expected = match capability {
+                    Capability::Loopback => "PermissionError",
+                    Capability::Terminals => "FileNotFoundError",
+                    _ => panic!("a request for {capability:?} was not refused: {result}"),
+                };
+                assert!(stderr.contains(expected), "{result}");
             }
             (is_declared, used) => {
                 panic!("{capability:?}: declared is {is_declared}, but it {used:?}")

@@ -667,7 +667,7 @@ pub fn show(event: &Event) -> anyhow::Result<()> {
             let ReplacedEvent { attempt, by } = client::parse(&event.data)?;
             let attempt = attempt.unwrap_or_default();
             eprintln!(
-                "quorun: attempt {attempt} was lost with its node; ignore its output, attempt {by} starts from the beginning"
+                "quorun: attempt {attempt} is replaced; ignore its output, attempt {by} starts from the beginning"
             );
             Ok(())
         }

@@ -6,7 +6,9 @@
 use quorun_judge::{JobStreams, Work};
 use quorun_languages::features::Feature;
 use quorun_ledger::Node;
-use quorun_model::{Capability, JobResult, JobSpec, Outcome, Party, Reason, Verdict};
+use quorun_model::{
+    Capability, JobResult, JobSpec, Outcome, Party, RULES_SAFE_DEFAULTS, Reason, Verdict,
+};
 use quorun_sandbox::attempt::sockets::{self, REFUSED_SOCKET};
 
 use super::image::ImageSearch;
@@ -155,7 +157,9 @@ impl Inner {
     ) -> Result<(), Report> {
         let has_failed = !matches!(outcome.verdict, Verdict::Accepted | Verdict::Cancelled);
         let has_loopback = |node: &Node| node.has(Capability::Loopback);
-        if has_failed && self.can_be_repeated(assignment, has_loopback).await {
+        // Older rules would place the next attempt without regard to the loopback.
+        let is_placed = self.consensus.rules() >= RULES_SAFE_DEFAULTS;
+        if has_failed && is_placed && self.can_be_repeated(assignment, has_loopback).await {
             return Err(Report::Release(REFUSED_SOCKET.to_owned()));
         }
         Ok(())

@@ -45,10 +45,14 @@ pub(super) async fn check(report: &mut Report, config: &Config) -> anyhow::Resul
         .await?;
 
     let lacks = Capabilities::ALL.without(judge.capabilities());
+    let remedies = lacks.iter().map(|capability| {
+        let settings = quorun_sandbox::settings_with(capability);
+        format!("For {}, add a node with {settings}.", capability.name())
+    });
     report.warning(
         "features",
         &format!("native sandboxes have no {lacks}"),
-        "For those, add a node with --executor docker.",
+        &Vec::from_iter(remedies).join(" "),
     );
 
     let mut missing = Vec::new();
