@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::{anyhow, ensure};
 use quorun_client::error::usage;
 use quorun_languages::Family;
-use quorun_text::encoding::{self, declares_code_page};
+use quorun_text::encoding::{self, contradicts_mark, declares_code_page};
 use quorun_text::{Encoding, NotText, decode};
 
 use crate::printable;
@@ -55,6 +55,9 @@ impl TextArgs {
         content: &'a [u8],
         notes: &mut Vec<String>,
     ) -> anyhow::Result<Option<Cow<'a, str>>> {
+        if contradicts_mark(path, content) {
+            return Err(refusal(path, &NotText::Contradictory));
+        }
         if let Ok(text) = decode(content, None) {
             return Ok(Some(text));
         }

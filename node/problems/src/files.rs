@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 use parking_lot::Mutex;
-use quorun_text::encoding::{declares_code_page, searchable};
+use quorun_text::encoding::{NotText, contradicts_mark, declares_code_page, searchable};
 use quorun_text::statement::is_picture;
 use quorun_text::{Encoding, decode, unix};
 use zip::ZipArchive;
@@ -347,13 +347,10 @@ impl Files {
             return Ok(Some(text.into_owned()));
         }
         // A case can be binary, and a code page would accept any bytes.
-        let is_binary = |byte: &u8| byte.is_ascii_control() && !byte.is_ascii_whitespace();
-        if content.iter().any(is_binary) {
-            return Ok(None);
-        }
+        let is_binary = |letter: char| letter.is_ascii_control() && !letter.is_ascii_whitespace();
         match decode(&content, named) {
-            Ok(Cow::Owned(text)) => Ok(Some(text)),
-            Ok(Cow::Borrowed(_)) | Err(_) => Ok(None),
+            Ok(Cow::Owned(text)) if !text.contains(is_binary) => Ok(Some(text)),
+            _ => Ok(None),
         }
     }
 
@@ -403,6 +400,9 @@ impl Files {
         let Some(bytes) = self.bytes(path)? else {
             return Ok(None);
         };
+        if contradicts_mark(Path::new(path), &bytes) {
+            bail!("{path} {}", NotText::Contradictory);
+        }
         let may_convert = || is_source && !declares_code_page(Path::new(path), &bytes);
         let text = decode(&bytes, self.encoding.filter(|_| may_convert())).ok();
         Ok(text.map(|text| unix(text.into_owned())))

@@ -32,6 +32,9 @@ pub enum NotText {
     /// The bytes are no text in the encoding that their mark or the user names.
     #[error("is not valid {0}; save it as UTF-8")]
     Invalid(&'static str),
+    /// A source has a byte-order mark, and declares a code page.
+    #[error("has a byte-order mark, but declares a code page; remove its line with `coding`")]
+    Contradictory,
 }
 
 impl NotText {
@@ -40,7 +43,7 @@ impl NotText {
     pub const fn place(&self) -> Option<usize> {
         match self {
             Self::NotUtf8 { place } | Self::Binary { place } => Some(*place),
-            Self::Invalid(_) => None,
+            Self::Invalid(_) | Self::Contradictory => None,
         }
     }
 
@@ -50,7 +53,7 @@ impl NotText {
         let example = match self {
             Self::NotUtf8 { .. } => "windows-1252",
             Self::Binary { .. } => "utf-16le",
-            Self::Invalid(_) => return self.to_string(),
+            Self::Invalid(_) | Self::Contradictory => return self.to_string(),
         };
         format!("{self}, or name its encoding, as in --encoding {example}")
     }
@@ -132,6 +135,17 @@ pub fn declares_code_page(path: &Path, source: &[u8]) -> bool {
         let found = declaration.captures(&line);
         found.is_some_and(|found| !found[1].to_ascii_lowercase().starts_with("utf"))
     })
+}
+
+/// Returns whether a source has a byte-order mark, and declares a code page in which its interpreter
+/// would read other letters.
+#[must_use]
+pub fn contradicts_mark(path: &Path, source: &[u8]) -> bool {
+    if Encoding::for_bom(source).is_none() {
+        return false;
+    }
+    let text = searchable(source);
+    !text.is_ascii() && declares_code_page(path, text.as_bytes())
 }
 
 #[cfg(test)]

@@ -72,8 +72,8 @@ pub enum Purpose {
 #[derive(clap::Args, Clone, Debug, Default)]
 #[group(id = "test_files", multiple = true)]
 pub struct TestArgs {
-    /// Test cases: a file in JSON, TOML, YAML or CSV, or a directory of .in and .out files. With a
-    /// signature, they call a function
+    /// Test cases: a file in JSON, TOML, YAML, CSV or TSV, or a directory of .in and .out files. With
+    /// a signature, they call a function
     #[arg(long, value_name = "FILE")]
     tests: Option<PathBuf>,
     /// How to compare the output with the expected output: lines, exact, tokens, floats, contains
@@ -326,7 +326,9 @@ fn read(path: &Path, stored: &Value, text: TextArgs) -> anyhow::Result<Value> {
             .any(|extension| document::is(path, extension))
     };
     let label = || path.display().to_string();
-    if is(&["csv", "tsv"]) {
+    // Excel's "Unicode Text" is a table with the extension `txt`.
+    let is_json = text.trim_start().starts_with(['[', '{']);
+    if is(&["csv", "tsv"]) || (is(&["txt"]) && !is_json) {
         return table(&text).and_then(members).with_context(label);
     }
 

@@ -81,12 +81,12 @@ async fn all_sources_of_a_handin_are_decoded_and_its_data_is_not() {
 #[test]
 async fn files_of_tests_are_read_or_named() {
     let script = r#"write() {
-            save $1 t.csv 'input;expected\nZoë;Grüße, Zoë\n'; save $1 t.tsv 'input\texpected\nZoë\tGrüße, Zoë\n'
+            save $1 t.csv 'input;expected\nZoë;Grüße, Zoë\n'; save $1 t.tsv 'input\texpected\nZoë\tGrüße, Zoë\n'; cp t.tsv t.txt
             save $1 t.json '[{"stdin": "Zoë", "expected": "Grüße, Zoë"}]\n'; save $1 t.yaml ' - {stdin: Zoë, expected: "Grüße, Zoë"}\n'
             save $1 t.toml '[[tests]]\nstdin = "Zoë"\nexpected = "Grüße, Zoë"\n'
             save $1 t/1.in 'Zoë\n'; save $1 t/1.out 'Grüße, Zoë\n'
         }
-        all='t.csv t.tsv t.json t.yaml t.toml t'
+        all='t.csv t.tsv t.txt t.json t.yaml t.toml t'
         for way in libreoffice notepad; do write $way; "$0" run --tests t.csv greet.py >&2; done
         for way in excel powershell; do write $way; for tests in $all; do "$0" run --tests $tests greet.py >&2; done; done
         write ansi
@@ -95,11 +95,38 @@ async fn files_of_tests_are_read_or_named() {
         done"#;
     let printed = with_editors(script).await;
     let mut texts = Vec::new();
-    for name in ["t.csv", "t.tsv", "t.json", "t.yaml", "t.toml"] {
+    for name in ["t.csv", "t.tsv", "t.txt", "t.json", "t.yaml", "t.toml"] {
         texts.extend([name, " is not UTF-8: byte", "--encoding", "exit 2"]);
     }
     texts.extend(["1.out is not UTF-8", "--encoding"]);
     assert_says(&printed, &texts);
+}
+
+#[test]
+async fn handin_whose_mark_and_declaration_differ_is_not_judged() {
+    let script = r##"for way in excel powershell; do save $way x/$way.py "# coding: cp1252\n$greet"; done
+        save excel x/plain.py '# coding: cp1252\nprint("Gr\\xfc\\xdfe,", input())\n'
+        grade x; said run x/excel.py"##;
+    assert_says(
+        &with_editors(script).await,
+        &[
+            "excel.py,not judged\nplain.py,accepted\npowershell.py,not judged\n",
+            "excel.py has a byte-order mark, but declares a code page",
+        ],
+    );
+}
+
+#[test]
+async fn cases_in_unmarked_utf_16_are_read_or_named() {
+    let script = r#"save unmarked t/1.in '5\n'; save unmarked t/1.out '6\n'; put next.py 'print(int(input()) + 1)'
+        said run --tests t next.py; said problem push t --name next --time-limit 5
+        "$0" run --tests t --encoding utf-16le next.py >&2
+        "$0" problem push t --name next --time-limit 5 --encoding utf-16le >&2; said run --problem next next.py"#;
+    let warning = ["1.out is not UTF-8 text", "utf-16le", "exit "];
+    assert_says(
+        &with_editors(script).await,
+        &[&warning[..], &warning, &["exit 0"]].concat(),
+    );
 }
 
 #[test]

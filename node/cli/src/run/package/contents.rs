@@ -55,15 +55,15 @@ impl<'a> Contents<'a> {
         if self.is_inline {
             let mut bytes = Vec::new();
             self.package.files.copy(file, &mut bytes)?;
+            if bytes.contains(&0) || str::from_utf8(&bytes).is_err() {
+                warn_of_bytes(file);
+            }
             match String::from_utf8(bytes) {
                 Ok(content) => object.insert(text.to_owned(), content.into()),
-                Err(error) => {
-                    warn_of_bytes(file);
-                    object.insert(
-                        format!("{text}_base64"),
-                        BASE64.encode(error.as_bytes()).into(),
-                    )
-                }
+                Err(error) => object.insert(
+                    format!("{text}_base64"),
+                    BASE64.encode(error.as_bytes()).into(),
+                ),
             };
             return Ok(());
         }
@@ -113,6 +113,9 @@ impl<'a> Contents<'a> {
         let mut content = Vec::new();
         let length = self.package.files.copy(file, &mut content)?;
         let text = String::from_utf8(content).ok();
+        if text.as_ref().is_some_and(|text| text.contains('\0')) {
+            warn_of_bytes(file);
+        }
         self.sent += text.as_ref().map_or(0, |_| length);
         Ok(text)
     }
@@ -121,7 +124,7 @@ impl<'a> Contents<'a> {
     fn store(&mut self, file: &PackageFile, is_usually_text: bool) -> anyhow::Result<String> {
         let mut scan = Scan::default();
         let length = self.package.files.copy(file, &mut scan)?;
-        if is_usually_text && !scan.is_utf8() {
+        if is_usually_text && (scan.has_zero || !scan.is_utf8()) {
             warn_of_bytes(file);
         }
 
@@ -134,7 +137,7 @@ impl<'a> Contents<'a> {
 /// Says that a file is not UTF-8. It is not refused, because cases and programs can have binary data.
 fn warn_of_bytes(file: &PackageFile) {
     eprintln!(
-        "quorun: {} is not UTF-8, and is used byte for byte; if it is text, save it as UTF-8, or name its encoding, as in --encoding windows-1252",
+        "quorun: {} is not UTF-8 text, and is used byte for byte; if it is text, save it as UTF-8, or name its encoding, as in --encoding windows-1252 or utf-16le",
         printable::line(&file.path)
     );
 }
@@ -146,6 +149,8 @@ struct Scan {
     /// Beginning of a character that the next piece must complete.
     unfinished: Vec<u8>,
     has_invalid_byte: bool,
+    /// UTF-16 without a byte-order mark has zeros, and can be valid UTF-8.
+    has_zero: bool,
 }
 
 impl Scan {
@@ -157,6 +162,7 @@ impl Scan {
 impl io::Write for Scan {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.hash.update(bytes);
+        self.has_zero |= bytes.contains(&0);
         if !self.has_invalid_byte {
             self.unfinished.extend_from_slice(bytes);
             match str::from_utf8(&self.unfinished) {
