@@ -69,7 +69,7 @@ class QuorunEnvironment:
             # The startup file would change the PATH that the probe finds.
             self._startup = {name: value for name, value in options["env"].items() if name == "BASH_ENV"}
             self._launcher = Launcher(self.session.command(Launcher.PROBE, env=dict.fromkeys(self._startup, "")))
-            # The agent's prompts describe the container on which its commands run.
+            # The agent's prompts describe the container in which its commands run.
             uname = self.session.command("for part in s n r v m; do uname -$part; done", env={"BASH_ENV": ""})
             self._uname = dict(zip(_UNAME, uname.stdout.splitlines(), strict=False))
             self._cleanup = stack.pop_all()

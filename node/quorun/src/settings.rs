@@ -68,7 +68,7 @@ pub struct Settings {
     pub ca_file: Option<PathBuf>,
     /// Only run jobs, without voting or storing the cluster's log and ledger; requires --join
     ///
-    /// Use this for large or autoscaled pools of workers. The node fetches the data that it needs
+    /// Use this for large or autoscaled pools of worker nodes. The node fetches the data that it needs
     /// from a member.
     #[arg(long)]
     pub executor_only: bool,

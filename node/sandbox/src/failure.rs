@@ -20,18 +20,18 @@ pub fn sandbox_failed(transcript: &Transcript) -> Option<String> {
             message,
             submission: false,
         } => Some(message.clone()),
-        End::Ran(report) => container_failed(report),
-        End::NotCompiled => container_failed(&transcript.compile.as_ref()?.report),
+        End::Ran(report) => host_failed(report),
+        End::NotCompiled => host_failed(&transcript.compile.as_ref()?.report),
         _ => None,
     }
 }
 
 /// Returns the reason if a program could not be executed because of the disk, or because the whole
-/// container has run out of open files.
-fn container_failed(report: &Report) -> Option<String> {
+/// host has run out of open files.
+fn host_failed(report: &Report) -> Option<String> {
     let error = report.start_error.as_ref()?;
-    let is_of_container = [Errno::IO, Errno::NFILE]
+    let is_of_host = [Errno::IO, Errno::NFILE]
         .map(Errno::raw_os_error)
         .contains(&error.errno);
-    is_of_container.then(|| error.to_string())
+    is_of_host.then(|| error.to_string())
 }

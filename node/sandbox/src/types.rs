@@ -143,7 +143,7 @@ pub struct Image {
     /// The container engine's own ID, if it is known.
     pub engine_id: Option<String>,
     /// Name of the image with its digest, if the engine has one. Some engines also assign a digest
-    /// to images built on the container. Only a registry can confirm that every other node would get
+    /// to images built on the host. Only a registry can confirm that every other node would get
     /// the same image.
     pub digest: Option<String>,
 }

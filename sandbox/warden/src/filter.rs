@@ -65,7 +65,7 @@ const CONTAINER_SOCKETS: [(libc::c_int, &[libc::c_int]); 2] = [
 /// Bits of a socket's type that are not flags.
 const SOCKET_TYPE: u64 = 0xf;
 
-/// Flags for huge pages. These come from a reserve of the whole container, and no memory limit counts
+/// Flags for huge pages. These come from a reserve of the whole host, and no memory limit counts
 /// them.
 const HUGE_MAP: libc::c_int = libc::MAP_HUGETLB;
 const HUGE_FILE: libc::c_uint = libc::MFD_HUGETLB;
@@ -135,7 +135,7 @@ impl Filter {
         Ok(Self { programs })
     }
 
-    /// Builds the filter for the programs of a container in gVisor. There, a tracer could change a call after
+    /// Builds the filter for the programs of a session in gVisor. There, a tracer could change a call after
     /// the filters have seen it.
     pub(crate) fn without_tracing() -> Result<Self, seccompiler::Error> {
         let tracing = always(&TRACING.map(libc::c_long::from));
@@ -143,7 +143,7 @@ impl Filter {
         Ok(Self { programs })
     }
 
-    /// Builds the filter of a container whose warden cannot [`intercept`] calls. Reserving space would fill
+    /// Builds the filter of a session whose warden cannot [`intercept`] calls. Reserving space would fill
     /// the host's disk faster than it can notice. The C library writes zeros instead.
     pub(crate) fn without_reserving() -> Result<Self, seccompiler::Error> {
         let rules = [(libc::SYS_fallocate, vec![reserving()?])];
@@ -239,7 +239,7 @@ fn reserving() -> Result<SeccompRule, seccompiler::Error> {
     rule(vec![argument(1, punches, 0)?])
 }
 
-/// Returns rules that match the calls that wait for the warden of a container.
+/// Returns rules that match the calls that wait for the warden of a session.
 fn intercepted() -> Result<Rules, seccompiler::Error> {
     /// Size of the mask that the C library asks for whenever a thread looks for its stack.
     const STACK_QUERY: u64 = 32;

@@ -49,7 +49,7 @@ pub(crate) fn release_free_blocks() {
     }
 }
 
-/// Creates a file in memory that has no path and can be sealed. It cannot be executed: a container
+/// Creates a file in memory that has no path and can be sealed. It cannot be executed: a host
 /// with `vm.memfd_noexec=2` allows no other kind.
 pub(crate) fn file(name: &CStr) -> Result<OwnedFd, Errno> {
     match memfd_create(name, MemfdFlags::CLOEXEC | MemfdFlags::NOEXEC_SEAL) {

@@ -163,9 +163,9 @@ impl<'a> Caller<'a> {
         Some(self.send(request.key(key).body(body)).await?.json())
     }
 
-    /// Creates a session with a host. Returns its path.
+    /// Creates a session with a container. Returns its path.
     pub(super) async fn session(self, key: &str, files: &[Value]) -> Option<String> {
-        // A new cluster refuses `disk_mb` until its sessions have hosts.
+        // A new cluster refuses `disk_mb` until its sessions have containers.
         let body = json!({ "language": "bash", "files": files, "limits": { "disk_mb": 512 } });
         Some(path_of(&self.post("/v1/sessions", key, &body).await?["id"]))
     }

@@ -166,17 +166,17 @@ mod tests {
         };
         let mut options = Options::new(Executor::Noop, 2, labels, directory.path().to_path_buf());
         options.images = vec![("image:1".into(), 1024)];
-        let (executor, upkeep) = crate::start(options).unwrap();
+        let (judge, upkeep) = crate::start(options).unwrap();
         tokio::spawn(upkeep);
-        let mut health = executor.health();
+        let mut health = judge.health();
         health.wait_for(|h| *h == Health::Ready).await.unwrap();
         let task = crate::running::task::tests::task(job::Limits::default());
-        let done = executor.execute(task, JobStreams::default(), CancellationToken::new());
+        let done = judge.execute(task, JobStreams::default(), CancellationToken::new());
         let done = done.await.unwrap();
         assert_eq!(done.outcome.verdict, Verdict::Accepted);
         assert_eq!(done.outcome.message.as_deref(), Some(NOT_EXECUTED));
         assert_eq!(done.output, Output::default());
-        assert!(executor.sandboxes().values().all(|count| *count == 0));
-        executor.shutdown().await;
+        assert!(judge.sandboxes().values().all(|count| *count == 0));
+        judge.shutdown().await;
     }
 }

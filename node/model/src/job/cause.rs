@@ -100,7 +100,7 @@ pub enum Reason {
     InvalidResult,
     /// The problem's solution has rejected the input of a custom test, or has failed on it.
     InvalidInput,
-    /// A run lost its host after a part of its writes was saved, and so was not repeated.
+    /// A run lost its container after a part of its writes was saved, and so was not repeated.
     Interrupted,
     /// The cluster failed.
     Internal,

@@ -105,7 +105,7 @@ const OF_ARCHITECTURE: &[u32] = &[
 const OF_ARCHITECTURE: &[u32] = &[];
 
 /// Calls for objects that exist without a process or a file, and so would outlive a job. They are
-/// missing, except in a container, which serves no one else afterwards.
+/// missing, except in a session, which serves no one else afterwards.
 #[rustfmt::skip]
 const SHARED_OBJECTS: &[u32] = &[
     __NR_shmget, __NR_shmat, __NR_shmctl, __NR_shmdt, __NR_semget, __NR_semop, __NR_semctl,
@@ -113,7 +113,7 @@ const SHARED_OBJECTS: &[u32] = &[
     __NR_mq_unlink, __NR_mq_timedsend, __NR_mq_timedreceive, __NR_mq_notify, __NR_mq_getsetattr,
 ];
 
-/// Calls with which a debugger works. The programs of a container have them, for processes that have
+/// Calls with which a debugger works. The programs of a session have them, for processes that have
 /// no more rights than they do.
 pub(super) const TRACING: [u32; 3] = [__NR_ptrace, __NR_process_vm_readv, __NR_process_vm_writev];
 
@@ -126,7 +126,7 @@ const OPAQUE: &[u32] = &[
     __NR_io_uring_register,
 ];
 
-/// Calls that place memory on NUMA nodes. A container refuses them as Docker does. Elsewhere they are
+/// Calls that place memory on NUMA nodes. A session refuses them as Docker does. Elsewhere they are
 /// missing, because older versions of libnuma print any other error into a job's output.
 #[rustfmt::skip]
 const NUMA: &[u32] = &[

@@ -40,7 +40,7 @@ fn limits(size: ContainerSize) -> (Option<i64>, Option<i64>) {
     )
 }
 
-/// Turns the configuration of a sandbox with a network into that of a container.
+/// Turns the configuration of a sandbox with a network into that of a session's container.
 pub(super) fn configure(
     container: &mut ContainerCreateBody,
     key: ContainerKey,

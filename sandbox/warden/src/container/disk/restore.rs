@@ -196,11 +196,11 @@ fn link_target(journal: &Journal, root: &mut Root, path: &[u8], inode: &Inode) -
     if let Some(relative) = supervisor::relative_target(link, target)
         && supervision::shares_host()
     {
-        // A toolchain of the container can lie below one of the session's directories.
-        let is_of_container = target.exists()
+        // A toolchain of the host can lie below one of the session's directories.
+        let is_of_host = target.exists()
             && !journal.records.contains_key(&inode.target[..])
             && !matches!(root.stat(&inode.target), Ok(Some(_)));
-        if !is_of_container {
+        if !is_of_host {
             return relative.into_os_string().into_encoded_bytes();
         }
     }
