@@ -108,7 +108,7 @@ fn node_without_root_has_sockets_that_jobs_cannot_reach() {
 /// Tries to read the secrets of the wardens, and to take the place of those that start meanwhile.
 const IMPOSTOR: &str = r#"
 import errno, os, socket, sys
-folder, prefix, first = sys.argv[1], sys.argv[2], int(sys.argv[3])
+directory, prefix, first = sys.argv[1], sys.argv[2], int(sys.argv[3])
 
 def refused(action, *arguments):
     try:
@@ -120,7 +120,7 @@ def refused(action, *arguments):
 
 assert not [name for name in os.environ if "SOCKET" in name], os.environ
 for _ in range(300):
-    refused(os.listdir, folder)
+    refused(os.listdir, directory)
     refused(open, "/proc/1/environ")
     refused(os.listdir, "/proc/1/fd")
     for number in range(first, first + 20):

@@ -254,7 +254,7 @@ pub(super) fn was_lost(shown: &Value) -> bool {
     has_given_up(shown) || shown["verdict"] == "internal_error" && is_interrupted
 }
 
-/// Returns whether a run has ended with its host: that was lost, given up, or stopped in order.
+/// Returns whether a run has ended with its container: that was lost, given up, or stopped in order.
 pub(super) fn was_cut_short(shown: &Value) -> bool {
     const SIGTERM: i32 = 15;
     was_lost(shown)

@@ -185,11 +185,11 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
     (
         "reason=\"the session's node is drained or stops, or is sick\"",
-        "a run came to a node whose hosts were leaving",
+        "a run came to a node whose containers were leaving",
     ),
     (
         "reason=\"the session's container was being stopped\"",
-        "a run came to a host that was leaving",
+        "a run came to a container that was leaving",
     ),
     (
         "giving back what is still running",

@@ -252,7 +252,7 @@ async fn new_sessions(caller: Caller<'_>, sick: &SickNode<'_>) -> Option<Duratio
     let start = async || {
         let mut limits = json!({});
         if needs_creation {
-            // No host of this size waits.
+            // No container of this size waits.
             limits["cpus"] = json!(f64::from(fastrand::u16(500..1000)) / 1000.0);
         }
         let mut session = Session::new(caller, &limits).await?;

@@ -128,7 +128,7 @@ async fn check_edited_exports(directory: &Path, other: &Client) {
             .expect("read")
             .replace("1..1", "1..2"),
     );
-    expect(directory, other, "push unit", 2, "since their trial").await;
+    expect(directory, other, "push unit", 2, "since their validation").await;
 
     let outside = directory.join("outside");
     let link = directory.join("plain/files").join(sha256(STORED));

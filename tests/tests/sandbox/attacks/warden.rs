@@ -124,11 +124,11 @@ for number in os.listdir(f"/proc/{PID}/fd"):
     }
     let attempts = attempts(
         r#"
-for folder in "fd", f"task/{PID}/fd", "fdinfo":
+for directory in "fd", f"task/{PID}/fd", "fdinfo":
     attempt(f"list {directory}", lambda: os.listdir(f"/proc/{PID}/{directory}"))
 for number in range(16):
     kind = "standard" if number < 3 else "other"
-    for folder in "fd", "fdinfo":
+    for directory in "fd", "fdinfo":
         attempt(f"{kind} {directory} {number}", lambda: opened(f"/proc/{PID}/{directory}/{number}", os.O_RDONLY))
 "#,
     );

@@ -162,7 +162,7 @@ async fn failure_of_the_cluster_is_no_mistake_of_the_problem() {
 
     // A cancellation ends a validation as an overload does, and takes no minutes.
     let cancel = async {
-        let jobs = eventually("both jobs of the trial exist", async || {
+        let jobs = eventually("both jobs of the validation exist", async || {
             let list = client.get("/v1/jobs").await.expect(200);
             let jobs = list["jobs"].as_array().filter(|jobs| jobs.len() == 2);
             jobs.cloned().ok_or(list.to_string())
