@@ -16,7 +16,7 @@ async fn in_python(bodies: &[&str], limits: Value) -> Value {
     let mut tests =
         "import os, threading, time, unittest\nkept = []\nclass T(unittest.TestCase):\n".to_owned();
     for (n, body) in bodies.iter().enumerate() {
-        tests += &format!("  def test_{n}(self):\n    {body}\n");
+        tests += &format!("  def test_{n:02}(self):\n    {body}\n");
     }
     let tests = json!({ "files": files(&[("test_main.py", &tests)]) });
     let job =
