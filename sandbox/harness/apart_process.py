@@ -24,6 +24,8 @@ ADD_RULE = 445
 RESTRICT_SELF = 446
 MAKE_BLOCK_DEVICE = 1 << 11
 MOVE_BETWEEN_DIRECTORIES = 1 << 13
+O_PATH = 0o10000000
+"""PyPy lacks this name in `os`."""
 KILL = 9
 SPARE_DESCRIPTORS = 16
 """More than a harness has open."""
@@ -65,7 +67,7 @@ def enter_domain() -> bool:
     moves = MOVE_BETWEEN_DIRECTORIES if version > 1 else 0
     ruleset = call(CREATE_RULESET, (MAKE_BLOCK_DEVICE | moves).to_bytes(8, sys.byteorder), 8, 0)
     if moves:
-        root = os.open("/", os.O_PATH)
+        root = os.open("/", O_PATH)
         call(ADD_RULE, ruleset, 1, moves.to_bytes(8, sys.byteorder) + root.to_bytes(4, sys.byteorder), 0)
         os.close(root)
     control(SET_NO_NEW_PRIVILEGES, 1)

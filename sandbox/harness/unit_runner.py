@@ -219,14 +219,20 @@ class Runner:
             self.in_tests_process(writing)
         os.close(writing)
 
+        status: int | None = None
+
         def has_ended() -> bool:
-            return os.waitid(os.P_PID, pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
+            nonlocal status
+            if status is None:
+                ended, found = os.waitpid(pid, os.WNOHANG)
+                status = found if ended else None
+            return status is not None
 
         user = self.program.pid if self.program else pid
         unit_timer.follow(reading, self.limit_ms, unit_timer.Processes(os.getpid(), user, has_ended), self.receive)
         os.close(reading)
 
-        code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+        code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1] if status is None else status)
         if self.program:
             self.program.close()
             if code == PROGRAM_HAS_ENDED:
