@@ -1,4 +1,4 @@
-//! What the ledger counts for the [owners](quorun_model::Owner) of jobs.
+//! The ledger's counts for the [owners](quorun_model::Owner) of jobs.
 //!
 //! The node that accepts a submission determines the owner from the request's token. It writes the
 //! owner's name and limits into the [`JobSpec`](quorun_model::job::JobSpec). The ledger counts the jobs of

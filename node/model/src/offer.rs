@@ -1,4 +1,4 @@
-//! What a node offers to the cluster, and its stored form.
+//! A node's offer to the cluster, and its stored form.
 //!
 //! A node's record in the ledger has one set of strings for this, which released versions know as
 //! its languages. All else in it is a *mark*: a string with a colon, which no job needs and which older
@@ -23,7 +23,7 @@ const COMING: &str = "coming";
 const BASE: &str = "base";
 const LACKS: &str = "lacks";
 
-/// What a node can run. Languages are named as [`needed`](crate::language::needed) returns them.
+/// The work that a node can run. Languages are named as [`needed`](crate::language::needed) returns them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeOffer {
     /// Capabilities of its sandboxes.

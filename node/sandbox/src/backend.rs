@@ -15,7 +15,7 @@ use crate::image_store::ImageStore;
 use crate::options::Options;
 use crate::types::{ContainerKey, ContainerSize, CreateError, Presence, SandboxHandle, SandboxKey};
 
-/// What is known of a back end before it is opened.
+/// Description of a back end, which is available before it is opened.
 #[derive(Debug)]
 pub struct Driver {
     /// Source of the programs' tools.
@@ -45,7 +45,7 @@ pub enum Tools {
 pub struct Variant {
     /// The option of `quorun serve` that selects it.
     pub setting: &'static str,
-    /// What its sandboxes give.
+    /// Capabilities of its sandboxes.
     pub capabilities: Capabilities,
 }
 
@@ -56,16 +56,16 @@ pub enum Finding {
     Good {
         /// Subject of the line.
         topic: &'static str,
-        /// What was found.
+        /// Result of the check.
         found: String,
     },
     /// Something with which the node still works.
     Weakness {
         /// Subject of the line.
         topic: &'static str,
-        /// What was found.
+        /// Result of the check.
         found: String,
-        /// What helps. Empty if nothing does, or if `found` says it.
+        /// Remedy. Empty if there is none, or if `found` says it.
         remedy: &'static str,
     },
 }
@@ -89,10 +89,10 @@ pub enum StartError {
     },
 }
 
-/// What an open back end can do. The default declares nothing.
+/// Abilities of an open back end. The default declares nothing.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Declaration {
-    /// What its sandboxes give to programs.
+    /// Capabilities of its sandboxes.
     pub capabilities: Capabilities,
     /// True if it runs programs at all. Otherwise every job is accepted without a sandbox.
     pub runs_programs: bool,
@@ -104,7 +104,7 @@ pub struct Declaration {
     pub has_templates: bool,
     /// True if its sandboxes are in a directory that other programs of the host clean.
     pub can_lose_files: bool,
-    /// Who limits the memory and the processes of a session.
+    /// Enforcer of a session's limits on memory and processes.
     pub limiter: Limiter,
 }
 
@@ -125,7 +125,7 @@ pub enum Limiter {
 pub struct Crash<'a> {
     /// Signal that has ended it.
     pub signal: Option<i32>,
-    /// What it has printed.
+    /// Its output.
     pub printed: Vec<&'a [u8]>,
 }
 

@@ -1,4 +1,4 @@
-//! What the nodes of the cluster offer, taken together.
+//! The combined offers of the cluster's nodes.
 //!
 //! A node is *native* if it has no images, and so runs programs with the tools of its host. Lost nodes
 //! count for the capabilities until they are removed, so that a restart does not change what the

@@ -61,7 +61,7 @@ impl Base {
     }
 }
 
-/// What a caller finds under the name of the problem that it is about to store.
+/// Current use of the name under which a caller is about to store a problem.
 pub struct Current {
     /// The problem, which can be inherited.
     pub problem: Option<Problem>,

@@ -63,7 +63,7 @@ pub struct InSession {
     pub container: Option<InContainer>,
 }
 
-/// What the ledger needs to know of a run in a container.
+/// The ledger's part of a run in a container.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InContainer {
     /// True if it follows the last run of this kind, as code does. Other runs execute side by side.

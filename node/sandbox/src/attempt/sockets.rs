@@ -1,4 +1,4 @@
-//! Whether a program of an attempt was refused an internet socket, because its sandbox has no loopback.
+//! Records whether a program of an attempt was refused an internet socket, because its sandbox has no loopback.
 //!
 //! Like the [CPU time](crate::attempt::cpu_meter), this is a task-local value, so that no way of
 //! judging can forget a program.
