@@ -267,6 +267,8 @@ test("unit tests are shared and solved", async ({ ui }) => {
   await signIn(ui, guarded.tokens.submit);
   await ui.edit(solution);
   await page.getByRole("tab", { name: "Tests", exact: true }).click();
+  // The run has the problem although the page has not read it yet.
+  await page.route(/\/v1\/problems\/add\?/, () => undefined);
   await page.getByLabel("Problem").selectOption("adminer/add");
   await ui.run();
   await expect(main).toContainText("No module named 'calc'");

@@ -1,4 +1,4 @@
-import { useEffect, useRef } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
 
 import { load } from "../api/connection";
 import type { Editor } from "./editor";
@@ -47,7 +47,8 @@ export function EditorView(props: EditorViewProps) {
       editor.current = undefined;
     };
   }, []);
-  useEffect(show, [props.version]);
+  // No key may arrive while the editor has the former file, because edits go to the new one.
+  useLayoutEffect(show, [props.version]);
   useEffect(mark, [props.marks]);
   return (
     <div class="editor" ref={parent}>

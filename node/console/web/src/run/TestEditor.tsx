@@ -1,3 +1,4 @@
+import { batch } from "@preact/signals";
 import { useState } from "preact/hooks";
 
 import { api, data, type TestCase } from "../api/client";
@@ -72,8 +73,19 @@ function describeRun(hasUnitTests: boolean): string {
   return hasUnitTests ? texts.run.unit.judged : texts.run.test.judged;
 }
 
+/** Selects a problem. The next run has it at once, also if its starter is still being read. */
 async function select(reference: string): Promise<void> {
-  beginProblem(reference, reference ? await findProblem(reference) : undefined);
+  const { problem, further } = program.value;
+  beginProblem(reference, undefined);
+
+  const selected = reference ? await findProblem(reference) : undefined;
+  if (selected && program.value.problem === reference) {
+    batch(() => {
+      // A starter puts the user's program aside, which keeps these.
+      change({ problem, further });
+      beginProblem(reference, selected);
+    });
+  }
 }
 
 /** Takes the program to the page for solving. */
