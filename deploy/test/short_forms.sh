@@ -4,7 +4,7 @@ declare -grA LEFT_TO_LONG=(
     [cluster]='the proof that chaos and simulation find planted bugs; chaos with every kind of fault;
   most rounds of chaos, overload, damage and random input;
   bodies of the worst shapes; the return of further resources; a year of submissions'
-    [sandbox]='repetitions with zygotes, without containers, in further languages and frameworks, and of the attacks in native
+    [sandbox]='repetitions without containers, in further languages and frameworks, and of the attacks in native
   sandboxes; a dead engine; grades in a backup; unit tests that hang for minutes; contests and forks without namespaces; all poor toolchains but one;
   slow comparisons with other tools; three benchmarks; the extra images; cgroup v2'
     [clients]='the adapters for agent benchmarks; slow comparisons with other systems; the generated TypeScript client; one revision of MCP;

@@ -242,7 +242,7 @@ RUN set -eu; cd /tmp/native; \
     mv specs "$(dirname "$(gcc -print-libgcc-file-name)")"; \
     rm -rf /tmp/native
 
-# Hooks of zygotes and templates.
+# Hooks of templates.
 COPY zygote /tmp/zygote
 RUN sh /tmp/zygote/install.sh others /tmp/headers && rm -rf /tmp/zygote /tmp/headers
 COPY --from=python-hooks /out/ /

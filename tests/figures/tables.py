@@ -210,7 +210,8 @@ def headline(figures: Figures) -> str:
     if "isolate" in rates:
         text += f", and with isolate, the sandbox of Judge0 and Piston, {rates['isolate']}"
     text += ". Each submission is new, and is compiled and run against all of its test cases."
-    text += " Quorun saves time by forking Python from a waiting interpreter, keeping `javac` running, and precompiling C++ headers."
+    text += " Quorun saves time by forking Python, Node and the JVM from waiting interpreters, keeping `javac` running,"
+    text += " and precompiling C++ headers."
     return paragraph(text)
 
 

@@ -179,10 +179,6 @@ pub struct Sandboxes {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub warm: Option<u64>,
-    /// Number of programs that started in an interpreter that was started ahead.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub zygotes: Option<u64>,
 }
 
 /// Throughput and latency of the last hour, as observed by the responding node since its start.

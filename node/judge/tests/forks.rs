@@ -2,7 +2,9 @@
 //!
 //! The programs in `forks/LANGUAGE` run both ways, as a file or as a directory with the language's
 //! source file. Comments like `#: stdin 1 2` set a program's input, arguments, limits and output
-//! files, and a line that it prints. Languages that cannot fork are compared in zygotes.
+//! files, and a line that it prints.
+
+mod threads;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -15,7 +17,7 @@ use quorun_model::job::{JobResult, SourceFile};
 use quorun_model::language::Language;
 use quorun_sandbox::{Isolation, Labels};
 
-use crate::common::docker::{containers, with_labels, with_options, with_two};
+use crate::common::docker::{containers, with_labels, with_options};
 use crate::common::{self, seen};
 use crate::native::with_isolation;
 
@@ -25,9 +27,7 @@ fn hooked(name: &str, source: &str, compile: Option<&[&str]>, run: &[&str]) -> L
     let hook = format!("/usr/local/lib/quorun/zygote/{name}.so");
     language.source = source.into();
     language.zygote.insert("LD_PRELOAD".into(), hook);
-    if compile.is_none() {
-        language.preload.push("nothing".into());
-    }
+    language.preload.push("nothing".into());
     language
 }
 
@@ -54,22 +54,25 @@ fn php() -> Language {
     hooked("php", "main.php", None, &["php", "{source}"])
 }
 
-fn java() -> Language {
-    let compile = [
-        "javac",
-        "-J-XX:+UseSerialGC",
-        "-J-XX:TieredStopAtLevel=1",
-        "{source}",
-    ];
-    let run = [
-        "java",
-        "-client",
-        "-Xlog:cds=off",
-        "-XX:+UseSerialGC",
-        "-XX:-UsePerfData",
-        "{stem}",
-    ];
-    hooked("java", "Main.java", Some(&compile), &run)
+/// Returns a language as the standard image defines it, with the limits of these tests.
+fn standard(name: &str) -> Language {
+    let file: toml::Table = include_str!("../../../sandbox/image/languages.toml")
+        .parse()
+        .unwrap();
+    let mut languages = file["language"].as_array().unwrap().iter();
+    let entry = languages
+        .find(|entry| entry["name"].as_str() == Some(name))
+        .unwrap();
+    Language {
+        source: entry["source"].clone().try_into().unwrap(),
+        compile: entry
+            .get("compile")
+            .map(|words| words.clone().try_into().unwrap()),
+        run: entry["run"].clone().try_into().unwrap(),
+        zygote: entry["zygote"].clone().try_into().unwrap(),
+        preload: entry["preload"].clone().try_into().unwrap(),
+        ..common::language(name, None, &[])
+    }
 }
 
 fn forks(judge: &Judge) -> u64 {
@@ -114,10 +117,9 @@ fn task(language: &Language, path: &Path) -> (Task, String) {
     let files = &task.spec.files;
     let program = files.iter().find(|file| file.name == source).unwrap();
     let text = String::from_utf8_lossy(program.content.inline().unwrap()).into_owned();
-    let marker = if language.name == "java" {
-        "//: "
-    } else {
-        "#: "
+    let marker = match language.name.as_str() {
+        "java" | "javascript" | "typescript" => "//: ",
+        _ => "#: ",
     };
     let mut printed = String::new();
     for line in text.lines().filter_map(|line| line.strip_prefix(marker)) {
@@ -133,6 +135,7 @@ fn task(language: &Language, path: &Path) -> (Task, String) {
             "cpu_ms" => limits.cpu_ms = number(),
             "wall_ms" => limits.wall_ms = number(),
             "output_kb" => limits.output_kb = number(),
+            "memory_kb" => limits.memory_kb = number(),
             "stack_kb" => limits.stack_kb = number(),
             "file_kb" => limits.file_kb = Some(number()),
             "processes" => limits.processes = value.parse().unwrap(),
@@ -262,6 +265,17 @@ fn forked_perl_is_indistinguishable() {
 }
 
 #[test]
+fn forked_node_is_indistinguishable() {
+    compare_forks(standard("javascript"), 20);
+    compare_forks(standard("typescript"), 0);
+}
+
+#[test]
+fn forked_java_is_indistinguishable() {
+    compare_forks(standard("java"), 10);
+}
+
+#[test]
 fn languages_that_take_turns_keep_their_templates() {
     with_labels(
         |options| options.slots = 1,
@@ -271,6 +285,7 @@ fn languages_that_take_turns_keep_their_templates() {
                 common::task(ruby(), "puts 1"),
                 common::task(perl(), "print qq(1\\n)"),
                 common::task(php(), "1\n"),
+                common::task(standard("javascript"), "console.log(1)"),
             ];
             let mut rounds = Vec::new();
             for _ in 0..2 {
@@ -284,10 +299,13 @@ fn languages_that_take_turns_keep_their_templates() {
             assert_eq!(rounds[0].len(), tasks.len());
             assert_eq!(rounds[0], rounds[1]);
 
-            // A larger template displaces others, so that they do not take the memory of jobs.
+            // Larger templates displace others, so that they do not take the memory of jobs.
             common::sandboxes(&judge, |counts| counts["busy"] == 0).await;
             let numpy = common::task(common::python(), "import numpy; print(1)");
             common::assert_prints(&run(&judge, &numpy, true).await, b"1\n");
+            common::sandboxes(&judge, |counts| counts["busy"] == 0).await;
+            let java = threads::java("System.out.println(1);");
+            common::assert_prints(&run(&judge, &java, true).await, b"1\n");
             assert!(templates(&labels).len() < tasks.len());
             for task in &tasks {
                 common::assert_prints(&run(&judge, task, true).await, b"1\n");
@@ -320,96 +338,30 @@ fn hooked_programs_stay_in_their_forks() {
     );
 }
 
-/// Repeats a task until it has begun in a zygote.
-async fn in_zygote(judge: &Judge, task: &Task) -> JobResult {
-    let deadline = Instant::now() + common::TIMEOUT;
-    // This run prepares one. The task's own may end with a check of its syntax, which does not.
-    let mut earlier = task.clone();
-    if task.language.compile.is_none() {
-        earlier
-            .spec
-            .files
-            .iter_mut()
-            .for_each(|file| file.content = String::new().into());
-    }
-    loop {
-        common::run(judge, earlier.clone()).await;
-        common::sandboxes(judge, |counts| counts["busy"] == 0).await;
-        let before = judge.sandboxes()["zygotes"];
-        let result = common::run(judge, task.clone()).await;
-        if judge.sandboxes()["zygotes"] > before {
-            return result;
-        }
-        assert!(Instant::now() < deadline, "never began in a zygote");
-    }
-}
-
-/// Compares starts in a zygote and plain starts of a language's programs.
-fn compare_zygotes(language: Language) {
-    with_two(
-        |options| (options.zygotes, options.templates) = (true, false),
-        move |zygotes, plain| async move {
-            for path in programs(&language) {
-                let (mut task, _) = task(&language, &path);
-                // A zygote has no arguments.
-                task.spec.args.clear();
-                let ahead = seen(&in_zygote(&zygotes, &task).await);
-                task.language.zygote.clear();
-                let ordinary = seen(&common::run(&plain, task).await);
-                assert_eq!(ahead, ordinary, "{}", path.display());
-            }
-        },
-    );
-}
-
-#[test(long)]
-fn java_zygote_is_indistinguishable() {
-    compare_zygotes(java());
-}
-
 #[test]
-fn node_zygote_finds_packages() {
-    let mut node = common::node();
-    node.source = "main.js".into();
-    compare_zygotes(node);
-}
-
-#[test(long)]
-fn ruby_zygote_is_indistinguishable() {
-    compare_zygotes(ruby());
-}
-
-#[test]
-fn perl_zygote_is_indistinguishable() {
-    compare_zygotes(perl());
-}
-
-#[test]
-fn compiler_leaves_the_waiting_runtime_alone() {
+fn settings_of_a_job_reach_its_interpreter() {
     with_options(
-        |options| (options.zygotes, options.slots) = (true, 2),
+        |_| {},
         |judge| async move {
-            let mut language = common::node();
-            language.compile = Some(["cp", "{source}", "made.js"].map(Into::into).into());
-            language.run = ["node", "made.js"].map(Into::into).into();
-            let deadline = Instant::now() + common::TIMEOUT;
-            // Each source is new, so each is compiled.
-            for number in 0.. {
-                let task = common::task(language.clone(), format!("console.log(1) // {number}"));
-                common::assert_prints(&common::run(&judge, task).await, b"1\n");
-                common::sandboxes(&judge, |counts| counts["busy"] == 0).await;
-                if judge.sandboxes()["zygotes"] > 0 {
-                    break;
-                }
-                assert!(Instant::now() < deadline, "never began in a zygote");
+            let source = "import sys; print(sys.flags.hash_randomization, 'late' in sys.modules)";
+            let usual = common::task(common::python(), source);
+            common::assert_prints(&run(&judge, &usual, true).await, b"1 False\n");
+
+            let mut seeded = usual.clone();
+            seeded.spec.env.insert("PYTHONHASHSEED".into(), "0".into());
+            common::assert_prints(&run(&judge, &seeded, false).await, b"0 False\n");
+
+            let mut customized = usual;
+            for (name, content) in [("late", ""), ("usercustomize", "import late")] {
+                customized.spec.files.push(SourceFile {
+                    name: format!(".local/lib/python3.13/site-packages/{name}.py"),
+                    content: content.into(),
+                    executable: false,
+                });
             }
+            common::assert_prints(&run(&judge, &customized, false).await, b"1 True\n");
         },
     );
-}
-
-#[test(long)]
-fn php_zygote_is_indistinguishable() {
-    compare_zygotes(php());
 }
 
 /// Returns a field of `/proc/PID/stat`, counted from 0, if the process still exists.

@@ -19,7 +19,6 @@ mod restart;
 mod sandboxes;
 mod sockets;
 mod starts;
-mod zygotes;
 
 /// Number of tests that run at the same time. They mostly wait for the engine and for time limits.
 const THREADS: usize = 4;

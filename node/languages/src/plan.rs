@@ -6,6 +6,8 @@ use bytes::Bytes;
 use quorun_model::language::{SOURCE_PLACEHOLDER, STEM_PLACEHOLDER};
 use quorun_model::{Content, JobSpec, Language, SourceFile};
 
+use crate::Family;
+
 /// The files and commands of a run.
 #[derive(Clone, Debug)]
 pub struct Plan {
@@ -45,8 +47,10 @@ impl Plan {
     pub(crate) fn add_interpreter_options(&mut self, options: &[&str]) {
         if !options.is_empty() && !self.language.run.is_empty() {
             self.language.run.splice(1..1, words(options));
-            // The next job could not use an interpreter that waits with these options.
-            self.language.zygote.clear();
+            // Only the hook of the JVM checks whether its options suit a template.
+            if Family::of(&self.language) != Some(Family::Java) {
+                self.language.zygote.clear();
+            }
         }
     }
 }

@@ -140,7 +140,7 @@ impl Plan {
     }
 
     /// Adds the flags that a whole program expects. They are left out where they cannot matter,
-    /// because a changed command finds no waiting interpreter and no earlier compilation.
+    /// because a changed command finds no waiting template and no earlier compilation.
     fn add_flags(&mut self) {
         let Some(support) = support(&self.language) else {
             return;

@@ -72,8 +72,8 @@ pub struct Language {
     pub run: Vec<String>,
     /// Environment of both steps.
     pub env: BTreeMap<String, String>,
-    /// Environment of a zygote, an interpreter that is started ahead of time and waits for its
-    /// program. Empty if the language does not support zygotes.
+    /// Variables that make the interpreter load the hook with which it waits as a template. Empty
+    /// if it has none.
     pub zygote: BTreeMap<String, String>,
     /// Modules that a template, an interpreter from which programs are forked, imports ahead of
     /// them, see [`preloaded`]. Empty if every program gets an interpreter of its own.

@@ -207,7 +207,6 @@ impl Config {
         let slots = self.slots as usize;
         let mut options = Options::new(settings.executor, slots, labels, settings.data.clone());
         options.max_jobs_per_sandbox = settings.max_jobs_per_sandbox.map(|jobs| jobs.max(1));
-        options.zygotes = !settings.fresh_interpreters;
         options.cores = settings.cores.clone().unwrap_or_default().0;
         options.templates = !settings.fresh_interpreters;
         options.session_image_bytes = sessions::image_cache_mb(settings) << 20;

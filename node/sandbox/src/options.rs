@@ -35,9 +35,6 @@ pub struct Options {
     /// default, a sandbox is replaced after [`RENEW_AFTER`](Self::RENEW_AFTER) jobs if the node is
     /// idle, and after [`MAX_JOBS_PER_SANDBOX`](Self::MAX_JOBS_PER_SANDBOX) in any case.
     pub max_jobs_per_sandbox: Option<u32>,
-    /// Starts the interpreter for the next job in advance, in languages that support it. It then
-    /// waits in its sandbox. Needs the hooks of the standard image.
-    pub zygotes: bool,
     /// Forks programs from a template interpreter in their sandbox, in languages that define one,
     /// and keeps a Java compiler running. Needs the hooks of the standard image.
     pub templates: bool,
@@ -96,7 +93,6 @@ impl Options {
             labels,
             data_dir,
             max_jobs_per_sandbox: None,
-            zygotes: false,
             templates: true,
             session_image_bytes: u64::MAX,
             session_layer_bytes: 0,

@@ -177,7 +177,6 @@ fn small_job() -> Run {
         stdin_rest: 0,
         close_stdin: true,
         terminal: None,
-        zygote: None,
         template: None,
         is_series: false,
     }

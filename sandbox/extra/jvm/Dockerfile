@@ -33,11 +33,13 @@ RUN set -eu; \
     ln -s /usr/lib/jvm/java-21-openjdk-* /usr/lib/jvm/java-21; \
     sh /usr/local/lib/quorun/debian clean
 COPY --from=packages /lib-jvm /usr/local/lib/quorun/jvm/lib
+COPY flags /usr/local/lib/quorun/jvm/
 COPY compile groovyc jvm /usr/local/bin/
 COPY prepare samples /tmp/jvm/
 RUN set -eu; cd /usr/local/bin; \
     mv compile kotlinc; \
     ln -s kotlinc scalac; \
     chmod 755 groovyc jvm kotlinc; \
+    chmod 644 /usr/local/lib/quorun/jvm/flags; \
     sh /tmp/jvm/prepare; \
     rm -rf /tmp/* /root/.java

@@ -32,7 +32,14 @@ install_python() {
 install_others() {
     install -D -m 644 -t "$hooks" node.js
     php=$(echo "$headers"/php/*)
-    build "$hooks/java.so" native/hook.c native/java.c
+    # The extra image of Kotlin has this release of Java.
+    javac --release 21 -d . Template.java
+    jdk=$(dirname "$(dirname "$(readlink -f "$(command -v javac)")")")
+    threaded="native/hook.c native/threads.c native/descriptors.c"
+    # shellcheck disable=SC2086 # they are several words
+    build "$hooks/java.so" $threaded native/java.c -I "$jdk/include" -I "$jdk/include/linux"
+    # shellcheck disable=SC2086
+    build "$hooks/node.so" $threaded native/node.c -I /opt/node/include/node
     # shellcheck disable=SC2046 # the options are several words
     build "$hooks/perl.so" native/hook.c native/perl.c $(perl -MExtUtils::Embed -e ccopts)
     build "$hooks/php.so" native/hook.c native/php.c -I "$php" -I "$php/main" -I "$php/Zend" -I "$php/TSRM"

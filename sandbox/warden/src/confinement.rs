@@ -1,6 +1,6 @@
 //! Restrictions for a sandbox whose interpreters come from a client's environment.
 //!
-//! Such code also runs outside the steps of a job, in templates and zygotes: by a `.pth` file,
+//! Such code also runs outside the steps of a job, in templates: by a `.pth` file,
 //! `/etc/ld.so.preload`, or a replaced library. It must gain nothing there.
 //!
 //! - A template has the capabilities to change its user. A filter limits them to the users that this

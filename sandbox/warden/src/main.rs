@@ -42,7 +42,6 @@ mod terminal;
 mod trace;
 mod user;
 mod warden;
-mod zygote;
 
 use std::process::ExitCode;
 

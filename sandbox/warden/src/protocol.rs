@@ -34,10 +34,8 @@
 //!
 //! In a [`series`], one run serves several test cases.
 //!
-//! A run may name a [`Zygote`]: an interpreter that the warden starts after the run and its
-//! cleanup, and that waits for the next run. No event announces it. [`Event::Started`] says whether
-//! a run used a waiting interpreter. A run may also name a [`Template`], from which its program is
-//! forked.
+//! A run may name a [`Template`], from which its program is forked. [`Event::Started`] says whether
+//! it was.
 //!
 //! If the sandbox has a [`network`], both sides also send [`Traffic`] at any time during a run.
 
@@ -60,7 +58,7 @@ pub use frame::{Decoder, FrameError, HEADER, MAX_FRAME, encode};
 use network::Traffic;
 
 /// Version of the protocol. It changes whenever one of its types changes.
-pub const VERSION: u32 = 20;
+pub const VERSION: u32 = 21;
 
 /// Environment variable with a token and the path of a socket, separated by a blank. The warden sends
 /// the token there, and receives a connection ([`handover`]) that it uses in place of its stdin and
@@ -185,9 +183,6 @@ pub struct Run {
     /// Size of the terminal that replaces the pipes of the program's stdin, stdout and stderr. All
     /// output then arrives as stdout, and the end of stdin is a control-D.
     pub terminal: Option<WindowSize>,
-    /// Interpreter to start after this run. This run may itself use the interpreter that waits, if
-    /// that was started for exactly [`Self::run`]. With `None` it does neither.
-    pub zygote: Option<Zygote>,
     /// Interpreter to fork the program from. With `None`, or if that fails, [`Self::run`] is
     /// executed.
     pub template: Option<Template>,
@@ -235,33 +230,6 @@ pub struct WindowSize {
     pub columns: u16,
 }
 
-/// An interpreter that is started before its run arrives and waits just before it opens its
-/// program. It serves at most one run. If anything else is to be started first, the warden ends it
-/// before that.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Zygote {
-    /// Step that the interpreter is started as. It serves only a run whose step is equal to this
-    /// one.
-    pub step: Step,
-    /// Variables added to the step's environment that make the interpreter load its hook. The hook
-    /// works as follows:
-    ///
-    /// 1. It writes a byte to descriptor [`ZYGOTE_READY`] to announce that it waits.
-    /// 2. It waits until a byte arrives from [`ZYGOTE_GO`].
-    /// 3. It closes both descriptors and removes these variables and [`ZYGOTE_VARIABLE`] from the
-    ///    environment.
-    pub env: Vec<(String, String)>,
-}
-
-/// Environment variable that enables a zygote's hook. Without it the hook does nothing.
-pub const ZYGOTE_VARIABLE: &str = "QUORUN_ZYGOTE";
-
-/// Descriptor from which a zygote's hook reads the byte that lets it continue.
-pub const ZYGOTE_GO: i32 = 3;
-
-/// Descriptor to which a zygote's hook writes a byte when it waits.
-pub const ZYGOTE_READY: i32 = 4;
-
 /// An interpreter from which the warden forks programs. It is started before the files of the first
 /// such run are written, and serves all further runs whose template differs at most in `needed`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -286,8 +254,9 @@ pub const CONFINED_OPTION: &str = "--confined";
 /// Environment variable that enables a template's hook. Without it the hook does nothing.
 pub const TEMPLATE_VARIABLE: &str = "QUORUN_TEMPLATE";
 
-/// Memory that a sandbox has for its templates in addition to that of its jobs, in KiB.
-pub const TEMPLATE_MEMORY_KB: u64 = 24 << 10;
+/// Memory that a sandbox has for its templates in addition to that of its jobs, in KiB. Those of
+/// Python, Node and the JVM fit together.
+pub const TEMPLATE_MEMORY_KB: u64 = 48 << 10;
 
 /// Memory of a sandbox's jobs below which it has no template, in KiB.
 pub const TEMPLATE_LEAST_KB: u64 = 128 << 10;
@@ -369,8 +338,6 @@ pub enum Event {
     Started {
         /// The step.
         step: StepKind,
-        /// `true` if the program was a waiting interpreter (see [`Zygote`]).
-        zygote: bool,
         /// `true` if the program was forked from a [`Template`].
         forked: bool,
     },

@@ -22,8 +22,8 @@ use crate::user::User;
 
 use child::{ChildSetup, FAILURE_LENGTH, IGNORED_SIGNALS, Stage, parse_failure};
 pub(crate) use child::{reused_cpu_us, rlimits};
-use streams::{Pipe, StandardStreams};
-pub(crate) use streams::{high, high_pipe};
+pub(crate) use streams::high;
+use streams::{Pipe, StandardStreams, high_pipe};
 
 /// Limit that no program reaches, in microseconds.
 pub(crate) const UNLIMITED_CPU_US: u64 = u64::MAX / 4;
@@ -54,8 +54,6 @@ pub(crate) struct SpawnContext<'a> {
 #[derive(Debug)]
 pub(crate) struct Started {
     pub(crate) pid: Pid,
-    /// CPU time that the process had used before it was given to the job, in microseconds.
-    pub(crate) cpu_us: u64,
     /// Memory that the process has inherited and that a fresh one would not have, in KiB.
     pub(crate) inherited_kb: u64,
     /// `None` if the program reads a file.
@@ -190,7 +188,6 @@ impl Launch {
         }
         Ok(Started {
             pid,
-            cpu_us: 0,
             inherited_kb: 0,
             stdin: streams.stdin,
             stdout: streams.stdout,

@@ -108,9 +108,6 @@ pub(crate) struct RunningStep {
     cgroup_cpu_us: Option<u64>,
     own_cpu_us: u64,
     oom_kills: Option<u64>,
-    /// CPU time that the first process had used before it was given to the job, in microseconds.
-    /// It counts, so that it makes no difference whether an interpreter was started ahead.
-    ahead_cpu_us: u64,
     /// Memory in KiB that the first process had from its template.
     inherited_kb: u64,
     /// CPU time of the processes reaped so far, in microseconds.
@@ -162,7 +159,6 @@ impl RunningStep {
             cgroup_cpu_us: counters.cgroup_cpu_us,
             own_cpu_us: counters.own_cpu_us,
             oom_kills: counters.oom_kills,
-            ahead_cpu_us: program.cpu_us,
             inherited_kb: program.inherited_kb,
             reaped_cpu_us: 0,
             earlier_cpu_us: 0,
@@ -252,7 +248,6 @@ impl RunningStep {
         self.cgroup_cpu_us = counters.cgroup_cpu_us;
         self.own_cpu_us = counters.own_cpu_us;
         self.earlier_cpu_us += report.cpu_us;
-        self.ahead_cpu_us = 0;
         self.peak_kb = 0;
         self.delayed = Duration::ZERO;
         self.announced = Duration::ZERO;
@@ -481,8 +476,10 @@ impl RunningStep {
     fn cgroup_cpu(&self, meters: &Meters) -> Option<u64> {
         let all = meters.cgroup.cpu_us()?.saturating_sub(self.cgroup_cpu_us?);
         let own = meters.own_cpu_us().saturating_sub(self.own_cpu_us);
-        let used = gvisor::possible_cpu_us(all.saturating_sub(own), self.started.elapsed());
-        Some(used + self.ahead_cpu_us)
+        Some(gvisor::possible_cpu_us(
+            all.saturating_sub(own),
+            self.started.elapsed(),
+        ))
     }
 
     /// Returns `true` if the kernel has killed a process of the cgroup for lack of memory since the

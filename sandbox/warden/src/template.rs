@@ -8,6 +8,7 @@
 //! - It runs as a user that no job has. It is not dumpable, so no job can read its memory or its
 //!   descriptors. Its only capabilities let a program's process change to the job's user. In a native
 //!   sandbox all have one user, and Landlock and the supervisor keep programs away from it.
+//! - It has one thread. A runtime with more has stopped them, and resumes them in each fork.
 //! - A program's process is a child of the warden, not of the template. Before it runs the program,
 //!   it takes the same steps as one that the warden starts itself (`sandbox/image/zygote`).
 //! - The process for the next program may be forked ahead. Such a spare knows nothing of any job, and
@@ -62,7 +63,8 @@ enum Action {
     Spare = 2,
 }
 
-/// First answer of a template that knows [`Action::Spare`]. That of an older image answers 0.
+/// First answer of a template that knows [`Action::Spare`]. That of an older image answers 0. A
+/// template that has warmed itself adds the memory that this took, in KiB.
 const HAS_SPARES: i64 = 1;
 
 /// A fork of the template that waits for a program.
@@ -95,7 +97,7 @@ pub(crate) struct Template {
     last_used: Instant,
     /// Memory of the sandbox's jobs, in KiB.
     limit_kb: u64,
-    /// Memory in KiB that it had when it had started, without file pages.
+    /// Memory in KiB that it had before any import or warm-up, without file pages.
     initial_kb: u64,
     /// Memory in KiB that it has now, without file pages.
     memory_kb: u64,
@@ -157,9 +159,10 @@ impl Template {
         let Some(greeting) = answer(&template.socket) else {
             return Err(SpawnError::Sandbox("it does not wait".into()));
         };
-        template.has_spares = greeting == HAS_SPARES;
+        template.has_spares = greeting >= HAS_SPARES;
+        let warm_up_kb = u64::try_from(greeting.saturating_sub(HAS_SPARES)).unwrap_or(0);
         template.measure();
-        template.initial_kb = template.memory_kb;
+        template.initial_kb = template.memory_kb.saturating_sub(warm_up_kb);
         Ok(template)
     }
 

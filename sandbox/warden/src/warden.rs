@@ -10,7 +10,6 @@ mod out_queue;
 mod pauses;
 mod run;
 mod templates;
-mod zygotes;
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, FromRawFd, OwnedFd};
@@ -19,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use quorun_warden::protocol::{
     self, Collect, Decoder, Event, LimitHit, MAX_OUTPUT, Ready, Request, Step, StepKind, Stream,
-    WindowSize, Zygote,
+    WindowSize,
 };
 use rustix::event::{PollFd, PollFlags, Timespec};
 use rustix::io::Errno;
@@ -45,7 +44,6 @@ use crate::supervision;
 use crate::template::Template;
 use crate::terminal;
 use crate::user::User;
-use crate::zygote::WaitingZygote;
 
 use arriving::Arriving;
 use network::Network;
@@ -81,15 +79,6 @@ pub(crate) struct Warden {
     sending: Option<u64>,
     /// `true` while the archive is being loaded, so that the next part continues it.
     loading: bool,
-    /// Interpreter that waits for the next run. There is none while a job runs.
-    zygote: Option<WaitingZygote>,
-    /// Interpreter to start when there is nothing else to do.
-    next_zygote: Option<Zygote>,
-    /// Set when a zygote has failed. From then on interpreters are started only when they are
-    /// needed.
-    no_zygotes: bool,
-    /// Number of zygotes in a row that did not wait in time.
-    late_zygotes: u32,
     /// Interpreters from which programs are forked, in the order of their last use. Only the last
     /// one can be importing a module, or have a spare.
     templates: Vec<Template>,
@@ -133,8 +122,6 @@ struct Job {
     /// Input for the run step.
     stdin: StdinBuffer,
     active: Option<RunningStep>,
-    /// Interpreter that becomes the run step.
-    zygote: Option<WaitingZygote>,
     /// `true` if the run step is forked from the template.
     forked: bool,
     /// Files that the node is sending. Nothing runs meanwhile.
@@ -243,10 +230,6 @@ impl Warden {
             held: None,
             sending: None,
             loading: false,
-            zygote: None,
-            next_zygote: None,
-            no_zygotes: false,
-            late_zygotes: 0,
             templates: Vec::new(),
             no_templates: false,
             failed_templates: Vec::new(),
@@ -298,7 +281,6 @@ impl Warden {
             self.report_input_taken()?;
             self.send_archive()?;
             self.out.flush()?;
-            self.start_zygote()?;
             self.maintain_template()?;
             if let (Some(confinement), None) = (&mut self.confinement, &self.job) {
                 confinement.check_idle(&self.meters.cgroup)?;
@@ -323,6 +305,14 @@ impl Warden {
         if let Some(job) = self.job.take() {
             self.clean(job.user);
         }
+    }
+
+    /// Kills all other processes, and waits for their end.
+    fn end_all(&mut self) -> io::Result<()> {
+        processes::end_all(self.options.contained)?;
+        self.templates.clear();
+        self.meters.templates.clear();
+        Ok(())
     }
 
     /// Waits until there is something to do, and returns the sources that are ready.

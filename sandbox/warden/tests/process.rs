@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use quorun_warden::protocol::{
     self, Collect, Decoder, End, Event, File, Limits, Program, Report, Request, Run, Step,
-    StepKind, Stream, Zygote, handover,
+    StepKind, Stream, handover,
 };
 
 /// Time limit, far longer than any step of a test takes.
@@ -126,7 +126,6 @@ fn job() -> Run {
         stdin_rest: 0,
         close_stdin: true,
         terminal: None,
-        zygote: None,
         template: None,
         is_series: false,
     }
@@ -149,7 +148,6 @@ fn warden_runs_job() {
         match warden.event() {
             Event::Started {
                 step: StepKind::Run,
-                zygote: false,
                 forked: false,
             } => {}
             Event::Output {
@@ -293,52 +291,14 @@ fn stderr_does_not_overtake_collected_stdout() {
     assert_eq!(streams, [Stream::Stdout, Stream::Stderr]);
 }
 
-/// Returns a run of a bash program that also starts a waiting interpreter. Its hook records the
-/// process id of the interpreter.
-fn bash_job(directory: &std::path::Path, program: &str, hook: &str) -> Run {
-    let path = directory.join("hook.sh");
-    std::fs::write(&path, hook).unwrap();
-    let mut run = job();
-    run.program = Program::Files(vec![File {
-        name: "main.sh".into(),
-        content: program.as_bytes().to_vec(),
-        rest: 0,
-        executable: false,
-    }]);
-    let waited = directory.join("waited").display().to_string();
-    let step = Step {
-        argv: vec!["/bin/bash".into(), "main.sh".into()],
-        env: vec![("WAITED".into(), waited)],
-        ..run.run.take().unwrap()
-    };
-    run.run = Some(step.clone());
-    run.zygote = Some(Zygote {
-        step,
-        env: vec![("BASH_ENV".into(), path.display().to_string())],
-    });
-    run
-}
-
-/// A correct hook for bash.
-const HOOK: &str = "[ \"$QUORUN_ZYGOTE\" ] || return 0
-unset QUORUN_ZYGOTE BASH_ENV
-echo $$ >> $WAITED
-printf . >&4
-exec 4>&-
-read -r -N 1 <&3 || exit 1
-exec 3<&-
-";
-
 impl Warden {
-    /// Runs a job to its end. Returns whether its program was a waiting interpreter, the output and
-    /// the report.
-    fn run(&mut self, run: Run) -> (bool, String, Report) {
+    /// Runs a job to its end. Returns the output and the report.
+    fn run(&mut self, run: Run) -> (String, Report) {
         self.send(&Request::Run(Box::new(run)));
         let mut printed = Vec::new();
-        let mut waited = None;
         let report = loop {
             match self.event() {
-                Event::Started { zygote, .. } => waited = Some(zygote),
+                Event::Started { .. } => {}
                 Event::Output { data, .. } => printed.extend(data),
                 Event::Done(End::Ran(report)) => break report,
                 other => panic!("{other:?}"),
@@ -346,22 +306,7 @@ impl Warden {
         };
         let clean = self.event();
         assert!(matches!(clean, Event::Clean { ok: true, .. }), "{clean:?}");
-        (waited.unwrap(), String::from_utf8(printed).unwrap(), report)
-    }
-}
-
-/// Returns the process ids of the interpreters that have waited, as soon as there are `number` of
-/// them.
-fn waited(directory: &std::path::Path, number: usize) -> Vec<String> {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        let text = std::fs::read_to_string(directory.join("waited")).unwrap_or_default();
-        let pids: Vec<String> = text.lines().map(str::to_owned).collect();
-        if pids.len() >= number && text.ends_with('\n') {
-            return pids;
-        }
-        assert!(Instant::now() < deadline, "{pids:?}");
-        std::thread::sleep(Duration::from_millis(5));
+        (String::from_utf8(printed).unwrap(), report)
     }
 }
 
@@ -411,84 +356,6 @@ fn unreachable_socket_leaves_stdin_and_stdout() {
 }
 
 #[test(needs = no_runner())]
-fn zygote_serves_one_matching_run() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut warden = Warden::start(directory.path());
-    assert!(matches!(warden.event(), Event::Ready(_)));
-    let job = bash_job(
-        directory.path(),
-        "echo $$ $(ls -A) ${QUORUN_ZYGOTE-none} ${BASH_ENV-none} $(ls /proc/self/fd); read a; echo $a",
-        HOOK,
-    );
-    let (ahead, first, _) = warden.run(job.clone());
-    assert!(!ahead);
-    let (pid, rest) = first.split_once(' ').unwrap();
-    for number in 1..=3 {
-        let pids = waited(directory.path(), number);
-        assert!(!pids.iter().any(|waited| waited == pid));
-        let (ahead, printed, report) = warden.run(job.clone());
-        assert!(ahead);
-        // The output differs from that of the first run only in the process id.
-        assert_eq!(printed, format!("{} {rest}", pids[number - 1]));
-        assert_eq!(report.exit_code, Some(0));
-    }
-
-    // A run with another step does not use the interpreter and finds it gone.
-    let pids = waited(directory.path(), 4);
-    let mut other = bash_job(
-        directory.path(),
-        "for pid in $(cat $WAITED); do [ -d /proc/$pid ] && echo $pid; done; echo end",
-        HOOK,
-    );
-    let step = other.run.as_mut().unwrap();
-    step.env.push(("OF_ITS_OWN".into(), "1".into()));
-    let (ahead, printed, _) = warden.run(other);
-    assert_eq!((ahead, printed.as_str()), (false, "end\n"), "{pids:?}");
-
-    // The same holds for a run without a zygote, and no interpreter is started after it.
-    waited(directory.path(), 5);
-    let mut other = job.clone();
-    other.zygote = None;
-    assert!(!warden.run(other).0);
-    assert!(!warden.run(job).0);
-    let pids = waited(directory.path(), 6);
-    assert_eq!(pids.len(), 6);
-
-    // The waiting interpreter ends with the warden.
-    drop(warden.child.stdin.take());
-    assert!(warden.child.wait().unwrap().success());
-    assert!(!std::path::Path::new(&format!("/proc/{}", pids[5])).exists());
-}
-
-#[test(needs = no_runner())]
-fn zygote_can_rewind_stdin() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut warden = Warden::start(directory.path());
-    assert!(matches!(warden.event(), Event::Ready(_)));
-    let program =
-        "cat; cat /dev/stdin; stat -L -c %s /dev/fd/0; echo x 2>&- >/dev/stdin || echo sealed";
-    let mut job = bash_job(directory.path(), program, HOOK);
-    for number in 1..=2 {
-        let (ahead, printed, _) = warden.run(job.clone());
-        assert_eq!(ahead, number == 2);
-        assert_eq!(printed, "hello\nhello\n6\nsealed\n");
-        waited(directory.path(), number);
-    }
-
-    // An input that would take too much of the program's memory is passed through a pipe.
-    job.run.as_mut().unwrap().limits.memory_kb = 16 << 10;
-    job.stdin = vec![b'x'; 33 << 20];
-    job.program = Program::Files(vec![File {
-        name: "main.sh".into(),
-        content: b"stat -L -c %F /dev/fd/0; cat | wc -c".to_vec(),
-        rest: 0,
-        executable: false,
-    }]);
-    let (ahead, printed, _) = warden.run(job);
-    assert_eq!((ahead, printed.as_str()), (false, "fifo\n34603008\n"));
-}
-
-#[test(needs = no_runner())]
 fn run_without_program_ends_after_compile() {
     let directory = tempfile::tempdir().unwrap();
     let mut warden = Warden::start(directory.path());
@@ -511,33 +378,11 @@ fn run_without_program_ends_after_compile() {
     // A loaded archive serves one run.
     let mut loaded = job();
     loaded.program = Program::Loaded;
-    let (_, printed, _) = warden.run(loaded.clone());
+    let (printed, _) = warden.run(loaded.clone());
     assert_eq!(printed, "compiled\n");
     warden.send(&Request::Run(Box::new(loaded)));
     let end = warden.event();
     assert!(matches!(end, Event::Done(End::Failed { .. })), "{end:?}");
-}
-
-#[test(needs = no_runner())]
-fn broken_zygote_disables_zygotes() {
-    for hook in [
-        // ends at once; never waits; closes the descriptor without a byte; opens the missing
-        // program
-        "exit 3",
-        "[ \"$QUORUN_ZYGOTE\" ] && echo $$ >> $WAITED && exec sleep 1000",
-        "[ \"$QUORUN_ZYGOTE\" ] && exec 4>&- && exec sleep 1000",
-        "",
-    ] {
-        let directory = tempfile::tempdir().unwrap();
-        let mut warden = Warden::start(directory.path());
-        assert!(matches!(warden.event(), Event::Ready(_)));
-        let job = bash_job(directory.path(), "echo right", hook);
-        for _ in 0..4 {
-            let (ahead, printed, report) = warden.run(job.clone());
-            assert_eq!((ahead, printed.as_str()), (false, "right\n"), "{hook}");
-            assert_eq!(report.exit_code, Some(0));
-        }
-    }
 }
 
 fn main() -> std::process::ExitCode {
@@ -594,6 +439,6 @@ fn files_follow_the_run() {
     // What was on its way is ignored.
     warden.send(&part(b"x"));
     assert!(matches!(warden.event(), Event::Clean { ok: true, .. }));
-    let (_, printed, _) = warden.run(job());
+    let (printed, _) = warden.run(job());
     assert_eq!(printed, "hello\n");
 }

@@ -1,7 +1,6 @@
 //! The suite `sandbox`: escapes, limits, languages, judging, sessions and images.
 
 mod attacks;
-mod attacks_zygotes;
 mod calls;
 mod capabilities;
 mod chaos;

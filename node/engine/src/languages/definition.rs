@@ -122,12 +122,6 @@ pub fn define(
             }
         }
     }
-    if !entry.preload.is_empty() && entry.compile.is_some() {
-        return Err(DefinitionError::new(
-            "preload",
-            "preload is for languages without a compile step",
-        ));
-    }
     if let Some(variable) = entry
         .zygote
         .keys()

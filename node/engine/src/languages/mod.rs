@@ -232,16 +232,6 @@ pub(crate) mod tests {
                 .to_string()
                 .contains("run is empty")
         );
-        let compiled = format!(
-            "{head}[[language]]\nname='a'\nsource='a'\ncompile=['c']\nrun=['a']\npreload=['m']\nzygote={{A='1'}}\n"
-        );
-        assert!(
-            parse(&compiled)
-                .unwrap_err()
-                .root_cause()
-                .to_string()
-                .contains("without a compile step")
-        );
         let twice_set = format!(
             "{head}[[language]]\nname='a'\nsource='a'\nrun=['a']\nenv={{A='1'}}\nzygote={{A='2'}}\n"
         );

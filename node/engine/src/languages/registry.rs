@@ -380,11 +380,16 @@ impl LanguageRegistry {
             None => defined()?.clone(),
         };
         if let Some(commands) = &spec.commands {
+            // A template serves the language's own commands, whatever program they name last.
+            let runtime = |run: &[String]| run.split_last().map(|(_, runtime)| runtime.to_vec());
+            if commands.compile != language.compile
+                || runtime(&commands.run) != runtime(&language.run)
+            {
+                language.zygote.clear();
+                language.preload.clear();
+            }
             language.compile.clone_from(&commands.compile);
             language.run.clone_from(&commands.run);
-            // Other commands may not wait when they are started ahead of the program.
-            language.zygote.clear();
-            language.preload.clear();
         }
         Some(language)
     }

@@ -74,7 +74,6 @@ pub fn start_with(
         options.templates && declaration.has_templates && options.max_jobs_per_sandbox != Some(1);
     let servers = has_templates.then(|| Servers::new(sandboxes.pool.clone()));
     let warm_starts = WarmStarts {
-        zygotes: (options.zygotes && declaration.has_hooks).then(AtomicU64::default),
         forks: has_templates.then(AtomicU64::default),
         has_hooks: declaration.has_hooks,
         unfit: Default::default(),
@@ -140,16 +139,12 @@ impl Judge {
     /// Returns the number of sandboxes by state: `warm`, `busy`, `starting`, and `sessions` for the
     /// containers of sessions. `discarded` is the
     /// number of sandboxes discarded since startup, with one further entry for each reason, such as
-    /// `discarded.worn`. If interpreters are started in advance, `zygotes` is the number of runs
-    /// that began in one. If templates are enabled, `forks` is the number of runs whose program was
+    /// `discarded.worn`. If templates are enabled, `forks` is the number of runs whose program was
     /// forked.
     #[must_use]
     pub fn sandboxes(&self) -> BTreeMap<String, u64> {
         let mut counts = self.runner.pool.counts();
         counts.insert("sessions".to_owned(), self.containers().count() as u64);
-        if let Some(zygotes) = &self.runner.warm_starts.zygotes {
-            counts.insert("zygotes".to_owned(), zygotes.load(Ordering::Relaxed));
-        }
         if let Some(forks) = &self.runner.warm_starts.forks {
             counts.insert("forks".to_owned(), forks.load(Ordering::Relaxed));
         }

@@ -59,13 +59,10 @@ pub(crate) struct JobProgram<'a> {
     compile: Option<Compile>,
 }
 
-/// The ways to spare a program the start of its interpreter. Each is `None` if it is switched off, and
-/// otherwise counts its runs.
+/// The templates that spare programs the start of their interpreter.
 #[derive(Debug)]
 pub(crate) struct WarmStarts {
-    /// Interpreters that are started in advance for one program.
-    pub(crate) zygotes: Option<AtomicU64>,
-    /// Programs that are forked from a template.
+    /// Number of programs that were forked from a template, or `None` if that is switched off.
     pub(crate) forks: Option<AtomicU64>,
     /// `false` if the interpreters are the host's own. The node then brings a hook for Python.
     pub(crate) has_hooks: bool,
@@ -91,7 +88,7 @@ impl WarmStarts {
         unfit.insert(language.run.clone());
     }
 
-    /// Asks the warden for those that suit a run.
+    /// Asks the warden for the template that suits a run.
     fn add_to_request(&self, task: &Task, run: &mut Run) {
         let Some(step) = &run.run else { return };
         if self.forks.is_some() && self.has_hooks {
@@ -99,23 +96,9 @@ impl WarmStarts {
         } else if self.forks.is_some() && self.has_own_hook(&task.language) {
             run.template = request::template(task, &step.limits, &BTreeMap::new());
         }
-
-        // A zygote has pipes for its output and a file as its stdin.
-        let has_plain_streams = run.terminal.is_none() && run.close_stdin && !run.is_series;
-        // Where there are templates, a job that gets none wants or needs a start of its own.
-        let is_template_or_cold = self.forks.is_some()
-            && (!task.language.preload.is_empty() || task.spec.fresh_interpreter);
-        if self.zygotes.is_some() && has_plain_streams && !is_template_or_cold {
-            run.zygote = request::zygote(task, step);
-        }
     }
 
     fn count_run(&self, transcript: &Transcript) {
-        if let Some(zygotes) = &self.zygotes
-            && transcript.zygote
-        {
-            zygotes.fetch_add(1, Ordering::Relaxed);
-        }
         if let Some(forks) = &self.forks
             && transcript.forked
         {

@@ -5,13 +5,15 @@ use std::path::Path;
 
 use quorun_languages::HARNESSES;
 use quorun_model::job::JobSpec;
-use quorun_model::language::{Allowance, Language, SOURCE_PLACEHOLDER, preloaded};
+use quorun_model::language::{
+    Allowance, Language, SOURCE_PLACEHOLDER, SOURCES_PLACEHOLDER, STEM_PLACEHOLDER, preloaded,
+};
 use quorun_model::{Content, SourceFile, StoredContent, job};
 use quorun_sandbox::attempt::files::announced;
 use quorun_sandbox::attempt::input;
 use quorun_sandbox::directories::box_bytes;
 use quorun_warden::protocol::{
-    Collect, Limits, Program, Run, Step, TEMPLATE_LEAST_KB, Template, Zygote, largest_stdin_file,
+    Collect, Limits, Program, Run, Step, TEMPLATE_LEAST_KB, Template, largest_stdin_file,
 };
 
 use super::task::Task;
@@ -173,33 +175,9 @@ pub(crate) fn compile_and_run(task: &Task, limits: &job::Limits, program: Progra
         stdin_rest: 0,
         close_stdin: true,
         terminal: spec.terminal.map(input::window_size),
-        zygote: None,
         template: None,
         is_series: false,
     }
-}
-
-/// Returns the interpreter to start in advance for the next job, which is also the one that this
-/// job can use if it is already waiting. It suits jobs with a single source and without arguments
-/// or environment variables.
-///
-/// Returns `None` if the language does not support this. The same applies if the job has hidden
-/// files: tools look for settings in hidden files of HOME, so the interpreter could read a file of
-/// this job before it waits.
-pub(crate) fn zygote(task: &Task, run: &Step) -> Option<Zygote> {
-    let Task { language, .. } = task;
-    if language.zygote.is_empty() || task.network.is_some() || has_hidden_files(task) {
-        return None;
-    }
-    let allowance = allowance(task, &run.limits);
-    Some(Zygote {
-        step: Step {
-            argv: language.run_command(&language.source, &[], allowance),
-            env: language.environment(allowance).into_iter().collect(),
-            limits: run.limits,
-        },
-        env: language.zygote.clone().into_iter().collect(),
-    })
 }
 
 /// Returns the template from which the task's program can be forked. The variables of `hook` lead the
@@ -218,7 +196,11 @@ pub(crate) fn template(
     let interpreter = command.first()?;
     if language.preload.is_empty()
         || language.zygote.is_empty()
-        || program != SOURCE_PLACEHOLDER
+        // After a compile step, the last word names what that has made.
+        || (program != SOURCE_PLACEHOLDER && language.compile.is_none())
+        || program.starts_with('-')
+        || program == SOURCES_PLACEHOLDER
+        || command.iter().any(|word| names_source(word))
         // A relative path leads to a file of the job.
         || (interpreter.contains('/') && !interpreter.starts_with('/'))
         || spec.entrypoint.starts_with('-')
@@ -259,6 +241,12 @@ pub(crate) fn template(
         preload,
         needed,
     })
+}
+
+fn names_source(word: &str) -> bool {
+    [SOURCE_PLACEHOLDER, SOURCES_PLACEHOLDER, STEM_PLACEHOLDER]
+        .iter()
+        .any(|placeholder| word.contains(placeholder))
 }
 
 /// Returns whether one of the words occurs in a job's source files, those with the extension of its

@@ -424,7 +424,6 @@ pub(crate) mod tests {
         let transcript = Transcript {
             compile: None,
             held: None,
-            zygote: false,
             forked: false,
             files: Vec::new(),
             end: End::Ran(report),
@@ -447,7 +446,6 @@ pub(crate) mod tests {
                 stderr: b"err".to_vec(),
             }),
             held: None,
-            zygote: false,
             forked: false,
             files: Vec::new(),
             end: End::NotCompiled,
@@ -676,7 +674,6 @@ pub(crate) mod tests {
                 ..Compiled::default()
             }),
             held: None,
-            zygote: false,
             forked: false,
             files: Vec::new(),
             end: End::NotCompiled,
@@ -685,7 +682,6 @@ pub(crate) mod tests {
         let run = Transcript {
             compile: None,
             held: None,
-            zygote: false,
             forked: false,
             files: Vec::new(),
             end: End::Ran(memory()),
@@ -698,7 +694,6 @@ pub(crate) mod tests {
         let failed = |submission| Transcript {
             compile: None,
             held: None,
-            zygote: false,
             forked: false,
             files: Vec::new(),
             end: End::Failed {

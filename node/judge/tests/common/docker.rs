@@ -8,7 +8,7 @@ use quorun_judge::Judge;
 use quorun_model::Executor;
 use quorun_sandbox::{Labels, Options};
 
-use super::{IMAGE, options, ready, with_judge};
+use super::{IMAGE, options, with_judge};
 
 /// Variable with the socket of the engine, in a process that [`rerun_with_engine`] has started.
 const OWN_ENGINE: &str = "QUORUN_TEST_ENGINE";
@@ -81,30 +81,6 @@ pub fn with_labels<F>(
     with_judge(settings, |judge| test(judge, of_test));
     let left = containers(&labels);
     assert!(left.is_empty(), "left behind: {left:?}");
-}
-
-/// Runs a test with two executors. `change` adjusts the settings of the first one.
-pub fn with_two<F>(
-    change: impl FnOnce(&mut Options),
-    test: impl FnOnce(Judge, Judge) -> F + Send + 'static,
-) where
-    F: Future<Output = ()> + Send + 'static,
-{
-    require_docker();
-    let directory = tempfile::tempdir().expect("a directory");
-    let second = options(Executor::Docker, directory.path().to_path_buf());
-    with_options(change, |first| async move {
-        let (second, upkeep) = quorun_judge::start(second).expect("an executor");
-        let upkeep = tokio::spawn(upkeep);
-        ready(&second).await;
-        let result = tokio::spawn(test(first, second.clone())).await;
-        second.shutdown().await;
-        upkeep.await.expect("the upkeep ends by itself");
-        if let Err(panic) = result {
-            std::panic::resume_unwind(panic.into_panic());
-        }
-    });
-    drop(directory);
 }
 
 /// Runs the engine's command-line client and returns its output.

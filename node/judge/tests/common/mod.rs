@@ -105,7 +105,7 @@ pub fn python() -> Language {
     }
 }
 
-/// Adds the environment variable with which the language's interpreter can be started in advance.
+/// Adds the environment variable with which the language's interpreter waits as a template.
 fn waiting(mut language: Language, variable: &str, value: &str) -> Language {
     language.zygote.insert(variable.into(), value.into());
     language
@@ -120,11 +120,7 @@ pub fn perl() -> Language {
 }
 
 pub fn node() -> Language {
-    waiting(
-        language("javascript", None, &["node", "{source}"]),
-        "NODE_OPTIONS",
-        "--require=/usr/local/lib/quorun/zygote/node.js",
-    )
+    language("javascript", None, &["node", "{source}"])
 }
 
 pub fn c() -> Language {
@@ -301,16 +297,6 @@ pub fn without_addresses(text: &str) -> String {
         plain += part.trim_start_matches(|c: char| c.is_ascii_hexdigit());
     }
     plain
-}
-
-/// Asserts that two texts are equal except for memory addresses.
-#[track_caller]
-pub fn assert_same(name: &str, left: &str, right: &str) {
-    let (left, right) = (without_addresses(left), without_addresses(right));
-    for (left, right) in left.lines().zip(right.lines()) {
-        assert_eq!(left, right, "{name}");
-    }
-    assert_eq!(left, right, "{name}");
 }
 
 /// Asserts that a job was accepted and printed `expected`.

@@ -205,16 +205,6 @@ impl Pool {
         }
     }
 
-    /// Returns whether a job of this owner can have a further sandbox without cost. If not, a later
-    /// job may.
-    pub fn has_idle(&self, key: &SandboxKey, owner: &Owner) -> bool {
-        let has_idle = self.state().has_idle(key, owner, Instant::now());
-        if !has_idle {
-            self.shared.work.notify_one();
-        }
-        has_idle
-    }
-
     fn lease(&self, sandbox: Sandbox) -> Lease {
         Lease {
             sandbox: Some(sandbox),

@@ -223,23 +223,6 @@ impl PoolState {
             .map(|(index, _)| index)
     }
 
-    /// Returns whether a further sandbox for a job is idle, and taking it costs no container. That
-    /// is not so for a fresh one that would belong to an owner afterwards. If jobs without an owner
-    /// find none, it counts as demand.
-    pub fn has_idle(&mut self, key: &SandboxKey, owner: &Owner, now: Instant) -> bool {
-        let best = self.best(key, owner).map(|index| &self.idle[index]);
-        if owner.is_keyed() {
-            return best.is_some_and(Sandbox::is_keyed);
-        }
-        if best.is_some() {
-            return true;
-        }
-        let kind = self.kind(key);
-        kind.peak.record(now, kind.jobs + 1);
-        self.update_demand(key, now);
-        false
-    }
-
     /// Assigns a sandbox to a job.
     fn assign(&mut self, sandbox: &mut Sandbox, owner: &Owner) {
         sandbox.owner = Some(owner.clone());

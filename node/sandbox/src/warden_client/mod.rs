@@ -264,7 +264,6 @@ impl Link {
                 files: progress.files.finish().await,
                 compile: progress.compiled.then_some(progress.compile),
                 held: progress.held,
-                zygote: progress.zygote,
                 forked: progress.forked,
                 end,
             }),

@@ -17,8 +17,6 @@ pub struct Transcript {
     /// Result of the request to hold an archive of the box, with the reason if the warden refused.
     /// `None` if there was no such request.
     pub held: Option<Result<(), String>>,
-    /// The program ran in an interpreter that was started in advance.
-    pub zygote: bool,
     /// The program was forked from a template.
     pub forked: bool,
     /// The requested output files.
@@ -59,7 +57,6 @@ pub(super) struct RunProgress {
     pub(super) compiled: bool,
     pub(super) compile: Compiled,
     pub(super) held: Option<Result<(), String>>,
-    pub(super) zygote: bool,
     pub(super) forked: bool,
     pub(super) files: OutputFiles,
     pub(super) pause: Option<Pause>,
@@ -72,9 +69,8 @@ impl RunProgress {
         output: &OutputLog,
     ) -> Result<Option<End>, SandboxError> {
         match event {
-            Event::Started { zygote, forked, .. } => {
+            Event::Started { forked, .. } => {
                 self.started = true;
-                self.zygote |= zygote;
                 self.forked |= forked;
             }
             Event::Output {

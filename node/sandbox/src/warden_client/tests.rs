@@ -45,7 +45,6 @@ fn job() -> Run {
         stdin_rest: 0,
         close_stdin: true,
         terminal: None,
-        zygote: None,
         template: None,
         is_series: false,
     }
@@ -117,7 +116,6 @@ async fn run_returns_report_and_output() {
     let (result, output) = answered(&[
         Event::Started {
             step: StepKind::Run,
-            zygote: false,
             forked: false,
         },
         output(0, b"abc"),
@@ -204,7 +202,6 @@ async fn interruption_reports_whether_program_started() {
     assert!(!result.unwrap_err().started);
     let (result, _) = answered(&[Event::Started {
         step: StepKind::Run,
-        zygote: false,
         forked: false,
     }])
     .await;

@@ -1,18 +1,15 @@
-/* The protocols with the warden, and the steps between a fork and its program. All hooks share them.
+/* The protocol with the warden, and the steps between a fork and its program. All hooks share them.
  *
  * The warden sends a template a `struct request` for each program, with the descriptors that the program gets. The program's
  * process is a copy of the template, but a child of the warden. Between the fork and the program it takes the same steps, in the
  * same order, as the warden's own children (`spawn/child.rs`).
  *
  * Between two jobs the warden may ask for a spare: a copy that is forked ahead, and gets its request on a socket of its own.
- *
- * A zygote runs one program itself. It writes a byte when it is ready, and continues when it reads one.
  */
 #include "hook.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <grp.h>
 #include <linux/capability.h>
 #include <linux/landlock.h>
 #include <linux/prctl.h>
@@ -31,12 +28,13 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-/* A template's socket to the warden, or the pipe that a zygote reads; and the pipe that a zygote writes to. */
-static int warden = 3, ready = 4;
+/* The template's socket to the warden. */
+static int warden = 3;
 
 enum action { IMPORT, RUN, SPARE };
 
-/* The first answer. It tells the warden that this template knows SPARE; the two are not always of the same release. */
+/* The first answer, to which the memory of a warm-up is added. It tells the warden that this template knows SPARE; the two are not
+ * always of the same release. */
 enum { HAS_SPARES = 1 };
 
 /* Stages of `spawn/child.rs`. */
@@ -126,7 +124,8 @@ static int change_user(void) {
     uid_t user = (uid_t)request.user;
     struct __user_cap_header_struct header = {_LINUX_CAPABILITY_VERSION_3, 0};
     struct __user_cap_data_struct none[2] = {{0}};
-    return setgroups(0, NULL) || setresgid(user, user, user) || setresuid(user, user, user)
+    /* The C library's functions would also signal the threads that it knows of, which do not run. */
+    return syscall(SYS_setgroups, 0, NULL) || syscall(SYS_setresgid, user, user, user) || syscall(SYS_setresuid, user, user, user)
         || syscall(SYS_capset, &header, none) || prctl(PR_SET_DUMPABLE, 1);
 }
 
@@ -146,16 +145,24 @@ static int write_oom_score(void) {
     return file < 0 || write(file, "1000", 4) != 4 || close(file);
 }
 
-static int close_others(void) {
-    unsigned report = (unsigned)descriptors[REPORT];
-    if (close_range(report + 1, ~0U, 0) == 0 && (report == 3 || close_range(3, report - 1, 0) == 0)) return 0;
+/* Closes the descriptors from `first` up to `end`, without that one. */
+static void close_between(unsigned first, unsigned end) {
+    if (first == end || close_range(first, end - 1, 0) == 0) return;
     /* Kernels before 5.9. */
-    for (unsigned i = 3; i < 1024; i++)
-        if (i != report) close((int)i);
-    return 0;
+    for (unsigned i = first; i < end && i < 1024; i++) close((int)i);
 }
 
-static void prepare(void) {
+static void close_others(uint64_t kept) {
+    unsigned report = (unsigned)descriptors[REPORT], first = 3;
+    for (unsigned i = first; i < 64 || i <= report; i++) {
+        if (i != report && (i >= 64 || !(kept >> i & 1))) continue;
+        close_between(first, i);
+        first = i + 1;
+    }
+    close_between(first, ~0U);
+}
+
+static void prepare(const struct callbacks *interpreter) {
     if (setsid() < 0) fail(SESSION);
     for (int i = 0; i < REPORT; i++)
         if (dup2(descriptors[i], i) < 0) fail(REDIRECT);
@@ -167,7 +174,7 @@ static void prepare(void) {
     if (request.user && change_user()) fail(USER);
     if (prctl(PR_SET_PDEATHSIG, SIGKILL)) fail(PARENT);
     if (chdir(request.text)) fail(FOLDER);
-    if (close_others()) fail(DESCRIPTORS);
+    close_others(interpreter->kept_descriptors);
 }
 
 /* Splits strings that follow each other into an array that ends with a null pointer. */
@@ -267,14 +274,14 @@ struct program serve_as_template(const struct callbacks *interpreter) {
     if (shares_memory() || prctl(PR_SET_DUMPABLE, 0) || prctl(PR_GET_TID_ADDRESS, &thread_id)
         || syscall(SYS_get_robust_list, 0, &robust_list, &robust_length) || read_memory_map())
         _exit(1);
-    int64_t result = HAS_SPARES;
+    int64_t result = HAS_SPARES + interpreter->warm_up_kb;
     while (write(warden, &result, sizeof result) == sizeof result && receive()) {
         if (request.action == IMPORT) {
             if (interpreter->import != NULL) interpreter->import(request.text);
             result = 0;
         } else if ((result = fork_sibling(interpreter)) == 0) {
             if (request.action == SPARE) wait_as_spare(interpreter);
-            prepare();
+            prepare(interpreter);
             return take_command();
         }
         for (int i = 0; i < DESCRIPTOR_COUNT && descriptors[i] >= 0; i++) close(descriptors[i]);
@@ -284,36 +291,9 @@ struct program serve_as_template(const struct callbacks *interpreter) {
     _exit(0);
 }
 
-/* ---- preloaded libraries and zygotes ---- */
-
-static int move(int from, int to) {
-    if (from != to && (dup3(from, to, O_CLOEXEC) < 0 || close(from))) _exit(1);
-    return to;
-}
-
-enum role take_role(void) {
-    enum role role = getenv("QUORUN_ZYGOTE") != NULL ? ZYGOTE : getenv("QUORUN_TEMPLATE") != NULL ? TEMPLATE : PLAIN;
-    /* With more than 64, the kernel would enlarge the table. */
-    int end = getdtablesize() < 64 ? getdtablesize() : 64;
-    if (role == ZYGOTE) ready = move(ready, end - 1);
-    if (role != PLAIN) warden = move(warden, end - 2);
-    return role;
-}
-
-void hide_variables(void) {
-    unsetenv("QUORUN_ZYGOTE");
-    unsetenv("LD_PRELOAD");
-    char *next = request.text, *end = next + MAX_TEXT;
-    for (char **variable = environ; next != NULL && *variable != NULL; variable++)
-        next = memccpy(next, *variable, '\0', (size_t)(end - next));
-    /* Where the rest fails, only /proc/self/environ still shows them. */
-    if (next == NULL || read_memory_map()) return;
-    memory.env_start = (uintptr_t)request.text;
-    memory.env_end = (uintptr_t)next;
-    write_memory_map();
-}
-
-void wait_as_zygote(void) {
-    char byte = '!';
-    if (write(ready, &byte, 1) != 1 || close(ready) || TEMP_FAILURE_RETRY(read(warden, &byte, 1)) != 1 || close(warden)) _exit(1);
+bool take_socket(void) {
+    if (getenv("QUORUN_TEMPLATE") == NULL) return false;
+    if (dup3(warden, MOVED_SOCKET, O_CLOEXEC) < 0 || close(warden)) _exit(1);
+    warden = MOVED_SOCKET;
+    return true;
 }

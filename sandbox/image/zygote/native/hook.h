@@ -1,9 +1,10 @@
-/* Functions with which an interpreter waits for programs: as a template that forks many, or as a zygote that runs one. */
+/* Functions with which an interpreter waits as a template, from which programs are forked. */
 #pragma once
 
 #include <dlfcn.h>
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 /* The function that a preloaded library's own function of this name stands before. */
 #define ORIGINAL(name) \
@@ -22,6 +23,10 @@ struct callbacks {
     void (*before_fork)(void), (*in_parent)(void), (*in_child)(void);
     /* Takes page faults in a spare, before its program is known. */
     void (*rehearse)(void);
+    /* Set of the descriptors below 64 that stay open in a program's process. The hook must replace them before the program begins. */
+    uint64_t kept_descriptors;
+    /* Memory that a warm-up has added, in KiB. Programs are not charged for it. */
+    int64_t warm_up_kb;
 };
 
 struct program {
@@ -46,16 +51,11 @@ void begin_program(void);
 /* Replaces the process by an interpreter of its own, which will say what is wrong, or can do more than this one. */
 _Noreturn void start_plainly(char **argv);
 
-enum role { PLAIN, ZYGOTE, TEMPLATE };
+/* Place of the socket after take_socket(). With more than 64 descriptors, the kernel would enlarge the table. */
+enum { MOVED_SOCKET = 62 };
 
-/* Returns the role that the warden has given the process. Moves the warden's descriptors, so that the interpreter's own get their
- * usual numbers. */
-enum role take_role(void);
-
-/* Removes the variables that made the process a zygote. */
-void hide_variables(void);
-
-/* Returns when the files of the program exist. */
-void wait_as_zygote(void);
+/* Returns whether the warden has started the process as a template. If so, moves the socket to the warden, so that the
+ * interpreter's own descriptors get their usual numbers. */
+bool take_socket(void);
 
 #pragma GCC visibility pop

@@ -1,8 +1,7 @@
-/* Preloaded library that makes Perl a template or a zygote.
+/* Preloaded library that makes Perl a template.
  *
- * A zygote waits when it opens its program. A template opens a placeholder, and waits when its parser reads the first line. It has
- * compiled `strict` and `warnings` by then, which take longer than the rest of the start. Only a program that begins with them
- * keeps them.
+ * Perl opens a placeholder, and waits when its parser reads the first line. It has compiled `strict` and `warnings` by then, which
+ * take longer than the rest of the start. Only a program that begins with them keeps them.
  */
 #include <EXTERN.h>
 #include <perl.h>
@@ -14,7 +13,7 @@
 /* PERL5OPT of a program whose output somebody watches (languages.toml). */
 static const char LIVE[] = "-M5;$|=1";
 
-static enum role role;
+static bool is_template;
 static const char *last_word;
 static int name_index;
 static int placeholder = -1;
@@ -23,7 +22,7 @@ static int placeholder = -1;
 static regex_t prologue;
 
 __attribute__((constructor)) static void start(int argc, char **argv) {
-    role = take_role();
+    is_template = take_socket();
     name_index = argc - 1;
     last_word = argv[name_index];
 }
@@ -99,19 +98,13 @@ int open64(const char *path, int flags, ...) {
     va_start(rest, flags);
     int mode = va_arg(rest, int);
     va_end(rest);
-    if (role == PLAIN || strcmp(path, last_word) != 0) return ORIGINAL(open64)(path, flags, mode);
-    if (role == TEMPLATE) return placeholder = ORIGINAL(open64)("/dev/null", flags);
-    role = PLAIN;
-    hide_variables();
-    wait_as_zygote();
-    dTHX;
-    time(&PL_basetime);
-    return ORIGINAL(open64)(path, flags, mode);
+    if (!is_template || strcmp(path, last_word) != 0) return ORIGINAL(open64)(path, flags, mode);
+    return placeholder = ORIGINAL(open64)("/dev/null", flags);
 }
 
 ssize_t read(int descriptor, void *buffer, size_t size) {
-    if (role == TEMPLATE && descriptor == placeholder) {
-        role = PLAIN;
+    if (is_template && descriptor == placeholder) {
+        is_template = false;
         dTHX;
         fork_programs(aTHX);
     }

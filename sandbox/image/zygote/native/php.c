@@ -1,4 +1,4 @@
-/* Preloaded library that makes PHP a template or a zygote.
+/* Preloaded library that makes PHP a template.
  *
  * PHP waits when it opens its program. It has loaded its extensions by then, but has not begun the request, which reads the
  * arguments, the environment and the clock, and seeds the random numbers.
@@ -10,7 +10,7 @@
 
 #include "hook.h"
 
-static enum role role;
+static bool is_template;
 static struct program program;
 
 /* The last word of the command, its index, and PHP's copy of it. */
@@ -21,9 +21,9 @@ static char *name;
 static void (*flush_output)(void *context);
 
 __attribute__((constructor)) static void start(int argc, char **argv) {
-    role = take_role();
+    is_template = take_socket();
     name_index = argc - 1;
-    if (role != PLAIN) last_word = argv[name_index];
+    if (is_template) last_word = argv[name_index];
 }
 
 /* Leaves room for the name of any program when PHP copies its command. */
@@ -59,14 +59,9 @@ static void fork_programs(void) {
 }
 
 FILE *fopen(const char *path, const char *mode) {
-    if (role != PLAIN && path == name) {
-        if (role == TEMPLATE) {
-            fork_programs();
-        } else {
-            hide_variables();
-            wait_as_zygote();
-        }
-        role = PLAIN;
+    if (is_template && path == name) {
+        fork_programs();
+        is_template = false;
     }
     return ORIGINAL(fopen)(path, mode);
 }

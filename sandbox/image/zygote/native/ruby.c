@@ -1,4 +1,4 @@
-/* Preloaded library that makes Ruby a template or a zygote.
+/* Preloaded library that makes Ruby a template.
  *
  * Ruby opens its program, looks for options in the first line, loads RubyGems, sets $0, and then parses the program. Here it opens
  * a placeholder, waits before it sets $0, and finds the program behind the same object afterwards.
@@ -20,7 +20,7 @@ void ruby_init_setproctitle(int argc, char **argv);
 /* Stack limit in KiB of the programs that can be forked. Ruby reads the limit only at its start. */
 static const char STACK_VARIABLE[] = "QUORUN_STACK_KB";
 
-static enum role role;
+static bool is_template;
 static struct program program;
 /* Index of the program's name in the command. */
 static int name_index;
@@ -31,11 +31,11 @@ static int source_descriptor = -1;
 static VALUE source;
 
 __attribute__((constructor)) static void start(int argc, char **argv) {
-    role = take_role();
+    is_template = take_socket();
     program = (struct program){.argc = argc, .argv = argv};
     name_index = argc - 1;
     const char *stack_kb = getenv(STACK_VARIABLE);
-    if (role == TEMPLATE && stack_kb != NULL && prlimit(0, RLIMIT_STACK, NULL, &stack) == 0) {
+    if (is_template && stack_kb != NULL && prlimit(0, RLIMIT_STACK, NULL, &stack) == 0) {
         /* The template's own limit is the memory of its jobs, which no program's stack exceeds. */
         stack.rlim_cur = MIN(stack.rlim_cur, strtoull(stack_kb, NULL, 10) << 10);
         setrlimit(RLIMIT_STACK, &stack);
@@ -44,7 +44,7 @@ __attribute__((constructor)) static void start(int argc, char **argv) {
 }
 
 int rb_cloexec_open(const char *path, int flags, mode_t mode) {
-    bool is_program = role != PLAIN && source_descriptor < 0 && strcmp(path, program.argv[name_index]) == 0;
+    bool is_program = is_template && source_descriptor < 0 && strcmp(path, program.argv[name_index]) == 0;
     /* The placeholder is any regular file that begins with another character than "#". */
     int descriptor = ORIGINAL(rb_cloexec_open)(is_program ? "/proc/self/exe" : path, flags, mode);
     if (is_program) source_descriptor = descriptor;
@@ -58,7 +58,7 @@ VALUE rb_io_fdopen(int descriptor, int flags, const char *path) {
 }
 
 pid_t fork(void) {
-    if (role != TEMPLATE) return ORIGINAL(fork)();
+    if (!is_template) return ORIGINAL(fork)();
     program = serve_as_template(&(struct callbacks){0});
     /* The template's descriptors are closed. Ruby replaces each of them, and expects it to be open. */
     for (int descriptor = 3; descriptor <= source_descriptor; descriptor++) dup3(STDERR_FILENO, descriptor, O_CLOEXEC);
@@ -99,14 +99,8 @@ static void fork_programs(VALUE name) {
 }
 
 static void wait_for_program(VALUE name) {
-    if (role == TEMPLATE) {
-        fork_programs(name);
-    } else {
-        unsetenv(STACK_VARIABLE);
-        hide_variables();
-        wait_as_zygote();
-    }
-    role = PLAIN;
+    fork_programs(name);
+    is_template = false;
     enum first_line line = read_first_line(program.argv[name_index]);
     if (line == NEEDS_PLAIN_START) start_plainly(program.argv);
     begin_program();
@@ -116,6 +110,6 @@ static void wait_for_program(VALUE name) {
 }
 
 void ruby_set_script_name(VALUE name) {
-    if (role != PLAIN && source) wait_for_program(name);
+    if (is_template && source) wait_for_program(name);
     ORIGINAL(ruby_set_script_name)(name);
 }

@@ -1,4 +1,4 @@
-"""Lets an interpreter that was started ahead wait for its program (`zygote` and `preload` in languages.toml).
+"""Makes the interpreter a template (`zygote` and `preload` in languages.toml).
 
 `site` imports this at the end of the interpreter's start, before the program's path is looked at: what follows is what
 `python3 PROGRAM` does by itself. Nothing of this module stays, and for everybody else it is not there: the folder is in
@@ -9,10 +9,10 @@ import os
 import sys
 
 
-def _hide(variable: str) -> None:
+def _hide() -> None:
     """Removes what led here."""
     folder = os.path.dirname(__file__)
-    for name in variable, "PYTHONPATH":
+    for name in "QUORUN_TEMPLATE", "PYTHONPATH":
         del os.environ[name]
     sys.path.remove(folder)
     sys.path_importer_cache.pop(folder, None)
@@ -21,22 +21,10 @@ def _hide(variable: str) -> None:
         os._exit(1)
 
 
-def _wait() -> None:
-    """Waits in an interpreter that runs one program."""
-    _hide("QUORUN_ZYGOTE")
-    os.write(4, b"!")
-    os.close(4)
-    if os.read(3, 1) != b"!":
-        os._exit(1)
-    os.close(3)
-
-
-if "QUORUN_ZYGOTE" in os.environ:
-    _wait()
-elif "QUORUN_TEMPLATE" in os.environ:
+if "QUORUN_TEMPLATE" in os.environ:
     import quorun_template
 
-    _hide("QUORUN_TEMPLATE")
+    _hide()
     quorun_template.start()
 # Takes the module away again; `site` takes it for one that is not there.
 raise ImportError("no module of that name", name="usercustomize")

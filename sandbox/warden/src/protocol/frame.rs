@@ -180,7 +180,6 @@ mod tests {
             stdin_rest: 0,
             close_stdin: true,
             terminal: None,
-            zygote: None,
             template: None,
             is_series: false,
         }))

@@ -21,7 +21,6 @@ use crate::step::{RunningStep, StartCounters};
 use crate::supervision;
 use crate::template::Template;
 use crate::user::User;
-use crate::zygote::WaitingZygote;
 
 impl Warden {
     /// Sets up a job and writes its program into the box. Its first step starts when all files have
@@ -35,20 +34,14 @@ impl Warden {
             confinement.note_job();
         }
 
-        // A job that claims a zygote takes over its stdin and its user, because it runs already.
-        let mut waiting_zygote = self.claim(&run)?;
         let forked = self.prepare_template(&run)?;
-        let input = match &mut waiting_zygote {
-            Some(zygote) => zygote.take_input(),
-            None if stdin_file::is_file(&run) => Some(StdinFile::new(
-                self.options.uids.is_some() && stdin_file::can_be_named(&run),
-            )?),
-            None => None,
+        let input = if stdin_file::is_file(&run) {
+            let is_named = self.options.uids.is_some() && stdin_file::can_be_named(&run);
+            Some(StdinFile::new(is_named)?)
+        } else {
+            None
         };
-        let user = match &waiting_zygote {
-            Some(zygote) => zygote.user(),
-            None => self.take_user(),
-        };
+        let user = self.take_user();
 
         let Run {
             program,
@@ -61,7 +54,6 @@ impl Warden {
             stdin_rest,
             close_stdin,
             terminal,
-            zygote,
             template: _,
             is_series,
         } = run;
@@ -92,7 +84,6 @@ impl Warden {
             self.limit_programs(step);
         }
 
-        self.next_zygote = zygote.filter(|_| !self.no_zygotes);
         if matches!(program, Program::Files(_)) {
             self.drop_archive();
         }
@@ -112,7 +103,6 @@ impl Warden {
             before: pattern::Found::new(),
             stdin: StdinBuffer::new(stdin, close_stdin, terminal.is_some()),
             active: None,
-            zygote: waiting_zygote,
             forked,
             arriving: None,
             first_input,
@@ -236,26 +226,11 @@ impl Warden {
         self.start_step(StepKind::Run, &step)
     }
 
-    /// Starts the process of a step: releases a zygote, forks a template, or spawns a new one.
+    /// Starts the process of a step: forks a template, or spawns a new one.
     pub(super) fn start_step(&mut self, kind: StepKind, step: &Step) -> io::Result<()> {
-        let waiting_zygote = match (&mut self.job, kind) {
-            (Some(job), StepKind::Run) => job.zygote.take(),
-            _ => None,
-        };
         self.limit_programs(step);
 
-        // If a zygote or a template fails, the counters are read again, so that the step is not
-        // charged for the cleanup.
-        let has_claimed_zygote = waiting_zygote.is_some();
         let mut counters = StartCounters::now(&self.meters);
-        let released = waiting_zygote.and_then(WaitingZygote::release);
-        let zygote = released.is_some();
-        if has_claimed_zygote && !zygote {
-            self.disable_zygotes("has ended while it waited");
-            self.end_all()?;
-            counters = StartCounters::now(&self.meters);
-        }
-
         let Some(job) = &self.job else {
             return Ok(());
         };
@@ -265,13 +240,14 @@ impl Warden {
         if should_fork && !forked {
             self.disable_templates("does not fork")?;
             self.end_all()?;
+            // The step is not charged for the cleanup.
             counters = StartCounters::now(&self.meters);
         }
 
         let Some(job) = &self.job else {
             return Ok(());
         };
-        let started = match released.or(fork) {
+        let started = match fork {
             Some(program) => Ok(program),
             None => {
                 let terminal = job.terminal.filter(|_| kind == StepKind::Run);
@@ -305,11 +281,7 @@ impl Warden {
                 if job.cancelled {
                     active.stop(LimitHit::Cancelled, &self.meters);
                 }
-                self.send(&Event::Started {
-                    step: kind,
-                    zygote,
-                    forked,
-                })
+                self.send(&Event::Started { step: kind, forked })
             }
             Err(SpawnError::Start(error)) => {
                 let report = Report {
@@ -380,13 +352,6 @@ impl Warden {
                 Reap::One(reaped) => reaped,
                 Reap::Later | Reap::Nobody => return Ok(()),
             };
-            if self
-                .zygote
-                .take_if(|zygote| zygote.pid() == reaped.pid)
-                .is_some()
-            {
-                self.disable_zygotes("has ended by itself");
-            }
             if is_among(reaped.pid, &self.meters.templates) {
                 templates::forget(&mut self.templates, &mut self.meters, reaped.pid);
                 self.disable_templates("has ended by itself")?;
@@ -443,7 +408,7 @@ impl Warden {
         let Some(job) = self.job.take() else {
             return Ok(());
         };
-        // Interpreters that start ahead belong to the next job.
+        // The job's limits do not apply to the upkeep of templates.
         supervision::limit(None);
 
         let has_succeeded = matches!(
@@ -459,9 +424,6 @@ impl Warden {
             self.out.flush()?;
         }
 
-        if job.zygote.is_some() {
-            self.end_all()?;
-        }
         // A run that has failed before its program has not used it.
         self.templates.iter_mut().for_each(Template::end_spare);
         let user = job.user;
@@ -471,7 +433,7 @@ impl Warden {
     }
 
     /// Returns the next user of the range in turn, or `None` if jobs have no users of their own.
-    pub(super) fn take_user(&mut self) -> Option<User> {
+    fn take_user(&mut self) -> Option<User> {
         let range = self.options.uids.as_ref()?;
         let uid = self.next_uid?;
         let next = uid + 1;

@@ -8,6 +8,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use quorun_warden::protocol::{self, Run, Step};
+use rustix::event::{PollFd, PollFlags, Timespec};
+use rustix::io::Errno;
+use rustix::stdio;
 
 use super::{Job, Warden};
 use crate::files::{self, ActingAs};
@@ -110,7 +113,7 @@ impl Warden {
     /// Returns the last template if the warden has no other work, and no other process: the
     /// template's checks count them.
     fn template_to_maintain(&self) -> Option<&Template> {
-        let is_alone = self.job.is_none() && self.zygote.is_none() && self.out.is_empty();
+        let is_alone = self.job.is_none() && self.out.is_empty();
         self.templates.last().filter(|_| is_alone)
     }
 
@@ -147,6 +150,16 @@ impl Warden {
             Ok(())
         } else {
             self.disable_templates("has ended")
+        }
+    }
+
+    /// Returns `true` if the node has sent nothing more, and the warden is not about to end.
+    fn is_idle(&self) -> io::Result<bool> {
+        let mut next = [PollFd::from_borrowed_fd(stdio::stdin(), PollFlags::IN)];
+        match rustix::event::poll(&mut next, Some(&Timespec::default())) {
+            Ok(ready) => Ok(ready == 0 && !self.ending),
+            Err(Errno::INTR) => Ok(false),
+            Err(error) => Err(error.into()),
         }
     }
 

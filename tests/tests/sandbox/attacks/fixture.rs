@@ -19,8 +19,6 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::{TEMPLATES, ZYGOTES};
-
 const IMAGE: &str = match option_env!("QUORUN_TEST_IMAGE") {
     Some(image) => image,
     None => concat!("quorun/sandbox:", env!("CARGO_PKG_VERSION")),
@@ -78,7 +76,7 @@ const SCRIPTS: Toolchain = Toolchain {
 };
 
 impl Toolchain {
-    /// Returns the environment that makes an interpreter wait, as a zygote or as a template.
+    /// Returns the environment that makes an interpreter wait as a template.
     fn zygote(self) -> BTreeMap<String, String> {
         let hook = |name: &str| format!("/usr/local/lib/quorun/zygote/{name}");
         match self.run[0] {
@@ -384,9 +382,7 @@ impl Sandbox {
         let engine = (kind == Executor::Docker).then(|| runtime.block_on(Engine::find()));
         let data = tempfile::tempdir().expect("a directory");
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        // Both suites of attacks have their own counter.
-        let suite = if ZYGOTES { "zygotes" } else { "attacks" };
-        let cluster = format!("{suite}-{}-{number}", std::process::id());
+        let cluster = format!("attacks-{}-{number}", std::process::id());
         let labels = Labels {
             cluster: cluster.clone(),
             node: 1,
@@ -397,9 +393,7 @@ impl Sandbox {
             images: vec![(IMAGE.to_owned(), memory_kb)],
             // Sandboxes are only replaced because of what a job did.
             max_jobs_per_sandbox: Some(u32::MAX),
-            zygotes: ZYGOTES,
             runtime: quorun_harness::runtime(),
-            templates: TEMPLATES,
             ..Options::new(kind, 1, labels, data.path().to_path_buf())
         };
         let (judge, upkeep) = {
@@ -450,31 +444,17 @@ impl Sandbox {
         ));
     }
 
-    /// Returns one of the counters of the judge, such as `zygotes`, the number of runs that
-    /// started in a waiting interpreter, or `forks`, that of programs forked from a template.
+    /// Returns one of the counters of the judge, such as `forks`, the number of programs forked
+    /// from a template.
     pub(crate) fn count(&self, name: &str) -> u64 {
         self.judge.sandboxes().get(name).copied().unwrap_or(0)
     }
 
-    /// Runs a job and waits until its sandbox has been cleaned. If zygotes are enabled, one waits
-    /// for this job, provided that it is in Python and has neither arguments nor variables.
+    /// Runs a job and waits until its sandbox has been cleaned.
     ///
     /// Asserts that the job has a verdict, and that it is not an internal error.
     #[track_caller]
     pub(crate) fn run(&self, job: &Job) -> JobResult {
-        if ZYGOTES && !job.toolchain.zygote().is_empty() {
-            let mut before = job.clone();
-            before.files.truncate(1);
-            before.files[0].content = "".into();
-            before.cancelled = false;
-            self.run_alone(&before);
-        }
-        self.run_alone(job)
-    }
-
-    /// Runs a job without preparing a zygote for it.
-    #[track_caller]
-    pub(crate) fn run_alone(&self, job: &Job) -> JobResult {
         let task = job.task(self.memory_kb);
         let streams = JobStreams::default();
         let log = streams.output.clone();

@@ -5,11 +5,6 @@
 //! attack must end with a verdict. After every attack, an ordinary job runs in the same sandbox and
 //! must find it as good as new (see [`fixture::Sandbox::attack`]).
 
-/// Programs in Python are forked from a template. In `attacks_zygotes` each has an interpreter of
-/// its own, which waits for it.
-const TEMPLATES: bool = true;
-const ZYGOTES: bool = false;
-
 mod fixture;
 
 mod compilers;

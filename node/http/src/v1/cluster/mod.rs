@@ -152,7 +152,6 @@ fn sandboxes(counts: &HashMap<String, u64>) -> Sandboxes {
         sessions: count("sessions"),
         starting: count("starting"),
         warm: count("warm"),
-        zygotes: count("zygotes"),
     }
 }
 

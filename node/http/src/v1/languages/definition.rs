@@ -44,7 +44,7 @@ pub struct DefinitionRequest {
     #[serde(default)]
     #[schema(schema_with = submission::env)]
     env: BTreeMap<String, String>,
-    /// Environment variables of the interpreter that is started ahead of its program.
+    /// Environment variables that make the interpreter load the hook of its template. See `preload`.
     #[serde(default)]
     #[schema(schema_with = submission::env)]
     zygote: BTreeMap<String, String>,

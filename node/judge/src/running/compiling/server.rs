@@ -268,7 +268,6 @@ fn start() -> Run {
         stdin: Vec::new(),
         stdin_rest: 0,
         terminal: None,
-        zygote: None,
         template: None,
         is_series: false,
     }

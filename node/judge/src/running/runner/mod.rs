@@ -109,12 +109,6 @@ impl ProgramRunner {
         (key, Owner::of(task.spec.sandbox_key().as_deref()))
     }
 
-    /// Returns whether a task can have a further sandbox with this memory without cost.
-    pub(crate) fn has_idle(&self, task: &Task, memory_kb: u64) -> bool {
-        let (key, owner) = self.sandbox_kind(task, memory_kb);
-        !key.network && self.pool.has_idle(&key, &owner)
-    }
-
     /// Returns a sandbox for a task's program.
     pub(crate) async fn acquire(
         &self,

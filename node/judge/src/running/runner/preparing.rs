@@ -124,13 +124,7 @@ impl ProgramRunner {
             return Ok(Some(lease));
         }
 
-        if !task.language.zygote.is_empty() && self.has_idle(task, compile_memory_kb) {
-            // The compiler would end the runtime that waits in this sandbox.
-            if let Err(early_end) = self.compile_beside(program, claim, cancel).await {
-                lease.return_to_pool();
-                return Err(early_end);
-            }
-        } else if claim.is_some() {
+        if claim.is_some() {
             // Others get the artefact before this job runs. A program that cannot be archived is
             // compiled again by its run.
             return Ok(self.compile_in(lease, program, claim, cancel).await?.lease);
@@ -146,24 +140,6 @@ impl ProgramRunner {
         claim: Option<Claim>,
         cancel: &CancellationToken,
     ) -> Result<(), EarlyEnd> {
-        match self.compile_beside(program, claim, cancel).await? {
-            Transfer::Done => Ok(()),
-            Transfer::Impossible(reason) => {
-                let message = format!(
-                    "what the program starts with cannot be brought to its sandbox: {reason}"
-                );
-                Err(not_compiled(program, Reason::FileSize, message))
-            }
-        }
-    }
-
-    /// Compiles a program in a further sandbox.
-    async fn compile_beside(
-        &self,
-        program: &mut JobProgram<'_>,
-        claim: Option<Claim>,
-        cancel: &CancellationToken,
-    ) -> Result<Transfer, EarlyEnd> {
         let task = program.task();
         let lease = self
             .acquire_with(task, request::compile_memory_kb(task), cancel)
@@ -174,7 +150,16 @@ impl ProgramRunner {
             lease.count_job();
             lease.return_to_pool();
         }
-        Ok(transfer)
+
+        match transfer {
+            Transfer::Done => Ok(()),
+            Transfer::Impossible(reason) => {
+                let message = format!(
+                    "what the program starts with cannot be brought to its sandbox: {reason}"
+                );
+                Err(not_compiled(program, Reason::FileSize, message))
+            }
+        }
     }
 
     /// Compiles a program in this sandbox, and fetches it.

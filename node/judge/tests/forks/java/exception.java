@@ -1,3 +1,4 @@
+//: stack_kb 8192
 public class Main {
     static int endless() {
         return endless() + 1;

@@ -45,7 +45,7 @@ struct Proof {
     obstacle: Option<String>,
 }
 
-/// Returns whether the node runs in the standard image, whose interpreters can start ahead.
+/// Returns whether the node runs in the standard image, whose interpreters have hooks for templates.
 fn has_hooks() -> bool {
     Path::new(HOOKS).is_dir()
 }

@@ -49,7 +49,6 @@ impl Warden {
         let step = StepKind::Run;
         self.send(&Event::Started {
             step,
-            zygote: false,
             forked: false,
         })
         .await?;

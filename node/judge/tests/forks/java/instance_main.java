@@ -1,0 +1,4 @@
+//: prints instance
+void main() {
+    IO.println("instance");
+}

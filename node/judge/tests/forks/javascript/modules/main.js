@@ -1,0 +1,1 @@
+console.log(require('./other'), Object.keys(require.cache));

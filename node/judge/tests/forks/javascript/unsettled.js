@@ -1,0 +1,2 @@
+import 'fs';
+await new Promise(() => {});
