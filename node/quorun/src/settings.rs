@@ -162,10 +162,9 @@ pub struct Settings {
     /// By default, sandboxes are also replaced after 100 jobs while the node is idle.
     #[arg(long, value_name = "N")]
     pub max_jobs_per_sandbox: Option<u32>,
-    /// Start a new interpreter and compiler for each program, after its job arrives
+    /// Start a new interpreter and compiler for each program
     ///
-    /// By default, --executor docker starts interpreters in advance and keeps a Java compiler
-    /// running.
+    /// By default, programs are forked from waiting interpreters, and a Java compiler keeps running.
     #[arg(long)]
     pub fresh_interpreters: bool,
     /// Maximum number of interactive jobs on this node that can release their slot while waiting
