@@ -149,6 +149,18 @@ def sessions(measurement: Measurement) -> str:
     return join(table(header, rows), method(measurement, text, commands["disturbed"] + starts["disturbed"]))
 
 
+def features(measurement: Measurement) -> str:
+    results = measurement["results"]
+    rows = []
+    for name, row in results["rows"].items():
+        ours = row["times"]["quorun"]["ms"]
+        plain = row["times"]["plain"]["ms"]
+        rows.append([name, duration(ours), duration(plain), ratio(ours / plain)])
+
+    disturbed = sum(row["disturbed"] for row in results["rows"].values())
+    return join(table(["work", "Quorun", "plain", "ratio"], rows), method(measurement, f"medians of {results['count']} turns", disturbed))
+
+
 def kills(what: str, text: str) -> Callable[[Measurement], str]:
     def block(measurement: Measurement) -> str:
         times = measurement["results"]["times_ms"]
@@ -287,6 +299,7 @@ SECTIONS: dict[str, Callable[[Measurement], str]] = {
     "languages": languages,
     "small-cases": small_cases,
     "sessions": sessions,
+    "features": features,
     "leader-killed": kills("leader killed, until the next accepted job", "no program is executed"),
     "node-killed": kills("follower killed, until its jobs run elsewhere", "jobs in containers print the time of their start"),
     "accept": acceptance,
