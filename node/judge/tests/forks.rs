@@ -130,6 +130,7 @@ fn task(language: &Language, path: &Path) -> (Task, String) {
         match key {
             "stdin" => task.spec.stdin = value.replace("\\n", "\n").into(),
             "prints" => printed = format!("{value}\n"),
+            "terminal" => task.spec.terminal = Some(*common::no_size().borrow()),
             "args" => task.spec.args = words(),
             "outputs" => task.spec.outputs = words(),
             "cpu_ms" => limits.cpu_ms = number(),
@@ -299,16 +300,18 @@ fn languages_that_take_turns_keep_their_templates() {
             assert_eq!(rounds[0].len(), tasks.len());
             assert_eq!(rounds[0], rounds[1]);
 
-            // Larger templates displace others, so that they do not take the memory of jobs.
-            common::sandboxes(&judge, |counts| counts["busy"] == 0).await;
-            let numpy = common::task(common::python(), "import numpy; print(1)");
-            common::assert_prints(&run(&judge, &numpy, true).await, b"1\n");
-            common::sandboxes(&judge, |counts| counts["busy"] == 0).await;
-            let java = threads::java("System.out.println(1);");
-            common::assert_prints(&run(&judge, &java, true).await, b"1\n");
-            assert!(templates(&labels).len() < tasks.len());
-            for task in &tasks {
-                common::assert_prints(&run(&judge, task, true).await, b"1\n");
+            // Further templates displace others, so that they do not take the memory of jobs.
+            let oldest = &tasks[0];
+            for stack_kb in [8 << 10, 16 << 10] {
+                let mut node = tasks[4].clone();
+                node.spec.limits.stack_kb = stack_kb;
+                common::sandboxes(&judge, |counts| counts["busy"] == 0).await;
+                common::assert_prints(&run(&judge, &node, true).await, b"1\n");
+            }
+            // Those return after some plain starts.
+            for is_forked in [false; 8].into_iter().chain([true]) {
+                common::sandboxes(&judge, |counts| counts["busy"] == 0).await;
+                common::assert_prints(&run(&judge, oldest, is_forked).await, b"1\n");
             }
         },
     );
@@ -325,6 +328,10 @@ fn hooked_programs_stay_in_their_forks() {
                 (
                     perl(),
                     "open F, '/proc/self/maps'; print join('', <F>) =~ /(zygote)/",
+                ),
+                (
+                    standard("javascript"),
+                    "process.stdout.write(/zygote/.exec(require('fs').readFileSync('/proc/self/maps'))[0])",
                 ),
                 (
                     php(),

@@ -47,7 +47,6 @@ impl Harness {
         if let Some(at) = program_word(&plan.language) {
             plan.language.run.insert(at, self.path.to_owned());
         }
-        plan.language.zygote.clear();
     }
 }
 

@@ -248,6 +248,14 @@ pub struct Template {
     pub needed: Vec<String>,
 }
 
+impl Template {
+    /// Returns `true` if one interpreter serves both.
+    #[must_use]
+    pub fn is_same(&self, other: &Self) -> bool {
+        self.command == other.command && self.env == other.env && self.preload == other.preload
+    }
+}
+
 /// Option of a warden whose image has files of a client, so that its interpreters are not trusted.
 pub const CONFINED_OPTION: &str = "--confined";
 

@@ -32,6 +32,9 @@ const CPU_CHECK_AT_LEAST: Duration = Duration::from_millis(1);
 /// Interval at which killing is repeated while processes are left.
 const KILL_EVERY: Duration = Duration::from_millis(5);
 
+/// Time that killed processes have to free their memory before the templates are killed too.
+const SPARE_TEMPLATES_FOR: Duration = Duration::from_millis(250);
+
 /// Time after which the sandbox is given up if killed processes still exist.
 const KILL_PATIENCE: Duration = Duration::from_secs(10);
 
@@ -68,18 +71,18 @@ impl Meters {
             || processes::others(&self.templates).is_ok_and(|pids| pids.len() == 1)
     }
 
-    /// Kills every process that can be found but the warden and its templates. Returns `false` if
-    /// there is no template.
-    fn kill_others(&self) -> bool {
+    /// Kills every process that can be found but the warden and its templates, and returns their ids.
+    /// Returns `None` if there is no template.
+    fn kill_others(&self) -> Option<Vec<i32>> {
         if self.templates.is_empty() {
-            return false;
+            return None;
         }
-        let others = processes::others(&self.templates).ok();
-        for pid in others.iter().flatten().copied().filter_map(Pid::from_raw) {
+        let others = processes::others(&self.templates).ok()?;
+        for pid in others.iter().copied().filter_map(Pid::from_raw) {
             // It may have ended in the meantime.
             let _ = rustix::process::kill_process(pid, Signal::KILL);
         }
-        others.is_some()
+        Some(others)
     }
 
     /// Returns the CPU time of the warden and its trusted templates, in microseconds.
@@ -130,6 +133,8 @@ pub(crate) struct RunningStep {
     ended: Option<(Reaped, Duration)>,
     limit: Option<LimitHit>,
     killing: Option<Instant>,
+    /// Processes that the first attempt to kill them has found.
+    first_killed: Option<Vec<i32>>,
     /// `true` if the templates were killed with the step's processes.
     templates_killed: bool,
     next_check: Instant,
@@ -176,6 +181,7 @@ impl RunningStep {
             ended: None,
             limit: None,
             killing: None,
+            first_killed: None,
             templates_killed: false,
             next_check: counters.started,
             gone: false,
@@ -297,11 +303,17 @@ impl RunningStep {
 
     fn kill(&mut self, meters: &Meters) {
         let now = Instant::now();
-        let again = self.killing.replace(self.killing.unwrap_or(now)).is_some();
+        let since = *self.killing.get_or_insert(now);
         self.next_check = now + KILL_EVERY;
+
         // Processes that multiply escape from being killed one by one. Templates are spared only
-        // at the first attempt.
-        if again || !meters.kill_others() {
+        // while no new one appears.
+        let is_in_hand = now < since + SPARE_TEMPLATES_FOR
+            && meters.kill_others().is_some_and(|killed| {
+                let first = self.first_killed.get_or_insert_with(|| killed.clone());
+                killed.iter().all(|pid| first.contains(pid))
+            });
+        if !is_in_hand {
             self.templates_killed = true;
             processes::kill_all(meters.contained);
         }

@@ -177,11 +177,7 @@ impl Template {
 
     /// Returns `true` if a run with this description can use it.
     pub(crate) fn serves(&self, description: &protocol::Template) -> bool {
-        let own = &self.description;
-        own.command == description.command
-            && own.env == description.env
-            && own.preload == description.preload
-            && !self.is_used_up()
+        self.description.is_same(description) && !self.is_used_up()
     }
 
     /// Returns `true` if it must not fork further programs.

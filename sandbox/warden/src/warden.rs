@@ -48,6 +48,7 @@ use crate::user::User;
 use arriving::Arriving;
 use network::Network;
 use out_queue::{OUT_HIGH, OutQueue};
+use templates::Absent;
 
 /// Number of reads from one stream before the other sources get their turn.
 const READS_PER_TURN: usize = 8;
@@ -84,8 +85,8 @@ pub(crate) struct Warden {
     templates: Vec<Template>,
     /// Set when a template has failed. From then on no program is forked.
     no_templates: bool,
-    /// Commands whose templates have not started.
-    failed_templates: Vec<Vec<String>>,
+    /// Templates that have not started, or have had to make room.
+    absent_templates: Vec<Absent>,
     /// Connections of programs to the network, if they may have any.
     network: Option<Network>,
     /// Set when the node has closed the connection or a signal told the warden to end.
@@ -232,7 +233,7 @@ impl Warden {
             loading: false,
             templates: Vec::new(),
             no_templates: false,
-            failed_templates: Vec::new(),
+            absent_templates: Vec::new(),
             network,
             ending: false,
             buffer,

@@ -1,7 +1,7 @@
 //! Wall time and CPU time of one system's turn.
 //!
-//! A system may keep working after its last result: the cluster cleans sandboxes and starts
-//! interpreters ahead, and the kernel removes isolate's namespaces. A turn therefore lasts until the
+//! A system may keep working after its last result: the cluster cleans sandboxes and renews
+//! templates, and the kernel removes isolate's namespaces. A turn therefore lasts until the
 //! host is idle. That work counts as the system's CPU time, and does not slow the next one down.
 
 use std::time::{Duration, Instant};

@@ -192,7 +192,13 @@ pub(crate) fn template(
     hook: &BTreeMap<String, String>,
 ) -> Option<Template> {
     let Task { language, spec, .. } = task;
-    let (program, command) = language.run.split_last()?;
+    let (program, mut command) = language.run.split_last()?;
+    // The interpreter may run a harness, and hand it the program.
+    if let [before @ .., harness] = command
+        && harness.starts_with(HARNESSES)
+    {
+        command = before;
+    }
     let interpreter = command.first()?;
     if language.preload.is_empty()
         || language.zygote.is_empty()

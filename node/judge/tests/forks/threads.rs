@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use quorun_harness::by_profile;
 use quorun_judge::{Judge, Task};
-use quorun_model::job::Verdict;
+use quorun_model::job::{Calls, Checker, Verdict};
 
 use super::{run, standard};
 use crate::common;
@@ -69,7 +69,7 @@ fn each_fork_draws_its_own_random_numbers() {
 #[test]
 fn clocks_count_from_the_start_of_the_program() {
     // Each prints dates of its start in milliseconds, all by different clocks.
-    const NODE: &str = "const dates = () => [performance.timeOrigin, Date.now() - performance.now(), Date.now() - process.uptime() * 1000];
+    const NODE: &str = "const dates = () => [performance.timeOrigin, -performance.now() + Date.now(), -process.uptime() * 1000 + Date.now()];
         const { nodeStart, v8Start, environment, bootstrapComplete } = performance.nodeTiming;
         console.log(...dates(), ...[nodeStart, v8Start, environment, bootstrapComplete].map((ms) => performance.timeOrigin + ms));
         new (require('worker_threads').Worker)(`console.log(...(${dates})())`, { eval: true });";
@@ -110,13 +110,10 @@ fn nothing_of_a_program_is_in_the_next_fork() {
     const NODE: &str = r"const fs = require('fs');
         const maps = fs.readFileSync('/proc/self/maps', 'utf8');
         console.log(/zygote/.test(maps), / .w.s /.test(maps), globalThis.evil, [].evil, process.env.EVIL, process.title);
-        for (let fd = 3; fd < 16; fd++) {
-            const info = fs.readFileSync(`/proc/self/fdinfo/${fd}`, 'utf8');
-            console.log(info.match(/eventfd-count.*|tfd: +\d+/g)?.sort());
-        }
+        const descriptors = Array.from({ length: 14 }, (_, n) => n + 3);
+        if (descriptors.some((fd) => /eventfd-count: +\w{16}/.test(fs.readFileSync(`/proc/self/fdinfo/${fd}`)))) process.exit(1);
         globalThis.evil = Array.prototype.evil = process.env.EVIL = process.title = 'evil';
-        process.on('SIGUSR2', () => {});
-        for (let fd = 3; fd < 16; fd++) try { fs.writeSync(fd, 'evilevil'); } catch {}
+        for (const fd of descriptors) try { fs.writeSync(fd, 'evilevil'); } catch {}
         process.reallyExit(0);";
     const JAVA: &str = r#"String maps = Files.readString(Path.of("/proc/self/maps"));
         System.out.println(maps.contains("zygote") + " " + maps.contains(" rw-s ") + " " + System.getProperty("evil") + Locale.getDefault());
@@ -162,7 +159,9 @@ fn reported_memory_and_time_are_those_of_the_program() {
                     possible_kb.contains(&forked.memory_kb),
                     "{forked:?} {plain:?}"
                 );
-                assert!(forked.cpu_us >= size_mb * 3000, "{forked:?}");
+                // The first run starts the template, which in Java takes ten times a plain start.
+                let possible_us = size_mb * 3000..plain.cpu_us * 4;
+                assert!(possible_us.contains(&forked.cpu_us), "{forked:?} {plain:?}");
             }
         }
     });
@@ -184,7 +183,48 @@ fn programs_start_plainly_if_a_template_fails() {
             common::assert_prints(&run(&judge, task, false).await, b"1\n");
         }
         assert_eq!(printed(&judge, &node("console.log(1)")).await, "1\n");
+        let usual = java("System.out.println(1);");
+        assert_eq!(printed(&judge, &usual).await, "1\n");
         assert_eq!(judge.sandboxes()["discarded"], 0);
+    });
+}
+
+#[test]
+fn template_outlasts_a_program_that_is_killed() {
+    // Its memory takes the kernel much longer to free than the warden's interval of killing.
+    const LARGE: &str =
+        "const kept = Buffer.alloc(200 << 20, 1); for (;;) console.log('x'.repeat(1 << 16));";
+    // All programs of one template have their stack at the same address.
+    const STACK: &str = r"console.log(/.*\[stack/.exec(require('fs').readFileSync('/proc/self/maps'))[0].split(/[- ]/)[1])";
+    with_one_slot(|judge| async move {
+        // A host that stalls may still cost one.
+        for _ in 0..5 {
+            let before = printed(&judge, &node(STACK)).await;
+            let killed = run(&judge, &node(LARGE), true).await;
+            assert_eq!(killed.outcome.verdict, Verdict::OutputLimit);
+            common::sandboxes(&judge, |counts| counts["busy"] == 0).await;
+            if printed(&judge, &node(STACK)).await == before {
+                return;
+            }
+        }
+        panic!("each killed program has ended its template");
+    });
+}
+
+#[test]
+fn harness_of_functions_is_forked() {
+    with_one_slot(|judge| async move {
+        let mut task = node(
+            "function where() { return /zygote/.test(require('fs').readFileSync('/proc/self/maps')); }",
+        );
+        task.spec.entrypoint = "main.js".into();
+        task.spec.files[0].name = "main.js".into();
+        task.spec.checker = Checker::Calls(Box::new(Calls {
+            function: Some("where".into()),
+            ..Calls::default()
+        }));
+        task.spec.tests = common::cases(&[("[]", Some("true"))]);
+        printed(&judge, &task).await;
     });
 }
 

@@ -60,6 +60,8 @@ impl Typed for Kotlin {
             files.push(node);
         }
 
+        // The script extends the class path, which a template cannot follow.
+        plan.language.zygote.clear();
         let script = harness!("typed/kotlin.sh");
         files.extend(TYPED_HARNESS.iter().map(|part| part.file()));
         files.push(script.file());

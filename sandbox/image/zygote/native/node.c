@@ -19,6 +19,8 @@ extern uint64_t process_start_ns asm("_ZN4node11performance25performance_process
 extern uint64_t v8_start_ns asm("_ZN4node11performance20performance_v8_startE");
 extern double process_start_date_us asm("_ZN4node11performance35performance_process_start_timestampE");
 void set_time_origin(void *times, uint64_t ns, double date_us) asm("_ZN4node11performance16PerformanceState10InitializeEmd");
+void *current_isolate(void) asm("_ZN2v87Isolate10GetCurrentEv");
+void collect_garbage(void *isolate) asm("_ZN2v87Isolate21LowMemoryNotificationEv");
 void free_environment(void *environment) asm("_ZN4node15FreeEnvironmentEPNS_11EnvironmentE");
 
 /* Functions of libnode.so that this library stands before. */
@@ -93,6 +95,8 @@ static bool can_fork(struct program *program) {
 /* Returns the process id, the name of the program and its arguments. The process of the proof gets only the first. */
 static napi_value serve(napi_env env, napi_callback_info call) {
     if (!is_template || times == NULL) _exit(1);
+    /* Otherwise each program would collect that of the warm-up. */
+    collect_garbage(current_isolate());
     struct program program = serve_with_threads(can_fork);
     is_template = false;
     is_fork = true;

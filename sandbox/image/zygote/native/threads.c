@@ -183,7 +183,7 @@ static void serve(void) {
     if (fork_proof()) return;
 
     program = serve_as_template(&runtime);
-    if (!program.has_terminal && allow_most_files() && can_fork(&program) && renew_descriptors() && resume_threads()) {
+    if (allow_most_files() && can_fork(&program) && renew_descriptors() && resume_threads()) {
         begin_program();
         return;
     }

@@ -11,7 +11,7 @@
 void begin_warm_up(void);
 
 /* Like serve_as_template(), from any thread of a process. Returns in the process of a program that has begun, with all threads
- * running. A program gets a plain start if it has a terminal, or if `can_fork` rejects it.
+ * running. A program gets a plain start if `can_fork` rejects it, or its limits are too low.
  *
  * First it returns once without a command, in the process of the proof. That must use the runtime's threads, and exit with 0.
  * Otherwise the template ends. */

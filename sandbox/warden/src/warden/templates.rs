@@ -27,6 +27,21 @@ const THREAD_PATIENCE: Duration = Duration::from_secs(2);
 /// Maximum number of templates in a sandbox. Each adds to the work of measuring a run.
 const MOST_TEMPLATES: usize = 6;
 
+/// Number of programs that start plainly after their template has made room. Together they take
+/// about as long as its start, so templates that displace each other cost at most twice that.
+const PLAIN_STARTS_AFTER_EVICTION: u32 = 8;
+
+/// Maximum number of [`Absent`] templates. The oldest one is forgotten.
+const MOST_ABSENT: usize = 32;
+
+/// A template that is not started for now.
+#[derive(Debug)]
+pub(super) struct Absent {
+    description: protocol::Template,
+    /// Number of its programs that are still to start plainly.
+    plain_starts: u32,
+}
+
 impl Warden {
     /// Prepares the template of a run before the run's files are written. Returns `true` if its
     /// program can be forked.
@@ -46,7 +61,6 @@ impl Warden {
         };
         let cgroup = &self.meters.cgroup;
         if self.no_templates
-            || self.failed_templates.contains(&description.command)
             || self.options.uids.is_none() && self.restriction.is_none()
             || cgroup.cpu_us().is_none()
             || cgroup.oom_kills().is_none()
@@ -55,6 +69,14 @@ impl Warden {
         {
             return Ok(false);
         }
+        let is_absent = |absent: &&mut Absent| absent.description.is_same(description);
+        if let Some(absent) = self.absent_templates.iter_mut().find(is_absent) {
+            absent.plain_starts -= 1;
+            self.absent_templates
+                .retain(|absent| absent.plain_starts > 0);
+            return Ok(false);
+        }
+
         let serves = |template: &Template| template.serves(description);
         if !self.templates.last().is_some_and(serves) {
             self.templates.iter_mut().for_each(Template::stand_by);
@@ -78,8 +100,7 @@ impl Warden {
             self.end_template(index)?;
         }
         let context = self.spawn_context(self.template_user(), &[None, None], &[], None);
-        let command = description.command.clone();
-        match Template::start(&context, description, limit_kb) {
+        match Template::start(&context, description.clone(), limit_kb) {
             Ok(template) => {
                 supervision::protect(template.pid());
                 self.meters.templates.push(template.pid());
@@ -88,12 +109,23 @@ impl Warden {
             }
             Err(error) => {
                 // The interpreters of other languages can still work.
+                let command = &description.command;
                 eprintln!("quorun-warden: the template {command:?} cannot be started: {error:?}");
-                self.failed_templates.push(command);
+                self.note_absent(description, u32::MAX);
                 self.end_templates()?;
                 self.end_all()
             }
         }
+    }
+
+    fn note_absent(&mut self, description: protocol::Template, plain_starts: u32) {
+        if self.absent_templates.len() == MOST_ABSENT {
+            self.absent_templates.remove(0);
+        }
+        self.absent_templates.push(Absent {
+            description,
+            plain_starts,
+        });
     }
 
     /// Forks a program from the template. Returns `None` if that fails.
@@ -181,7 +213,8 @@ impl Warden {
     /// those for which there is no longer room.
     fn check_template(&mut self) -> io::Result<()> {
         while self.templates.len() > 1 && self.templates_take_too_much() {
-            self.end_template(0)?;
+            let (description, _) = self.end_template(0)?.into_successor();
+            self.note_absent(description, PLAIN_STARTS_AFTER_EVICTION);
         }
         // An import may have used threads, and the kernel counts each of them until it is gone.
         let deadline = Instant::now() + THREAD_PATIENCE;

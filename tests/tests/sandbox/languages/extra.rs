@@ -47,6 +47,9 @@ async fn check(client: &Client, language: &toml::Value) -> Vec<String> {
     if language.get("compile").is_some() || programs.contains_key("mistake") {
         runs.push((text(programs.get("mistake")), "compile_error", None));
     }
+    if programs.contains_key("forked") {
+        runs.push((text(programs.get("forked")), "accepted", Some("true\n")));
+    }
     // A test framework reports on stderr.
     let reports = programs.contains_key("reports");
     let mut wrong = Vec::new();

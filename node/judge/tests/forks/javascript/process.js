@@ -5,7 +5,7 @@ console.log(process.pid === Number(fs.readlinkSync('/proc/self')), process.getui
 console.log(Object.getOwnPropertyDescriptor(process, 'pid').writable, process.ppid, process.umask(), fs.readdirSync('.'), fs.readdirSync('/tmp'));
 console.log(read('cmdline'), read('environ'), read('limits'), read('oom_score_adj'));
 // Each thread has the rights of the job.
-const fields = /^(Name|Groups|Cap...|NoNewPrivs|Seccomp\w*|SigIgn|SigCgt):.*/gm;
+const fields = /^(Groups|Cap...|NoNewPrivs|Seccomp\w*|SigIgn|SigCgt):.*/gm;
 const threads = fs.readdirSync('/proc/self/task').map((task) => {
   const status = read(`task/${task}/status`);
   return status.match(fields) + status.match(/^[UG]id:.*/gm).join().replaceAll(process.getuid(), 'own');

@@ -105,6 +105,8 @@ impl Joined for Java {
                 .entry("CLASSPATH".to_owned())
                 .and_modify(|own| *own = format!("{WITH_TUPLES}:{own}"))
                 .or_insert_with(|| WITH_TUPLES.to_owned());
+            // A template of the JVM has the usual class path.
+            plan.language.zygote.clear();
         }
         plan.set_program(source);
         Ok(())

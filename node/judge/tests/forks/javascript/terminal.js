@@ -1,0 +1,2 @@
+//: terminal yes
+console.log([process.stdin.isTTY, process.stdout.columns, 'coloured']);
