@@ -255,6 +255,8 @@ async fn runtime_leaves_out_the_starts_of_processes() {
         let mut job = job(language, &["look"; 4]);
         job["source"] = source.into();
         job["reuse_runtime"] = false.into();
+        // A fork has hardly any start to leave out.
+        job["fresh_interpreter"] = true.into();
         let done = cluster.any().run(&job).await;
         assert_eq!(done["verdict"], "accepted", "{done}");
         let times = column(&done, "cpu_ms");
