@@ -2,11 +2,12 @@
 # Builds and runs unit tests. The first argument names a function below. Reports go to stdout, and all else to stderr.
 exec 3>&1 >&2
 programs=() names=() marked='' harnesses=$(cd "${0%/*}" && pwd)
-begun=0 results=0
+begun=0 results=0 nl=$'\n'
 
-escaped() {
-    local name=${1//\\/\\\\}
-    printf %s "${name//#/\\#}"
+# Sets `escaped` to a name as TAP writes it.
+escape() { # NAME
+    escaped=${1//\\/\\\\}
+    escaped=${escaped//#/\\#}
 }
 
 # Prints the result of a test. A harness that needs the earlier results creates the file for them.
@@ -89,7 +90,8 @@ resume() { # BEGUN RESULTS LINES_OF_THE_RESULTS COMMAND...
 announce() { # PROGRAM
     while IFS= read -r name; do
         programs+=("$1") names+=("$name")
-        ((QUORUN_BEGUN)) || echo "# test: $(escaped "$name")" >&3
+        escape "$name"
+        ((QUORUN_BEGUN)) || echo "# test: $escaped" >&3
     done
 }
 
@@ -100,28 +102,36 @@ beginning_with() { # PATTERN FILE...
 
 # Runs one test, and with $QUORUN_SUBTESTS adds the results of its subtests to its output.
 with_subtests() { # FRAMEWORK COMMAND...
-    if [[ $QUORUN_SUBTESTS ]]; then python3 -I "$harnesses/unit_subtests.py" "$@"; else "${@:2}"; fi
+    if [[ $QUORUN_SUBTESTS ]]; then exec python3 -I "$harnesses/unit_subtests.py" "$@"; else exec "${@:2}"; fi
 }
 
-# Passes on the beginning and the end of a long output.
-shortened() { head -c 1000000 && tail -c 1000000; }
+# Runs a command, and sets `code` and `output`. Of a long output, that has the beginning and the end.
+capture() { # COMMAND...
+    exec 5< <("$@" 2>&1 3>&-)
+    local pid=$!
+    if LC_ALL=C read -r -N 1000000 -u 5 output; then output+=$(tail -c 1000000 <&5); fi
+    exec 5<&-
+    wait $pid 2> /dev/null
+    code=$?
+}
 
 # Runs each test in a process of its own. It must print its success, because a submission can exit with 0. The lines of
-# `marked` are the tests that their own files skip.
+# `marked` are the tests that their own files skip. A test that passes costs no further process, because each takes longer
+# than most tests. SUCCESS is matched against the whole output, and NOISE against each line.
 each() { # FUNCTION SUCCESS NOISE
     for ((n = QUORUN_BEGUN; n < ${#names[@]}; n++)); do
-        name=$(escaped "${names[n]}")
+        escape "${names[n]}"
+        name=$escaped subtests=''
         echo "# begin: $name"
-        output=$(set -o pipefail && "$1" "${programs[n]}" "${names[n]}" $((n + 1)) 2>&1 3>&- | shortened)
-        code=$? subtests=''
+        capture "$1" "${programs[n]}" "${names[n]}" $((n + 1))
         # The submission can print such a line too, but not behind the list.
         if [[ $QUORUN_SUBTESTS && $1 == one_of_@(catch2|doctest) ]] && grep -aqx '# subtests' <<< "$output"; then
             subtests=$(tac <<< "$output" | sed '/^# subtests$/,$d' | tac | grep -aE '^# (subtest:|\|) ')
             output=$(sed '/^# subtests$/,$d' <<< "$output")
         fi
-        if ((code == 0)) && grep -qE -e "$2" <<< "$output"; then
+        if ((code == 0)) && [[ $nl$output$nl =~ $2 ]]; then
             echo "ok - $name"
-        elif ((code == 0)) && [[ $'\n'$marked$'\n' == *$'\n'"${names[n]}"$'\n'* || $output == *$'\ntest cases: 1 | 1 failed as expected'* ]]; then
+        elif ((code == 0)) && [[ $nl$marked$nl == *"$nl${names[n]}$nl"* || $output == *"${nl}test cases: 1 | 1 failed as expected"* ]]; then
             echo "ok - $name # TODO"
         else
             echo "not ok - $name"
@@ -155,7 +165,7 @@ build_go() { # [ARGUMENT_OF_GO...] -- FILE...
     done
 }
 
-one_of_go() { cd "${1%/*}" && ./quorun.test -test.v -test.run "^$2\$"; }
+one_of_go() { cd "${1%/*}" && exec ./quorun.test -test.v -test.run "^$2\$"; }
 
 run_go() { # FILE...
     shopt -s globstar
@@ -169,7 +179,7 @@ run_go() { # FILE...
     marked=$(beginning_with '\w+\.Skip(f|Now)?\(' "$@")
 
     if ! command -v python3 > /dev/null; then
-        each one_of_go '--- PASS: [^/ ]+ \(' '^=== |--- PASS|^FAIL$'
+        each one_of_go "--- PASS: [^/ $nl]+ \\(" '^=== |--- PASS|^FAIL$'
         return
     fi
     local tests=()
@@ -200,7 +210,7 @@ build_cargo() { # ENTRYPOINT EDITION TARGETS [ARGUMENT_OF_RUSTC...]
     sed -nE 's|.*"profile":\{[^}]*"test":true.*"executable":".*/(target/[^"]*)".*|\1|p' <<< "$built" | sort > quorun.test
 }
 
-one_of_cargo() { "$1" --exact "$2"; }
+one_of_cargo() { exec "$1" --exact "$2"; }
 
 run_cargo() {
     mapfile -t built_programs < quorun.test
@@ -208,38 +218,39 @@ run_cargo() {
         announce "$program" < <("$program" --list | sed -n 's/: test$//p')
         marked+=$'\n'$("$program" --list --ignored | sed -n 's/: test$//p')
     done
-    each one_of_cargo '^test result: ok\. 1 passed' '^(running |test |failures:|---- |note: run)'
+    each one_of_cargo "${nl}test result: ok\\. 1 passed" '^(running |test |failures:|---- |note: run)'
 }
 
-# shellcheck disable=SC2001
-one_of_catch2() { with_subtests catch2 "$1" "$(sed 's/[^[:alnum:] ]/\\&/g' <<< "$2")"; }
+one_of_catch2() { with_subtests catch2 "$1" "${filters[$3 - 1]}"; }
 
 run_catch2() {
     # Version 2 knows the first option, and version 3 the others.
     listed=$(./main --list-test-names-only 2> /dev/null)
     [[ $listed ]] || listed=$(./main --list-tests --verbosity quiet)
     announce ./main < <(grep . <<< "$listed")
-    each one_of_catch2 '^# passed$|^All tests passed|^test cases: 1 \| 1 passed' '^([-~=.]{20}|Filters:|Random|Run with|main is a|test cases:|assertions:)'
+    mapfile -t filters < <(printf '%s\n' "${names[@]}" | sed 's/[^[:alnum:] ]/\\&/g')
+    each one_of_catch2 "$nl(# passed$nl|All tests passed|test cases: 1 \\| 1 passed)" \
+        '^([-~=.]{20}|Filters:|Random|Run with|main is a|test cases:|assertions:)'
 }
 
-one_of_doctest() { [[ $'\n'$marked$'\n' == *$'\n'"$2"$'\n'* ]] || with_subtests doctest "$1" --no-skip --first="$3" --last="$3"; }
+one_of_doctest() { [[ $nl$marked$nl == *"$nl$2$nl"* ]] || with_subtests doctest "$1" --no-skip --first="$3" --last="$3"; }
 
 list_doctest() { ./main "$@" --list-test-cases | sed -n '/^=====/,/^=====/{//!p}'; }
 
 run_doctest() {
     announce ./main < <(list_doctest --no-skip)
     marked=$(list_doctest --no-skip | grep -vxFf <(list_doctest))
-    each one_of_doctest '^# passed$|^\[doctest\] Status: SUCCESS' '^(\[doctest\]|=====)'
+    each one_of_doctest "$nl(# passed$nl|\\[doctest\\] Status: SUCCESS)" '^(\[doctest\]|=====)'
 }
 
-one_of_googletest() { "$1" --gtest_filter="$2" --gtest_color=no; }
+one_of_googletest() { exec "$1" --gtest_filter="$2" --gtest_color=no; }
 
 run_googletest() {
     listed=$(./main --gtest_list_tests) || stop
     listed=$(awk '/^[^ ]+\.( |$)/ { suite = $1 } /^  [^ ]/ && suite { print suite $1 }' <<< "$listed")
     announce ./main < <(grep . <<< "$listed")
     marked=$(grep -E '(^|[./])DISABLED_' <<< "$listed")
-    each one_of_googletest '^\[  PASSED  \] 1 test' '^(\[[ =A-Z-]{10}\]|Running main|Note: Google| 1 FAILED)'
+    each one_of_googletest "$nl\\[  PASSED  \\] 1 test" '^(\[[ =A-Z-]{10}\]|Running main|Note: Google| 1 FAILED)'
 }
 
 run_unity() { # FILE...

@@ -1,6 +1,7 @@
 //! A class: shared problems, unit tests, and the files that teachers have.
 
 mod collection;
+mod costs;
 mod directories;
 mod encodings;
 mod evidence;
