@@ -9,7 +9,8 @@ import java.util.stream.*;
  * Runs javac for one job after the other, each time with new state and in an empty directory.
  *
  * <p>A part is a length (4 bytes) and that many bytes. A request has three lists, each a count and that many parts: the
- * arguments, names and contents of files in turn, and the same for a harness, which is independent of those files.
+ * arguments, names and contents of files in turn, and the same for a harness, which is independent of those files. If the
+ * arguments begin with a class path, the harness has it too.
  *
  * <p>The answer is one part and a line feed. The part has the exit code (4 bytes), processor time in microseconds and
  * memory in KiB (8 bytes each), a part with the messages, and names and contents of all that is in the directory. The name of a
@@ -17,6 +18,8 @@ import java.util.stream.*;
  */
 public class Compiler {
     private static final Path BOX = Paths.get("").toAbsolutePath();
+    /** Exit code for a job that needs a compiler of its own, as that of javac for wrong arguments. */
+    private static final int UNFIT = 2;
     /** The classes of the node's few harnesses, by their sources. */
     private static final Map<Map<String, ByteBuffer>, Map<String, byte[]>> HARNESSES = new HashMap<>();
 
@@ -43,8 +46,15 @@ public class Compiler {
 
         long before = cpuMicroseconds();
         StringWriter messages = new StringWriter();
-        Map<String, byte[]> folder = new TreeMap<>(classesOf(harness));
-        int code = compile(arguments, sources, messages, folder);
+        Map<String, byte[]> classes = classesOf(harness, arguments.subList(0, arguments.indexOf("-cp") == 0 ? 2 : 0));
+        Map<String, byte[]> folder = new TreeMap<>();
+        int code = UNFIT;
+        if (classes != null) {
+            code = compile(arguments, sources, messages, folder);
+            // One compiler for both would reject a class that the harness has too.
+            if (classes.keySet().stream().anyMatch(name -> name.endsWith(".class") && folder.containsKey(name))) code = UNFIT;
+            folder.putAll(classes);
+        }
 
         ByteArrayOutputStream bytes = new ByteArrayOutputStream();
         DataOutputStream answer = new DataOutputStream(bytes);
@@ -59,15 +69,16 @@ public class Compiler {
         return bytes.toByteArray();
     }
 
-    /** Compiles a harness once. No file of a job is in the directory meanwhile. */
-    private static Map<String, byte[]> classesOf(Map<String, ByteBuffer> harness) throws IOException {
+    /** Compiles a harness once. No file of a job is in the directory meanwhile. Returns null if the image lacks its libraries. */
+    private static Map<String, byte[]> classesOf(Map<String, ByteBuffer> harness, List<String> options) throws IOException {
         if (harness.isEmpty()) return Map.of();
         Map<String, byte[]> classes = HARNESSES.get(harness);
         if (classes != null) return classes;
 
         classes = new TreeMap<>();
-        StringWriter messages = new StringWriter();
-        if (compile(harness.keySet(), harness, messages, classes) != 0) throw new IOException(messages.toString());
+        List<String> arguments = new ArrayList<>(options);
+        arguments.addAll(harness.keySet());
+        if (compile(arguments, harness, new StringWriter(), classes) != 0) return null;
         classes.keySet().removeAll(harness.keySet());
         HARNESSES.put(harness, classes);
         return classes;

@@ -10,12 +10,16 @@ use super::control::Control;
 use super::declared::Syntax;
 use super::sources::argument;
 use super::{Framework, Sources, base_name};
-use crate::harness::harness;
+use crate::harness::{Harness, harness};
 use crate::plan::{text, words};
 use crate::{Family, Plan};
 
 const CLASSPATH: &str = "/usr/share/java/junit-platform-console-standalone.jar:\
     /usr/share/java/assertj-core.jar:.:*:lib/*:libs/*";
+const RESOURCES: &str = "/resources/";
+
+/// The program that runs the tests.
+pub(crate) const RUNNER: Harness = harness!("Unit.java");
 
 const SYNTAX: Syntax = Syntax {
     declaration: concat!(
@@ -81,9 +85,8 @@ impl Framework for Junit {
     }
 
     fn prepare(&self, plan: &mut Plan, sources: &Sources<'_>) {
-        let runner = harness!("Unit.java");
-        plan.spec.files.push(runner.file());
-        runner.path.clone_into(&mut plan.spec.entrypoint);
+        plan.spec.files.push(RUNNER.file());
+        RUNNER.path.clone_into(&mut plan.spec.entrypoint);
 
         set_classpath(plan);
         add_resources(plan, sources);
@@ -105,7 +108,7 @@ impl Framework for Junit {
                 spec.args.push(argument(file));
             }
             // Nothing refers to the tests, so the compiler would not find them by itself.
-            if is_test || file.name == runner.path || !is_unused_test(file, sources) {
+            if is_test || file.name == RUNNER.path || !is_unused_test(file, sources) {
                 spec.compile_args.push(argument(file));
             }
         }
@@ -137,7 +140,7 @@ fn add_resources(plan: &mut Plan, sources: &Sources<'_>) {
     let classpath = plan.language.env.entry("CLASSPATH".to_owned()).or_default();
 
     // In this order, `test` ends up before `main`.
-    for directory in directories(sources.files, "/resources/") {
+    for directory in directories(sources.files, RESOURCES) {
         *classpath = format!("{directory}:{classpath}");
     }
     for directory in directories(&plan.spec.files, "/main/resources/") {
@@ -153,4 +156,18 @@ pub(super) fn set_classpath(plan: &mut Plan) {
         classpath = classpath.and_modify(|own| *own = format!("{CLASSPATH}:{own}"));
     }
     classpath.or_insert_with(|| CLASSPATH.to_owned());
+}
+
+/// Returns the part of JUnit's class path that the compiler needs for files without jars and classes.
+/// No job chooses any of it. Returns `None` for another class path.
+pub(crate) fn classpath_of_sources(classpath: &str, files: &[SourceFile]) -> Option<&'static str> {
+    let (before, behind) = classpath.split_once(CLASSPATH)?;
+    let mut added = before.split(':').chain(behind.split(':'));
+    let is_resource = |file: &SourceFile| argument(file).contains(RESOURCES);
+    let adds_no_source = added.all(|entry| entry.is_empty() || entry.ends_with(RESOURCES))
+        && !files
+            .iter()
+            .any(|file| Junit.is_source(&file.name) && is_resource(file));
+    let (without_jars, _) = CLASSPATH.split_once(":*")?;
+    adds_no_source.then_some(without_jars)
 }

@@ -25,7 +25,7 @@ mod go;
 mod googletest;
 mod intruders;
 mod jest;
-mod junit;
+pub(crate) mod junit;
 mod libraries;
 mod minitest;
 mod mocha;

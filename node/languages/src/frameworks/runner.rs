@@ -221,8 +221,7 @@ pub(super) fn make_plain(plan: &mut Plan) {
 }
 
 /// Lets a plan run without a template.
-pub(super) fn start_plainly(Plan { language, spec }: &mut Plan) {
-    spec.fresh_interpreter = true;
+pub(super) fn start_plainly(Plan { language, .. }: &mut Plan) {
     language.zygote.clear();
     language.preload.clear();
 }

@@ -544,3 +544,34 @@ fn command_gets_nothing_that_other_tools_would_obey() {
         -.rspec -lib/Test/More.pm -t/b.t -phpunit.xml -cases/2.in";
     assert_files_of_command("node --test cases/*.in; junit", &own, &[], submitted);
 }
+
+#[test]
+fn running_javac_gets_only_sources_and_junit() {
+    let tests = unit_tests(&[
+        ("ATest.java", "class ATest { @org.junit.Test void a() {} }"),
+        ("src/test/resources/a.txt", "secret"),
+    ]);
+    let request = |name: &str, options: &[&str]| {
+        let mut plan = Plan::example("java", &[("A.java", "class A {}"), (name, "")]);
+        plan.spec.compile_args = words(options);
+        let plan = prepare(plan, &tests).unwrap().plan;
+        assert!(!plan.spec.fresh_interpreter);
+        crate::java_server::request(&plan.language, &plan.spec)
+    };
+
+    let served = request("README", &[]).unwrap();
+    let message = String::from_utf8_lossy(&served.message);
+    assert!(message.contains("assertj-core.jar:.\0") && !message.contains("secret"));
+    assert!(served.data.iter().any(|(_, content)| content == "secret"));
+    for name in [
+        "lib/a.JAR",
+        "META-INF/services/com.sun.source.util.Plugin",
+        "a:./A.java:/main/resources/b.txt",
+        "src/main/resources/B.java",
+    ] {
+        assert!(request(name, &[]).is_none(), "{name}");
+    }
+    for options in [["-d", "/tmp"], ["-cp", "A.java"], ["-g", "-J-Xmx9m"]] {
+        assert!(request("README", &options).is_none(), "{options:?}");
+    }
+}

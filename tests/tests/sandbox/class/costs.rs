@@ -1,6 +1,8 @@
 //! What unit tests pay only once: processes and compilations.
 
-use quorun_tests::SharedCluster;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use quorun_tests::{SharedCluster, eventually};
 use serde_json::json;
 
 use super::unit_tests::{files, judged};
@@ -19,4 +21,26 @@ async fn passed_test_costs_one_process() {
     let own = ("own.rs", "pub fn f() {}");
     let job = judged(cluster.any(), "rust", &[own], &tests).await;
     assert_eq!(job["tests"][1]["verdict"], "accepted", "{job:#}");
+}
+
+#[test]
+async fn junit_is_compiled_by_the_running_javac() {
+    let cluster = SharedCluster::with_containers().await;
+    // Only a compiler of the job's own is given the source of the harness.
+    let test = r#"import java.io.File; import static org.junit.Assert.*;
+        public class OwnTest { @org.junit.Test public void a() {
+            assertNotNull(Own.class.getResource("/a.txt"));
+            assertFalse(new File("__quorun__/Unit.java").exists());
+        } }"#;
+    let tests = files(&[("OwnTest.java", test), ("src/test/resources/a.txt", "")]);
+    let tests = json!({ "files": tests });
+
+    // On a busy host, the running one can be late or have too many sources waiting.
+    let attempts = AtomicU32::new(0);
+    eventually("the running javac compiles the tests", async || {
+        let own = format!("class Own {{}} // {}", attempts.fetch_add(1, Ordering::Relaxed));
+        let job = judged(cluster.any(), "java", &[("Own.java", &own)], &tests).await;
+        (job["score"] == 1.0).then_some(()).ok_or(job.to_string())
+    })
+    .await;
 }

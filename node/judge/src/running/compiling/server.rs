@@ -1,15 +1,16 @@
 //! A `javac` that keeps running: most of a compilation is the start of the JVM.
 //!
 //! It has a sandbox of its own, in which no code of a job ever runs: it gets only sources, and no
-//! options. `sandbox/harness/Compiler.java` is its other side, and describes the messages. A source
-//! for which it is slow or fails goes to a compiler of its own, so limits apply as without it.
+//! option that leads to other code than the image's. `sandbox/harness/Compiler.java` is its other
+//! side, and describes the messages. A source for which it is slow or fails goes to a compiler of
+//! its own, so limits apply as without it.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes, BytesMut};
-use quorun_languages::java_server;
+use quorun_languages::java_server::{self, Request};
 use quorun_model::job::Compile;
 use quorun_sandbox::attempt::cpu_meter;
 use quorun_sandbox::attempt::files::JobFiles;
@@ -42,7 +43,7 @@ const WORN_BYTES: u64 = 16 << 20;
 /// Time for which an image has no such compiler after a failure.
 const PAUSE: Duration = Duration::from_mins(1);
 
-type Order = (Bytes, oneshot::Sender<Option<Artefact>>);
+type Order = (Request, oneshot::Sender<Option<Artefact>>);
 
 /// The running compilers, by the id of their image. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -95,8 +96,8 @@ impl Servers {
     }
 }
 
-/// Returns the message for a task, if it may use a running compiler.
-fn request(task: &Task) -> Option<Bytes> {
+/// Returns the request for a task, if it may use a running compiler.
+fn request(task: &Task) -> Option<Request> {
     let Task { language, spec, .. } = task;
     if spec.fresh_interpreter
         // Its `javac` would run beyond the limits and the end of the job.
@@ -108,11 +109,7 @@ fn request(task: &Task) -> Option<Bytes> {
     {
         return None;
     }
-    let message = java_server::request(language, spec)?;
-    if message.len() > LARGEST {
-        return None;
-    }
-    Some(message.into())
+    java_server::request(language, spec).filter(|request| request.message.len() <= LARGEST)
 }
 
 /// Runs a compiler until it is idle or worn, fails, or the node ends.
@@ -166,10 +163,10 @@ async fn serve(
             continue;
         }
         let began = Instant::now();
-        requests.send(request).await.ok()?;
+        requests.send(request.message.into()).await.ok()?;
         let answer = timeout(MAX_WAIT, answer(&mut reader)).await.ok()??;
         // The job may have been cancelled.
-        let _ = result.send(artefact(answer, began.elapsed()));
+        let _ = result.send(artefact(answer, request.data, began.elapsed()));
     }
     Some(())
 }
@@ -194,7 +191,8 @@ fn part(message: &mut Bytes) -> Option<Bytes> {
     (length <= message.len()).then(|| message.split_to(length))
 }
 
-fn artefact(mut answer: Bytes, took: Duration) -> Option<Artefact> {
+/// Returns the compiler's report, and its files together with the `data` that it has not got.
+fn artefact(mut answer: Bytes, data: Vec<(String, Bytes)>, took: Duration) -> Option<Artefact> {
     let compile = Compile {
         // Any other code means that the compiler itself has failed.
         exit_code: Some(
@@ -212,9 +210,21 @@ fn artefact(mut answer: Bytes, took: Duration) -> Option<Artefact> {
         truncated: false,
         cached: false,
     };
-    let mut archive = Vec::new();
+
+    let mut files = BTreeMap::new();
     while answer.has_remaining() {
-        let (path, content) = (part(&mut answer)?, part(&mut answer)?);
+        files.insert(part(&mut answer)?, part(&mut answer)?);
+    }
+    for (name, content) in data {
+        // The file would have been in the way of a package.
+        if files.contains_key(format!("{name}/").as_bytes()) {
+            return None;
+        }
+        files.insert(name.into(), content);
+    }
+
+    let mut archive = Vec::new();
+    for (path, content) in files {
         let entry = match path.strip_suffix(b"/") {
             Some(directory) => Entry::Directory {
                 path: directory.to_vec(),

@@ -105,7 +105,7 @@ fn install(plan: &mut Plan, harness: &[Harness], kinds: &[NodeKind]) -> Result<(
     for file in spec.files.iter().filter(|file| is_source(&file.name)) {
         let is_plain = !file.name.starts_with(['-', '@']) && !file.name.contains('{');
         match &mut javac {
-            // With `compile_args`, the job could not use the running compiler.
+            // The compiler's messages then have the plain name.
             Some(command) if is_plain => command.push(file.name.clone()),
             _ => spec.compile_args.push(format!("./{}", file.name)),
         }

@@ -29,7 +29,7 @@ fn running_compiler_gets_the_harness_separately() {
 
     for plan in [typed, untyped] {
         let request = server::request(&plan.language, &plan.spec).unwrap();
-        let mut request = &request[..];
+        let mut request = &request.message[..];
         assert_eq!(
             take_list(&mut request),
             ["-g", "-proc:none", "Solution.java"]
