@@ -10,7 +10,7 @@ use quorun_text::pattern::fixed;
 use super::control::Control;
 use super::declared::Syntax;
 use super::sources::argument;
-use super::{Fault, Framework, Sources, base_name, script, shadows};
+use super::{FailedBuild, Fault, Framework, Sources, base_name, script, shadows};
 use crate::plan::{TooLarge, file, text};
 use crate::{Family, Plan};
 
@@ -105,6 +105,14 @@ impl Framework for Cargo {
         ];
         language.compile = Some(script(&build));
         language.run = script(&["run_cargo"]);
+    }
+
+    /// The crate is built before the directory `tests`, and without it.
+    fn fails_again(&self, build: &FailedBuild<'_>) -> bool {
+        let broken_crate =
+            fixed(r#"(?m)^error: could not compile `[^`]+` \((?:lib|bin "[^"]+")\)"#);
+        let is_outside = |file: &&SourceFile| file.name.starts_with("tests/");
+        broken_crate.is_match(build.printed) && build.others.iter().all(is_outside)
     }
 
     fn control(&self, _language: &Language, sources: &Sources<'_>) -> Control {

@@ -4,7 +4,7 @@ use quorun_model::Language;
 
 use super::control::Control;
 use super::declared::Syntax;
-use super::{Framework, Sources, native};
+use super::{FailedBuild, Framework, Sources, native};
 use crate::plan::words;
 use crate::{Family, Plan};
 
@@ -49,6 +49,10 @@ impl Framework for Catch2 {
             plan.language.compile_limits.cpu_ms *= 3;
             plan.language.compile_limits.wall_ms *= 3;
         }
+    }
+
+    fn fails_again(&self, build: &FailedBuild<'_>) -> bool {
+        build.has_error_in_argument()
     }
 
     fn control(&self, _language: &Language, sources: &Sources<'_>) -> Control {

@@ -4,7 +4,7 @@ use quorun_model::Language;
 
 use super::control::Control;
 use super::declared::Syntax;
-use super::{Framework, Sources, native};
+use super::{FailedBuild, Framework, Sources, native};
 use crate::{Family, Plan};
 
 pub(super) struct Doctest;
@@ -36,6 +36,10 @@ impl Framework for Doctest {
 
     fn prepare(&self, plan: &mut Plan, sources: &Sources<'_>) {
         native::prepare(self, plan, sources, "run_doctest");
+    }
+
+    fn fails_again(&self, build: &FailedBuild<'_>) -> bool {
+        build.has_error_in_argument()
     }
 
     fn control(&self, _language: &Language, sources: &Sources<'_>) -> Control {

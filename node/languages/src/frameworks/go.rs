@@ -1,10 +1,12 @@
 //! `go test`.
 
+use std::path::Path;
+
 use quorun_model::Language;
 
 use super::control::Control;
 use super::declared::Syntax;
-use super::{Framework, Sources, base_name, script};
+use super::{FailedBuild, Framework, Sources, base_name, script};
 use crate::harness::harness;
 use crate::{Family, Plan};
 
@@ -13,6 +15,14 @@ const SYNTAX: Syntax = Syntax {
     mark: r"\.Skip",
     generator: r"(?m)^func (?:Example|Fuzz)",
 };
+
+/// Beginnings of the errors that no other file of a package causes.
+const OWN_ERRORS: [&str; 4] = [
+    "syntax error",
+    "undefined: ",
+    "declared and not used",
+    "missing return",
+];
 
 pub(super) struct Go;
 
@@ -52,6 +62,17 @@ impl Framework for Go {
         spec.compile_args.push("--".to_owned());
         spec.compile_args.extend(sources.scripts().paths());
         spec.args.extend(test_paths(sources));
+    }
+
+    fn fails_again(&self, build: &FailedBuild<'_>) -> bool {
+        let part = build.part;
+        let is_built = |name: &str| {
+            let path = Path::new(".").join(name);
+            let mut tests = part.args.iter().map(Path::new);
+            part.files.iter().any(|file| file.name == name)
+                && tests.any(|test| test.parent() == path.parent())
+        };
+        build.files_with(&OWN_ERRORS).into_iter().any(is_built)
     }
 
     fn control(&self, _language: &Language, sources: &Sources<'_>) -> Control {

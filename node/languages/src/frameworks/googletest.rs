@@ -4,7 +4,7 @@ use quorun_model::Language;
 
 use super::control::Control;
 use super::declared::Syntax;
-use super::{Framework, Sources, native};
+use super::{FailedBuild, Framework, Sources, native};
 use crate::plan::words;
 use crate::{Family, Plan};
 
@@ -40,6 +40,10 @@ impl Framework for GoogleTest {
         plan.spec
             .compile_args
             .extend(words(&["-lgtest_main", "-lgmock", "-lgtest"]));
+    }
+
+    fn fails_again(&self, build: &FailedBuild<'_>) -> bool {
+        build.has_error_in_argument()
     }
 
     fn control(&self, _language: &Language, sources: &Sources<'_>) -> Control {

@@ -9,9 +9,11 @@ use quorun_text::report::is_test_file;
 use super::control::Control;
 use super::declared::Syntax;
 use super::sources::argument;
-use super::{Framework, Sources, base_name};
+use super::{FailedBuild, Framework, Sources, base_name};
+use crate::families::java::layout::declared_types;
 use crate::harness::{Harness, harness};
 use crate::plan::{text, words};
+use crate::tokens::tokens;
 use crate::{Family, Plan};
 
 const CLASSPATH: &str = "/usr/share/java/junit-platform-console-standalone.jar:\
@@ -112,6 +114,23 @@ impl Framework for Junit {
                 spec.compile_args.push(argument(file));
             }
         }
+    }
+
+    /// A type of another test file can hide or repeat one that the part means.
+    fn fails_again(&self, build: &FailedBuild<'_>) -> bool {
+        let others: Result<Vec<_>, _> = build.others.iter().map(|file| text(file)).collect();
+        let Ok(others) = others else {
+            return false;
+        };
+        let types = BTreeSet::from_iter(others.iter().flat_map(|text| declared_types(text)));
+        let is_independent = |file: &SourceFile| {
+            text(file).is_ok_and(|text| tokens(&text).iter().all(|word| !types.contains(word)))
+        };
+
+        let files = build.part.files.iter();
+        let mut sources =
+            files.filter(|file| self.is_source(&file.name) && file.name != RUNNER.path);
+        build.has_error_in_argument() && sources.all(is_independent)
     }
 
     fn control(&self, _language: &Language, sources: &Sources<'_>) -> Control {

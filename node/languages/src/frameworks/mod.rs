@@ -20,6 +20,7 @@ mod command;
 mod control;
 mod declared;
 mod doctest;
+mod errors;
 mod fault;
 mod go;
 mod googletest;
@@ -49,6 +50,7 @@ use quorun_model::{Language, SourceFile, UnitTests};
 
 pub use self::cargo::inline_tests;
 pub use self::declared::Declared;
+use self::errors::FailedBuild;
 pub use self::fault::Fault;
 pub use self::progress::{Ending, Progress};
 use self::report::Report;
@@ -130,6 +132,11 @@ trait Framework: Sync {
 
     /// Adds its harness and its commands to a plan that has the submission and the test files.
     fn prepare(&self, plan: &mut Plan, sources: &Sources<'_>);
+
+    /// Returns whether a part of a failed build has one of its errors also without the other files.
+    fn fails_again(&self, _build: &FailedBuild<'_>) -> bool {
+        false
+    }
 
     /// Returns how its test files are examined without a submission.
     fn control(&self, language: &Language, sources: &Sources<'_>) -> control::Control;

@@ -575,3 +575,110 @@ fn running_javac_gets_only_sources_and_junit() {
         assert!(request("README", &options).is_none(), "{options:?}");
     }
 }
+
+/// Returns which of the test files are not built alone after these messages of the compiler.
+fn futile_parts(
+    language: &str,
+    own: (&str, &str),
+    files: &[(&str, &str)],
+    printed: &str,
+) -> Vec<bool> {
+    let tests = unit_tests(files);
+    let plan = Plan::example(language, &[own]);
+    let runner = Runner::choose(&plan.language, &tests).unwrap();
+    let spec = |files| runner.prepare(plan.clone(), files).unwrap().plan.spec;
+    let whole = spec(&tests.files);
+    let parts = tests.files.chunks(1).map(spec);
+    Vec::from_iter(parts.map(|part| runner.fails_again(&whole, printed, &part)))
+}
+
+#[test]
+fn java_is_not_built_again_unless_a_test_file_can_be_the_cause() {
+    let tests = [
+        ("ATest.java", "class ATest { @org.junit.Test void a() {} }"),
+        (
+            "BTest.java",
+            "class BTest { @org.junit.Test void b() {} } class Helper {}",
+        ),
+    ];
+    for (own, printed, expected) in [
+        (
+            "class Own {",
+            "./Own.java:1: error: reached end",
+            [true, true],
+        ),
+        (
+            "class Own {}",
+            "./Own.java:1: warning: x\n./BTest.java:1: error: y",
+            [false, true],
+        ),
+        (
+            "class Own {} class Helper {}",
+            "./Own.java:1: error: duplicate class",
+            [false, true],
+        ),
+    ] {
+        assert_eq!(
+            futile_parts("java", ("Own.java", own), &tests, printed),
+            expected,
+            "{own}"
+        );
+    }
+}
+
+#[test]
+fn cpp_is_built_again_after_an_error_in_what_tests_include() {
+    let tests = [
+        ("a.cpp", "#include <gtest/gtest.h>\n#include \"used.cpp\""),
+        ("b.cpp", "#include <gtest/gtest.h>\n#include \"used.cpp\""),
+    ];
+    for (name, expected) in [("own.cpp", true), ("used.cpp", false), ("own.h", false)] {
+        let printed = format!("./{name}:1:2: error: expected ';'");
+        assert_eq!(
+            futile_parts("cpp", (name, ""), &tests, &printed),
+            [expected; 2],
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn source_that_only_one_test_includes_is_built_again_for_the_other() {
+    let tests = [
+        ("a.cpp", "#include <gtest/gtest.h>\n#include \"own.cpp\""),
+        ("b.cpp", "#include <gtest/gtest.h>"),
+    ];
+    let printed = "./own.cpp:1:2: error: redefinition\n./a.cpp:3:4: error: ambiguous";
+    assert_eq!(
+        futile_parts("cpp", ("own.cpp", ""), &tests, printed),
+        [true, false]
+    );
+}
+
+#[test]
+fn go_is_not_built_again_after_an_error_of_the_package_itself() {
+    let tests = [("a_test.go", ""), ("other/b_test.go", "")];
+    for (printed, expected) in [
+        ("./own.go:3:1: syntax error: unexpected }", [true, false]),
+        ("./own.go:3:1: f redeclared in this block", [false, false]),
+        ("other/b_test.go:3:1: undefined: g", [false, true]),
+    ] {
+        assert_eq!(
+            futile_parts("go", ("own.go", ""), &tests, printed),
+            expected,
+            "{printed}"
+        );
+    }
+}
+
+#[test]
+fn rust_is_not_built_again_after_an_error_in_the_crate() {
+    let tests = [("tests/a.rs", "#[test]"), ("tests/b.rs", "#[test]")];
+    for (target, expected) in [("lib", true), ("lib test", false), ("test \"a\"", false)] {
+        let printed = format!("error: could not compile `solution` ({target}) due to 1 error");
+        assert_eq!(
+            futile_parts("rust", ("own.rs", ""), &tests, &printed),
+            [expected; 2]
+        );
+    }
+}

@@ -4,7 +4,7 @@ use quorun_model::Language;
 
 use super::control::Control;
 use super::declared::Syntax;
-use super::{Framework, Sources, native};
+use super::{FailedBuild, Framework, Sources, native};
 use crate::harness::harness;
 use crate::plan::words;
 use crate::{Family, Plan};
@@ -45,6 +45,10 @@ impl Framework for Unity {
             .compile_args
             .extend(words(&[wrapper.path, "-Wl,--wrap=UnityDefaultTestRun"]));
         plan.spec.args.extend(sources.scripts().paths());
+    }
+
+    fn fails_again(&self, build: &FailedBuild<'_>) -> bool {
+        build.has_error_in_argument()
     }
 
     fn control(&self, _language: &Language, sources: &Sources<'_>) -> Control {

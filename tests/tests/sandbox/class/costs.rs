@@ -38,9 +38,34 @@ async fn junit_is_compiled_by_the_running_javac() {
     // On a busy host, the running one can be late or have too many sources waiting.
     let attempts = AtomicU32::new(0);
     eventually("the running javac compiles the tests", async || {
-        let own = format!("class Own {{}} // {}", attempts.fetch_add(1, Ordering::Relaxed));
+        let own = format!(
+            "class Own {{}} // {}",
+            attempts.fetch_add(1, Ordering::Relaxed)
+        );
         let job = judged(cluster.any(), "java", &[("Own.java", &own)], &tests).await;
         (job["score"] == 1.0).then_some(()).ok_or(job.to_string())
     })
     .await;
+}
+
+#[test]
+async fn error_in_the_submission_is_compiled_once() {
+    let cluster = SharedCluster::with_containers().await;
+    // The tests of such a file cannot be counted, so a job that builds one alone shows that build.
+    let test = |name: &str| {
+        format!(
+            "package own\nimport \"testing\"\nfunc Test{name}(t *testing.T) {{ missing{name}() }}\nfunc Example{name}() {{}}"
+        )
+    };
+    let tests = json!({ "files": files(&[("a_test.go", &test("A")), ("b_test.go", &test("B"))]) });
+    let own = ("own.go", "package own\nfunc f() int {}");
+    let job = judged(cluster.any(), "go", &[own], &tests).await;
+    assert!(
+        job["verdict"] == "compile_error" && job["score"] == 0.0,
+        "{job:#}"
+    );
+    assert!(
+        job["compile"]["stderr"].to_string().contains("missingB"),
+        "{job:#}"
+    );
 }

@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::grading::Grading;
 use self::round::{Round, refusal};
-use self::run::Run;
+use self::run::{Part, Run};
 use self::sandboxes::Sandboxes;
 use crate::judging::calls::bytecode::Bytecode;
 use crate::judging::cases::is_unjudged;
@@ -95,7 +95,8 @@ async fn run_rounds(
 
         let has_yardstick = grading.has_yardstick();
         let is_uncompiled = run.outcome.verdict == Verdict::CompileError && run.is_unloaded();
-        let mut run = run_parts(sandboxes, &round, run, &left_out, has_yardstick).await?;
+        let parts = round.parts(&whole, &run, &left_out);
+        let mut run = run_parts(sandboxes, run, parts, has_yardstick).await?;
         if is_uncompiled {
             let without_strays = run_without_strays(sandboxes, &round, &run, has_yardstick).await?;
             run = without_strays.unwrap_or(run);
@@ -111,17 +112,16 @@ async fn run_rounds(
 /// Gives each test file a run of its own, if they have not loaded together in the run `whole`.
 async fn run_parts(
     sandboxes: Sandboxes<'_>,
-    round: &Round<'_>,
     whole: Run,
-    left_out: &[String],
+    parts: Vec<Part>,
     has_yardstick: bool,
 ) -> Result<Run, Unavailable> {
-    let mut parts = Vec::new();
-    for part in round.parts(&whole, left_out) {
+    let mut runs = Vec::new();
+    for part in parts {
         let run = sandboxes.run_tests(&part.task).await?;
-        parts.push((part, run));
+        runs.push((part, run));
     }
-    Ok(whole.with_parts(parts, has_yardstick))
+    Ok(whole.with_parts(runs, has_yardstick))
 }
 
 /// Returns the first run that gets further than `with_all` without some of the sources that the
@@ -139,7 +139,8 @@ async fn run_without_strays(
             continue;
         };
         let run = sandboxes.run_tests(&whole).await?;
-        let mut run = run_parts(sandboxes, &round, run, &left_out, has_yardstick).await?;
+        let parts = round.parts(&whole, &run, &left_out);
+        let mut run = run_parts(sandboxes, run, parts, has_yardstick).await?;
         let is_better = if with_all.report.tests.is_empty() {
             !run.report.tests.is_empty()
         } else {

@@ -146,8 +146,8 @@ impl<'a> Round<'a> {
         Some(result)
     }
 
-    /// Returns the parts that are to be run after this run of all files.
-    pub(crate) fn parts(&self, run: &Run, left_out: &[String]) -> Vec<Part> {
+    /// Returns the parts that are to be run after this run of the task `whole`.
+    pub(crate) fn parts(&self, whole: &Task, run: &Run, left_out: &[String]) -> Vec<Part> {
         if !run.is_unloaded() {
             return Vec::new();
         }
@@ -181,6 +181,15 @@ impl<'a> Round<'a> {
                 file: source.name.clone(),
                 tests,
             });
+        }
+
+        if let Some(errors) = run.compiler_errors()
+            && parts.iter().all(|part| {
+                self.runner
+                    .fails_again(&whole.spec, &errors, &part.task.spec)
+            })
+        {
+            return Vec::new();
         }
         parts
     }

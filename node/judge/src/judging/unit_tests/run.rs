@@ -4,6 +4,8 @@
 //! submission ends the run. Each test file then gets a run of its own. The score is a share of all tests,
 //! so without a yardstick those of a file that fails again are read from its source.
 
+use std::borrow::Cow;
+
 use quorun_languages::frameworks::Declared;
 use quorun_languages::frameworks::report::{End, Report, ReportedTest};
 use quorun_model::job::{Outcome, Output, Verdict};
@@ -143,16 +145,18 @@ impl Run {
         self
     }
 
+    /// Returns what the compiler has printed, if it has failed.
+    pub(super) fn compiler_errors(&self) -> Option<Cow<'_, str>> {
+        let compile = self.output.compile.as_ref();
+        let failed = compile.filter(|_| self.outcome.verdict == Verdict::CompileError)?;
+        Some(String::from_utf8_lossy(&failed.stderr))
+    }
+
     /// Returns the line that most likely names the cause, after a colon.
     pub(super) fn first_error(&self) -> String {
-        let compiler = self
-            .output
-            .compile
-            .as_ref()
-            .filter(|_| self.outcome.verdict == Verdict::CompileError);
-        let printed = String::from_utf8_lossy(
-            compiler.map_or(&self.output.stderr, |compile| &compile.stderr),
-        );
+        let printed = self
+            .compiler_errors()
+            .unwrap_or_else(|| String::from_utf8_lossy(&self.output.stderr));
         let line = printed.lines().find(|line| {
             ["rror", "undefined", "Cannot"]
                 .iter()

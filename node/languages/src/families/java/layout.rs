@@ -82,7 +82,7 @@ pub(super) fn arrange(plan: &mut Plan) {
 }
 
 /// Returns the names of the top-level types of a source.
-pub(super) fn declared_types(source: &str) -> Vec<&str> {
+pub(crate) fn declared_types(source: &str) -> Vec<&str> {
     let unit = Unit::parse(0, "", source);
     unit.types.iter().map(|part| part.name).collect()
 }

@@ -2,7 +2,7 @@
 
 mod assertions;
 pub(super) mod classes;
-mod layout;
+pub(crate) mod layout;
 pub mod server;
 #[cfg(test)]
 mod tests;
