@@ -144,6 +144,37 @@ each() { # FUNCTION SUCCESS NOISE
     echo '# end' >&3
 }
 
+# Begins a build with the results of an earlier one. They are newer than the files that both have, and older than the others.
+reuse() { # DIRECTORY COMMAND...
+    if tar -xf "$harnesses/built.tar"; then xargs -0 touch -d @1 < "$harnesses/unchanged"; else rm -rf "$1"; fi
+    rm "$harnesses/built.tar" "$harnesses/unchanged"
+    "${@:2}"
+}
+
+# Runs a command of GCC, and keeps the object of each source. Only `-o` may have its value in the next word.
+build_objects() { # COMMAND...
+    local options=() sources=() languages=() linked=() language=-xnone word previous='' n object status=0
+    for word in "${@:2}"; do
+        if [[ $word == -o || $previous == -o ]]; then
+            linked+=("$word")
+        elif [[ $word == -x* ]]; then
+            language=$word
+        elif [[ $word == -* ]]; then
+            options+=("$word") linked+=("$word")
+        else
+            sources+=("$word") languages+=("${language%-xnone}") linked+=("__quorun__/objects/${word#./}.o")
+        fi
+        previous=$word
+    done
+
+    for n in "${!sources[@]}"; do
+        object=__quorun__/objects/${sources[n]#./}.o
+        [[ ! $object -nt ${sources[n]} ]] || continue
+        mkdir -p "${object%/*}" && "$1" "${options[@]}" -c -o "$object" ${languages[n]:+"${languages[n]}"} "${sources[n]}" || status=1
+    done
+    ((status == 0)) && "$1" "${linked[@]}"
+}
+
 build_go() { # [ARGUMENT_OF_GO...] -- FILE...
     local options=()
     while [[ $1 != -- ]]; do

@@ -10,7 +10,7 @@ use quorun_text::pattern::fixed;
 use super::control::Control;
 use super::declared::Syntax;
 use super::sources::argument;
-use super::{FailedBuild, Fault, Framework, Sources, base_name, script, shadows};
+use super::{Builds, FailedBuild, Fault, Framework, Sources, base_name, script, shadows};
 use crate::plan::{TooLarge, file, text};
 use crate::{Family, Plan};
 
@@ -113,6 +113,22 @@ impl Framework for Cargo {
             fixed(r#"(?m)^error: could not compile `[^`]+` \((?:lib|bin "[^"]+")\)"#);
         let is_outside = |file: &&SourceFile| file.name.starts_with("tests/");
         broken_crate.is_match(build.printed) && build.others.iter().all(is_outside)
+    }
+
+    fn reusable(&self, builds: &Builds<'_>) -> Option<&'static str> {
+        // Build scripts, macros and the tools that a configuration names run during the build.
+        let runs = fixed(r"\bbuild\b|proc.macro");
+        let can_run_code = |file: &SourceFile| match base_name(&file.name) {
+            "Cargo.toml" => text(file).map_or(true, |text| runs.is_match(&text)),
+            name => name == "build.rs" || file.name.contains(".cargo/"),
+        };
+        // A source with tests inside is built anew.
+        let changes_crate = builds
+            .changed()
+            .iter()
+            .any(|file| can_have_inline_tests(&file.name));
+        let files = &builds.first.spec.files;
+        (!changes_crate && !files.iter().any(can_run_code)).then_some("target")
     }
 
     fn control(&self, _language: &Language, sources: &Sources<'_>) -> Control {

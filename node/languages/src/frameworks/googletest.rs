@@ -4,7 +4,7 @@ use quorun_model::Language;
 
 use super::control::Control;
 use super::declared::Syntax;
-use super::{FailedBuild, Framework, Sources, native};
+use super::{Builds, FailedBuild, Framework, Sources, native};
 use crate::plan::words;
 use crate::{Family, Plan};
 
@@ -44,6 +44,10 @@ impl Framework for GoogleTest {
 
     fn fails_again(&self, build: &FailedBuild<'_>) -> bool {
         build.has_error_in_argument()
+    }
+
+    fn reusable(&self, builds: &Builds<'_>) -> Option<&'static str> {
+        native::reusable(builds)
     }
 
     fn control(&self, _language: &Language, sources: &Sources<'_>) -> Control {

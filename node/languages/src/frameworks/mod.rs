@@ -37,6 +37,7 @@ mod progress;
 mod pytest;
 mod python;
 pub mod report;
+mod reuse;
 mod runner;
 mod shadows;
 mod sources;
@@ -54,6 +55,7 @@ use self::errors::FailedBuild;
 pub use self::fault::Fault;
 pub use self::progress::{Ending, Progress};
 use self::report::Report;
+use self::reuse::Builds;
 pub use self::runner::{Prepared, Runner};
 use self::sources::Sources;
 use crate::harness::{Harness, harness};
@@ -136,6 +138,12 @@ trait Framework: Sync {
     /// Returns whether a part of a failed build has one of its errors also without the other files.
     fn fails_again(&self, _build: &FailedBuild<'_>) -> bool {
         false
+    }
+
+    /// Returns the directory with the results of the first build, if the next one can use them. Both
+    /// must call a function of `unit.sh`, and run no code of the submission.
+    fn reusable(&self, _builds: &Builds<'_>) -> Option<&'static str> {
+        None
     }
 
     /// Returns how its test files are examined without a submission.

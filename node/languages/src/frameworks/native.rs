@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use quorun_model::SourceFile;
-use quorun_model::language::SOURCES_PLACEHOLDER;
+use quorun_model::language::{COMPILE_ARGS_PLACEHOLDER, SOURCES_PLACEHOLDER};
+use quorun_text::pattern::fixed;
 
 use super::declared::Syntax;
 use super::sources::argument;
-use super::{Framework, Sources, base_name, script};
+use super::{Builds, Framework, Sources, base_name, script};
 use crate::plan::{file, text, words};
 use crate::{Family, Plan};
 
@@ -20,6 +21,9 @@ pub(super) const SYNTAX: Syntax = Syntax {
     mark: r"DISABLED_|doctest::skip|TEST_IGNORE",
     generator: r"\b(?:TEST_P|TYPED_TEST|TEMPLATE_\w+|TEST_CASE_\w+)\s*\(",
 };
+
+/// Directory in which `build_objects` leaves the object of each source.
+const OBJECTS: &str = "__quorun__/objects";
 
 pub(super) fn is_header(name: &str) -> bool {
     let extensions = [".h", ".hh", ".hpp", ".hxx"];
@@ -125,12 +129,65 @@ pub(super) fn prepare(
     );
     // Optimizing the macros of these frameworks takes far longer than running them.
     arguments.push("-O0".to_owned());
-    spec.compile_args.splice(..0, arguments);
 
     if let Some(compile) = &mut language.compile {
         compile.retain(|word| word != SOURCES_PLACEHOLDER);
+        let (visible, hidden) = sources.tests.by_visibility();
+        if !visible.is_empty() && !hidden.is_empty() && is_divisible(compile, &spec.compile_args) {
+            compile.splice(..0, script(&["build_objects"]));
+        }
     }
+    spec.compile_args.splice(..0, arguments);
     language.run = script(&[function]);
+}
+
+/// Returns whether a command without sources gives the same program if it gets them one by one.
+fn is_divisible(command: &[String], compile_args: &[String]) -> bool {
+    let plain_option =
+        fixed(r"^-(?:[DILUWl].+|O.*|g\d?|w|std=.*|pedantic.*|pthread|fsanitize=.*|fno-.*)$");
+    let Some((compiler, options)) = command.split_first() else {
+        return false;
+    };
+    let is_known = |word: &str| matches!(word, "-o" | "main" | COMPILE_ARGS_PLACEHOLDER);
+    matches!(compiler.as_str(), "gcc" | "g++")
+        && options
+            .iter()
+            .all(|word| is_known(word) || plain_option.is_match(word))
+        && compile_args.iter().all(|word| plain_option.is_match(word))
+}
+
+/// Returns the directory of the objects, unless a file that differs may be included by another.
+pub(super) fn reusable(builds: &Builds<'_>) -> Option<&'static str> {
+    let Builds { first, next } = builds;
+    let keeps_objects = first
+        .language
+        .compile
+        .as_ref()?
+        .starts_with(&script(&["build_objects"]));
+    let has_c = |plan: &Plan| plan.spec.compile_args.iter().any(|word| word == "-xc");
+    if !keeps_objects || has_c(first) != has_c(next) {
+        return None;
+    }
+
+    // A macro can hold the path, so this does not look only at directives.
+    let changed = builds.changed();
+    let ends = changed
+        .iter()
+        .flat_map(|file| ['"', '>'].map(|end| format!("{}{end}", base_name(&file.name))));
+    let ends = Vec::from_iter(ends);
+    let names_changed = |text: &str| ends.iter().any(|end| text.contains(end));
+    let mut unchanged = first
+        .spec
+        .files
+        .iter()
+        .filter(|file| !changed.contains(file));
+    let is_included = unchanged.any(|file| text(file).map_or(true, |text| names_changed(&text)))
+        || first
+            .spec
+            .compile_args
+            .iter()
+            .any(|word| names_changed(word));
+    (!is_included).then_some(OBJECTS)
 }
 
 /// Gives the `main` of a submitted source another name, because the tests have their own. A stored

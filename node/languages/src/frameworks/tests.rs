@@ -682,3 +682,39 @@ fn rust_is_not_built_again_after_an_error_in_the_crate() {
         );
     }
 }
+
+#[test]
+fn hidden_build_reuses_only_what_its_files_cannot_change() {
+    let reuses = |language: &str, own, visible, hidden, options: &[&str]| {
+        let mut tests = unit_tests(&[visible, hidden]);
+        tests.hidden = 1;
+        let mut plan = Plan::example(language, &[own]);
+        plan.spec.compile_args = words(options);
+        plan.spec.env.insert("TAR_OPTIONS".into(), "-v".into());
+        let runner = Runner::choose(&plan.language, &tests).unwrap();
+        let prepare = |files| runner.prepare(plan.clone(), files).unwrap().plan;
+        let first = prepare(&tests.files[..1]);
+        let export = runner.export(&first, &prepare(&tests.files));
+        export.is_some_and(|export| {
+            export.spec.files == first.spec.files && export.spec.env.is_empty()
+        })
+    };
+
+    let own = ("own.cpp", "#include \"sizes.h\"");
+    let visible = ("a.cpp", "#include <gtest/gtest.h>");
+    assert!(reuses("cpp", own, visible, ("b.cpp", ""), &["-Wall"]));
+    assert!(!reuses("cpp", own, visible, ("b.cpp", ""), &["-I", "a"]));
+    assert!(!reuses("cpp", own, visible, ("a/sizes.h", ""), &[]));
+    assert!(!reuses(
+        "cpp",
+        ("own.c", ""),
+        visible,
+        ("b.cpp", "extern \"C\""),
+        &[]
+    ));
+
+    let visible = ("tests/a.rs", "#[test]");
+    let hidden = ("tests/b.rs", "#[test]");
+    assert!(reuses("rust", ("own.rs", ""), visible, hidden, &[]));
+    assert!(!reuses("rust", ("own/build.rs", ""), visible, hidden, &[]));
+}

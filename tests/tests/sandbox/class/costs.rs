@@ -69,3 +69,55 @@ async fn error_in_the_submission_is_compiled_once() {
         "{job:#}"
     );
 }
+
+/// Judges a submission that has the names of the test files with which it was compiled. Its visible
+/// test spoils the results of the build, and its hidden tests expect those of the visible build.
+async fn check_reuse(
+    language: &str,
+    own: (&str, &str),
+    visible: &[(&str, &str)],
+    hidden: &[(&str, &str)],
+) {
+    let cluster = SharedCluster::with_containers().await;
+    let tests = json!({ "files": files(visible), "hidden_files": files(hidden) });
+    let job = judged(cluster.any(), language, &[own], &tests).await;
+    assert!(job["tests_total"] == 3 && job["score"] == 1.0, "{job:#}");
+    assert!(!job.to_string().contains("secret"), "{job:#}");
+}
+
+#[test]
+async fn hidden_tests_of_cargo_reuse_the_visible_build() {
+    let own = r#"std::arch::global_asm!(".data", ".globl NAMES", "NAMES: .incbin \"__quorun__/test_files\"", ".byte 0");
+        extern "C" { static NAMES: std::ffi::c_char; }
+        pub fn names() -> &'static str { unsafe { std::ffi::CStr::from_ptr(&NAMES) }.to_str().unwrap() }"#;
+    let spoiling = r#"#[test] fn a() { std::process::Command::new("sh").args(["-c", "echo | tee target/debug/deps/*.rlib"]).status().unwrap(); }"#;
+    let hidden = r#"#[test] fn b() {} #[test] fn secret() { assert!(!solution::names().contains("secret")) }"#;
+    check_reuse(
+        "rust",
+        ("own.rs", own),
+        &[
+            ("tests/a.rs", spoiling),
+            ("tests/b.rs", "#[test] fn b() {}"),
+        ],
+        &[("tests/b.rs", hidden), ("tests/secret.txt", "")],
+    )
+    .await;
+}
+
+#[test(long)]
+async fn hidden_tests_of_cpp_reuse_the_visible_build() {
+    let own =
+        r#"asm(".data\n.globl names\nnames: .incbin \"__quorun__/test_files\"\n.byte 0\n.text");"#;
+    let head = "#include <gtest/gtest.h>\nextern char names[];\n";
+    let spoiling = format!(r#"{head}TEST(T, a) {{ system("echo | tee __quorun__/objects/*"); }}"#);
+    let replaced = format!("{head}TEST(T, b) {{}}");
+    let hidden =
+        format!(r#"{replaced} TEST(T, secret) {{ EXPECT_FALSE(strstr(names, "secret")); }}"#);
+    check_reuse(
+        "cpp",
+        ("own.cpp", own),
+        &[("a.cpp", &spoiling), ("b.cpp", &replaced)],
+        &[("b.cpp", &hidden), ("secret.txt", "")],
+    )
+    .await;
+}

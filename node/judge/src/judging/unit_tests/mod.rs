@@ -64,6 +64,7 @@ async fn run_rounds(
     mut grading: Grading<'_>,
 ) -> Result<JobResult, Unavailable> {
     let runner = sandboxes.programs;
+    let mut built = None;
     for round in rounds {
         let (whole, left_out) = match round.whole() {
             Ok(prepared) => prepared,
@@ -72,7 +73,13 @@ async fn run_rounds(
                 break;
             }
         };
-        let run = sandboxes.run_tests(&whole).await?;
+        let reusing = match built.take() {
+            Some(built) => Box::pin(sandboxes.reuse(&built, &whole)).await?,
+            None => None,
+        };
+        let run = sandboxes
+            .run_tests(reusing.as_ref().unwrap_or(&whole))
+            .await?;
 
         // A run without the submission shows whether the tests themselves are broken.
         if let Some(control) = round.control(&run) {
@@ -96,6 +103,9 @@ async fn run_rounds(
         let has_yardstick = grading.has_yardstick();
         let is_uncompiled = run.outcome.verdict == Verdict::CompileError && run.is_unloaded();
         let parts = round.parts(&whole, &run, &left_out);
+        if run.is_built() {
+            built = Some(whole);
+        }
         let mut run = run_parts(sandboxes, run, parts, has_yardstick).await?;
         if is_uncompiled {
             let without_strays = run_without_strays(sandboxes, &round, &run, has_yardstick).await?;

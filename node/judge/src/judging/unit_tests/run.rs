@@ -68,6 +68,12 @@ impl Run {
         has_error && !report.is_whole && !report.is_too_long
     }
 
+    /// Returns whether a compiler has made its program.
+    pub(super) fn is_built(&self) -> bool {
+        let compile = self.output.compile.as_ref();
+        compile.is_some_and(|compile| compile.exit_code == Some(0))
+    }
+
     pub(super) fn count_passed(&self) -> usize {
         let tests = self.report.tests.iter();
         tests.filter(|test| test.end == End::Passed).count()

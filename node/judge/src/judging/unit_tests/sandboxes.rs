@@ -61,6 +61,30 @@ impl Sandboxes<'_> {
         })
     }
 
+    /// Returns a prepared task whose build begins with the results of the task `built`, if they help.
+    pub(super) async fn reuse(
+        self,
+        built: &Task,
+        task: &Task,
+    ) -> Result<Option<Task>, Unavailable> {
+        // Without the compiled program in the cache, the export would build it again.
+        if !self.programs.artefacts.is_on() || task.network.is_some() {
+            return Ok(None);
+        }
+        let first = built.plan();
+        let mut next = task.plan();
+        let Some(export) = self.framework.export(&first, &next) else {
+            return Ok(None);
+        };
+
+        let JobResult { outcome, output } = self.run_once(built.with_plan(export)).await?;
+        if outcome.verdict != Verdict::Accepted || output.stdout_truncated {
+            return Ok(None);
+        }
+        self.framework.import(&first, &mut next, output.stdout);
+        Ok(Some(task.with_plan(next)))
+    }
+
     /// Returns whether the tests in a directory are missing also in the task of a control run.
     pub(super) async fn lacks_tests(
         self,
