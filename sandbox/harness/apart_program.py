@@ -27,6 +27,24 @@ MAX_PARTS = 100
 STARTING_PROCESSES = {"os.exec", "os.fork", "os.posix_spawn", "os.system", "subprocess.Popen"}
 
 
+def invalidate_caches() -> None:
+    """Lets imports find new files. The function of `importlib` loads `importlib.metadata`, which takes longer than most tests."""
+    if "importlib.metadata" in sys.modules:
+        return importlib.invalidate_caches()
+
+    for path, finder in list(sys.path_importer_cache.items()):
+        if finder is None or not os.path.isabs(path):
+            del sys.path_importer_cache[path]
+    finders: list[Any] = [*sys.meta_path, *sys.path_importer_cache.values()]
+    for other in finders:
+        if other is not importlib.machinery.PathFinder and hasattr(other, "invalidate_caches"):
+            other.invalidate_caches()
+    # Namespace packages then look for their directories again.
+    with suppress(AttributeError):
+        sys.modules["_frozen_importlib_external"]._NamespacePath._epoch += 1
+    return None
+
+
 def make_main(program: types.ModuleType) -> None:
     vars(program).update(__name__="__main__")
     sys.modules["__main__"] = program
@@ -225,7 +243,7 @@ class ProgramSide(Side):
 
     def do_import(self, name: str, origin: str, is_reload: bool, libraries: tuple[str, ...]) -> Any:
         """Returns a module, and its documentation. One that the tests import again runs again."""
-        importlib.invalidate_caches()
+        invalidate_caches()
         path = sys.path[:]
         sys.path[:] = self.first_path
         try:

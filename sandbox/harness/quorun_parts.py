@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import builtins
+import marshal
 import os
 import sys
 from typing import Any
@@ -11,6 +12,8 @@ DIRECTORY = "__quorun__/"
 BUILT_INS = dict(vars(builtins))
 """A program that replaces a built-in function must not reach a harness with it."""
 sources: dict[str, bytes] = {}
+bytecode: dict[str, bytes] = {}
+"""The parts that start.py has found compiled, by their paths."""
 loaded: dict[str, Any] = {}
 
 
@@ -26,7 +29,9 @@ def load_part(name: str) -> Any:
         vars(module)["__builtins__"] = BUILT_INS
         # Classes of `typing` look their module up while they are made.
         sys.modules[name] = module
-        BUILT_INS["exec"](BUILT_INS["compile"](sources[name], f"{DIRECTORY}{name}.py", "exec"), vars(module))
+        path = f"{DIRECTORY}{name}.py"
+        code = marshal.loads(bytecode[path]) if path in bytecode else BUILT_INS["compile"](sources[name], path, "exec")
+        BUILT_INS["exec"](code, vars(module))
         loaded[name] = module
     return loaded[name]
 

@@ -6,9 +6,14 @@ import sys
 MAGIC = sys.modules["_frozen_importlib_external"].MAGIC_NUMBER
 __file__ = sys.argv.pop(1)
 with open("__quorun__/bytecode", "rb") as stored, open(__file__, "rb") as source:
-    code, *imported = marshal.loads(stored.read()) if stored.read(len(MAGIC)) == MAGIC else [compile(source.read(), __file__, "exec")]
-for part in imported:
-    name = part.co_filename.removeprefix("__quorun__/").removesuffix(".py")
+    if stored.read(len(MAGIC)) == MAGIC:
+        parts, code, *imported = marshal.loads(stored.read())
+    else:
+        parts, code, imported = {}, compile(source.read(), __file__, "exec"), []
+for module in imported:
+    name = module.co_filename.removeprefix("__quorun__/").removesuffix(".py")
     sys.modules[name] = type(sys)(name)
-    exec(part, vars(sys.modules[name]))  # noqa: S102 (it is the harness)
+    exec(module, vars(sys.modules[name]))  # noqa: S102 (it is the harness)
+if parts:
+    sys.modules["quorun_parts"].bytecode.update(parts)
 exec(code)  # noqa: S102 (it is the harness)

@@ -10,8 +10,7 @@ use serde_json::json;
 use super::control::Control;
 use super::runner::start_plainly;
 use super::{Sources, base_name};
-use crate::families::python::modules::{self, OF_UNIT_RUNNER, UNIT_RUNNER};
-use crate::harness::harness;
+use crate::families::python::modules::{self, FRAMEWORK_PARTS, OF_UNIT_RUNNER, UNIT_RUNNER};
 use crate::plan::{file, program_word, words};
 use crate::{Family, Plan};
 
@@ -105,12 +104,10 @@ pub(super) fn prepare(plan: &mut Plan, sources: &Sources<'_>, framework: &'stati
     }
 
     let Plan { language, spec } = plan;
-    let parts = [
-        UNIT_RUNNER,
-        harness!("unit_pytest.py"),
-        harness!("unit_unittest.py"),
-    ];
-    let harnesses = parts.iter().chain(OF_UNIT_RUNNER);
+    let harnesses = [UNIT_RUNNER]
+        .iter()
+        .chain(FRAMEWORK_PARTS)
+        .chain(OF_UNIT_RUNNER);
     spec.files.extend(harnesses.map(|own| own.file()));
     spec.files.push(file(SETTINGS, settings.to_string()));
     if tests.subtests {

@@ -121,3 +121,16 @@ async fn hidden_tests_of_cpp_reuse_the_visible_build() {
     )
     .await;
 }
+
+#[test]
+async fn unittest_loads_nothing_that_it_does_not_need() {
+    let cluster = SharedCluster::with_containers().await;
+    let own = "import sys\nloaded = 'importlib.metadata' in sys.modules\nparts = ' '.join(sys.modules['quorun_parts'].bytecode)";
+    let test = "import own, unittest
+class T(unittest.TestCase):
+    def test_metadata(self): self.assertFalse(own.loaded)
+    def test_bytecode(self): self.assertIn('unit_unittest', own.parts)";
+    let tests = json!({ "files": files(&[("test_own.py", test)]) });
+    let job = judged(cluster.any(), "python", &[("own.py", own)], &tests).await;
+    assert!(job["tests_total"] == 2 && job["score"] == 1.0, "{job:#}");
+}

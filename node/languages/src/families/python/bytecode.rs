@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use quorun_model::{JobSpec, Language, Limits};
 
-use super::modules::{APART, OF_UNIT_RUNNER, UNIT_RUNNER};
+use super::modules::{APART, FRAMEWORK_PARTS, OF_UNIT_RUNNER, UNIT_RUNNER};
 use super::{ASSERTION_CODE, ASSERTIONS, CALLS, PROGRAM, TYPED_CALLS};
 use crate::harness::{Harness, harness};
 use crate::plan::file;
@@ -44,16 +44,21 @@ pub fn compiler(language: &Language, spec: &JobSpec) -> Option<JobSpec> {
         _ if harness == UNIT_RUNNER => modules.extend(APART.iter().chain(OF_UNIT_RUNNER)),
         _ => modules.push(PROGRAM),
     }
+    let parts = if harness == UNIT_RUNNER {
+        FRAMEWORK_PARTS
+    } else {
+        &[]
+    };
+    let paths = modules.iter().map(|module| module.path).chain(["--"]);
+    let paths = paths.chain(parts.iter().map(|part| part.path));
+
     let mut files = vec![file("main.py", harness!("bytecode.py").source)];
-    files.extend(modules.iter().map(|module| module.file()));
+    files.extend(modules.iter().chain(parts).map(|module| module.file()));
 
     Some(JobSpec {
         files,
         entrypoint: "main.py".to_owned(),
-        args: modules
-            .iter()
-            .map(|module| module.path.to_owned())
-            .collect(),
+        args: paths.map(str::to_owned).collect(),
         limits: Limits {
             memory_kb: language.limits.memory_kb.max(spec.limits.memory_kb),
             output_kb: MAX_BYTECODE_KB,

@@ -46,6 +46,10 @@ pub(crate) const OF_UNIT_RUNNER: &[Harness] = &[
     harness!("unit_python.py"),
 ];
 
+/// Its parts for the frameworks, of which a run loads one.
+pub(crate) const FRAMEWORK_PARTS: &[Harness] =
+    &[harness!("unit_pytest.py"), harness!("unit_unittest.py")];
+
 /// Adds the shared modules to a plan, in which nothing submitted runs before the harness.
 pub(crate) fn add_modules(plan: &mut Plan) {
     let Plan { language, spec } = plan;
