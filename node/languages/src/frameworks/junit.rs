@@ -10,18 +10,11 @@ use super::control::Control;
 use super::declared::Syntax;
 use super::sources::argument;
 use super::{FailedBuild, Framework, Sources, base_name};
+use crate::families::java::junit::{CLASSPATH, RESOURCES, RUNNER};
 use crate::families::java::layout::declared_types;
-use crate::harness::{Harness, harness};
 use crate::plan::{text, words};
 use crate::tokens::tokens;
 use crate::{Family, Plan};
-
-const CLASSPATH: &str = "/usr/share/java/junit-platform-console-standalone.jar:\
-    /usr/share/java/assertj-core.jar:.:*:lib/*:libs/*";
-const RESOURCES: &str = "/resources/";
-
-/// The program that runs the tests.
-pub(crate) const RUNNER: Harness = harness!("Unit.java");
 
 const SYNTAX: Syntax = Syntax {
     declaration: concat!(
@@ -175,18 +168,4 @@ pub(super) fn set_classpath(plan: &mut Plan) {
         classpath = classpath.and_modify(|own| *own = format!("{CLASSPATH}:{own}"));
     }
     classpath.or_insert_with(|| CLASSPATH.to_owned());
-}
-
-/// Returns the part of JUnit's class path that the compiler needs for files without jars and classes.
-/// No job chooses any of it. Returns `None` for another class path.
-pub(crate) fn classpath_of_sources(classpath: &str, files: &[SourceFile]) -> Option<&'static str> {
-    let (before, behind) = classpath.split_once(CLASSPATH)?;
-    let mut added = before.split(':').chain(behind.split(':'));
-    let is_resource = |file: &SourceFile| argument(file).contains(RESOURCES);
-    let adds_no_source = added.all(|entry| entry.is_empty() || entry.ends_with(RESOURCES))
-        && !files
-            .iter()
-            .any(|file| Junit.is_source(&file.name) && is_resource(file));
-    let (without_jars, _) = CLASSPATH.split_once(":*")?;
-    adds_no_source.then_some(without_jars)
 }

@@ -26,7 +26,7 @@ mod go;
 mod googletest;
 mod intruders;
 mod jest;
-pub(crate) mod junit;
+mod junit;
 mod libraries;
 mod minitest;
 mod mocha;

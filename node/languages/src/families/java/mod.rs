@@ -2,6 +2,7 @@
 
 mod assertions;
 pub(super) mod classes;
+pub(crate) mod junit;
 pub(crate) mod layout;
 pub mod server;
 #[cfg(test)]

@@ -4,8 +4,7 @@
 use bytes::{BufMut, Bytes};
 use quorun_model::{JobSpec, Language};
 
-use super::{TYPED_HARNESS, UNTYPED_HARNESS};
-use crate::frameworks::junit;
+use super::{TYPED_HARNESS, UNTYPED_HARNESS, junit};
 use crate::harness::harness;
 
 /// Name of the server's source.
