@@ -9,13 +9,12 @@ use quorun_text::report::is_test_file;
 use super::control::Control;
 use super::declared::Syntax;
 use super::sources::argument;
-use super::{Framework, Sources, base_name};
-use crate::harness::harness;
+use super::{FailedBuild, Framework, Sources, base_name};
+use crate::families::java::junit::{CLASSPATH, RESOURCES, RUNNER};
+use crate::families::java::layout::declared_types;
 use crate::plan::{text, words};
+use crate::tokens::tokens;
 use crate::{Family, Plan};
-
-const CLASSPATH: &str = "/usr/share/java/junit-platform-console-standalone.jar:\
-    /usr/share/java/assertj-core.jar:.:*:lib/*:libs/*";
 
 const SYNTAX: Syntax = Syntax {
     declaration: concat!(
@@ -81,9 +80,8 @@ impl Framework for Junit {
     }
 
     fn prepare(&self, plan: &mut Plan, sources: &Sources<'_>) {
-        let runner = harness!("Unit.java");
-        plan.spec.files.push(runner.file());
-        runner.path.clone_into(&mut plan.spec.entrypoint);
+        plan.spec.files.push(RUNNER.file());
+        RUNNER.path.clone_into(&mut plan.spec.entrypoint);
 
         set_classpath(plan);
         add_resources(plan, sources);
@@ -105,10 +103,27 @@ impl Framework for Junit {
                 spec.args.push(argument(file));
             }
             // Nothing refers to the tests, so the compiler would not find them by itself.
-            if is_test || file.name == runner.path || !is_unused_test(file, sources) {
+            if is_test || file.name == RUNNER.path || !is_unused_test(file, sources) {
                 spec.compile_args.push(argument(file));
             }
         }
+    }
+
+    /// A type of another test file can hide or repeat one that the part means.
+    fn fails_again(&self, build: &FailedBuild<'_>) -> bool {
+        let others: Result<Vec<_>, _> = build.others.iter().map(|file| text(file)).collect();
+        let Ok(others) = others else {
+            return false;
+        };
+        let types = BTreeSet::from_iter(others.iter().flat_map(|text| declared_types(text)));
+        let is_independent = |file: &SourceFile| {
+            text(file).is_ok_and(|text| tokens(&text).iter().all(|word| !types.contains(word)))
+        };
+
+        let files = build.part.files.iter();
+        let mut sources =
+            files.filter(|file| self.is_source(&file.name) && file.name != RUNNER.path);
+        build.has_error_in_argument() && sources.all(is_independent)
     }
 
     fn control(&self, _language: &Language, sources: &Sources<'_>) -> Control {
@@ -137,7 +152,7 @@ fn add_resources(plan: &mut Plan, sources: &Sources<'_>) {
     let classpath = plan.language.env.entry("CLASSPATH".to_owned()).or_default();
 
     // In this order, `test` ends up before `main`.
-    for directory in directories(sources.files, "/resources/") {
+    for directory in directories(sources.files, RESOURCES) {
         *classpath = format!("{directory}:{classpath}");
     }
     for directory in directories(&plan.spec.files, "/main/resources/") {

@@ -20,6 +20,7 @@ mod command;
 mod control;
 mod declared;
 mod doctest;
+mod errors;
 mod fault;
 mod go;
 mod googletest;
@@ -36,6 +37,7 @@ mod progress;
 mod pytest;
 mod python;
 pub mod report;
+mod reuse;
 mod runner;
 mod shadows;
 mod sources;
@@ -49,9 +51,11 @@ use quorun_model::{Language, SourceFile, UnitTests};
 
 pub use self::cargo::inline_tests;
 pub use self::declared::Declared;
+use self::errors::FailedBuild;
 pub use self::fault::Fault;
 pub use self::progress::{Ending, Progress};
 use self::report::Report;
+use self::reuse::Builds;
 pub use self::runner::{Prepared, Runner};
 use self::sources::Sources;
 use crate::harness::{Harness, harness};
@@ -130,6 +134,17 @@ trait Framework: Sync {
 
     /// Adds its harness and its commands to a plan that has the submission and the test files.
     fn prepare(&self, plan: &mut Plan, sources: &Sources<'_>);
+
+    /// Returns whether a part of a failed build has one of its errors also without the other files.
+    fn fails_again(&self, _build: &FailedBuild<'_>) -> bool {
+        false
+    }
+
+    /// Returns the directory with the results of the first build, if the next one can use them. Both
+    /// must call a function of `unit.sh`, and run no code of the submission.
+    fn reusable(&self, _builds: &Builds<'_>) -> Option<&'static str> {
+        None
+    }
 
     /// Returns how its test files are examined without a submission.
     fn control(&self, language: &Language, sources: &Sources<'_>) -> control::Control;
