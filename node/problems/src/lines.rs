@@ -2,6 +2,9 @@
 
 use std::io::{self, Write};
 
+// Releases do not optimize this crate, so a loop over each byte would be slow.
+use memchr::memchr_iter;
+
 const MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// Writer that passes bytes on with Unix line ends and without a byte-order mark. The first piece
@@ -44,12 +47,12 @@ impl<'a> UnixLines<'a> {
 /// Returns whether the lines of a text end as on Windows, or nothing if it has no line end. `held`
 /// says that a carriage return came before it.
 fn is_windows(text: &[u8], held: bool) -> Option<bool> {
-    let ends = text.iter().enumerate().filter(|(_, byte)| **byte == b'\n');
+    let ends = memchr_iter(b'\n', text);
     let after = |n: usize| {
         n.checked_sub(1)
             .map_or(held, |before| text[before] == b'\r')
     };
-    let mut ends = ends.map(|(n, _)| after(n)).peekable();
+    let mut ends = ends.map(after).peekable();
     ends.peek()?;
     Some(ends.all(|windows| windows) && !text.contains(&0))
 }
@@ -70,14 +73,19 @@ impl Write for UnixLines<'_> {
             return Ok(bytes.len());
         }
         let mut unix = Vec::with_capacity(rest.len() + 1);
-        for byte in rest {
-            if self.held && *byte != b'\n' {
+        if !rest.is_empty() {
+            if std::mem::take(&mut self.held) && rest[0] != b'\n' {
                 unix.push(b'\r');
             }
-            self.held = *byte == b'\r';
-            if !self.held {
-                unix.push(*byte);
+            let mut start = 0;
+            for at in memchr_iter(b'\r', rest) {
+                self.held = at + 1 == rest.len();
+                if self.held || rest[at + 1] == b'\n' {
+                    unix.extend_from_slice(&rest[start..at]);
+                    start = at + 1;
+                }
             }
+            unix.extend_from_slice(&rest[start..]);
         }
         self.pass(&unix)?;
         Ok(bytes.len())
@@ -109,6 +117,7 @@ mod tests {
         assert_eq!(convert(&[b"\xef\xbb\xbf1\r\n"]), b"1\n");
         assert_eq!(convert(&[b"1 2", b" 3\r", b"\n4\r\n"]), b"1 2 3\n4\n");
         assert_eq!(convert(&[b"1\r", b"2\n3\r\n"]), b"1\r2\n3\r\n");
+        assert_eq!(convert(&[b"1\r\n\r\r", b"", b"\r\n"]), b"1\n\r\r\n");
         for kept in [&b"1\r\n2\n"[..], b"\0\r\n", b"1\r2", b"", b"\n", b"1"] {
             assert_eq!(convert(&[kept]), kept);
         }
