@@ -759,6 +759,14 @@ pub struct CopyFileRequest {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CopyFileReply {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeepBatchRequest {
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub sha256: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// in the order of the hashes
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub contents: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CopyAllRequest {
     /// ids of the nodes that may have copies
     #[prost(uint64, repeated, tag = "1")]
@@ -2892,6 +2900,28 @@ pub mod files_client {
             req.extensions_mut().insert(GrpcMethod::new("quorun.v1.Files", "Copy"));
             self.inner.unary(req, path, codec).await
         }
+        /// Makes the receiver keep small files that the request contains. Replies once all are on its disk.
+        /// It needs feature version 11.
+        pub async fn keep_batch(
+            &mut self,
+            request: impl tonic::IntoRequest<super::KeepBatchRequest>,
+        ) -> std::result::Result<tonic::Response<super::CopyFileReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorun.v1.Files/KeepBatch",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("quorun.v1.Files", "KeepBatch"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Makes the receiver copy the files that it lacks. Replies once it has every file of which one of
         /// the nodes has a copy. It may lack some that were stored during the call.
         pub async fn copy_all(
@@ -2949,6 +2979,12 @@ pub mod files_server {
         async fn copy(
             &self,
             request: tonic::Request<super::CopyFileRequest>,
+        ) -> std::result::Result<tonic::Response<super::CopyFileReply>, tonic::Status>;
+        /// Makes the receiver keep small files that the request contains. Replies once all are on its disk.
+        /// It needs feature version 11.
+        async fn keep_batch(
+            &self,
+            request: tonic::Request<super::KeepBatchRequest>,
         ) -> std::result::Result<tonic::Response<super::CopyFileReply>, tonic::Status>;
         /// Makes the receiver copy the files that it lacks. Replies once it has every file of which one of
         /// the nodes has a copy. It may lack some that were stored during the call.
@@ -3150,6 +3186,49 @@ pub mod files_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CopySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorun.v1.Files/KeepBatch" => {
+                    #[allow(non_camel_case_types)]
+                    struct KeepBatchSvc<T: Files>(pub Arc<T>);
+                    impl<T: Files> tonic::server::UnaryService<super::KeepBatchRequest>
+                    for KeepBatchSvc<T> {
+                        type Response = super::CopyFileReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::KeepBatchRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Files>::keep_batch(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = KeepBatchSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -93,3 +93,35 @@ pub struct FileList {
     #[schema(required = true)]
     pub next_cursor: Option<String>,
 }
+
+/// Maximum size of the archive of a batch, in bytes.
+pub const MAX_BATCH_BYTES: usize = 4 << 20;
+/// Maximum number of files in a batch.
+pub const MAX_BATCH_FILES: usize = 1000;
+/// Maximum number of files that one request asks about.
+pub const MAX_ASKED_FILES: usize = 10_000;
+
+/// Files that were stored together.
+#[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
+pub struct FileBatch {
+    /// The files, in the order of the archive.
+    pub files: Vec<BatchFile>,
+}
+
+/// A file of a batch.
+#[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
+pub struct BatchFile {
+    /// Path in the archive. It is not stored.
+    pub name: String,
+    /// SHA-256 of the content, which identifies the file.
+    pub sha256: String,
+    /// Size in bytes.
+    pub size: u64,
+}
+
+/// Files that an owner has not stored.
+#[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
+pub struct MissingFiles {
+    /// SHA-256 of each, in the order of the request.
+    pub missing: Vec<String>,
+}

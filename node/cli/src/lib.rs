@@ -6,6 +6,7 @@
 pub mod out;
 
 mod backup;
+mod batches;
 pub mod cluster;
 mod cluster_wait;
 mod cluster_watch;
@@ -37,6 +38,7 @@ mod system;
 mod table;
 pub mod text_files;
 pub mod token;
+mod upload_many;
 mod uploads;
 mod websocket;
 

@@ -7,7 +7,7 @@ use anyhow::{Context, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
-use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use futures::{Stream, TryStreamExt as _, stream};
 use http::{Method, StatusCode};
 use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::Frame;
@@ -20,11 +20,10 @@ use sha2::{Digest as _, Sha256};
 use tokio_util::io::ReaderStream;
 
 use crate::progress;
+use crate::upload_many::{Storable, store_all};
 
 /// Number of bytes that are read from a file at a time.
 const PIECE: usize = 256 << 10;
-/// Number of contents that are stored at the same time.
-const AT_ONCE: usize = 4;
 /// Size above which a single content is stored, in bytes.
 pub const LARGE: usize = 512 << 10;
 /// Parts of a submission, each with the maximum size in bytes of all contents that are sent with it.
@@ -106,6 +105,42 @@ fn body(
     let bar = bar.clone();
     let pieces = pieces.inspect_ok(move |piece| bar.inc(piece.len() as u64));
     StreamBody::new(pieces.map_ok(Frame::data).err_into()).boxed_unsync()
+}
+
+/// Returns bytes as a body that advances the bar while it is sent.
+pub fn in_pieces(whole: Bytes, bar: &ProgressBar) -> RequestBody {
+    let starts = (0..whole.len()).step_by(PIECE);
+    let piece = move |start| Ok(whole.slice(start..whole.len().min(start + PIECE)));
+    body(stream::iter(starts.map(piece)), bar)
+}
+
+/// A content of a submission that is stored.
+struct InMemory {
+    label: String,
+    sha256: String,
+    bytes: Bytes,
+}
+
+impl Storable for InMemory {
+    fn label(&self) -> &str {
+        &self.label
+    }
+
+    fn sha256(&self) -> &str {
+        &self.sha256
+    }
+
+    fn size(&self) -> u64 {
+        self.bytes.len() as u64
+    }
+
+    fn copy(&self, to: &mut dyn io::Write) -> anyhow::Result<()> {
+        Ok(to.write_all(&self.bytes)?)
+    }
+
+    fn body(&self, bar: &ProgressBar) -> RequestBody {
+        in_pieces(self.bytes.clone(), bar)
+    }
 }
 
 /// A content in a submission.
@@ -250,28 +285,21 @@ impl<'a> Uploads<'a> {
         let large = too_large(request);
         let checker = &request["checker"];
         let is_exact = *checker == "exact" || checker["type"] == "exact";
-        let stored = large.into_iter().map(|content| {
-            let bytes = bytes_of(request, &content, is_exact);
-            async move {
-                let label = format!("{}/{}", content.object, content.member.0);
-                let bytes = bytes.with_context(|| label.clone())?;
-                let sha256 = format!("{:x}", Sha256::digest(&bytes));
-                let pieces = || {
-                    let whole = bytes.clone();
-                    let starts = (0..whole.len()).step_by(PIECE);
-                    let piece = move |start| Ok(whole.slice(start..whole.len().min(start + PIECE)));
-                    body(stream::iter(starts.map(piece)), &self.bar)
-                };
-                let length = bytes.len() as u64;
-                self.store(&label, &sha256, length, &pieces).await?;
-                anyhow::Ok((content, sha256))
-            }
-        });
-        let stored: Vec<_> = stream::iter(stored)
-            .buffer_unordered(AT_ONCE)
-            .try_collect()
-            .await?;
-        for (content, sha256) in stored {
+        let mut stored = Vec::new();
+        for content in &large {
+            let label = format!("{}/{}", content.object, content.member.0);
+            let bytes = bytes_of(request, content, is_exact).with_context(|| label.clone())?;
+            let sha256 = format!("{:x}", Sha256::digest(&bytes));
+            stored.push(InMemory {
+                label,
+                sha256,
+                bytes,
+            });
+        }
+        let contents = Vec::from_iter(stored.iter().map(|content| content as &dyn Storable));
+        store_all(self.client, &contents, &self.bar).await?;
+
+        for (content, InMemory { sha256, .. }) in large.into_iter().zip(stored) {
             let (member, reference) = content.member;
             let object = request.pointer_mut(&content.object);
             if let Some(object) = object.and_then(Value::as_object_mut) {

@@ -193,10 +193,7 @@ impl Client {
             if !body.is_empty() {
                 headers.push((header::CONTENT_TYPE, "application/json"));
             }
-            let whole = || {
-                let whole = Full::new(body.clone());
-                whole.map_err(|never| match never {}).boxed_unsync()
-            };
+            let whole = || whole_body(body.clone());
             self.try_nodes(&method, path, &headers, repeatable, &whole)
                 .await
         })
@@ -204,11 +201,7 @@ impl Client {
 
     /// Sends a request as it is, to the URL that it has.
     pub fn pass_on(&self, request: Request<Bytes>) -> ResponseFuture {
-        self.hyper.request(request.map(|body| {
-            Full::new(body)
-                .map_err(|never| match never {})
-                .boxed_unsync()
-        }))
+        self.hyper.request(request.map(whole_body))
     }
 
     /// Stores content of any size, which `open` returns for each node that is tried.
@@ -225,6 +218,21 @@ impl Client {
                 (header::CONTENT_LENGTH, length.as_str()),
             ];
             self.try_nodes(&Method::PUT, path, &headers, true, open)
+                .await
+        })
+    }
+
+    /// Sends a POST request that is safe to repeat.
+    pub fn post_repeatable<'a>(
+        &'a self,
+        path: &'a str,
+        content_type: &'a str,
+        body: Bytes,
+    ) -> BoxFuture<'a, anyhow::Result<Answer>> {
+        Box::pin(async move {
+            let headers = [(header::CONTENT_TYPE, content_type)];
+            let open = || whole_body(body.clone());
+            self.try_nodes(&Method::POST, path, &headers, true, &open)
                 .await
         })
     }
@@ -317,6 +325,11 @@ impl Client {
     ) -> anyhow::Result<T> {
         success_body(self.send(method, path, body).await?).await
     }
+}
+
+fn whole_body(bytes: Bytes) -> RequestBody {
+    let whole = Full::new(bytes);
+    whole.map_err(|never| match never {}).boxed_unsync()
 }
 
 /// Reads a response. An error status becomes an error.

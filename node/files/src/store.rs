@@ -185,6 +185,14 @@ impl FileStore {
         true
     }
 
+    /// Returns whether a file is here, and was uploaded within the last `recent`.
+    #[must_use]
+    pub fn is_recent(&self, hash: FileHash, recent: Duration) -> bool {
+        let files = self.files();
+        let file = files.get(&hash);
+        file.is_some_and(|file| file.uploaded.elapsed() < recent)
+    }
+
     /// Returns the content of a file if it is in memory and the store still has the file, which is
     /// [renewed](Self::renew).
     #[must_use]
@@ -345,13 +353,16 @@ impl FileStore {
         removed.await
     }
 
-    /// Gives a complete file its name. Blocks the thread.
-    pub(crate) fn adopt(&self, path: &Path, hash: FileHash, size: u64) -> io::Result<()> {
-        {
-            let _naming = self.naming();
-            fs::rename(path, self.path(hash))?;
-            self.files().insert(hash, Entry::new(size));
-        }
+    /// Gives a complete file its name, which lasts once the directory is synced. Blocks the thread.
+    pub(crate) fn name(&self, path: &Path, hash: FileHash, size: u64) -> io::Result<()> {
+        let _naming = self.naming();
+        fs::rename(path, self.path(hash))?;
+        self.files().insert(hash, Entry::new(size));
+        Ok(())
+    }
+
+    /// Syncs the names of the files. Blocks the thread.
+    pub(crate) fn sync_directory(&self) -> io::Result<()> {
         File::open(&self.inner.directory)?.sync_all()
     }
 

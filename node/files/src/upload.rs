@@ -243,7 +243,8 @@ impl Writer {
         self.on_disk(|this| {
             this.store.observed(|| {
                 this.file.sync_all()?;
-                this.store.adopt(&this.path, hash, size)
+                this.store.name(&this.path, hash, size)?;
+                this.store.sync_directory()
             })
         })?;
         if let Some(room) = self.memory.take() {

@@ -84,6 +84,8 @@ fn routes() -> OpenApiRouter<App> {
             languages::change::remove
         ))
         .routes(routes!(files::add, files::list))
+        .routes(routes!(files::batch::add_batch))
+        .routes(routes!(files::batch::missing))
         .routes(routes!(files::put, files::get, files::remove))
         .routes(routes!(environments::list))
         .routes(routes!(

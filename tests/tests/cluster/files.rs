@@ -9,6 +9,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
+use crate::cluster::jobs::cli::quorun;
 use crate::cluster::membership::members;
 
 /// Returns bytes that look random, and the same ones for the same seed.
@@ -151,6 +152,74 @@ async fn upload_through_one_node_is_served_by_all() {
     .await;
     let again = cluster.client(1).delete(&path(&whole)).await;
     again.problem(404, "unknown-file");
+}
+
+#[test]
+async fn problem_with_many_files_takes_few_requests_and_commits() {
+    let mut cluster = Cluster::start(plan().arg("--files-per-owner-mb=2")).await;
+    let home = tempfile::tempdir().expect("a directory");
+    let problem = home.path().join("many");
+    std::fs::create_dir(&problem).expect("a directory");
+    let text = |n: usize| format!("{n:05}\n").repeat(1000);
+    for n in 0..200 {
+        let name = format!("{}.{}", n / 2, ["in", "ans"][n % 2]);
+        std::fs::write(problem.join(name), text(n)).expect("write");
+    }
+
+    let node = cluster.client(1).clone();
+    let problem = problem.display().to_string();
+    let push = [
+        "problem",
+        "push",
+        &problem,
+        "--time-limit",
+        "1",
+        "--url",
+        node.url(),
+    ];
+    let before = node.figures().await;
+    for _ in 0..2 {
+        let pushed = quorun(home.path(), &push).await;
+        assert!(pushed.status.success(), "{pushed:?}");
+    }
+    let after = node.figures().await;
+    let requests = |route| after.sum("quorun_http_requests_total", &[("route", route)]);
+    assert_eq!(requests("/v1/files/batch"), 1.0);
+    assert_eq!(requests("/v1/files/{sha256}"), 0.0);
+    let applied = "quorun_ledger_applied_index";
+    let entries = after.sum(applied, &[]) - before.sum(applied, &[]);
+    assert!(entries < 100.0, "{entries} entries");
+
+    // A batch that exceeds the quota leaves nothing.
+    let mut archive = tar::Builder::new(Vec::new());
+    for file in [content(1, 10), content(2, 1 << 20)] {
+        let mut header = tar::Header::new_gnu();
+        header.set_size(file.len() as u64);
+        archive
+            .append_data(&mut header, "file", &file[..])
+            .expect("append");
+    }
+    let refused = node
+        .post("/v1/files/batch", archive.into_inner().expect("tar"))
+        .await;
+    assert_eq!(refused.json()["type"], "urn:quorun:error:file-quota");
+    let asked = [sha256(text(0).as_bytes()), sha256(&content(1, 10))];
+    let missing = node
+        .post_json("/v1/files/missing", &json!({ "sha256": asked }))
+        .await;
+    assert_eq!(missing.expect(200)["missing"], json!([asked[1]]));
+
+    cluster.node(1).kill();
+    for n in [0, 100, 199] {
+        let file = text(n).into_bytes();
+        assert!(
+            [2, 3]
+                .iter()
+                .any(|id| copy(&mut cluster, *id, &file).exists())
+        );
+    }
+    // The list of the cases is a file too.
+    copies(&cluster, &[2, 3], 201).await;
 }
 
 #[test]

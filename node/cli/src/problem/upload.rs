@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Write};
 use std::sync::Arc;
 
-use anyhow::Context;
 use bytes::Bytes;
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::TryStreamExt as _;
 use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::Frame;
 use indicatif::ProgressBar;
@@ -16,10 +15,8 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::progress;
-use crate::uploads::store;
+use crate::upload_many::{Storable, store_all};
 
-/// Number of files that are stored at the same time.
-const AT_ONCE: usize = 4;
 /// Number of bytes that are sent at a time.
 const PIECE: usize = 256 << 10;
 
@@ -29,28 +26,49 @@ pub async fn upload(
     package: &Arc<Package>,
     files: &BTreeMap<String, (PackageFile, u64)>,
 ) -> anyhow::Result<()> {
-    let total = files.values().map(|(_, size)| size).sum();
-    let bar = progress::bar(total);
-    let uploads = files.iter().map(|(sha256, (file, size))| {
-        let bar = &bar;
-        async move {
-            let sent = bar.clone();
-            let open = || content(Arc::clone(package), file.clone(), sent.clone());
-            bar.set_message(file.path.clone());
-            let stored = store(client, sha256, *size, &open).await;
-            let (_, was_sent) = stored.with_context(|| file.path.clone())?;
-            if !was_sent {
-                bar.inc(*size);
-            }
-            anyhow::Ok(())
-        }
+    let files = files.iter().map(|(sha256, (file, size))| Stored {
+        package,
+        file,
+        sha256,
+        size: *size,
     });
-    let stored = stream::iter(uploads)
-        .buffer_unordered(AT_ONCE)
-        .try_collect::<()>()
-        .await;
+    let files = Vec::from_iter(files);
+    let contents = Vec::from_iter(files.iter().map(|file| file as &dyn Storable));
+
+    let bar = progress::bar(0);
+    let stored = store_all(client, &contents, &bar).await;
     bar.finish_and_clear();
     stored
+}
+
+/// A file of a package that is stored.
+struct Stored<'a> {
+    package: &'a Arc<Package>,
+    file: &'a PackageFile,
+    sha256: &'a str,
+    size: u64,
+}
+
+impl Storable for Stored<'_> {
+    fn label(&self) -> &str {
+        &self.file.path
+    }
+
+    fn sha256(&self) -> &str {
+        self.sha256
+    }
+
+    fn size(&self) -> u64 {
+        self.size
+    }
+
+    fn copy(&self, to: &mut dyn Write) -> anyhow::Result<()> {
+        self.package.files.copy(self.file, to).map(drop)
+    }
+
+    fn body(&self, bar: &ProgressBar) -> RequestBody {
+        content(Arc::clone(self.package), self.file.clone(), bar.clone())
+    }
 }
 
 /// Returns the content of a file of the package, which is read while it is sent.

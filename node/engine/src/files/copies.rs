@@ -93,7 +93,11 @@ impl Files {
             if !is_on_disk && !self.inner.store.is_rescued(hash) {
                 return Err(Error::Unavailable(hash));
             }
-            self.copy_to_majority(hash, is_on_disk).await?;
+            let copy = |node| {
+                let files = self.clone();
+                Box::pin(async move { files.copy_to(node, hash).await }) as BoxFuture<'static, _>
+            };
+            self.copy_to_majority(is_on_disk, &copy).await?;
             // The copies must last until the record is written. If this took long, all nodes
             // confirm again, which is fast because they have the file.
             if began.elapsed() < self.report_within() {
@@ -103,7 +107,12 @@ impl Files {
         }
     }
 
-    async fn copy_to_majority(&self, hash: FileHash, is_on_disk: bool) -> Result<(), Error> {
+    /// Starts a copy to each other voter, and returns once a majority has one.
+    pub(super) async fn copy_to_majority(
+        &self,
+        is_on_disk: bool,
+        copy: &(dyn Fn(NodeId) -> BoxFuture<'static, Result<(), String>> + Sync),
+    ) -> Result<(), Error> {
         let inner = &self.inner;
         let mut status = inner.consensus.status();
         // While the voters change, there are two majorities.
@@ -117,10 +126,11 @@ impl Files {
         let mut reason = String::new();
         let (answer, mut answers) = mpsc::unbounded_channel();
         for node in voters.into_iter().filter(|node| *node != inner.node) {
-            let (files, answer) = (self.clone(), answer.clone());
+            let copying = copy(node);
+            let answer = answer.clone();
             // The copy continues when the majority is complete.
             tokio::spawn(async move {
-                let copied = files.copy_to(node, hash).await;
+                let copied = copying.await;
                 // Nobody waits for the last answers.
                 let _ = answer.send(copied.map_err(|error| format!("node {node}: {error}")));
             });
@@ -302,10 +312,13 @@ impl Files {
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut compared = None;
         let started = Instant::now();
+        // Copies without a record that are too recent to go. They wait for the next tick, because
+        // the ledger changes far more often.
+        let mut kept = BTreeSet::new();
         loop {
             tokio::select! {
                 () = self.inner.news.notified() => {}
-                _ = tick.tick() => {}
+                _ = tick.tick() => self.inner.changed().append(&mut kept),
                 changed = status.changed() => if changed.is_err() { return },
             }
             let voters = status.borrow_and_update().voters.clone();
@@ -319,15 +332,21 @@ impl Files {
                 compared = now;
             }
             let changed = std::mem::take(&mut *self.inner.changed());
-            let settled = futures::stream::iter(changed).map(|hash| async move {
-                let settled = self.settle(hash).await.unwrap_or_else(|error| {
-                    debug!(%hash, %error, "a file is not as the ledger has it yet");
-                    false
-                });
-                (!settled).then_some(hash)
-            });
-            let later: Vec<_> = settled.buffer_unordered(AT_ONCE).collect().await;
-            self.inner.changed().extend(later.into_iter().flatten());
+            let settled = futures::stream::iter(changed)
+                .map(|hash| async move { (hash, self.settle(hash).await) });
+            let settled: Vec<_> = settled.buffer_unordered(AT_ONCE).collect().await;
+            for (hash, settled) in settled {
+                match settled {
+                    Ok(true) => {}
+                    Ok(false) => {
+                        kept.insert(hash);
+                    }
+                    Err(error) => {
+                        debug!(%hash, %error, "a file is not as the ledger has it yet");
+                        self.inner.changed().insert(hash);
+                    }
+                }
+            }
         }
     }
 
@@ -384,6 +403,9 @@ impl Files {
         let inner = &self.inner;
         let named = ledger::read_few(&inner.consensus, move |view| view.has_file(hash));
         if !named.await? {
+            if inner.store.is_recent(hash, self.unnamed()) {
+                return Ok(false);
+            }
             // This node's ledger may be behind.
             inner.linearize().await?;
             let named = ledger::read_few(&inner.consensus, move |view| view.has_file(hash));

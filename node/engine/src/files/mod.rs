@@ -30,10 +30,12 @@
 //!    unless a job, session, problem or rejudging needs it. When no record names a content, each
 //!    node removes its copy, and the leader removes the object (`sweep`).
 //!
+//! `batch` takes many small files through steps 1 to 3 together.
 //! `backup` collects what a backup contains, and `identity` tells the cluster's object storage from
 //! that of another one.
 
 mod backup;
+mod batch;
 mod cache;
 mod content;
 mod copies;
@@ -253,14 +255,7 @@ impl Files {
         size: u64,
         name: Option<String>,
     ) -> BoxFuture<'a, Result<(StoredFile, bool), Error>> {
-        let command = Command::StoreFile {
-            owner: owner.to_owned(),
-            hash,
-            size,
-            retention_ms: self.inner.retention_ms(),
-            max_bytes: self.inner.limits.owner_bytes,
-            name,
-        };
+        let command = self.inner.store_command(owner, hash, size, name);
         self.commit_upload(owner, hash, size, command)
     }
 
@@ -301,19 +296,7 @@ impl Files {
             let inner = &self.inner;
             self.check_room(owner, hash, size).await?;
             self.replicate(hash).await?;
-            match inner.propose(command).await? {
-                Reply::FileStored { file, created } => {
-                    info!(%hash, size, owner, created, "file stored");
-                    Ok((file, created))
-                }
-                Reply::Rejected(Rejection::FileShare { bytes, limit }) => {
-                    Err(Error::Share { size, bytes, limit })
-                }
-                Reply::Rejected(Rejection::FileQuota { bytes, limit }) => {
-                    Err(Error::Quota { size, bytes, limit })
-                }
-                _ => Err(Error::Unconfirmed),
-            }
+            stored_file(inner.propose(command).await?, owner, hash, size)
         })
     }
 
@@ -473,7 +456,47 @@ impl Files {
     }
 }
 
+/// Returns the record in the reply to a command that stores a file, and whether it is new.
+fn stored_file(
+    reply: Reply,
+    owner: &str,
+    hash: FileHash,
+    size: u64,
+) -> Result<(StoredFile, bool), Error> {
+    match reply {
+        Reply::FileStored { file, created } => {
+            info!(%hash, size, owner, created, "file stored");
+            Ok((file, created))
+        }
+        Reply::Rejected(Rejection::FileShare { bytes, limit }) => {
+            Err(Error::Share { size, bytes, limit })
+        }
+        Reply::Rejected(Rejection::FileQuota { bytes, limit }) => {
+            Err(Error::Quota { size, bytes, limit })
+        }
+        _ => Err(Error::Unconfirmed),
+    }
+}
+
 impl Inner {
+    /// Returns the command that records a file of an owner.
+    fn store_command(
+        &self,
+        owner: &str,
+        hash: FileHash,
+        size: u64,
+        name: Option<String>,
+    ) -> Command {
+        Command::StoreFile {
+            owner: owner.to_owned(),
+            hash,
+            size,
+            retention_ms: self.retention_ms(),
+            max_bytes: self.limits.owner_bytes,
+            name,
+        }
+    }
+
     fn retention_ms(&self) -> u64 {
         u64::try_from(self.limits.retention.as_millis()).unwrap_or(u64::MAX)
     }

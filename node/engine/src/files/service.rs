@@ -1,17 +1,18 @@
 //! The service through which nodes copy files from each other.
 
 use std::pin::Pin;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use futures::Stream;
-use quorun_files::Reader;
+use quorun_files::{Batch, Reader};
 use quorun_model::{FileHash, NodeId};
 use quorun_proto::FROM_KEY;
 use quorun_proto::v1::files_server::{Files as Service, FilesServer};
 use quorun_proto::v1::{
-    CopyAllReply, CopyAllRequest, CopyFileReply, CopyFileRequest, FilePiece, ReadFileRequest,
-    ReadPieceRequest,
+    CopyAllReply, CopyAllRequest, CopyFileReply, CopyFileRequest, FilePiece, KeepBatchRequest,
+    ReadFileRequest, ReadPieceRequest,
 };
 use tonic::{Request, Response, Status};
 
@@ -127,6 +128,30 @@ impl Service for FilesService {
             // The caller has none, and counts on this copy.
             let stored = files.store_object(&objects.storage, hash).await;
             stored.map_err(refused)?;
+        }
+        Ok(Response::new(CopyFileReply {}))
+    }
+
+    async fn keep_batch(
+        &self,
+        request: Request<KeepBatchRequest>,
+    ) -> Result<Response<CopyFileReply>, Status> {
+        let files = self.files()?;
+        if files.inner.disk.low().is_some() {
+            return Err(refused(Error::DiskFull));
+        }
+        let KeepBatchRequest { sha256, contents } = request.into_inner();
+        let (batch, hashes) = Batch::of(contents).await?;
+        let found = hashes.iter().map(|hash| &hash.as_bytes()[..]);
+        if !found.eq(sha256.iter().map(|hash| &hash[..])) {
+            return Err(Status::data_loss("a file has another SHA-256"));
+        }
+
+        let copied = files.keep_batch(&batch).await.map_err(refused)? as u64;
+        files.inner.copied.fetch_add(copied, Ordering::Relaxed);
+        if files.inner.objects.is_some() {
+            // The caller has none, and counts on these copies.
+            files.replicate_singly(&batch).await.map_err(refused)?;
         }
         Ok(Response::new(CopyFileReply {}))
     }

@@ -96,7 +96,8 @@ fn requirement(method: &Method, route: Option<&str>, open_metrics: bool) -> Requ
         Some("/v1/jobs/wait") => Role::Read,
         // The handlers look only for files of the caller's owner.
         Some("/v1/files" | "/v1/files/{sha256}") if reads => Role::Read,
-        Some("/v1/files" | "/v1/files/{sha256}") => Role::Submit,
+        Some("/v1/files/missing") => Role::Read,
+        Some("/v1/files" | "/v1/files/{sha256}" | "/v1/files/batch") => Role::Submit,
         // The handlers look only for environments that the caller reaches.
         Some(route) if route.starts_with("/v1/environments") && reads => Role::Read,
         Some("/v1/environments/{name}") => Role::Submit,

@@ -420,7 +420,7 @@ mod tests {
                 }
             }
         }
-        assert_eq!(ids.len(), 97);
+        assert_eq!(ids.len(), 99);
     }
 
     /// Checks the limits that the attributes repeat as literals, because attributes take no

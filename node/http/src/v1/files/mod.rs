@@ -1,6 +1,7 @@
 //! `/v1/files`: files that clients store. Their contents pass through in pieces and are never in
 //! memory as a whole.
 
+pub(crate) mod batch;
 pub(crate) mod byte_range;
 pub(crate) mod users;
 
@@ -91,12 +92,7 @@ pub async fn put(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, ApiError> {
-    let hash = path(hash)?;
-    let expected = hash.parse().map_err(|_| {
-        let should = "the SHA-256 of the content, 64 hexadecimal digits";
-        ApiError::no_such("sha256", &hash, should)
-    });
-    match expected {
+    match parse_hash(&path(hash)?) {
         Ok(expected) => store(&uploads, client, &caller, Some(expected), &headers, body).await,
         Err(problem) => Err(body::reject(problem, &headers, body).await),
     }
@@ -380,6 +376,13 @@ fn filter(parameters: &Parameters) -> Result<FileFilter, ApiError> {
         until_ms: lists::time(parameters, "created_before")?,
         min_size,
     })
+}
+
+/// Parses the hash that a client names for a content.
+fn parse_hash(text: &str) -> Result<FileHash, ApiError> {
+    let should = "the SHA-256 of the content, 64 hexadecimal digits";
+    text.parse()
+        .map_err(|_| ApiError::no_such("sha256", text, should))
 }
 
 /// Parses the hash in the path of a file.
