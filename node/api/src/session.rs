@@ -10,6 +10,9 @@ use super::bounded::{BoundedMap, BoundedVec};
 use super::job::Job;
 use super::submission::{FilesRequest, HostsRequest, LimitsRequest, MAX_ENV, MAX_LABELS, env};
 
+/// Header of a directory's archive with the total size of its files, in bytes.
+pub const FILE_BYTES: &str = "quorun-file-bytes";
+
 /// A session to create.
 #[derive(Debug, Default, Deserialize, Serialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]

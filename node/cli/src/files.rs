@@ -152,18 +152,23 @@ pub async fn download(client: &Client, sha256: &str, write: &mut Sink<'_>) -> an
 
 /// Writes what a node returns for a path of the API.
 pub async fn receive(client: &Client, path: &str, write: &mut Sink<'_>) -> anyhow::Result<()> {
-    let answer = client.send(Method::GET, path, None).await?;
-    if !answer.status().is_success() {
-        success_body::<Value>(answer).await?;
-        bail!("the node has not sent the file");
-    }
-    let mut body = answer.into_body();
+    let mut body = open(client, path).await?.into_body();
     while let Some(frame) = body.frame().await {
         if let Ok(piece) = frame.context("the file was cut short")?.into_data() {
             write(&piece)?;
         }
     }
     Ok(())
+}
+
+/// Begins a download. An error status becomes an error.
+pub async fn open(client: &Client, path: &str) -> anyhow::Result<quorun_client::Answer> {
+    let answer = client.send(Method::GET, path, None).await?;
+    if !answer.status().is_success() {
+        success_body::<Value>(answer).await?;
+        bail!("the node has not sent the file");
+    }
+    Ok(answer)
 }
 
 async fn list(target: &Target) -> anyhow::Result<ExitCode> {

@@ -22,7 +22,7 @@ pub fn free(path: &Path, force: bool) -> anyhow::Result<PathBuf> {
     fs::canonicalize(path).with_context(|| label.to_string())
 }
 
-/// Temporary file that is removed when dropped, unless [`finish`](Self::finish) has renamed it.
+/// Temporary file that is removed when dropped, unless it was renamed.
 pub struct PartialFile {
     /// The open file.
     pub file: File,
@@ -49,13 +49,19 @@ impl PartialFile {
         path.map_or(Ok(()), |path| system::set_mode(path, mode))
     }
 
-    /// Syncs the file to disk and renames it to `path`.
-    pub fn finish(mut self, path: &Path) -> io::Result<()> {
-        self.file.sync_all()?;
+    /// Renames the file to `path`.
+    pub fn rename(mut self, path: &Path) -> io::Result<()> {
         if let Some(unfinished) = &self.path {
             fs::rename(unfinished, path)?;
         }
         self.path = None;
+        Ok(())
+    }
+
+    /// Syncs the file to disk and renames it to `path`.
+    pub fn finish(self, path: &Path) -> io::Result<()> {
+        self.file.sync_all()?;
+        self.rename(path)?;
         let directory = path
             .parent()
             .filter(|directory| !directory.as_os_str().is_empty());

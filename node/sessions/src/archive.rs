@@ -23,7 +23,7 @@ use crate::error::Error;
 /// Maximum size of all records of a checkpoint, in bytes.
 const MAX_RECORDS: u64 = 256 << 20;
 /// Maximum size of a piece that is sent at once, in bytes.
-pub const PIECE: u64 = 1 << 20;
+pub(crate) const PIECE: u64 = 1 << 20;
 /// Bounds the memory for checkpoints that are being read.
 pub(crate) static READERS: Semaphore = Semaphore::const_new(4);
 

@@ -46,8 +46,9 @@ mod policy;
 mod released;
 mod run_plan;
 mod service;
+mod tar_stream;
 
-pub use archive::{Archive, Entry, PIECE};
+pub use archive::{Archive, Entry};
 pub use containers::WHOLE_OUTPUT;
 pub use dockerfile::Dockerfile;
 pub use error::Error;

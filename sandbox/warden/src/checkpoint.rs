@@ -2,7 +2,7 @@
 //!
 //! A checkpoint is a list of *segments*. Each begins with chunks of files and ends with [`Record`]s, one
 //! after the other in postcard. A later record of a path replaces an earlier one, so a new checkpoint
-//! is mostly the last one with one more segment.
+//! is mostly the last one with one more segment. A large upload is a segment as it is, without records.
 //!
 //! Files are cut into chunks by their content, and a chunk is stored once. The types here are stored
 //! data: their fields must not change.

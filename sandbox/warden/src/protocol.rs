@@ -51,6 +51,7 @@ pub mod native;
 pub mod network;
 pub mod relay;
 pub mod series;
+pub mod tar_links;
 
 use std::fmt;
 

@@ -45,6 +45,7 @@ fn layer(allowed: AllowOrigin) -> CorsLayer {
             header::WWW_AUTHENTICATE,
             RATE_LIMIT_POLICY,
             RATE_LIMIT,
+            named(quorun_api::session::FILE_BYTES),
             named("quorun-job-id"),
             named("quorun-verdict"),
             named("quorun-exit-code"),

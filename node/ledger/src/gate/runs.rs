@@ -5,7 +5,9 @@ use quorun_model::job::action::{
     Action, Code, Command, Context, FileAction, FileCall, Input, Mode, Program, Provider, Repeat,
     RunSpec,
 };
-use quorun_model::{RULES_ATTEMPTS, RULES_HEALTH, RULES_KEEPING, RULES_RECORDS};
+use quorun_model::{
+    RULES_ATTEMPTS, RULES_HEALTH, RULES_KEEPING, RULES_RECORDS, RULES_SAFE_DEFAULTS,
+};
 
 use super::{Gated, if_used, newest};
 use crate::session::InContainer;
@@ -78,6 +80,7 @@ impl Gated for FileAction {
             | Self::Move(_)
             | Self::Remove => RULES_RECORDS,
             Self::Each(action) => action.rules(),
+            Self::Unpack => RULES_SAFE_DEFAULTS,
         }
     }
 }

@@ -243,6 +243,8 @@ pub enum FileAction {
     /// Writes many files with this action. The content has the path and the bytes of each, and before
     /// each of these its size in four bytes, big-endian. The path of the call is not used.
     Each(Box<FileAction>),
+    /// Unpacks the content, a tar archive, into this directory.
+    Unpack,
 }
 
 impl From<Action> for RunSpec {

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use quorun_ledger::session::SessionSettings;
-use quorun_model::checkpoint::Checkpoint;
+use quorun_model::checkpoint::{Checkpoint, Segment};
 use quorun_model::{FileHash, JobId};
 use quorun_sandbox::attempt::files::JobFiles;
 use quorun_sandbox::containers::{
@@ -61,6 +61,8 @@ pub struct Container {
 pub(super) struct State {
     /// The checkpoint that it has made last, or else has begun with.
     pub(super) last: Checkpoint,
+    /// Uploads that the next checkpoint can use as segments.
+    pub(super) offered: Vec<Segment>,
     /// Set if the container began with a checkpoint.
     pub(super) notice: Option<Notice>,
     pub(super) entrypoint: EntrypointState,
@@ -85,6 +87,13 @@ pub(super) struct State {
     pub(super) refused_sockets: u64,
     /// Ends the connections to these hosts.
     connections: CancellationToken,
+}
+
+impl State {
+    /// Returns the segments that the warden builds on, oldest first.
+    pub(super) fn segments(&self) -> impl Iterator<Item = &Segment> {
+        self.last.segments.iter().chain(&self.offered)
+    }
 }
 
 impl Container {
@@ -183,7 +192,7 @@ impl Container {
             Upcall::Segment(id, offset) => {
                 let content = {
                     let state = self.state();
-                    let segment = state.last.segments.iter().find(|segment| segment.id == id);
+                    let segment = state.segments().find(|segment| segment.id == id);
                     segment.map(|segment| segment.content.clone())
                 };
                 let mut pieces = self.files.pieces(content.unwrap_or_default(), offset);

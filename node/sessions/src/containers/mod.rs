@@ -30,6 +30,7 @@ mod stop;
 mod supervision;
 #[cfg(test)]
 mod tests;
+mod uploads;
 mod verdict;
 
 pub use self::container::Container;

@@ -17,6 +17,7 @@ use quorun_warden::protocol::container::{Call, Process, Saving, Setup};
 
 use super::container::{Container, SEGMENT_BYTES};
 use super::loss::{Loss, LossKind};
+use super::uploads::Upload;
 
 const MAX_SEGMENTS: usize = 4096;
 /// Maximum number of new segments that are small enough to enter the log.
@@ -93,7 +94,7 @@ impl Container {
     /// no further checkpoints then. After an error of the kind [`io::ErrorKind::ResourceBusy`] it does:
     /// its disk could not be read as of one instant.
     pub async fn save(self: &Arc<Self>) -> io::Result<Checkpoint> {
-        let snapshot = self.snapshot().await?;
+        let snapshot = self.snapshot(Vec::new()).await?;
         if let Some(Omission::AllChanges(loss)) = snapshot.omission {
             return Err(io::Error::new(io::ErrorKind::ResourceBusy, loss.text));
         }
@@ -103,11 +104,12 @@ impl Container {
     /// Returns whether the container is in a directory that others clean, and has ended because they have
     /// removed one of its files. Its warden can tell that only until the next program runs.
     pub async fn was_cleaned(self: &Arc<Self>) -> bool {
-        self.handle.backend().declaration().can_lose_files && self.snapshot().await.is_err()
+        self.handle.backend().declaration().can_lose_files
+            && self.snapshot(Vec::new()).await.is_err()
     }
 
-    /// Saves what can be saved now. An error is final.
-    pub(super) async fn snapshot(self: &Arc<Self>) -> io::Result<Snapshot> {
+    /// Saves what can be saved now, where possible as part of `uploads`. An error is final.
+    pub(super) async fn snapshot(self: &Arc<Self>, uploads: Vec<Upload>) -> io::Result<Snapshot> {
         let _step = Step::begin(2 * DISK_TIMEOUT);
         let container = Arc::clone(self);
         let mut failure = Arc::clone(&self.saving).lock_owned().await;
@@ -120,16 +122,36 @@ impl Container {
 
             container.observe_entrypoint().await;
             let entrypoint = container.state().entrypoint.record;
-            let received = within(DISK_TIMEOUT, container.receive_segments()).await;
+            let received = within(DISK_TIMEOUT, container.receive_segments(uploads)).await;
             let received = received.inspect_err(|error| *failure = Some(error.to_string()))?;
             Ok(container.complete_checkpoint(received, entrypoint))
         });
         saving.await?
     }
 
-    async fn receive_segments(&self) -> io::Result<Received> {
+    /// Makes an upload a segment that the next checkpoint can use.
+    async fn offer(&self, Upload { stored, offer }: Upload) -> io::Result<()> {
+        let id = self
+            .call(&Call::Offer(offer))
+            .await?
+            .receiver
+            .reply()
+            .await?;
+        self.state().offered.push(Segment {
+            id,
+            records_at: stored.size,
+            content: Content::Stored(stored),
+        });
+        Ok(())
+    }
+
+    async fn receive_segments(&self, uploads: Vec<Upload>) -> io::Result<Received> {
+        for upload in uploads {
+            self.offer(upload).await?;
+        }
+
         let mut channel = self.call(&Call::Save(self.segment_bytes)).await?;
-        let mut segments = self.state().last.segments.clone();
+        let mut segments = Vec::from_iter(self.state().segments().cloned());
         let mut next_segment = SegmentWriter::default();
         let mut inline_segments = 0;
         let mut total_bytes = 0;
@@ -161,6 +183,7 @@ impl Container {
                     processes,
                     long_path,
                 } => {
+                    self.state().offered.clear();
                     segments.retain(|segment| needed.contains(&segment.id));
                     let loss = long_path.as_deref().map(Loss::of_long_paths);
                     return Ok(Received {

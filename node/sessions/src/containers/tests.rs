@@ -103,6 +103,7 @@ async fn run_names_the_shutdown_that_ends_it() {
         version: 1,
         number: 1,
         is_partly_saved: false,
+        may_share_uploads: true,
     };
     let cancel = CancellationToken::new();
     let running = container.run(assigned, (OutputLog::default(), None), &cancel);

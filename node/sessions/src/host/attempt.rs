@@ -208,6 +208,7 @@ impl Host {
             version: assignment.session.version,
             number: assignment.number,
             is_partly_saved: assignment.is_partly_saved,
+            may_share_uploads: self.0.node.consensus.rules() >= quorun_model::RULES_SAFE_DEFAULTS,
         };
         let outcome = container
             .run(assigned, (streams.output, streams.interaction), cancel)

@@ -8,8 +8,10 @@ use std::path::{Component, Path, PathBuf};
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
+use quorun_engine::jobs::rules::wait_for_rules;
 use quorun_engine::submission::Invalid;
 use quorun_ledger::session::Session;
+use quorun_model::RULES_SAFE_DEFAULTS;
 use quorun_warden::protocol::Decoder;
 use quorun_warden::protocol::channels::Channel;
 use quorun_warden::protocol::container::{
@@ -18,7 +20,7 @@ use quorun_warden::protocol::container::{
 use rustix::io::Errno;
 
 use super::{BUSY_TIMEOUT, Sessions, User};
-use crate::archive::{Entry, damaged};
+use crate::archive::{Archive, Entry, damaged};
 use crate::error::Error;
 use crate::host::requests::HostRequest;
 use crate::released::calls::{Output, Stream};
@@ -72,7 +74,26 @@ impl Sessions {
     /// # Errors
     /// Like [`stat`](Self::stat).
     pub async fn open_file(&self, place: Place<'_>) -> Result<(FileInfo, FileStream), Error> {
-        let (mut found, content) = self.inspect(place, FileAction::Read).await?;
+        self.open(place, FileAction::Read).await
+    }
+
+    /// Opens the content of a directory as a tar archive. Returns the total size of its files as well.
+    ///
+    /// # Errors
+    /// Like [`stat`](Self::stat). Also returns an error if anything in it cannot be read.
+    pub async fn open_directory(&self, place: Place<'_>) -> Result<(u64, FileStream), Error> {
+        // The session may be on an older node.
+        wait_for_rules(&self.node.consensus, RULES_SAFE_DEFAULTS).await?;
+        let (info, content) = self.open(place, FileAction::Pack).await?;
+        Ok((info.size, content))
+    }
+
+    async fn open(
+        &self,
+        place: Place<'_>,
+        action: FileAction,
+    ) -> Result<(FileInfo, FileStream), Error> {
+        let (mut found, content) = self.inspect(place, action).await?;
         let in_use = self.keep_in_use(place.session);
         let content = content.inspect(move |_| {
             let _held = &in_use;
@@ -124,7 +145,7 @@ impl Sessions {
             decoder.extend(&bytes);
             while let Some(info) = decoder.frame().map_err(damaged)? {
                 found.push(info);
-                if action == FileAction::Read {
+                if matches!(action, FileAction::Read | FileAction::Pack) {
                     return Ok((
                         found,
                         stream::iter([Ok(Bytes::copy_from_slice(decoder.rest()))])
@@ -167,10 +188,10 @@ impl Sessions {
                 .ok()
                 .map(|rest| rest.iter().count() as u32)
         };
-        let most = if let FileAction::List(most) = action {
-            *most
-        } else {
-            0
+        let most = match action {
+            FileAction::List(most) => *most,
+            FileAction::Pack => u32::MAX,
+            _ => 0,
         };
         entries.retain(|entry| {
             name.starts_with(&entry.path) || depth(entry).is_some_and(|depth| depth <= most)
@@ -199,19 +220,41 @@ impl Sessions {
         match (action, entries.split_first()) {
             (_, None) => refused(Errno::NOENT),
             (FileAction::Read, Some((entry, _))) if !entry.is_file() => refused(Errno::ISDIR),
-            (FileAction::List(_), Some((entry, _))) if !entry.is_directory() => {
+            (FileAction::List(_) | FileAction::Pack, Some((entry, _))) if !entry.is_directory() => {
                 refused(Errno::NOTDIR)
             }
             (FileAction::List(_), Some((_, within))) => Ok(Some((
                 within.iter().map(described).collect(),
                 stream::empty().boxed(),
             ))),
+            (FileAction::Pack, Some((top, within))) => Ok(Some(packed(archive, top, within))),
             (_, Some((entry, _))) => Ok(Some((
                 vec![described(entry)],
                 archive.stream(entry.clone()).boxed(),
             ))),
         }
     }
+}
+
+/// Returns what the warden would print for [`FileAction::Pack`].
+fn packed(archive: Archive, top: &Entry, within: &[Entry]) -> (Vec<FileInfo>, FileStream) {
+    let files = within.iter().filter(|entry| entry.is_file());
+    let info = FileInfo {
+        size: files.map(|file| file.size).fold(0, u64::saturating_add),
+        ..FileInfo::default()
+    };
+
+    let mut entries = within.to_vec();
+    if !top.name.is_empty() {
+        for entry in &mut entries {
+            entry.name = entry
+                .name
+                .get(top.name.len() + 1..)
+                .unwrap_or_default()
+                .to_vec();
+        }
+    }
+    (vec![info], archive.tar(entries).map_err(damaged).boxed())
 }
 
 fn described(entry: &Entry) -> FileInfo {

@@ -11,7 +11,7 @@ use quorun_warden::protocol::encode;
 use rustix::io::Errno;
 
 use super::accounts::Accounts;
-use super::attributes;
+use super::{attributes, trees};
 
 /// Returns where a path of the session is. Only in a container is `root` that of the file system.
 pub(super) fn resolve(root: &Path, path: &str) -> PathBuf {
@@ -31,6 +31,8 @@ pub(super) fn main(root: &Path, call: &FileCall) -> u8 {
     let mut input = io::stdin().lock();
     let done = match &call.action {
         FileAction::Each(action) => act_on_each(root, &mut path, action, &mut input),
+        FileAction::Unpack => trees::unpack(root, &mut path, &mut input),
+        FileAction::Pack => trees::pack(root, &mut path),
         action => act(root, &resolve(root, &path), action, &mut input),
     };
     let Err(error) = done else { return 0 };
@@ -64,25 +66,27 @@ fn act_on_each(
     Ok(())
 }
 
-fn act(root: &Path, path: &Path, action: &FileAction, input: &mut impl Read) -> io::Result<()> {
+/// Carries out an action on one path.
+pub(super) fn act(
+    root: &Path,
+    path: &Path,
+    action: &FileAction,
+    input: &mut impl Read,
+) -> io::Result<()> {
     let make_parents = |path: &Path| match path.parent().map_or(Ok(()), fs::create_dir_all) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Err(Errno::NOTDIR.into()),
         made => made,
     };
-    let mut printer = Printer {
-        root,
-        users: Accounts::users(),
-        groups: Accounts::groups(),
-        out: BufWriter::with_capacity(64 << 10, io::stdout().as_fd().try_clone_to_owned()?.into()),
-    };
     match action {
-        FileAction::Stat => printer.describe(path, &fs::symlink_metadata(path)?)?,
-        FileAction::List(depth) => printer.list(path, *depth)?,
-        FileAction::Read => {
+        FileAction::Stat => print(root, |printer| {
+            printer.describe(path, &fs::symlink_metadata(path)?)
+        })?,
+        FileAction::List(depth) => print(root, |printer| printer.list(path, *depth))?,
+        FileAction::Read => print(root, |printer| {
             let mut file = regular(OpenOptions::new().read(true), path)?;
             printer.describe(path, &file.metadata()?)?;
-            io::copy(&mut file, &mut printer.out)?;
-        }
+            io::copy(&mut file, &mut printer.out).map(drop)
+        })?,
         FileAction::Write { mode, attributes } => {
             make_parents(path)?;
             let mut file = overwrite(path)?;
@@ -132,13 +136,32 @@ fn act(root: &Path, path: &Path, action: &FileAction, input: &mut impl Read) -> 
             rename(path, &resolve(root, to))?;
         }
         FileAction::Remove => remove(path)?,
-        FileAction::Each(_) => return Err(Errno::INVAL.into()),
+        FileAction::Each(_) | FileAction::Unpack | FileAction::Pack => {
+            return Err(Errno::INVAL.into());
+        }
     }
+    Ok(())
+}
+
+/// Returns a buffered stdout that does not look for line ends.
+pub(super) fn stdout() -> io::Result<BufWriter<File>> {
+    let file = io::stdout().as_fd().try_clone_to_owned()?.into();
+    Ok(BufWriter::with_capacity(64 << 10, file))
+}
+
+fn print(root: &Path, work: impl FnOnce(&mut Printer<'_>) -> io::Result<()>) -> io::Result<()> {
+    let mut printer = Printer {
+        root,
+        users: Accounts::users(),
+        groups: Accounts::groups(),
+        out: stdout()?,
+    };
+    work(&mut printer)?;
     printer.out.flush()
 }
 
 /// Opens a regular file. Opening a named pipe would wait for its other end.
-fn regular(options: &mut OpenOptions, path: &Path) -> io::Result<File> {
+pub(super) fn regular(options: &mut OpenOptions, path: &Path) -> io::Result<File> {
     let file = options
         .custom_flags(libc::O_NONBLOCK | libc::O_NOCTTY)
         .open(path)?;

@@ -38,6 +38,7 @@ mod sockets;
 mod state;
 mod sudo;
 mod table;
+mod trees;
 
 use std::io;
 use std::os::unix::process::CommandExt;

@@ -173,7 +173,7 @@ pub(super) fn provide_for(launch: &Launch) -> io::Result<()> {
             return Ok(());
         };
     let is_reading = matches!(&launch.program, Program::File(call)
-        if matches!(call.action, FileAction::Stat | FileAction::List(_) | FileAction::Read));
+        if matches!(call.action, FileAction::Stat | FileAction::List(_) | FileAction::Read | FileAction::Pack));
     if is_reading && ![HOME, "/box"].map(Path::new).contains(&&*path) && !Path::new(HOME).exists() {
         return Ok(());
     }

@@ -205,6 +205,7 @@ async fn answer(
             disk.send(Work::Restore(setup, channel.sender))
         }
         Call::Save(segment_bytes) => disk.send(Work::Save(segment_bytes, channel.sender)),
+        Call::Offer(offer) => disk.send(Work::Offer(offer, channel.sender)),
         Call::Start(launch) => process::serve(&container, *launch, channel).await,
         Call::Signal {
             pid,

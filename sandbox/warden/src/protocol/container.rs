@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Stream, WindowSize};
-use crate::checkpoint::{MAX_PATHS, SegmentInfo};
+use crate::checkpoint::{ChunkHash, MAX_PATHS, SegmentInfo};
 
 /// Option of a warden that serves a session. The root directory follows it.
 pub const CONTAINER_OPTION: &str = "--machine";
@@ -57,6 +57,17 @@ pub enum Call {
     /// Applies the settings of the session. It precedes the first run. The reply has the names and values
     /// of the proxy variables, if programs need them.
     Configure(Configuration),
+    /// Offers a stored file as a segment of the next checkpoint. The reply is the ID of that segment.
+    Offer(Offer),
+}
+
+/// A stored file that has chunks of the session's files, so that a checkpoint need not write them.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Offer {
+    /// Size in bytes.
+    pub size: u64,
+    /// Hash, offset and length of each chunk.
+    pub chunks: Vec<(ChunkHash, u64, u32)>,
 }
 
 /// Settings of a session that its warden applies.
@@ -255,6 +266,12 @@ pub enum FileAction {
     /// Writes many files with this action. Stdin has the path and the content of each, and before each
     /// of these its size in four bytes, big-endian. The path of the call is not used.
     Each(Box<FileAction>),
+    /// Unpacks stdin, a tar archive, into a directory. Each entry is a `Write` with its mode, a `Link`,
+    /// or a directory, which gets its mode unless it exists.
+    Unpack,
+    /// Prints the `FileInfo` of a directory with the size of all files below it, and then its content
+    /// as a tar archive.
+    Pack,
 }
 
 /// Description of a path.

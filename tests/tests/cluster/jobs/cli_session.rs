@@ -2,15 +2,18 @@
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Output, Stdio};
 
-use quorun_tests::SharedCluster;
+use quorun_tests::{SharedCluster, eventually};
+use reqwest::Method;
 use serde_json::json;
+use tar::EntryType;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWriteExt as _, BufReader};
 use tokio::process::Child;
 
 use super::cli::{command, err, json_of, out, write};
+use crate::cluster::files::{content, sha256};
 
 /// A user of the command line, with a directory and a token.
 pub(crate) struct User {
@@ -265,7 +268,7 @@ async fn cp_keeps_directories_modes_and_links() {
     let content = Vec::from_iter((0..=250).cycle().take(300_000));
     fs::create_dir_all(user.path("tree/sub/empty")).expect("folders");
     fs::write(user.path("tree/sub/ä ?#%"), &content).expect("a file");
-    symlink("../a&b", user.path("tree/link")).expect("a link");
+    symlink("..//a&b/.", user.path("tree/link")).expect("a link");
     let modes = [("sub/ä ?#%", 0o751), ("sub/empty", 0o500), ("sub", 0o710)];
     for (name, mode) in modes {
         fs::set_permissions(user.path("tree").join(name), Permissions::from_mode(mode))
@@ -282,8 +285,10 @@ async fn cp_keeps_directories_modes_and_links() {
         );
         assert!(fs::read(user.path("back/sub/ä ?#%")).expect("the file") == content);
         assert_eq!(
-            fs::read_link(user.path("back/link")).expect("the link"),
-            Path::new("../a&b")
+            fs::read_link(user.path("back/link"))
+                .expect("the link")
+                .as_os_str(),
+            "..//a&b/."
         );
         for (name, mode) in modes {
             assert_eq!(
@@ -337,4 +342,126 @@ async fn cp_writes_only_within_its_destination() {
             .count(),
         0
     );
+}
+
+/// Parks a session, so that its files come from its checkpoint.
+async fn park(user: &User, id: &str) {
+    let node = user.cluster.any();
+    let session = format!("/v1/sessions/{id}");
+    let request = node.request(Method::PATCH, &session);
+    node.send(request.json(&json!({ "idle_s": 0 })))
+        .await
+        .expect(200);
+    eventually("the session is parked", async || {
+        let shown = node.get(&session).await.expect(200);
+        (shown["state"] == "parked")
+            .then_some(())
+            .ok_or_else(|| shown.to_string())
+    })
+    .await;
+}
+
+#[test]
+async fn cp_sends_a_directory_in_one_run() {
+    let user = User::of(SharedCluster::join().await);
+    let id = user.ok(&["create"]).await;
+    let name = |n: u64| format!("{}/{n}", (n % 3).to_string().repeat(120));
+    for n in 0..60 {
+        let path = user.path("tree").join(name(n));
+        fs::create_dir_all(path.parent().expect("a parent")).expect("directories");
+        fs::write(path, content(n, 37 * n as usize)).expect("a file");
+    }
+    user.ok(&["cp", "tree", &format!("{id}:")]).await;
+    let node = user.cluster.any();
+    node.get(&format!("/v1/sessions/{id}/runs/1"))
+        .await
+        .expect(200);
+    assert_eq!(
+        node.get(&format!("/v1/sessions/{id}/runs/2")).await.status,
+        422
+    );
+
+    user.ok(&["cp", &format!("{id}:tree"), "live"]).await;
+    park(&user, &id).await;
+    user.ok(&["cp", &format!("{id}:tree"), "parked"]).await;
+    for (copy, n) in ["live", "parked"]
+        .iter()
+        .flat_map(|copy| (0..60).map(move |n| (copy, n)))
+    {
+        let copied = fs::read(user.path(copy).join(name(n))).expect("a copy");
+        assert!(copied == content(n, 37 * n as usize), "{copy} {n}");
+    }
+}
+
+#[test]
+async fn invalid_archives_are_named() {
+    let user = User::of(SharedCluster::join().await);
+    let id = user.ok(&["create"]).await;
+    let node = user.cluster.any();
+    let url = format!("/v1/sessions/{id}/root/home/user/d?type=archive");
+    let archive = |name: &str, kind, size| {
+        let mut header = tar::Header::new_gnu();
+        header.as_old_mut().name[..name.len()].copy_from_slice(name.as_bytes());
+        header.set_entry_type(kind);
+        header.set_mode(0o644);
+        header.set_size(size);
+        header.set_cksum();
+        header.as_bytes().to_vec()
+    };
+    for (body, reason) in [
+        (archive("../above", EntryType::Regular, 0), "../above"),
+        (
+            archive("pipe", EntryType::Fifo, 0),
+            "d/pipe: an archive may",
+        ),
+        (
+            archive("cut", EntryType::Regular, 9),
+            "d/cut: the archive ends",
+        ),
+        (
+            archive("cut", EntryType::Directory, 0),
+            "d/cut: File exists",
+        ),
+        (b"hello".to_vec(), "not a complete"),
+    ] {
+        let refused = node.send(node.request(Method::PUT, &url).body(body)).await;
+        assert!(
+            refused.status.is_client_error() && refused.text().contains(reason),
+            "{}",
+            refused.text()
+        );
+    }
+    let file = node.get(&url.replace("/d?", "/d/cut?")).await;
+    assert_eq!(file.json()["type"], "urn:quorun:error:wrong-path-type");
+}
+
+#[test]
+async fn large_uploads_are_stored_once() {
+    let user = User::of(SharedCluster::join().await);
+    let id = user.ok(&["create"]).await;
+    fs::create_dir(user.path("tree")).expect("a directory");
+    let files = [("large", 2 << 20), ("tree/a", 900_000), ("tree/b", 300_000)];
+    for (name, size) in files {
+        fs::write(user.path(name), content(size as u64, size)).expect("a file");
+    }
+    // The offer follows an inline segment. The second one adds nothing.
+    user.ok(&["exec", &id, "echo small > small"]).await;
+    for name in ["large", "tree", "large"] {
+        user.ok(&["cp", name, &format!("{id}:")]).await;
+    }
+    let stored = user.cluster.any().get("/v1/files").await.expect(200);
+    let stored = stored["files"].as_array().expect("files").iter();
+    let bytes: u64 = stored
+        .map(|file| file["size"].as_u64().expect("a size"))
+        .sum();
+    assert!(bytes < 3_500_000, "{bytes} bytes");
+
+    // This retires the archive, whose other file is written again.
+    user.ok(&["exec", &id, "rm tree/a"]).await;
+    park(&user, &id).await;
+    let sums = user
+        .ok(&["exec", &id, "cat small; sha256sum large tree/b"])
+        .await;
+    let [large, b] = [2 << 20, 300_000].map(|size| sha256(&content(size as u64, size)));
+    assert_eq!(sums, format!("small\n{large}  large\n{b}  tree/b"));
 }

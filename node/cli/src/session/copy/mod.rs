@@ -2,12 +2,15 @@
 //!
 //! Paths of a session are strings, because a `Path` follows the rules of this host.
 
+mod destination;
 mod download;
+mod source;
 mod upload;
 
-use std::cell::Cell;
 use std::path::Path;
 use std::process::ExitCode;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::{Context, anyhow, ensure};
 use clap::Args;
@@ -26,8 +29,8 @@ use crate::{printable, progress};
 const HOME: &str = "/home/user";
 /// Bits of a mode that are copied. Set-user-ID and its like are not among them.
 const PERMISSIONS: u32 = 0o777;
-/// Number of files that are copied at a time.
-const CONCURRENCY: usize = 8;
+/// Reason why a named pipe, a socket or a device is skipped.
+const SPECIAL: &str = "it is not a file, a directory or a link";
 
 /// Paths to copy between.
 #[derive(Args, Debug)]
@@ -49,9 +52,15 @@ struct Transfer<'a> {
     /// API path of the session.
     session: String,
     user: Option<&'a str>,
+    progress: Progress,
+}
+
+/// What the user learns about a copy.
+#[derive(Clone)]
+struct Progress {
     bar: ProgressBar,
     /// Number of paths that cannot be copied.
-    skipped: Cell<u64>,
+    skipped: Arc<AtomicU64>,
 }
 
 impl Transfer<'_> {
@@ -79,9 +88,11 @@ impl Transfer<'_> {
             .pop()
             .context("the node has not described the path")
     }
+}
 
+impl Progress {
     fn skip(&self, path: impl AsRef<Path>, reason: &str) {
-        self.skipped.set(self.skipped.get() + 1);
+        self.skipped.fetch_add(1, Ordering::Relaxed);
         self.bar
             .suspend(|| eprintln!("quorun: skipped {}: {reason}", label(path)));
     }
@@ -131,15 +142,17 @@ pub async fn copy(args: &CopyArgs) -> anyhow::Result<ExitCode> {
         client: args.target.client()?,
         session,
         user: args.user.as_deref(),
-        bar: progress::bar(0),
-        skipped: Cell::new(0),
+        progress: Progress {
+            bar: progress::bar(0),
+            skipped: Arc::default(),
+        },
     };
     let copy = if is_download {
         transfer.download(path, &args.destination).await?
     } else {
         transfer.upload(&args.source, path).await?
     };
-    let skipped = transfer.skipped.get();
+    let skipped = transfer.progress.skipped.load(Ordering::Relaxed);
     ensure!(
         skipped == 0,
         "the copy is incomplete; skipped paths: {skipped}"

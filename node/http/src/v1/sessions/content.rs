@@ -96,6 +96,15 @@ pub(super) async fn of_file(
     Ok(response(size, pieces, vec![memory]))
 }
 
+/// Returns a response with a tar archive. It holds `memory` until it is sent.
+pub(super) fn of_archive<E: Into<axum::BoxError> + Send + 'static>(
+    pieces: impl Stream<Item = Result<Bytes, E>> + Send + 'static,
+    memory: Permit,
+) -> Response {
+    let kind = [(header::CONTENT_TYPE, "application/x-tar")];
+    (kind, response(None, pieces, vec![memory])).into_response()
+}
+
 /// Returns a response with bytes that no browser takes for a page. It holds `permits` until it is sent.
 pub(super) fn response<E: Into<axum::BoxError> + Send + 'static>(
     size: Option<u64>,

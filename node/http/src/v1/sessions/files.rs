@@ -56,9 +56,12 @@ pub async fn list_files(
         ("path" = String, Path, description = "Path relative to the home directory"),
         ("user" = Option<String>, Query, description = "User whose permissions apply; by default that of the session"),
         ("depth" = Option<u32>, Query, format = Int64, maximum = 4_294_967_295_u32, description = "Return metadata instead of content: 0 for the path itself, or the number of directory levels to list"),
+        ("type" = Option<String>, Query, description = "`archive` returns the content of a directory as a tar archive"),
     ),
-    responses((status = 200, description = "The file's content, or metadata with `depth`", content(
+    responses((status = 200, description = "The file's content, an archive, or metadata with `depth`",
+        headers(("Quorun-File-Bytes" = u64, description = "Total size of the files in an archive")), content(
         (String = "application/octet-stream"),
+        (String = "application/x-tar"),
         (PathEntries = "application/json", example = json!(paths::example())),
     ))),
     extensions(("x-problems" = json!(["unknown-session", "unknown-session-file", "permission-denied", "wrong-path-type", "machine-failed", "older-nodes", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
@@ -81,7 +84,7 @@ pub async fn get_file(
         ("path" = String, Path, description = "Path relative to the home directory"),
         ("user" = Option<String>, Query, description = "User whose permissions apply; by default that of the session"),
         ("mode" = Option<String>, Query, description = "File permissions in octal; by default an existing file keeps its permissions"),
-        ("type" = Option<String>, Query, description = "`folder` creates a directory if it does not exist"),
+        ("type" = Option<String>, Query, description = "`folder` creates a directory if it does not exist, and `archive` also unpacks the body, a tar archive, into it"),
         ("target" = Option<String>, Query, description = "Makes a symbolic link with this target"),
     ),
     request_body(content = Option<String>, content_type = "application/octet-stream", description = "The content", example = json!("hello\n")),

@@ -6,14 +6,15 @@ use std::path::{Component, Path};
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, StatusCode};
-use quorun_api::session::{PathEntries, PathEntry, PathType};
-use quorun_engine::admission::Permit;
+use quorun_api::session::{FILE_BYTES, PathEntries, PathEntry, PathType};
+use quorun_engine::admission::{Permit, Resource};
 use quorun_engine::jobs::session_use::OpenUse;
 use quorun_ledger::session::Session;
 use quorun_model::Content;
 use quorun_model::action::{FileAction, FileCall};
 use quorun_sessions::{Error, FileInfo, Place, RunPlan};
 
+use super::client::STREAM_MEMORY;
 use super::{SessionClient, content};
 use crate::app::App;
 use crate::error::ApiError;
@@ -21,6 +22,9 @@ use crate::render::json::Json;
 use crate::render::values;
 use crate::request::body;
 use crate::request::query::{Parameters, RawQuery};
+
+/// Value of `type` for a directory as a tar archive.
+const ARCHIVE: &str = "archive";
 
 /// Directory below which the path of a route is.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -93,6 +97,9 @@ impl PathCall {
         if self.leaves_base() {
             return Err(Error::UnknownFile(self.path).into());
         }
+        if self.parameters.one("type")? == Some(ARCHIVE) {
+            return self.archive().await;
+        }
         let depth = self.parameters.one("depth")?.map(|text| {
             text.parse()
                 .map_err(|_| ApiError::no_such("depth", text, "a number of levels"))
@@ -105,6 +112,18 @@ impl PathCall {
         };
         let entries = found.into_iter().map(render).collect();
         Ok(Json(PathEntries { entries }).into_response())
+    }
+
+    async fn archive(&self) -> Result<Response, ApiError> {
+        if self.parameters.one("depth")?.is_some() {
+            let text = "`depth` and `type=archive` cannot be combined";
+            return Err(ApiError::invalid("depth", text));
+        }
+        let requester = &self.client.requester;
+        let memory = requester.acquire(Resource::BodyBytes, STREAM_MEMORY)?;
+        let (size, pieces) = self.client.sessions.open_directory(self.place()).await?;
+        let size = [(FILE_BYTES, size)];
+        Ok((size, content::of_archive(pieces, memory)).into_response())
     }
 
     async fn content(&self) -> Result<Response, Error> {
@@ -132,21 +151,22 @@ impl PathCall {
         }
     }
 
-    /// Writes a file, or makes a directory or a link.
+    /// Writes a file, makes a directory or a link, or unpacks an archive.
     pub(super) async fn put(
         self,
         app: &App,
         headers: &HeaderMap,
         mut body: Body,
     ) -> Result<StatusCode, ApiError> {
-        let action = match self
-            .check_changeable()
-            .and_then(|()| creation(&self.parameters))
-        {
+        let checked = creation(&self.parameters).and_then(|action| {
+            self.check_changeable(&action)?;
+            Ok(action)
+        });
+        let action = match checked {
             Ok(action) => action,
             Err(error) => return Err(body::reject(error, headers, body).await),
         };
-        if matches!(action, FileAction::Write { .. }) {
+        if matches!(action, FileAction::Write { .. } | FileAction::Unpack) {
             let content = content::receive(app, &self.client, headers, body).await?;
             return self.change(action, content).await;
         }
@@ -161,14 +181,17 @@ impl PathCall {
     }
 
     pub(super) async fn remove(self) -> Result<StatusCode, ApiError> {
-        self.check_changeable()?;
+        self.check_changeable(&FileAction::Remove)?;
         self.change(FileAction::Remove, Content::default()).await
     }
 
-    fn check_changeable(&self) -> Result<(), ApiError> {
+    fn check_changeable(&self, action: &FileAction) -> Result<(), ApiError> {
+        // An archive can go into any directory, such as the root.
+        let lacks_name =
+            Path::new(&self.path).file_name().is_none() && *action != FileAction::Unpack;
         let should = if self.leaves_base() {
             "a path inside the home directory; use /v1/sessions/{id}/root/{path} for other paths"
-        } else if Path::new(&self.path).file_name().is_none() || self.path.contains('\0') {
+        } else if lacks_name || self.path.contains('\0') {
             "a path that ends with a name and has no null byte"
         } else {
             return Ok(());
@@ -228,12 +251,13 @@ fn creation(parameters: &Parameters) -> Result<FileAction, ApiError> {
             attributes: None,
         }),
         (Some("folder"), None, None) => Ok(FileAction::MakeDirectory),
+        (Some(ARCHIVE), None, None) => Ok(FileAction::Unpack),
         (None | Some("link"), Some(target), None) if !target.is_empty() => {
             Ok(FileAction::Link(target.to_owned()))
         }
-        (Some(other), ..) if !["file", "folder", "link"].contains(&other) => {
-            Err(ApiError::no_such("type", other, "file, folder or link"))
-        }
+        (Some(other), ..) if !["file", "folder", "link", ARCHIVE].contains(&other) => Err(
+            ApiError::no_such("type", other, "file, folder, link or archive"),
+        ),
         (.., Some(_)) => Err(ApiError::invalid("mode", "mode applies only to a file")),
         _ => Err(ApiError::invalid(
             "target",

@@ -2,7 +2,7 @@
 //!
 //! A file is *charged* to the end user whose job, session or upload has created it. An end user may hold
 //! as much as it leaves free. So one gets half of the quota, a second one half of the rest, and there is
-//! always room for somebody who holds less. The [history](crate::rules::sessions::history) of sessions
+//! always room for somebody who holds less. The [`history`] of sessions
 //! gives way to any file, so it is charged to nobody and counts as free.
 
 use quorun_model::RULES_ATTEMPTS;
@@ -15,6 +15,7 @@ use crate::command::{Rejection, Reply};
 use crate::keys;
 use crate::owner::FileCharge;
 use crate::rules::files;
+use crate::rules::sessions::history;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 
@@ -69,6 +70,7 @@ pub(crate) fn replaced_bytes<S: Store>(
         let key = keys::shares::file_charge(segment.hash, owner);
         if new.stored_files().all(|kept| kept.hash != segment.hash)
             && tx.view().read::<FileCharge>(&key)?.is_some()
+            && !history::is_upload(tx, owner, segment.hash)?
         {
             bytes += segment.size;
         }

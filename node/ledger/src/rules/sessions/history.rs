@@ -11,9 +11,9 @@
 
 use std::collections::BTreeMap;
 
-use quorun_model::RULES_HEALTH;
 use quorun_model::file::{FileHash, StoredFile};
 use quorun_model::job::{Job, JobId, JobState, Output};
+use quorun_model::{RULES_HEALTH, RULES_SAFE_DEFAULTS};
 use uuid::Uuid;
 
 use crate::rules::files::{self, file_shares};
@@ -35,6 +35,16 @@ struct Spare {
     runs: Vec<JobId>,
 }
 
+/// Returns whether a segment is also a client's upload. That keeps its retention, so it never gives way,
+/// and stays charged to its end user.
+pub(crate) fn is_upload<S: Store>(
+    tx: &Transaction<S>,
+    owner: &str,
+    hash: FileHash,
+) -> Result<bool, StoreError> {
+    Ok(tx.counters.rules >= RULES_SAFE_DEFAULTS && files::of_run(tx, owner, hash)?.is_none())
+}
+
 /// Makes a segment the newest of its owner's history.
 pub(crate) fn add<S: Store>(
     tx: &mut Transaction<S>,
@@ -47,6 +57,9 @@ pub(crate) fn add<S: Store>(
     let Some(file) = tx.view().file(owner, hash)? else {
         return Ok(());
     };
+    if is_upload(tx, owner, hash)? {
+        return Ok(());
+    }
     forget(tx, owner, hash, file.size)?;
     file_shares::discharge(tx, owner, hash, file.size)?;
 

@@ -85,3 +85,26 @@ fn checkpoints_count_for_their_end_user_until_they_are_history() {
     assert_ne!(cluster.save(greedy, epoch, saved((1, 5), &[2, 3])), STAYS);
     assert_eq!(cluster.run(modest, saved((2, 1), &[5])).failure, None);
 }
+
+#[test]
+fn upload_that_was_a_segment_is_no_history() {
+    let mut cluster = Cluster::new();
+    let mut settings = settings();
+    settings.end_user = Some("ada".to_owned());
+    let session = cluster.create(settings, saved((0, 0), &[]).checkpoint);
+    let upload = saved((1, 1), &[1]);
+    cluster.apply(Command::StoreEndUserFile {
+        owner: String::new(),
+        end_user: "ada".to_owned(),
+        content: *upload.checkpoint.stored_files().next().unwrap(),
+        retention_ms: 86_400_000,
+        max_bytes: u64::MAX,
+    });
+    assert_eq!(cluster.run(session, upload).failure, None);
+
+    // It leaves no room in the end user's share, neither at once nor later.
+    assert!(cluster.run(session, saved((1, 2), &[2])).failure.is_some());
+    assert_eq!(cluster.run(session, saved((1, 3), &[])).failure, None);
+    assert_eq!(cluster.ledger.view().history_bytes("").unwrap(), 0);
+    assert!(cluster.files_after(600).contains(&1));
+}

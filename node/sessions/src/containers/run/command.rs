@@ -6,6 +6,7 @@ use std::path::Path;
 use quorun_model::action::Command;
 use quorun_model::job::Outcome;
 use quorun_model::{JobId, action};
+use quorun_sandbox::attempt::deadline::Step;
 use quorun_sandbox::attempt::input::window_size;
 use quorun_sandbox::attempt::output_log::Stream;
 use quorun_sandbox::containers::DISK_TIMEOUT;
@@ -16,6 +17,7 @@ use super::input::ProcessInput;
 use super::{AssignedRun, Run};
 use crate::containers::container::Container;
 use crate::containers::process::Start;
+use crate::containers::uploads::Upload;
 use crate::containers::verdict::exited;
 
 impl Run<'_> {
@@ -88,6 +90,11 @@ impl Run<'_> {
             Start::Refused(reason) => return Ok(self.refuse(&reason)),
         };
 
+        let mut cutting = None;
+        if self.assigned.may_share_uploads {
+            cutting = Upload::begin_cutting(&self.assigned.task.files, call);
+        }
+
         // The run's time limits are for its program.
         let run_limits = self.supervision.limits;
         let timeout_ms = DISK_TIMEOUT.as_millis() as u64;
@@ -98,6 +105,14 @@ impl Run<'_> {
         self.supervision.limits = run_limits;
 
         self.report.errno = outcome.exit_code.filter(|code| *code != 0);
+        // Without its chunks, the checkpoint stores the content again.
+        let _step = Step::begin(DISK_TIMEOUT);
+        if let Some(cutting) = cutting
+            && outcome.exit_code == Some(0)
+            && let Ok(Ok(Ok(upload))) = tokio::time::timeout(DISK_TIMEOUT, cutting).await
+        {
+            self.uploads.push(upload);
+        }
         Ok(outcome)
     }
 }
@@ -132,6 +147,7 @@ fn convert_action(action: action::FileAction) -> FileAction {
         action::FileAction::Link(target) => FileAction::Link(target),
         action::FileAction::Move(to) => FileAction::Move(to),
         action::FileAction::Remove => FileAction::Remove,
+        action::FileAction::Unpack => FileAction::Unpack,
         action::FileAction::Each(action) => FileAction::Each(Box::new(convert_action(*action))),
     }
 }

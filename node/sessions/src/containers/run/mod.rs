@@ -36,6 +36,7 @@ use super::ready::Waited;
 use super::report::RunReport;
 use super::saving::{Omission, Snapshot};
 use super::supervision::Supervision;
+use super::uploads::Upload;
 use super::verdict::exited;
 
 const NOT_READY_ADVICE: &str = ". This run has not started. Until the next restore, further runs do not wait: read /tmp/start-*.log, and repair the server or change `start` and `ready`";
@@ -57,6 +58,8 @@ pub struct AssignedRun<'a> {
     pub number: u32,
     /// True if the session's checkpoint can have writes of an earlier attempt.
     pub is_partly_saved: bool,
+    /// True if the ledger can have uploads as segments.
+    pub may_share_uploads: bool,
 }
 
 /// End of a run.
@@ -83,6 +86,8 @@ struct Run<'a> {
     /// Set if the run is interactive, until its command takes it.
     typing: Option<Typing>,
     report: RunReport,
+    /// Large contents that its calls have written.
+    uploads: Vec<Upload>,
 }
 
 impl Container {
@@ -177,6 +182,7 @@ impl<'a> Run<'a> {
             },
             typing,
             report: RunReport::default(),
+            uploads: Vec::new(),
         }
     }
 
@@ -190,7 +196,8 @@ impl<'a> Run<'a> {
             return Err(io::Error::other("the session's container was stopped"));
         }
 
-        let checkpoint = match self.container.snapshot().await {
+        let uploads = std::mem::take(&mut self.uploads);
+        let checkpoint = match self.container.snapshot(uploads).await {
             Ok(snapshot) => Ok(self.report_omission(snapshot)),
             Err(error) if self.container.handle.connection.has_ended() => return Err(error),
             // A limit of the disk, for example. Another attempt would fare no better.

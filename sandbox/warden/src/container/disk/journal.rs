@@ -7,6 +7,8 @@
 //! - segments of which less than half is in use;
 //! - small segments, when a review finds [`MERGED`] of about the same size. So a checkpoint has few
 //!   segments, and a byte is written again at most a few times.
+//!
+//! The node can *offer* an upload as a segment without records. It stays if a new record uses it.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs::File;
@@ -21,6 +23,7 @@ use quorun_warden::checkpoint::{
     State, TYPE,
 };
 use quorun_warden::protocol::channels::Sender;
+use quorun_warden::protocol::container::Offer;
 use rustix::fs::{OFlags, Stat};
 use rustix::io::Errno;
 
@@ -81,6 +84,8 @@ pub(super) struct Journal {
     chunks: HashMap<ChunkHash, Place>,
     /// The last checkpoint's only new segment, if that is inline.
     recent: Option<InlineSegment>,
+    /// Segments that were offered since the last checkpoint.
+    offered: BTreeSet<u32>,
     /// Bytes that were replaced since the last review.
     replaced: u64,
 }
@@ -167,6 +172,7 @@ impl Journal {
             next_id: segments.last().map_or(0, |last| last.id + 1),
             chunks: HashMap::new(),
             recent: None,
+            offered: BTreeSet::new(),
             replaced: 0,
         };
         journal.index_chunks();
@@ -182,6 +188,44 @@ impl Journal {
                 .flat_map(|held| held.state.extents())
                 .map(|extent| (extent.hash, extent.place)),
         );
+    }
+
+    /// Adds a stored file as a segment whose chunks the next checkpoint can use, and returns its ID.
+    pub(super) fn offer(&mut self, offer: &Offer) -> u32 {
+        let id = self.next_id;
+        for &(hash, offset, length) in &offer.chunks {
+            let known = self.chunks.get(&hash);
+            if !known.is_some_and(|place| self.has_segment(place.segment)) {
+                let place = Place {
+                    segment: id,
+                    offset,
+                    length,
+                };
+                self.chunks.insert(hash, place);
+            }
+        }
+
+        let segment = SegmentInfo {
+            id,
+            size: offer.size,
+            records_at: offer.size,
+            is_inline: false,
+        };
+        self.segments.insert(id, segment);
+        self.offered.insert(id);
+        self.next_id += 1;
+        // Its bytes count as those of the last segment, which it no longer is.
+        self.recent = None;
+        id
+    }
+
+    /// Removes the offered segments that none of the changed paths uses.
+    fn decline_offers(&mut self, states: &BTreeMap<Vec<u8>, State>) {
+        let mut unused = std::mem::take(&mut self.offered);
+        for extent in states.values().flat_map(State::extents) {
+            unused.remove(&extent.place.segment);
+        }
+        self.segments.retain(|id, _| !unused.contains(id));
     }
 
     /// Returns the writer of the next checkpoint's new segments.
@@ -202,6 +246,7 @@ impl Journal {
         mut writer: Writer<'_>,
         tracker: &mut Tracker,
     ) -> io::Result<Vec<u32>> {
+        self.decline_offers(&states);
         let mut paths = self.update_records(states, tracker)?;
         if !paths.is_empty() {
             let at_hand = self.retire_segments(&mut paths);

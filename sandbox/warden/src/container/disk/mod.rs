@@ -30,7 +30,7 @@ use std::sync::mpsc;
 use quorun_warden::checkpoint::State;
 use quorun_warden::protocol::channels::{Connection, PIECE, Sender};
 use quorun_warden::protocol::container::{
-    ContainerLimit, HOME, ImageDirectory, STATE, Saving, Setup,
+    ContainerLimit, HOME, ImageDirectory, Offer, STATE, Saving, Setup,
 };
 use tokio::sync::oneshot;
 
@@ -49,6 +49,7 @@ use super::{prepare, table};
 pub(super) enum Work {
     ListImage(Sender),
     Restore(Setup, Sender),
+    Offer(Offer, Sender),
     Save(u64, Sender),
     Measure(oneshot::Sender<Result<u64, ContainerLimit>>),
 }
@@ -111,6 +112,10 @@ impl DiskThread {
     }
 }
 
+fn earlier_failure() -> io::Error {
+    io::Error::other("an earlier checkpoint has failed")
+}
+
 impl Disk {
     fn serve(&mut self, work: Work) {
         match work {
@@ -121,6 +126,13 @@ impl Disk {
             Work::Restore(setup, replies) => {
                 let restored = self.restore(&setup, &replies);
                 self.report_error(restored, &replies);
+            }
+            Work::Offer(offer, replies) => {
+                let id = self.journal.as_mut().map(|journal| journal.offer(&offer));
+                let replied = id
+                    .ok_or_else(earlier_failure)
+                    .and_then(|id| self.node.reply(&replies, &id));
+                self.report_error(replied, &replies);
             }
             Work::Save(segment_bytes, replies) => {
                 let saved = self.save(segment_bytes, &replies);
@@ -283,10 +295,7 @@ impl Disk {
         self.end_if_cleaned()?;
 
         // After an error, the journal no longer describes what the node has.
-        let mut journal = self
-            .journal
-            .take()
-            .ok_or_else(|| io::Error::other("an earlier checkpoint has failed"))?;
+        let mut journal = self.journal.take().ok_or_else(earlier_failure)?;
 
         let mut writer = journal.writer(replies, segment_bytes);
         let draft = Draft::new(
