@@ -57,7 +57,7 @@ pub async fn missing(
 #[utoipa::path(
     post, path = "/v1/files/batch", operation_id = "add_files", tag = "files",
     description = "Stores each file of an uncompressed tar archive with up to 4 MiB and 1000 files. After a successful response, all survive the loss of any single node. After an error, some can be stored, and the request can be repeated.",
-    request_body(content = Option<FileContent>, content_type = "application/x-tar", description = "The archive, with only files and directories", example = json!("")),
+    request_body(content = Option<FileContent>, content_type = "application/octet-stream", description = "The archive, with only files and directories", example = json!("")),
     responses((status = 200, description = "Stored", body = FileBatch,
         example = json!({ "files": [{ "name": "1.in", "sha256": "ab".repeat(32), "size": 20_000 }] }))),
     extensions(("x-problems" = json!([
