@@ -4,13 +4,14 @@ import asyncio
 import inspect
 import json
 import time
-from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
 from contextlib import aclosing, closing
 from pathlib import Path
 from typing import Any, Literal
 
 from typing_extensions import Self, Unpack
 
+from ._archives import groups, pack, unpack
 from ._attachment import AsyncAttachment
 from ._batch import CONCURRENCY, Batch
 from ._builds import build_path, follow_build
@@ -70,6 +71,11 @@ from .results import (
 
 TIMEOUT_S = 3600
 RETRY_S = 60
+BATCH_BYTES = 4 << 20
+BATCH_FILES = 1000
+"""Limits of `POST /v1/files/batch`."""
+ARCHIVE_BYTES = 16 << 20
+"""Size of an archive that goes into a session."""
 
 
 class AsyncClient:
@@ -176,6 +182,17 @@ class AsyncClient:
         if isinstance(content, str):
             raise TypeError("a str can mean a name or a content: pass a Path or bytes")
         return str(json.loads(await self._transport.bytes_of("POST", "/v1/files", content))["sha256"])
+
+    async def upload_many(self, contents: Iterable[bytes]) -> list[str]:
+        """Stores files with few requests, and returns the SHA-256 of each."""
+        hashes = []
+        for group in groups((("file", content) for content in contents), BATCH_BYTES, BATCH_FILES):
+            if len(group) == 1:
+                hashes.append(await self.upload(group[0][1]))
+            else:
+                stored = await self._transport.bytes_of("POST", "/v1/files/batch", await asyncio.to_thread(pack, group))
+                hashes += [file["sha256"] for file in json.loads(stored)["files"]]
+        return hashes
 
     async def download(self, sha256: str) -> bytes:
         """Returns the content of a stored file."""
@@ -353,6 +370,21 @@ class AsyncSession:
         """Writes a file. `mode` has octal digits, such as "755"."""
         data = content.encode() if isinstance(content, str) else content
         await self._client._transport.bytes_of("PUT", self._file(path, mode=mode, user=user), data)
+
+    async def read_files(self, directory: str = "/home/user", *, user: str | None = None) -> dict[str, bytes]:
+        """Returns the regular files at any depth in a directory, by their paths from it."""
+        packed = await self._client._transport.bytes_of("GET", self._file(directory, type="archive", user=user))
+        return await asyncio.to_thread(unpack, packed)
+
+    async def write_files(
+        self, files: Mapping[str, str | bytes], directory: str = "/home/user", *, mode: str = "644", user: str | None = None
+    ) -> None:
+        """Writes files by their paths from a directory, with one run for each 16 MiB. All get `mode`."""
+        encoded = ((path, content.encode() if isinstance(content, str) else content) for path, content in files.items())
+        # The root itself has no address for an upload.
+        address = self._file("/./." if directory == "/" else directory, type="archive", user=user)
+        for group in groups(encoded, ARCHIVE_BYTES):
+            await self._client._transport.bytes_of("PUT", address, await asyncio.to_thread(pack, group, int(mode, 8)))
 
     async def remove(self, path: str, *, user: str | None = None) -> None:
         """Removes a file, or a directory with all that is in it."""

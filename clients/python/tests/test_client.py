@@ -36,6 +36,19 @@ def test_files_and_problems(client: Client, tmp_path: Path) -> None:
         client.download(sha256)
 
 
+def test_many_files_travel_together(client: Client) -> None:
+    contents = [b"%d" % n for n in range(1001)] + [bytes(5 << 20), b""]
+    assert client.upload_many(contents) == [hashlib.sha256(content).hexdigest() for content in contents]
+    assert client.download(hashlib.sha256(b"7").hexdigest()) == b"7"
+    files = {f"{'ä' * 60}/{n}": bytes([n]) * n for n in range(200)}
+    with client.session() as session:
+        session.write_files(files, "tree", mode="755")
+        assert session.command("test -x tree/*/7 && ln -s 7 tree/link").run == 2
+        assert session.read_files("tree") == files
+        with pytest.raises(RequestError, match="absolute"):
+            session.write_files({"../above": ""})
+
+
 def test_signature_gives_starters_and_custom_runs(client: Client) -> None:
     signature: Signature = {"name": "square", "parameters": [{"name": "n", "type": "int"}], "returns": "int"}
     source = "class Solution:\n  def square(self, n): return n * n"

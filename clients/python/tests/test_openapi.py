@@ -64,7 +64,7 @@ RESPONSES: dict[type, str] = {
 }
 
 WITHOUT_CALL = re.compile(
-    r"/v1/(cluster.*|rejudgings.*|queue|token|languages/.*|jobs/(batch|wait|cancel)|.*/(callback|attempts|archive|interrupt|tunnel/.*))"
+    r"/v1/(cluster.*|rejudgings.*|queue|token|files/missing|languages/.*|jobs/(batch|wait|cancel)|.*/(callback|attempts|archive|interrupt|tunnel/.*))"
 )
 """Endpoints that are left to `request`."""
 CALLS = {
@@ -73,6 +73,7 @@ CALLS = {
     "/v1/jobs/attach": "attach",
     "/v1/languages": "languages",
     "/v1/files": "upload download files delete_file",
+    "/v1/files/batch": "upload_many",
     "/v1/problems": "put_problem edit_problem problem problems delete_problem",
     "/v1/results": "results",
     "/v1/submissions": "submissions submission delete_submission",

@@ -1,3 +1,4 @@
+import { fileOf, groups, pack } from "./archives.js";
 import { Attachment } from "./attachment.js";
 import { buildOf, buildPath, runBuild } from "./builds.js";
 import { QuorunError, RequestError } from "./errors.js";
@@ -54,6 +55,10 @@ import { requestScores } from "./scores.js";
 import { Session } from "./session.js";
 import { type ClientOptions, type Content, queryOf, segment, Transport } from "./transport.js";
 import { finish, follow } from "./waiting.js";
+
+/** Limits of `POST /v1/files/batch`. */
+const BATCH_BYTES = 4 << 20;
+const BATCH_FILES = 1000;
 
 export interface BatchOptions extends Abortable {
   /** Number of jobs under way at a time; 64 by default. */
@@ -210,6 +215,23 @@ export class Client {
   async upload(content: Content): Promise<string> {
     const answer = await this.transport.bytes("POST", "/v1/files", { body: content });
     return parse<{ sha256: string }>(new TextDecoder().decode(answer)).sha256;
+  }
+
+  /** Stores files with few requests, and returns the SHA-256 of each. */
+  async uploadMany(contents: readonly Content[]): Promise<string[]> {
+    const files = contents.map((content) => fileOf("file", content));
+    const hashes = [];
+    for (const group of groups(files, BATCH_BYTES, BATCH_FILES)) {
+      const [first, second] = group;
+      if (first && !second) {
+        hashes.push(await this.upload(first[1]));
+        continue;
+      }
+      const answer = await this.transport.bytes("POST", "/v1/files/batch", { body: pack(group) });
+      const stored = parse<{ files: { sha256: string }[] }>(new TextDecoder().decode(answer));
+      hashes.push(...stored.files.map((file) => file.sha256));
+    }
+    return hashes;
   }
 
   /** Returns the content of a stored file. */

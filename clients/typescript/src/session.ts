@@ -1,3 +1,4 @@
+import { fileOf, groups, pack, unpack } from "./archives.js";
 import type { Client } from "./client.js";
 import type { PathOptions, RunOptions, SessionChange } from "./options.js";
 import type {
@@ -10,6 +11,9 @@ import type {
 } from "./results.js";
 import { type Content, queryOf, segment } from "./transport.js";
 import { finish, requireVerdict } from "./waiting.js";
+
+/** Size of an archive that goes into a session, in bytes. */
+const ARCHIVE_BYTES = 16 << 20;
 
 /** Files and variables that last from run to run. */
 export class Session {
@@ -80,6 +84,33 @@ export class Session {
     options: PathOptions & { mode?: string } = {},
   ): Promise<void> {
     await this.client.transport.bytes("PUT", this.file(path, options), { body });
+  }
+
+  /** Returns the regular files at any depth in a directory, by their paths from it. */
+  async readFiles(
+    directory = "/home/user",
+    { user }: PathOptions = {},
+  ): Promise<Map<string, Uint8Array>> {
+    const address = this.file(directory, { type: "archive", user });
+    return unpack(await this.client.transport.bytes("GET", address));
+  }
+
+  /** Writes files by their paths from a directory, with one run for each 16 MiB. All get `mode`. */
+  async writeFiles(
+    files: Map<string, Content> | Record<string, Content>,
+    directory = "/home/user",
+    { mode = "644", user }: PathOptions & { mode?: string } = {},
+  ): Promise<void> {
+    if (!/^[0-7]{1,4}$/.test(mode)) {
+      throw new RangeError(`mode must have up to four octal digits, such as "755"`);
+    }
+    const pairs = files instanceof Map ? [...files] : Object.entries(files);
+    const named = pairs.map(([path, content]) => fileOf(path, content));
+    // The root itself has no address for an upload.
+    const address = this.file(directory === "/" ? "/./." : directory, { type: "archive", user });
+    for (const group of groups(named, ARCHIVE_BYTES)) {
+      await this.client.transport.bytes("PUT", address, { body: pack(group, parseInt(mode, 8)) });
+    }
   }
 
   /** Removes a file, or a directory with all that is in it. */

@@ -151,6 +151,20 @@ test("files and problems", async () => {
   await assert.rejects(client.download(sha256), { type: "unknown-file" });
 });
 
+test("many files travel together", async () => {
+  const hashes = await client.uploadMany(["one", "two", new Uint8Array(5 << 20)]);
+  assert.deepEqual([hashes.length, hashes[1]], [3, await client.upload("two")]);
+  const files = new Map([
+    ["empty", new Uint8Array()],
+    [`${"ä".repeat(60)}/long`, new Uint8Array(513).fill(255)],
+  ]);
+  const session = await client.session();
+  await session.writeFiles(files, "tree");
+  assert.equal((await session.command(`ln -s ${"x".repeat(200)} tree/a`)).run, 2);
+  assert.deepEqual(await session.readFiles("tree"), files);
+  await session.delete();
+});
+
 test("a stream carries long and binary output", async () => {
   const { id } = await client.submit("bash", "seq 50000; printf 'a: \u2028\\377'");
   let output = "";
