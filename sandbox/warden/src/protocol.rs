@@ -49,6 +49,7 @@ pub mod native;
 pub mod network;
 pub mod relay;
 pub mod series;
+pub mod tar_links;
 
 use std::fmt;
 
