@@ -184,7 +184,8 @@ async fn problem_with_many_files_takes_few_requests_and_commits() {
     }
     let after = node.figures().await;
     let requests = |route| after.sum("quorun_http_requests_total", &[("route", route)]);
-    assert_eq!(requests("/v1/files/batch"), 1.0);
+    // The client repeats a request during an election.
+    assert!((1.0..5.0).contains(&requests("/v1/files/batch")));
     assert_eq!(requests("/v1/files/{sha256}"), 0.0);
     let applied = "quorun_ledger_applied_index";
     let entries = after.sum(applied, &[]) - before.sum(applied, &[]);

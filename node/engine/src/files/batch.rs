@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use bytes::Bytes;
-use futures::future::{BoxFuture, try_join_all};
+use futures::future::{self, BoxFuture, try_join_all};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorun_files::{Batch, UploadError};
 use quorun_model::{FileHash, NodeId, RULES_SAFE_DEFAULTS};
@@ -48,7 +48,15 @@ impl Files {
                 inner.quota(owner, None).await?.check(new_bytes)?;
             }
 
-            self.replicate_batch(&batch).await?;
+            if !self.replicate_batch(&batch).await? {
+                // Each is recorded as soon as it has its copies, before a sweep can take them.
+                let added = stream::iter(sizes).map(|(hash, size)| self.add(owner, hash, size));
+                added
+                    .buffer_unordered(SINGLY_AT_ONCE)
+                    .try_for_each(|_| future::ok(()))
+                    .await?;
+                return Ok(hashes);
+            }
             // Commands that are proposed together share entries of the log.
             try_join_all(sizes.into_iter().map(|(hash, size)| async move {
                 let command = inner.store_command(owner, hash, size, None);
@@ -71,6 +79,8 @@ impl Files {
         Box::pin(async move {
             let inner = &self.inner;
             inner.linearize().await?;
+            let mut seen = BTreeSet::new();
+            let hashes = hashes.into_iter().filter(move |hash| seen.insert(*hash));
             let checked = stream::iter(hashes).map(|hash| async move {
                 let Some((_, file)) = inner.find(Some(owner), hash).await? else {
                     return Ok(Some(hash));
@@ -106,8 +116,9 @@ impl Files {
         Ok(recorded.await?)
     }
 
-    /// Writes a batch to this node's disk, and [replicates](Self::replicate) its files.
-    async fn replicate_batch(&self, batch: &Batch) -> Result<(), Error> {
+    /// Writes a batch to this node's disk, and sends it to the voters. Returns whether a majority has
+    /// fresh copies.
+    async fn replicate_batch(&self, batch: &Batch) -> Result<bool, Error> {
         let began = Instant::now();
         let sending = async {
             let inner = &self.inner;
@@ -120,10 +131,7 @@ impl Files {
         };
         let (written, was_sent) = tokio::join!(self.keep_batch(batch), sending);
         written?;
-        if was_sent && began.elapsed() < self.report_within() {
-            return Ok(());
-        }
-        self.replicate_singly(batch).await
+        Ok(was_sent && began.elapsed() < self.report_within())
     }
 
     /// Replicates each file of a batch that is on this node's disk. That allows for a slow link.

@@ -260,7 +260,7 @@ impl Files {
     }
 
     /// Like [`add`](Self::add), for a file of the caller. With a temporary token, it counts towards
-    /// the share of the end user.
+    /// the share of the end user. `at_most` shortens its retention.
     ///
     /// # Errors
     /// Same as [`add`](Self::add).
@@ -269,17 +269,31 @@ impl Files {
         caller: &'a Principal,
         hash: FileHash,
         size: u64,
+        at_most: Option<Duration>,
     ) -> BoxFuture<'a, Result<(StoredFile, bool), Error>> {
         let owner = caller.owner_name();
-        let Some(end_user) = caller.end_user() else {
-            return self.add(owner, hash, size);
-        };
-        let command = Command::StoreEndUserFile {
-            owner: owner.to_owned(),
-            end_user: end_user.to_owned(),
-            content: StoredContent { hash, size },
-            retention_ms: self.inner.retention_ms(),
-            max_bytes: self.inner.limits.owner_bytes,
+        let at_most_ms = at_most.and_then(|time| u64::try_from(time.as_millis()).ok());
+        let retention_ms = self
+            .inner
+            .retention_ms()
+            .min(at_most_ms.unwrap_or(u64::MAX));
+        let max_bytes = self.inner.limits.owner_bytes;
+        let command = match caller.end_user() {
+            Some(end_user) => Command::StoreEndUserFile {
+                owner: owner.to_owned(),
+                end_user: end_user.to_owned(),
+                content: StoredContent { hash, size },
+                retention_ms,
+                max_bytes,
+            },
+            None => Command::StoreFile {
+                owner: owner.to_owned(),
+                hash,
+                size,
+                retention_ms,
+                max_bytes,
+                name: None,
+            },
         };
         self.commit_upload(owner, hash, size, command)
     }

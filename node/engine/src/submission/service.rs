@@ -356,7 +356,7 @@ impl Submissions {
         Box::pin(async move {
             let files = &self.inner.files;
             let (hash, size) = files.write_to_disk(caller.owner_name(), content).await?;
-            files.add_for(caller, hash, size).await?;
+            files.add_for(caller, hash, size, None).await?;
             Ok(hash)
         })
     }

@@ -128,7 +128,11 @@ impl Framework for Cargo {
             .iter()
             .any(|file| can_have_inline_tests(&file.name));
         let files = &builds.first.spec.files;
-        (!changes_crate && !files.iter().any(can_run_code)).then_some("target")
+        // Cargo does not know what the assembler reads.
+        let mut data = builds.changed();
+        data.retain(|file| !self.is_source(&file.name));
+        (!changes_crate && !builds.refer_to(&data) && !files.iter().any(can_run_code))
+            .then_some("target")
     }
 
     fn control(&self, _language: &Language, sources: &Sources<'_>) -> Control {

@@ -10,9 +10,10 @@ use std::path::Path;
 use quorun_model::{JobSpec, SourceFile};
 use quorun_text::pattern::fixed;
 
-use super::Runner;
 use super::sources::argument;
+use super::{Runner, base_name};
 use crate::HARNESSES;
+use crate::plan::text;
 
 /// A build that has failed, as a part of it sees it.
 pub(super) struct FailedBuild<'a> {
@@ -35,12 +36,20 @@ impl FailedBuild<'_> {
         wanted.map(|[file, _]| file).collect()
     }
 
-    /// Returns whether a source that the part gives to its compiler has an error.
+    /// Returns whether a source that the part gives to its compiler has an error. In one that another file
+    /// includes, it can belong to the compilation of that file, as in a template.
     pub(super) fn has_error_in_argument(&self) -> bool {
         let files = self.files_with(&["error: ", "fatal error: "]);
         let arguments = self.part.compile_args.iter();
         let mut sources = arguments.filter_map(|word| word.strip_prefix("./"));
-        sources.any(|source| files.contains(source))
+        sources.any(|source| files.contains(source) && !self.may_include(source))
+    }
+
+    fn may_include(&self, source: &str) -> bool {
+        let ends = ['"', '>'].map(|end| format!("{}{end}", base_name(source)));
+        let all = self.part.files.iter().chain(self.others.iter().copied());
+        let mut others = all.filter(|file| file.name != source && !is_harness(file));
+        others.any(|file| text(file).map_or(true, |text| ends.iter().any(|end| text.contains(end))))
     }
 }
 
@@ -68,10 +77,14 @@ impl Runner<'_> {
     }
 }
 
+pub(super) fn is_harness(file: &SourceFile) -> bool {
+    Path::new(&file.name).starts_with(HARNESSES)
+}
+
 /// Returns the files of a job that `other` lacks or has with another content, without the harnesses.
 pub(super) fn files_beyond<'a>(spec: &'a JobSpec, other: &JobSpec) -> Vec<&'a SourceFile> {
     let files = spec.files.iter();
     files
-        .filter(|file| !Path::new(&file.name).starts_with(HARNESSES) && !other.files.contains(file))
+        .filter(|file| !is_harness(file) && !other.files.contains(file))
         .collect()
 }

@@ -133,7 +133,13 @@ pub(super) fn prepare(
     if let Some(compile) = &mut language.compile {
         compile.retain(|word| word != SOURCES_PLACEHOLDER);
         let (visible, hidden) = sources.tests.by_visibility();
-        if !visible.is_empty() && !hidden.is_empty() && is_divisible(compile, &spec.compile_args) {
+        // The objects stay in the box, whose size follows the memory.
+        let has_room = spec.limits.memory_kb >= language.limits.memory_kb;
+        if !visible.is_empty()
+            && !hidden.is_empty()
+            && has_room
+            && is_divisible(compile, &spec.compile_args)
+        {
             compile.splice(..0, script(&["build_objects"]));
         }
     }
@@ -169,25 +175,7 @@ pub(super) fn reusable(builds: &Builds<'_>) -> Option<&'static str> {
         return None;
     }
 
-    // A macro can hold the path, so this does not look only at directives.
-    let changed = builds.changed();
-    let ends = changed
-        .iter()
-        .flat_map(|file| ['"', '>'].map(|end| format!("{}{end}", base_name(&file.name))));
-    let ends = Vec::from_iter(ends);
-    let names_changed = |text: &str| ends.iter().any(|end| text.contains(end));
-    let mut unchanged = first
-        .spec
-        .files
-        .iter()
-        .filter(|file| !changed.contains(file));
-    let is_included = unchanged.any(|file| text(file).map_or(true, |text| names_changed(&text)))
-        || first
-            .spec
-            .compile_args
-            .iter()
-            .any(|word| names_changed(word));
-    (!is_included).then_some(OBJECTS)
+    (!builds.refer_to(&builds.changed())).then_some(OBJECTS)
 }
 
 /// Gives the `main` of a submitted source another name, because the tests have their own. A stored

@@ -6,12 +6,12 @@
 //! builds have older than them. The build tool then compiles the others.
 
 use bytes::Bytes;
-use quorun_model::{Content, SourceFile};
+use quorun_model::{Content, JobSpec, SourceFile};
 
-use super::errors::files_beyond;
-use super::{Runner, script};
+use super::errors::{files_beyond, is_harness};
+use super::{Runner, base_name, script};
 use crate::Plan;
-use crate::plan::{file, words};
+use crate::plan::{file, text, words};
 
 /// The archive, and the list of the files that both builds have.
 const ARCHIVE: &str = "__quorun__/built.tar";
@@ -29,6 +29,29 @@ impl Builds<'_> {
         let mut files = files_beyond(&self.first.spec, &self.next.spec);
         files.extend(files_beyond(&self.next.spec, &self.first.spec));
         files
+    }
+
+    /// Returns whether an option or an unchanged file has the name of one of these files. A macro or
+    /// the assembler can take it in by that name.
+    pub(super) fn refer_to(&self, files: &[&SourceFile]) -> bool {
+        let has_name = |text: &str| {
+            files
+                .iter()
+                .any(|file| text.contains(base_name(&file.name)))
+        };
+        let JobSpec {
+            files: all,
+            compile_args,
+            ..
+        } = &self.first.spec;
+        let changed = self.changed();
+        let mut unchanged = all
+            .iter()
+            .filter(|file| !is_harness(file) && !changed.contains(file));
+        let mut options = compile_args.iter().filter(|word| !word.starts_with("./"));
+        !files.is_empty()
+            && (unchanged.any(|file| text(file).map_or(true, |text| has_name(&text)))
+                || options.any(|word| has_name(word)))
     }
 }
 

@@ -579,12 +579,12 @@ fn running_javac_gets_only_sources_and_junit() {
 /// Returns which of the test files are not built alone after these messages of the compiler.
 fn futile_parts(
     language: &str,
-    own: (&str, &str),
+    own: &[(&str, &str)],
     files: &[(&str, &str)],
     printed: &str,
 ) -> Vec<bool> {
     let tests = unit_tests(files);
-    let plan = Plan::example(language, &[own]);
+    let plan = Plan::example(language, own);
     let runner = Runner::choose(&plan.language, &tests).unwrap();
     let spec = |files| runner.prepare(plan.clone(), files).unwrap().plan.spec;
     let whole = spec(&tests.files);
@@ -619,7 +619,7 @@ fn java_is_not_built_again_unless_a_test_file_can_be_the_cause() {
         ),
     ] {
         assert_eq!(
-            futile_parts("java", ("Own.java", own), &tests, printed),
+            futile_parts("java", &[("Own.java", own)], &tests, printed),
             expected,
             "{own}"
         );
@@ -635,11 +635,22 @@ fn cpp_is_built_again_after_an_error_in_what_tests_include() {
     for (name, expected) in [("own.cpp", true), ("used.cpp", false), ("own.h", false)] {
         let printed = format!("./{name}:1:2: error: expected ';'");
         assert_eq!(
-            futile_parts("cpp", (name, ""), &tests, &printed),
+            futile_parts("cpp", &[(name, "")], &tests, &printed),
             [expected; 2],
             "{name}"
         );
     }
+}
+
+#[test]
+fn template_that_a_header_includes_is_built_again() {
+    let own = [("stack.cpp", ""), ("stack.h", "#include \"stack.cpp\"")];
+    let tests = [
+        ("a.cpp", "#include <gtest/gtest.h>"),
+        ("b.cpp", "#include <gtest/gtest.h>"),
+    ];
+    let printed = "./stack.cpp:1:2: error: no member";
+    assert_eq!(futile_parts("cpp", &own, &tests, printed), [false; 2]);
 }
 
 #[test]
@@ -650,7 +661,7 @@ fn source_that_only_one_test_includes_is_built_again_for_the_other() {
     ];
     let printed = "./own.cpp:1:2: error: redefinition\n./a.cpp:3:4: error: ambiguous";
     assert_eq!(
-        futile_parts("cpp", ("own.cpp", ""), &tests, printed),
+        futile_parts("cpp", &[("own.cpp", "")], &tests, printed),
         [true, false]
     );
 }
@@ -664,7 +675,7 @@ fn go_is_not_built_again_after_an_error_of_the_package_itself() {
         ("other/b_test.go:3:1: undefined: g", [false, true]),
     ] {
         assert_eq!(
-            futile_parts("go", ("own.go", ""), &tests, printed),
+            futile_parts("go", &[("own.go", "")], &tests, printed),
             expected,
             "{printed}"
         );
@@ -677,7 +688,7 @@ fn rust_is_not_built_again_after_an_error_in_the_crate() {
     for (target, expected) in [("lib", true), ("lib test", false), ("test \"a\"", false)] {
         let printed = format!("error: could not compile `solution` ({target}) due to 1 error");
         assert_eq!(
-            futile_parts("rust", ("own.rs", ""), &tests, &printed),
+            futile_parts("rust", &[("own.rs", "")], &tests, &printed),
             [expected; 2]
         );
     }
@@ -705,6 +716,13 @@ fn hidden_build_reuses_only_what_its_files_cannot_change() {
     assert!(reuses("cpp", own, visible, ("b.cpp", ""), &["-Wall"]));
     assert!(!reuses("cpp", own, visible, ("b.cpp", ""), &["-I", "a"]));
     assert!(!reuses("cpp", own, visible, ("a/sizes.h", ""), &[]));
+    assert!(!reuses(
+        "cpp",
+        own,
+        visible,
+        ("cases.inc", ""),
+        &["-DCASES=cases.inc"]
+    ));
     assert!(!reuses(
         "cpp",
         ("own.c", ""),

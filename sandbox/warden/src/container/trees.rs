@@ -32,7 +32,8 @@ pub(super) fn unpack(root: &Path, path: &mut String, input: impl Read) -> io::Re
     }
 
     let malformed = |_| io::Error::other("this is not a complete, uncompressed tar archive");
-    for entry in tar::Archive::new(input).entries()? {
+    let mut archive = tar::Archive::new(input);
+    for entry in archive.entries()? {
         *path = named.display().to_string();
         let mut entry = entry.map_err(malformed)?;
         let kind = entry.header().entry_type();
@@ -44,6 +45,10 @@ pub(super) fn unpack(root: &Path, path: &mut String, input: impl Read) -> io::Re
         let is_top = name.as_os_str().is_empty();
         let place = top.join(&name);
         *path = named.join(&name).display().to_string();
+        let mut above = name.ancestors().skip(1);
+        if above.any(|above| !above.as_os_str().is_empty() && top.join(above).is_symlink()) {
+            return Err(io::Error::other("its path leads through a link"));
+        }
 
         match kind {
             EntryType::Directory if is_top => {
@@ -59,6 +64,12 @@ pub(super) fn unpack(root: &Path, path: &mut String, input: impl Read) -> io::Re
             }
             _ if is_top => return Err(Errno::ISDIR.into()),
             EntryType::Regular => {
+                // Writing would follow a link, and fail for a file that is read-only.
+                let is_in_the_way =
+                    |old: Metadata| old.is_symlink() || old.is_file() && old.mode() & 0o200 == 0;
+                if fs::symlink_metadata(&place).is_ok_and(is_in_the_way) {
+                    fs::remove_file(&place)?;
+                }
                 let size = entry.size();
                 let mut content = (&mut entry).take(size);
                 let write = FileAction::Write {
@@ -83,10 +94,33 @@ pub(super) fn unpack(root: &Path, path: &mut String, input: impl Read) -> io::Re
         }
     }
 
+    *path = named.display().to_string();
+    check_end(archive.into_inner())?;
+
     // Last and from the inside, because a mode can close its directory.
     for (name, mode) in new_directories.into_iter().rev() {
         *path = named.join(&name).display().to_string();
         fs::set_permissions(top.join(name), Permissions::from_mode(mode))?;
+    }
+    Ok(())
+}
+
+/// Checks what follows the entries of an archive. The library takes any end of the input for the
+/// archive's, and stops at the first of its two empty blocks.
+fn check_end(rest: impl Read) -> io::Result<()> {
+    let mut is_complete = false;
+    for byte in io::BufReader::new(rest).bytes() {
+        if byte? != 0 {
+            return Err(io::Error::other(
+                "further data follows the end of the archive",
+            ));
+        }
+        is_complete = true;
+    }
+    if !is_complete {
+        return Err(io::Error::other(
+            "the archive lacks its end, so it may be cut short",
+        ));
     }
     Ok(())
 }
@@ -203,7 +237,7 @@ struct Walk<'a> {
 type Visitor<'a> = dyn FnMut(&Path, &Path, &Metadata) -> io::Result<()> + 'a;
 
 impl Walk<'_> {
-    /// Visits what is below the present directory. It passes over paths that programs remove meanwhile.
+    /// Visits what is below the present directory. Fails if a program removes a path meanwhile.
     fn visit(&mut self, visitor: &mut Visitor<'_>) -> io::Result<()> {
         let entries = fs::read_dir(self.top.join(&self.name))?;
         let names = entries.map(|entry| Ok(entry?.file_name()));
@@ -211,10 +245,7 @@ impl Walk<'_> {
         names.sort();
         for name in names {
             self.name.push(name);
-            match self.visit_path(visitor) {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                visited => visited?,
-            }
+            self.visit_path(visitor)?;
             self.name.pop();
         }
         Ok(())

@@ -408,6 +408,8 @@ async fn invalid_archives_are_named() {
         header.set_cksum();
         header.as_bytes().to_vec()
     };
+    let links = "mkdir d; echo kept > other; ln -s .. d/up; ln -s ../other d/last";
+    user.ok(&["exec", &id, links]).await;
     for (body, reason) in [
         (archive("../above", EntryType::Regular, 0), "../above"),
         (
@@ -423,6 +425,9 @@ async fn invalid_archives_are_named() {
             "d/cut: File exists",
         ),
         (b"hello".to_vec(), "not a complete"),
+        (archive("last", EntryType::Regular, 0), "lacks its end"),
+        ([vec![0; 1024], vec![1]].concat(), "further data"),
+        (archive("up/file", EntryType::Regular, 0), "through a link"),
     ] {
         let refused = node.send(node.request(Method::PUT, &url).body(body)).await;
         assert!(
@@ -431,6 +436,8 @@ async fn invalid_archives_are_named() {
             refused.text()
         );
     }
+    // A file has replaced its link.
+    assert_eq!(user.ok(&["exec", &id, "cat d/last other"]).await, "kept");
     let file = node.get(&url.replace("/d?", "/d/cut?")).await;
     assert_eq!(file.json()["type"], "urn:quorun:error:wrong-path-type");
 }
@@ -451,6 +458,14 @@ async fn large_uploads_are_stored_once() {
     }
     let stored = user.cluster.any().get("/v1/files").await.expect(200);
     let stored = stored["files"].as_array().expect("files").iter();
+    // Only the single file has the retention of an upload.
+    let expiry =
+        |file: &serde_json::Value| file["expires_at"].as_str().expect("a date")[..10].to_owned();
+    let dates = std::collections::BTreeSet::from_iter(stored.clone().map(expiry));
+    let last = stored
+        .clone()
+        .filter(|file| dates.last() == Some(&expiry(file)));
+    assert_eq!(Vec::from_iter(last.map(|file| &file["size"])), [2 << 20]);
     let bytes: u64 = stored
         .map(|file| file["size"].as_u64().expect("a size"))
         .sum();

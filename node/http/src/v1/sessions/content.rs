@@ -1,5 +1,7 @@
 //! Bytes on their way into a session and out of it. Large ones pass through in pieces.
 
+use std::time::Duration;
+
 use axum::body::Body;
 use axum::extract::FromRef as _;
 use axum::response::{IntoResponse, Response};
@@ -22,12 +24,17 @@ const INLINE: usize = 8 << 10;
 /// Size up to which a file is read before its answer begins, in bytes.
 const READ_AHEAD: usize = 64 << 10;
 
-/// Receives the content of a file.
+/// Time for which an archive is stored beyond its use. Each edit of a directory makes a new one, so
+/// it expires like the segments of a checkpoint.
+pub(super) const ARCHIVE_RETENTION: Duration = Duration::from_hours(1);
+
+/// Receives the content of a file. A `retention` replaces the usual one if it is shorter.
 pub(super) async fn receive(
     app: &App,
     client: &SessionClient,
     headers: &HeaderMap,
     mut body: Body,
+    retention: Option<Duration>,
 ) -> Result<Content, ApiError> {
     let inline = INLINE.min(app.submissions.ceilings().source_bytes / 4);
     if body
@@ -50,7 +57,7 @@ pub(super) async fn receive(
     {
         Ok((hash, size)) => {
             app.files
-                .add_for(&client.user.principal, hash, size)
+                .add_for(&client.user.principal, hash, size, retention)
                 .await?;
             Ok(Content::Stored(StoredContent { hash, size }))
         }

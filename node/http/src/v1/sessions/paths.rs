@@ -167,7 +167,11 @@ impl PathCall {
             Err(error) => return Err(body::reject(error, headers, body).await),
         };
         if matches!(action, FileAction::Write { .. } | FileAction::Unpack) {
-            let content = content::receive(app, &self.client, headers, body).await?;
+            let retention = match action {
+                FileAction::Unpack => Some(content::ARCHIVE_RETENTION),
+                _ => None,
+            };
+            let content = content::receive(app, &self.client, headers, body, retention).await?;
             return self.change(action, content).await;
         }
         if body::next_piece(&mut body)

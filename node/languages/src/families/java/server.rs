@@ -100,7 +100,9 @@ fn arguments(language: &Language, spec: &JobSpec) -> Option<Vec<String>> {
 fn is_data(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let extensions = [".java", ".class", ".jar"];
-    !extensions.iter().any(|end| name.ends_with(end)) && !name.contains("meta-inf/")
+    !extensions.iter().any(|end| name.ends_with(end))
+        && !name.contains("meta-inf/")
+        && !name.contains(".class/")
 }
 
 /// Returns whether a name is that of a source in the job's directory, and cannot be taken for an option.
