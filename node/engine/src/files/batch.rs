@@ -52,7 +52,7 @@ impl Files {
             // Commands that are proposed together share entries of the log.
             try_join_all(sizes.into_iter().map(|(hash, size)| async move {
                 let command = inner.store_command(owner, hash, size, None);
-                stored_file(inner.propose(command).await?, owner, hash, size)
+                stored_file(&inner.propose(command).await?, owner, hash, size)
             }))
             .await?;
             Ok(hashes)

@@ -296,7 +296,7 @@ impl Files {
             let inner = &self.inner;
             self.check_room(owner, hash, size).await?;
             self.replicate(hash).await?;
-            stored_file(inner.propose(command).await?, owner, hash, size)
+            stored_file(&inner.propose(command).await?, owner, hash, size)
         })
     }
 
@@ -458,12 +458,12 @@ impl Files {
 
 /// Returns the record in the reply to a command that stores a file, and whether it is new.
 fn stored_file(
-    reply: Reply,
+    reply: &Reply,
     owner: &str,
     hash: FileHash,
     size: u64,
 ) -> Result<(StoredFile, bool), Error> {
-    match reply {
+    match *reply {
         Reply::FileStored { file, created } => {
             info!(%hash, size, owner, created, "file stored");
             Ok((file, created))
