@@ -58,7 +58,7 @@ install_both "$WORK/git" "git+file://$WORK/quorun.git#subdirectory=clients/pytho
 say "installing the packages of a release"
 deploy/release.sh version "v$VERSION"
 deploy/release.sh clients "$WORK"
-install_both "$WORK/release" "$WORK"/quorun-*.whl "$WORK"/quorun-*.tgz typescript@5.9.3 @types/node@20.19.25 undici-types@6.21.0
+install_both "$WORK/release" "$WORK"/quorun-*.whl "$WORK"/quorun-*.tgz typescript@7.1.2 @types/node@26.6.13 undici-types@8.9.0
 wait "$!"
 
 export PROGRAM PORTS=${PORTS:-$(free_ports 9)} TMPDIR=$WORK

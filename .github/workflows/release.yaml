@@ -46,6 +46,7 @@ jobs:
       - run: .github/free-disk.sh
       # The notices are those of this toolchain, which has the version of the one in the container.
       - uses: ./.github/actions/rust
+      - uses: ./.github/actions/node
       - run: deploy/release.sh program
       - run: deploy/release.sh images
       - run: deploy/release.sh jobs
@@ -96,6 +97,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      - uses: ./.github/actions/node
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
           path: target/assets

@@ -2,7 +2,7 @@
 
 # also the oldest version that .config/nextest.toml accepts
 readonly NEXTEST_VERSION=0.9.132
-readonly NODE_VERSION=20.19
+readonly NODE_VERSION=26
 # the PATH of nodes in tests (tests/src/node.rs)
 readonly NODES_PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 
@@ -161,8 +161,8 @@ note_missing_for_suites() {
 # The distributions' own Node.js is often too old.
 provide_node() {
     ! has_node || return 0
-    local directory=$PWD/target/nodejs
-    [[ -x $directory/bin/npm ]] || logged "$WORK/node.log" micromamba create -y -p "$directory" -c conda-forge nodejs=22 \
+    local directory=$PWD/target/nodejs-$NODE_VERSION
+    [[ -x $directory/bin/npm ]] || logged "$WORK/node.log" micromamba create -y -p "$directory" -c conda-forge "nodejs=$NODE_VERSION" \
         || die "Node.js could not be installed; the reason is above"
     PATH=$directory/bin:$PATH
 }

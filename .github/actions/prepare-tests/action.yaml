@@ -1,5 +1,5 @@
 name: prepare-tests
-description: Provides disk space, Rust, micromamba and the caches. Jobs whose files are published use neither of the last two.
+description: Provides disk space, Rust, Node.js, micromamba and the caches. Jobs whose files are published use neither of the last two.
 inputs:
   rust:
     description: The version for the action `rust`
@@ -12,6 +12,7 @@ runs:
     - uses: ./.github/actions/rust
       with:
         version: ${{ inputs.rust }}
+    - uses: ./.github/actions/node
     # With it, the scripts download their tools instead of compiling them.
     - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
       with:

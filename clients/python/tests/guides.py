@@ -15,6 +15,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).parents[3]
+# Checks types, and that Node.js can run the files as they are.
+CHECK_TYPESCRIPT = [
+    "node_modules/.bin/tsc",
+    *("--noEmit", "--strict", "--skipLibCheck", "--erasableSyntaxOnly", "--verbatimModuleSyntax"),
+    *("--target", "es2025", "--lib", "es2025", "--module", "nodenext", "--types", "node"),
+]
 OUTPUT = "text output"
 NEEDS_DOCKER = "**Needs Docker:**"
 # Printed in the place of each output block, so that each is compared with its own example.

@@ -13,7 +13,7 @@ from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
-from guides import NEEDS_DOCKER, OUTPUT, ROOT, SEPARATOR, Block, matches, read, save
+from guides import CHECK_TYPESCRIPT, NEEDS_DOCKER, OUTPUT, ROOT, SEPARATOR, Block, matches, read, save
 from servers import EXECUTOR, eventually, sandboxed_node
 
 from quorun import Client
@@ -50,7 +50,7 @@ WEBHOOKS = collect_examples(PAGES | RELEASED_PAGES, of_webhook=True)
 def command(language: str, name: str) -> list[str]:
     if language == "python":
         return [sys.executable, "-u", f"{name}.py"]
-    return ["node", "--experimental-websocket", f"{name}.mjs"]
+    return ["node", f"{name}.mts"]
 
 
 def run(arguments: list[str], folder: Path) -> str:
@@ -72,12 +72,11 @@ def texts(blocks: list[Block], fence: str) -> list[str]:
 
 @pytest.fixture(scope="module")
 def examples() -> Path:
-    """A directory for each guide, beside the installed packages, with its TypeScript checked and compiled."""
+    """A directory for each guide, beside the installed packages, with its TypeScript checked."""
     top = Path("release/guides").resolve()
     for name, blocks in (GUIDES | WEBHOOKS).items():
         save(blocks, top / name)
-    options = "--strict --skipLibCheck --target es2022 --lib es2022 --module nodenext --types node"
-    run(["node_modules/.bin/tsc", *options.split(), *map(str, top.glob("*/*.mts"))], top.parent)
+    run([*CHECK_TYPESCRIPT, *map(str, top.glob("*/*.mts"))], top.parent)
     return top
 
 

@@ -7,6 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+from guides import CHECK_TYPESCRIPT
 from schemas import declarations
 from servers import Cluster
 
@@ -54,10 +55,8 @@ def test_typescript(cluster: Cluster, client: Client, gate: Path) -> None:
     shutil.copytree(ROOT / "clients/typescript/tests", "release", dirs_exist_ok=True)
     Path("release/api.ts").write_text(declarations(client.request("GET", "/openapi.json")))
     Path("git/manual.ts").write_text(examples("docs/reference/clients.md", "ts", cluster))
-    options = "--strict --skipLibCheck --target es2022 --lib es2022 --module nodenext --types node"
-    run("release", "node_modules/.bin/tsc", *options.split(), "client.test.ts", "site.test.ts", "types.test.ts", "../git/manual.ts")
-    assert run("git", "node", "--experimental-websocket", "manual.js").stdout == "accepted hello\n\n1\n2\n3\n"
-    # Node.js 20 has WebSockets only with this option.
-    run("release", "node", "--experimental-websocket", "site.test.js", ADMIN_TOKEN=cluster.admin_token)
+    run("release", *CHECK_TYPESCRIPT, "client.test.ts", "site.test.ts", "types.test.ts", "../git/manual.ts")
+    assert run("git", "node", "manual.ts").stdout == "accepted hello\n\n1\n2\n3\n"
+    run("release", "node", "site.test.ts", ADMIN_TOKEN=cluster.admin_token)
     pids = " ".join(str(process.pid) for process in cluster.processes.values())
-    run("release", "node", "client.test.js", PIDS=pids, GATE=str(gate))
+    run("release", "node", "client.test.ts", PIDS=pids, GATE=str(gate))

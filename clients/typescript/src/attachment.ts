@@ -54,7 +54,7 @@ export class Attachment implements AsyncIterable<AttachmentEvent> {
   private readonly ended: AbortSignal;
   private readonly events = this.follow();
   /** Messages for the next connection. */
-  private readonly unsent: Uint8Array[] = [];
+  private readonly unsent: Uint8Array<ArrayBuffer>[] = [];
   private position = new Position(1);
   private node!: Node;
   private socket!: Socket;

@@ -42,7 +42,7 @@ async function requestOf(
   if (folder === undefined && named === undefined) {
     return request;
   }
-  const top = await openFolder(folder ?? ".");
+  const top = openFolder(folder ?? ".");
   const hasBase = (request.dockerfile ?? request.image ?? request.environment) !== undefined;
   const path = named ?? (hasBase ? undefined : "Dockerfile");
   const text = path === undefined ? undefined : await top.text(path);

@@ -21,14 +21,13 @@ interface Paths {
 }
 
 /** Loads a module of Node.js in a way that bundlers leave alone. */
-async function builtIn<T>(name: string): Promise<T> {
-  const specifier = `node:${name}`;
-  try {
-    return await import(/* webpackIgnore: true */ /* @vite-ignore */ specifier);
-  } catch (cause) {
+function builtIn<T>(name: string): T {
+  const module = process?.getBuiltinModule?.(`node:${name}`);
+  if (!module) {
     const remedy = "pass `dockerfile` with `files` or `context` in place of a path";
-    throw new RangeError(`this runtime has no file system: ${remedy}`, { cause });
+    throw new RangeError(`this runtime has no file system: ${remedy}`);
   }
+  return module as T;
 }
 
 /** Returns nothing in place of the error with this code. */
@@ -38,9 +37,9 @@ function unless<T>(code: string | false, result: Promise<T>): Promise<T | undefi
   );
 }
 
-export async function openFolder(top: string): Promise<Folder> {
-  const files = await builtIn<Files>("fs/promises");
-  const { resolve, sep } = await builtIn<Paths>("path");
+export function openFolder(top: string): Folder {
+  const files = builtIn<Files>("fs/promises");
+  const { resolve, sep } = builtIn<Paths>("path");
   return {
     async list(path, isExcluded) {
       const listing = files.readdir(resolve(top, path), { withFileTypes: true });

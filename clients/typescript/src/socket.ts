@@ -10,10 +10,6 @@ export class Socket {
   private settle?: (isOpen: boolean) => void;
 
   constructor(url: string, protocols: string[]) {
-    if (typeof WebSocket === "undefined") {
-      const remedy = "use Node.js 22, or start Node.js 20 with --experimental-websocket";
-      throw new RangeError(`this runtime has no WebSocket: ${remedy}`);
-    }
     this.opened = new Promise((resolve) => (this.settle = resolve));
     this.messages = new ReadableStream({ start: (queue) => (this.queue = queue) }).getReader();
 
@@ -29,7 +25,7 @@ export class Socket {
     return this.socket.readyState === WebSocket.OPEN;
   }
 
-  send(message: Uint8Array): void {
+  send(message: Uint8Array<ArrayBuffer>): void {
     this.socket.send(message);
   }
 

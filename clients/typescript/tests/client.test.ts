@@ -1,4 +1,4 @@
-/** Tests of the installed package. `test_packages.py` compiles them and provides the cluster. */
+/** Tests of the installed package. `test_packages.py` checks their types and provides the cluster. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
