@@ -146,7 +146,7 @@ test("a task is read, begun, corrected and rejudged", async ({ ui, request }) =>
   const hostile = `<script>document.title = "ran"</script><img src="/elsewhere" onerror="ran()">
 <a href="javascript:ran()" style="color: red">link</a><!-- secret -->`;
   for (const [format, text] of [
-    ["markdown", `# Input\n\n*Print* $x_1^2$. ![](a%20b.svg)\n\n${hostile}`],
+    ["markdown", `# Input\n\n*Print* the $x_1^2$th. ![](a%20b.svg)\n\n${hostile}`],
     [
       "html",
       `<title>secret</title><h3>Input</h3><em>Print</em> \\(x_1^2\\). <img src="./a b.svg">${hostile}`,

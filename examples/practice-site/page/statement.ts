@@ -9,9 +9,10 @@ import { element } from "./dom.js";
 const markdown = new MarkdownIt({ html: false });
 
 // Only the problem's own pictures are shown, so that a statement cannot track its readers.
-markdown.renderer.rules.image = (tokens, index, _options, { pictures }: ProblemOptions) => {
+markdown.renderer.rules.image = (tokens, index, _options, env) => {
+  const pictures = env?.pictures as ProblemOptions["pictures"];
   const token = tokens[index];
-  const source = token.attrGet("src")?.replace(/^\.\//, "");
+  const source = token.attrGet("src")?.toString().replace(/^\.\//, "");
   const picture = pictures?.find(({ name }) => encodeURI(name) === source);
   if (!picture) {
     return markdown.utils.escapeHtml(token.content);

@@ -3,19 +3,18 @@
 // and a node's URL, serves the console for development, and passes everything else to that node.
 import { createServer, request } from "node:http";
 import { mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises";
-import { basename, extname } from "node:path";
-import { fileURLToPath } from "node:url";
+import { basename, extname, join } from "node:path";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { build } from "esbuild";
 
-const here = (path) => fileURLToPath(new URL(path, import.meta.url));
+const here = (path) => join(import.meta.dirname, path);
 const ASSETS = here("../assets/");
 const LIST = here("../src/files.rs");
 
 /** Returns all files by their names, uncompressed. */
 async function bundle() {
   const { outputFiles, metafile } = await build({
-    absWorkingDir: here("."),
+    absWorkingDir: import.meta.dirname,
     entryPoints: { console: "src/main.tsx", icon: "src/icon.svg" },
     outdir: "out",
     entryNames: "[name]-[hash]",

@@ -5,7 +5,7 @@ import { parse } from "@unified-latex/unified-latex-util-parse";
 import type { Nodes } from "hast";
 import { fromHtml } from "hast-util-from-html";
 import { defaultSchema, sanitize, type Schema } from "hast-util-sanitize";
-import MarkdownIt from "markdown-it";
+import MarkdownIt, { type StateInline } from "markdown-it";
 import temml from "temml";
 
 const markdown = new MarkdownIt({ html: true }).use(tex, {
@@ -13,6 +13,27 @@ const markdown = new MarkdownIt({ html: true }).use(tex, {
   render: (formula: string, isDisplayed: boolean): string =>
     `<span class="${isDisplayed ? "display" : "inline"}-math">${markdown.utils.escapeHtml(formula)}</span>`,
 });
+
+/** Either `$$`, or a formula by Pandoc's rule: no space inside a `$`, and no digit after it. */
+const DOLLARS = /\$\$|\$(?![ \t])((?:\\.|[^\\$])+)(?<![ \t])\$(?!\d)/sy;
+
+/** Reads an inline formula. The plugin's own rule skips one that touches a word, as in `$i$th`. */
+function readInlineFormula(state: StateInline, isSilent: boolean): boolean {
+  DOLLARS.lastIndex = state.pos;
+  const match = DOLLARS.exec(state.src);
+  if (!match || DOLLARS.lastIndex > state.posMax) {
+    return false;
+  }
+
+  const [text, formula] = match;
+  if (!isSilent) {
+    state.push(formula ? "math_inline" : "text", "", 0).content = formula ?? text;
+  }
+  state.pos += text.length;
+  return true;
+}
+
+markdown.inline.ruler.at("math_inline_dollar", readInlineFormula);
 
 const formulas = ["className", "inline-math", "display-math"] as ["className", ...string[]];
 

@@ -1,0 +1,2 @@
+/** Style sheets, which esbuild bundles. They export nothing. */
+declare module "*.css" {}
