@@ -164,7 +164,7 @@ check_engine_settings() {
     runtime=$(setting QUORUN_RUNTIME)
     [[ -z $socket || -S $socket || ${DOCKER_HOST-} ]] \
         || die "QUORUN_DOCKER_SOCKET is \"$socket\", and there is no such socket"
-    [[ -z $runtime ]] || docker info --format '{{range $name, $_ := .Runtimes}}{{println $name}}{{end}}' | grep -qxF -e "$runtime" \
+    [[ -z $runtime ]] || docker info --format '{{range $name, $_ := .Runtimes}}{{println $name}}{{end}}' | grep -xF -e "$runtime" > /dev/null \
         || die "QUORUN_RUNTIME is \"$runtime\", which the Docker engine does not know (docker info lists its runtimes)"
 }
 

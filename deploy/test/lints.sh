@@ -33,7 +33,7 @@ run_linters() { # DIRECTORY_OF_TOOLS
     "$tools/node_modules/.bin/eslint" -c "$tools/eslint.config.mjs" clients/typescript/{src,tests} examples/*/{page,server} sandbox tests node/console/web
     "$tools/node_modules/.bin/prettier" --check --log-level warn clients/typescript examples/*/{page,server} tests/console node/console/web
     # test_console and clients/test.sh check the types of the console, the example and the client
-    find sandbox tests \( -path tests/console -o -path sandbox/native \) -prune -o -name '*.ts' -exec "$tools/node_modules/.bin/tsc" --noEmit --strict --target es2022 --module nodenext \
+    find sandbox tests \( -path tests/console -o -path sandbox/native \) -prune -o -name '*.ts' -exec "$tools/node_modules/.bin/tsc" --noEmit --strict --target es2025 --module nodenext \
         --types node --typeRoots "$tools/node_modules/@types" {} +
     # these stand in for Node's types
     "$tools/node_modules/.bin/tsc" --noEmit --strict --lib es2022 sandbox/native/typescript/node.d.ts

@@ -94,7 +94,7 @@ check_client() {
     printf '{"cut off' >> samples.jsonl.results.jsonl
     expect 0 0.5 quorun eval samples.jsonl
 
-    cp -r "$tree/tests/problems/sum" lib
+    cp -R "$tree/tests/problems/sum" lib
     expect 0 '' quorun problem push "lib${s}sum"
     expect 0 accepted quorun run --problem sum "lib${s}sum${s}submissions${s}accepted${s}sum.py"
 

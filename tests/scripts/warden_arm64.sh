@@ -96,8 +96,8 @@ inside env CARGO_PROFILE_RELEASE_PANIC=abort CARGO_PROFILE_RELEASE_LTO=fat CARGO
     CARGO_PROFILE_RELEASE_DEBUG=none CARGO_PROFILE_RELEASE_STRIP=symbols \
     cargo build --quiet --release --offline --locked --package quorun-warden --bin quorun-warden --target "$TARGET"
 program=/build/target/$TARGET/release/quorun-warden
-inside readelf -h "$program" | grep -q 'Machine:.*AArch64' || die "this is not a program for 64-bit ARM"
-if inside readelf -l "$program" | grep -q INTERP; then
+inside readelf -h "$program" | grep 'Machine:.*AArch64' > /dev/null || die "this is not a program for 64-bit ARM"
+if inside readelf -l "$program" | grep INTERP > /dev/null; then
     die "the program is not static"
 fi
 say "static, $(inside stat -c %s "$program") bytes"
