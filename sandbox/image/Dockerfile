@@ -137,7 +137,7 @@ COPY build/conda-install build/conda_install.py /usr/local/lib/quorun/
 FROM system AS node
 COPY npm host.* /tmp/npm/
 RUN set -eu; cd /tmp/npm; \
-    sh /usr/local/lib/quorun/online sh /usr/local/lib/quorun/conda-install /opt/node 'nodejs ==24.16.0'; \
+    sh /usr/local/lib/quorun/online sh /usr/local/lib/quorun/conda-install /opt/node 'nodejs ==26.10.0'; \
     test -s /opt/node/share/licenses/nodejs/LICENSE; \
     PATH=/opt/node/bin:$PATH sh /usr/local/lib/quorun/online npm ci --ignore-scripts --no-audit --no-fund; \
     strip --strip-debug /opt/node/lib/libstdc++.so.6.*[0-9]; \

@@ -23,7 +23,7 @@ mod tests {
     fn titles_lose_versions_and_keep_dialects() {
         for (title, expected) in [
             ("Python 3.13", "Python"),
-            ("TypeScript 7.1 (Node 24)", "TypeScript (Node)"),
+            ("TypeScript 7.1 (Node 26)", "TypeScript (Node)"),
             ("C++ (GCC 14, C++20)", "C++ (GCC, C++20)"),
             ("Rust 1.99 (edition 2021)", "Rust (edition 2021)"),
         ] {
