@@ -2,7 +2,7 @@
 # Where deploy.sh has the program already, it builds only the last stage.
 ARG BASE=debian:trixie-slim
 # the same Debian, so that the C library fits
-ARG RUST=rust:1.95-slim-trixie
+ARG RUST=rust:1.100-slim-trixie
 
 # The workspace with empty programs and libraries. An edit of a source leaves this unchanged, and with it the layer of the
 # compiled dependencies. A cache mount would be shorter, but needs BuildKit.

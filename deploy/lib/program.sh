@@ -2,7 +2,7 @@
 
 # the newest C library that a program for Debian's image may have been linked with
 readonly BASE_GLIBC=2.41
-readonly RUST_IMAGE=rust:1.95-slim-trixie
+readonly RUST_IMAGE=rust:1.100-slim-trixie
 readonly BUILD_IMAGE=quorun.invalid/build:$VERSION
 RUST_VERSION=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
 # One compiler takes up to 2 GiB, and the engine builds an image meanwhile. A machine with 3 GiB reports a little less.

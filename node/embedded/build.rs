@@ -51,8 +51,9 @@ fn build(workspace: &Path, out: &Path) -> Result<PathBuf, String> {
     // the flags below apply only to the program, and not to build scripts and procedural macros,
     // which cannot be static.
     let triple = variable("TARGET")?;
-    // `out` is target/PROFILE/build/PACKAGE/out.
-    let target_dir = out.ancestors().nth(4).unwrap_or(out).join("warden");
+    // `out` is below target/PROFILE/build.
+    let mut above = out.ancestors().skip_while(|path| !path.ends_with("build"));
+    let target_dir = above.nth(2).unwrap_or(out).join("warden");
     let profile = match variable("PROFILE")?.as_str() {
         "debug" => "warden-dev",
         _ => "warden",

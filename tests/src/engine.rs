@@ -6,9 +6,9 @@ use std::time::Duration;
 pub use bollard::models::ContainerSummary;
 use bollard::models::{ContainerCreateBody, ContainerInspectResponse};
 use bollard::query_parameters::{
-    CreateContainerOptions, InspectContainerOptions, ListContainersOptionsBuilder,
-    ListImagesOptionsBuilder, RemoveContainerOptionsBuilder, RemoveImageOptions,
-    StartContainerOptions, TagImageOptionsBuilder,
+    CreateContainerOptions, InspectContainerOptions, InspectImageOptions,
+    ListContainersOptionsBuilder, ListImagesOptionsBuilder, RemoveContainerOptionsBuilder,
+    RemoveImageOptions, StartContainerOptions, TagImageOptionsBuilder,
 };
 use quorun_harness::{record_cluster, required};
 
@@ -35,7 +35,10 @@ impl Engine {
     /// Connects to an engine that has this image. Both are [`required`] for the test.
     pub async fn with_image(image: &str) -> Self {
         let found = match bollard::Docker::connect_with_defaults() {
-            Ok(docker) => docker.inspect_image(image).await.map(|_| Self { docker }),
+            Ok(docker) => docker
+                .inspect_image(image, None::<InspectImageOptions>)
+                .await
+                .map(|_| Self { docker }),
             Err(error) => Err(error),
         };
         required(

@@ -10,8 +10,8 @@ use crate::packages::{directory, done, npm};
 const PACKAGE: &str = include_str!("../mcp/package.json");
 const LOCK: &str = include_str!("../mcp/package-lock.json");
 
-/// Oldest version of Node.js on which the suite runs. Debian has an older one.
-const NODE: u32 = 22;
+/// Version of Node.js that the tests require. Debian has an older one.
+const NODE: u32 = 26;
 
 /// Returns the command of the suite, and installs it if necessary. It is [`required`] for the test.
 #[must_use]

@@ -30,7 +30,5 @@ runs:
           ~/.npm
           target/CACHEDIR.TAG
           target/release-*/quorun
-          target/*/.fingerprint/*
           target/*/build/*
-          target/*/deps/lib*
-          !target/*/*/*quorun*
+          !target/*/build/quorun*

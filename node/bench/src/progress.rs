@@ -53,7 +53,7 @@ fn part(goal: Goal, begin: Instant, now: Instant, ended: u64) -> u64 {
 }
 
 /// Shows the progress until it is dropped.
-pub async fn show(record: Record, goal: Goal) -> std::convert::Infallible {
+pub async fn show(record: Record, goal: Goal) -> ! {
     let terminal = std::io::stderr().is_terminal();
     let bar = ProgressBar::with_draw_target(Some(1000), ProgressDrawTarget::stderr());
     let style = ProgressStyle::with_template("{bar:24} {percent:>3}%  {elapsed}  {wide_msg}");

@@ -17,7 +17,7 @@ const EVERY: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Records what it observes until it is dropped.
-pub async fn watch(nodes: Arc<Nodes>, record: Record) -> std::convert::Infallible {
+pub async fn watch(nodes: Arc<Nodes>, record: Record) -> ! {
     let mut tick = tokio::time::interval(EVERY);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut leader = None;

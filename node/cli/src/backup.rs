@@ -168,7 +168,7 @@ impl Received {
     fn finish_file(&mut self) -> anyhow::Result<()> {
         if let Some((sha256, hash)) = self.file.take() {
             ensure!(
-                format!("{:x}", hash.finalize()) == sha256,
+                hex::encode(hash.finalize()) == sha256,
                 "the stored file {sha256} is damaged in the backup: its SHA-256 is wrong"
             );
             self.files += 1;

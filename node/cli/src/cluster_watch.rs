@@ -1,6 +1,5 @@
 //! The `quorun cluster status --watch` command.
 
-use std::convert::Infallible;
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
@@ -22,7 +21,7 @@ const CLEAR: &str = "\u{1b}[H\u{1b}[J";
 ///
 /// # Errors
 /// Returns an error if the first request fails, or if the reader of stdout is gone.
-pub async fn watch(target: &Target, show: fn(&Cluster) -> String) -> anyhow::Result<Infallible> {
+pub async fn watch(target: &Target, show: fn(&Cluster) -> String) -> anyhow::Result<!> {
     let client = target.client()?;
     let clear = if std::io::stdout().is_terminal() && !target.json {
         CLEAR

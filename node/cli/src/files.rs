@@ -142,7 +142,7 @@ pub async fn download(client: &Client, sha256: &str, write: &mut Sink<'_>) -> an
         write(piece)
     };
     receive(client, &path(sha256)?, &mut hashed).await?;
-    let right = format!("{:x}", hash.finalize()).eq_ignore_ascii_case(sha256);
+    let right = hex::encode(hash.finalize()).eq_ignore_ascii_case(sha256);
     ensure!(
         right,
         "the file was damaged on its way: its SHA-256 is wrong"

@@ -14,7 +14,6 @@ use quorun_client::{Client, RequestBody, success_body};
 use serde_json::json;
 
 use crate::batches::{ARCHIVE_END, archived_size, groups};
-use crate::uploads::path;
 
 /// Number of requests that are sent at the same time.
 const AT_ONCE: usize = 4;
@@ -77,7 +76,7 @@ async fn send(client: &Client, group: &[&dyn Storable], bar: &ProgressBar) -> an
         return send_batch(client, group, bar).await;
     };
     let sent = async {
-        let path = path(content.sha256())?;
+        let path = format!("/v1/files/{}", content.sha256());
         let open = || content.body(bar);
         success_body::<StoredFile>(client.upload(&path, content.size(), &open).await?).await
     };

@@ -1,6 +1,6 @@
 //! Contents that are stored as files before a submission refers to them.
 
-use std::io;
+use std::io::{self, BufRead as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
@@ -85,8 +85,18 @@ pub async fn store(
 /// Returns the SHA-256 of a file in hexadecimal digits, and its length.
 pub fn hash(file: &Path) -> io::Result<(String, u64)> {
     let mut hash = Sha256::new();
-    let length = io::copy(&mut std::fs::File::open(file)?, &mut hash)?;
-    Ok((format!("{:x}", hash.finalize()), length))
+    let mut file = io::BufReader::with_capacity(64 << 10, std::fs::File::open(file)?);
+    let mut length = 0;
+    loop {
+        let piece = file.fill_buf()?;
+        if piece.is_empty() {
+            return Ok((hex::encode(hash.finalize()), length));
+        }
+        hash.update(piece);
+        let size = piece.len();
+        file.consume(size);
+        length += size as u64;
+    }
 }
 
 /// Returns the content of a file, which is read while it is sent.
@@ -289,7 +299,7 @@ impl<'a> Uploads<'a> {
         for content in &large {
             let label = format!("{}/{}", content.object, content.member.0);
             let bytes = bytes_of(request, content, is_exact).with_context(|| label.clone())?;
-            let sha256 = format!("{:x}", Sha256::digest(&bytes));
+            let sha256 = hex::encode(Sha256::digest(&bytes));
             stored.push(InMemory {
                 label,
                 sha256,

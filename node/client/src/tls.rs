@@ -24,6 +24,10 @@ use rustls_native_certs::CertificateResult;
 /// # Errors
 /// Returns an error if the cryptography supports no safe version of TLS.
 pub fn trusting(roots: impl Into<Arc<RootCertStore>>) -> anyhow::Result<ClientConfig> {
+    #[expect(
+        deprecated,
+        reason = "the other provider, AWS-LC, is a long build of C"
+    )]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     Ok(ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()

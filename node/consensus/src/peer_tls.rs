@@ -10,7 +10,6 @@ use std::{fmt, io};
 use parking_lot::RwLock;
 use rustls::client::danger::ServerCertVerifier as _;
 use rustls::client::{Resumption, WebPkiServerVerifier};
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
@@ -57,7 +56,11 @@ impl Loaded {
             key,
             authorities,
         } = &certificates;
-        let provider = Arc::new(default_provider());
+        #[expect(
+            deprecated,
+            reason = "the other provider, AWS-LC, is a long build of C"
+        )]
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
         let mut roots = RootCertStore::empty();
         for authority in authorities {
             roots.add(authority.clone())?;

@@ -16,9 +16,6 @@ const CAPACITY: u64 = 64 << 20;
 /// Memory that an entry takes besides its content, in bytes.
 const ENTRY_BYTES: u64 = 256;
 
-/// Expected number of entries. It sizes the cache's record of evicted files.
-const USUAL_ENTRIES: usize = 4096;
-
 #[derive(Clone)]
 struct BySize;
 
@@ -34,7 +31,7 @@ pub(crate) struct Memory(Mutex<Cache<FileHash, Bytes, BySize>>);
 
 impl Memory {
     pub(crate) fn new() -> Self {
-        let cache = Cache::with_weighter(USUAL_ENTRIES, CAPACITY, BySize);
+        let cache = Cache::with_weighter(CAPACITY, BySize);
         Self(Mutex::new(cache))
     }
 

@@ -26,7 +26,7 @@ enum Token {
 
 impl Token {
     fn literal(character: char) -> Self {
-        Self::One(vec![character..=character], true)
+        Self::One(vec![RangeInclusive::new(character, character)], true)
     }
 }
 
@@ -43,7 +43,7 @@ impl Pattern {
                     Token::Directories
                 }
                 '*' => Token::Anything,
-                '?' => Token::One(vec!['/'..='/'], false),
+                '?' => Token::One(vec![RangeInclusive::new('/', '/')], false),
                 '[' => {
                     let is_within = rest.next_if_eq(&'^').is_none();
                     let mut ranges = Vec::new();

@@ -52,10 +52,10 @@ impl Element {
                     let ended = std::mem::replace(&mut current, outer);
                     current.children.push(ended);
                 }
-                Event::Text(text) => current.text += str::from_utf8(&text)?,
-                Event::CData(text) => current.text += str::from_utf8(&text)?,
+                Event::Text(text) => current.text += &text,
+                Event::CData(text) => current.text += &text,
                 Event::GeneralRef(name) => {
-                    current.text += &unescape(&format!("&{};", str::from_utf8(&name)?))?;
+                    current.text += &unescape(&format!("&{};", &*name))?;
                 }
                 Event::Eof if open.is_empty() => return Ok(current),
                 Event::Eof => bail!("<{}> has no end tag", current.name),
@@ -65,7 +65,7 @@ impl Element {
     }
 
     fn new(tag: &BytesStart<'_>, line: usize) -> anyhow::Result<Self> {
-        let name = str::from_utf8(tag.name().as_ref())?.to_owned();
+        let name = tag.name().as_ref().to_owned();
         let mut element = Self {
             name,
             line,
@@ -73,8 +73,8 @@ impl Element {
         };
         for attribute in tag.attributes().with_checks(false) {
             let attribute = attribute?;
-            let name = str::from_utf8(attribute.key.as_ref())?;
-            let value = unescape(str::from_utf8(&attribute.value)?)?.into_owned();
+            let name = attribute.key.as_ref();
+            let value = unescape(&attribute.value)?.into_owned();
             let known = element.attributes.insert(name.to_owned(), value);
             ensure!(known.is_none(), "{name} is there twice");
         }

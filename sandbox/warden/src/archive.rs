@@ -180,7 +180,7 @@ impl Archive {
     }
 
     fn push(&mut self, entry: &Entry) -> Result<(), ArchiveError> {
-        let header = postcard::to_stdvec(entry).map_err(io::Error::other)?;
+        let header = postcard::to_vec(entry).map_err(io::Error::other)?;
         // Reject an entry that `restore` would not accept.
         if header.len() > MAX_HEADER {
             return Err(ArchiveError::TooMany);

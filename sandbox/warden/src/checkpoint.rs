@@ -131,7 +131,7 @@ impl Inode {
         }
         let chunks = Vec::from_iter(self.extents.iter().map(|extent| extent.hash));
         let all = (self.mode, self.owner, self.modified, &self.target, chunks);
-        postcard::to_stdvec(&all).ok().map(|bytes| hash(&bytes))
+        postcard::to_vec(&all).ok().map(|bytes| hash(&bytes))
     }
 
     /// Returns whether two files or links have the same content and the same holes.
@@ -175,7 +175,7 @@ impl Record {
     /// # Errors
     /// Returns an error if there is no memory for them.
     pub fn encode(&self) -> io::Result<Vec<u8>> {
-        postcard::to_stdvec(self).map_err(io::Error::other)
+        postcard::to_vec(self).map_err(io::Error::other)
     }
 
     /// Takes a record from the beginning of some bytes.
@@ -216,7 +216,7 @@ impl State {
 /// # Errors
 /// Returns an error if there is no memory for it.
 pub fn encode_layer_list(list: &LayerList) -> io::Result<Vec<u8>> {
-    postcard::to_stdvec(list).map_err(io::Error::other)
+    postcard::to_vec(list).map_err(io::Error::other)
 }
 
 /// Returns the directory and the name of a path.

@@ -203,7 +203,7 @@ impl Template {
 
     /// Returns the socket if it imports a module. An answer arrives there at the end.
     pub(crate) fn importing(&self) -> Option<&OwnedFd> {
-        Some(&self.socket).filter(|_| self.is_busy)
+        self.is_busy.then_some(&self.socket)
     }
 
     /// Returns `true` if it waits and has modules to import.

@@ -416,7 +416,7 @@ impl Warden {
         loop {
             match rustix::io::read(&self.signals, &mut buffer) {
                 Ok(length) => {
-                    for info in buffer[..length].chunks_exact(SIZE) {
+                    for info in buffer[..length].as_chunks::<SIZE>().0 {
                         // The signal number is the first field.
                         let number = info.first_chunk().map(|bytes| u32::from_ne_bytes(*bytes));
                         if number != Some(libc::SIGCHLD.cast_unsigned()) {

@@ -273,7 +273,6 @@ impl Test {
 
 /// Runs the tests of this program that the command line selects, `threads` at a time unless it says
 /// otherwise.
-#[must_use]
 pub fn run(threads: usize) -> ExitCode {
     let mut arguments = Arguments::from_args();
     arguments.test_threads.get_or_insert(threads);

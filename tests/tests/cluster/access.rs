@@ -785,6 +785,10 @@ async fn shake(address: &str, ca: &Path) -> Result<(Option<Vec<u8>>, Vec<u8>), S
     let mut roots = rustls::RootCertStore::empty();
     let root = CertificateDer::from_pem_file(ca).map_err(|error| error.to_string())?;
     roots.add(root).map_err(|error| error.to_string())?;
+    #[expect(
+        deprecated,
+        reason = "the other provider, AWS-LC, is a long build of C"
+    )]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let mut config = rustls::ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()

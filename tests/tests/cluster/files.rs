@@ -21,7 +21,7 @@ pub fn content(seed: u64, length: usize) -> Vec<u8> {
 }
 
 pub fn sha256(content: &[u8]) -> String {
-    format!("{:x}", Sha256::digest(content))
+    hex::encode(Sha256::digest(content))
 }
 
 pub fn path(content: &[u8]) -> String {

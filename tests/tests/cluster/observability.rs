@@ -1,7 +1,6 @@
 //! Traces, the log, the audit log, and the tokens that it names.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::process::Stdio;
 
 use http_body_util::BodyExt as _;
@@ -26,7 +25,7 @@ async fn collector() -> (String, mpsc::UnboundedReceiver<Value>) {
             let mut body: Value =
                 serde_json::from_slice(&request.collect().await.unwrap().to_bytes()).unwrap();
             let _ = sender.send(body["resourceSpans"][0].take());
-            Ok::<_, Infallible>(http::Response::new("{}".to_owned()))
+            Ok::<_, !>(http::Response::new("{}".to_owned()))
         }
     });
     tokio::spawn(async move {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bollard::Docker;
 use bollard::models::ContainerCreateBody;
 use bollard::query_parameters::{
-    CreateContainerOptions, RemoveContainerOptionsBuilder, RemoveImageOptions,
+    CreateContainerOptions, InspectImageOptions, RemoveContainerOptionsBuilder, RemoveImageOptions,
     StartContainerOptions, TagImageOptionsBuilder,
 };
 use quorun_sandbox::own_images;
@@ -267,7 +267,12 @@ async fn base_image_serves_until_the_standard_image_arrives() {
     let engine = Engine::find().await;
     let id = cluster.id().await;
     let base = own_images::base_of(&own_images::standard()).unwrap();
-    let base = images.docker.inspect_image(&base).await.unwrap().id;
+    let base = images
+        .docker
+        .inspect_image(&base, None::<InspectImageOptions>)
+        .await
+        .unwrap()
+        .id;
     eventually("no container of the base image is left", async || {
         let sandboxes = engine.sandboxes(&id).await;
         let left = sandboxes.iter().find(|sandbox| sandbox.image_id == base);

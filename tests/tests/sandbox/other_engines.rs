@@ -461,8 +461,18 @@ async fn engine_with_tls_is_supported() {
     let mut roots = rustls::RootCertStore::empty();
     let root = CertificateDer::from_pem_file(ca.path("ca.pem")).expect("a certificate");
     roots.add(root).expect("a root");
-    let verifier = rustls::server::WebPkiClientVerifier::builder(Arc::new(roots));
-    let settings = rustls::ServerConfig::builder()
+    #[expect(
+        deprecated,
+        reason = "the other provider, AWS-LC, is a long build of C"
+    )]
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let verifier = rustls::server::WebPkiClientVerifier::builder_with_provider(
+        Arc::new(roots),
+        provider.clone(),
+    );
+    let settings = rustls::ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .expect("versions")
         .with_client_cert_verifier(verifier.build().expect("a verifier"))
         .with_single_cert(vec![certificate], key)
         .expect("settings");

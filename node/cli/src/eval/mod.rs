@@ -409,7 +409,7 @@ impl Evaluation<'_> {
     /// sent again.
     async fn score_task(&self, mut task: Task) -> anyhow::Result<Vec<Scored>> {
         let text = python_json::text(&task.row.take());
-        let sha256 = format!("{:x}", Sha256::digest(&text));
+        let sha256 = hex::encode(Sha256::digest(&text));
         self.set_keys(&mut task, &sha256);
 
         let mut all = Vec::new();
@@ -461,7 +461,7 @@ impl Evaluation<'_> {
                 .entry(digest)
                 .and_modify(|count| *count += 1)
                 .or_insert(0);
-            sample.key = format!("{digest:.32x}-{repeat}");
+            sample.key = format!("{}-{repeat}", hex::encode(&digest[..16]));
         }
     }
 

@@ -194,7 +194,7 @@ fn digest_of_measured(request: &Value) -> Option<String> {
         request["included"],
         request["compile_args"]
     ]);
-    Some(format!("{:x}", Sha256::digest(measured.to_string())))
+    Some(hex::encode(Sha256::digest(measured.to_string())))
 }
 
 /// Returns whether `pull` has written this directory.

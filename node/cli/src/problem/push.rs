@@ -337,7 +337,7 @@ fn time_factors(words: &[String]) -> anyhow::Result<BTreeMap<String, f64>> {
     let factor = |word: &String| {
         let (language, number) = word.split_once('=')?;
         let number = number.parse().ok()?;
-        Some((language.to_owned(), number)).filter(|_| !language.is_empty())
+        (!language.is_empty()).then(|| (language.to_owned(), number))
     };
     let factors = words.iter().map(|word| {
         factor(word).ok_or_else(|| {

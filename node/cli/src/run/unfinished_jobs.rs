@@ -1,7 +1,6 @@
 //! Unfinished jobs of this command: explains why they wait, and cancels them when the command ends
 //! early.
 
-use std::convert::Infallible;
 use std::io::IsTerminal as _;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -41,7 +40,7 @@ impl UnfinishedJobs {
 
     /// Prints to stderr why the oldest job waits, if it is still queued after [`EXPLAIN_AFTER`]. Never
     /// returns.
-    pub async fn explain_wait(&self, client: &Client) -> Infallible {
+    pub async fn explain_wait(&self, client: &Client) -> ! {
         tokio::time::sleep(EXPLAIN_AFTER).await;
         let oldest = self.ids().first().map(|id| format!("/v1/jobs/{id}"));
         if let Some(path) = oldest

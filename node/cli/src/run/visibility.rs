@@ -205,7 +205,7 @@ fn digests(object: &Value, member: &str, reference: &str) -> Vec<String> {
 }
 
 fn digest(bytes: &[u8]) -> String {
-    format!("{:x}", Sha256::digest(bytes))
+    hex::encode(Sha256::digest(bytes))
 }
 
 /// Returns the items of a list that may be absent.

@@ -1,7 +1,5 @@
 //! The stream of a process: its start, its output and its end.
 
-use std::convert::Infallible;
-
 use axum::body::Body;
 use axum::response::Response;
 use base64::Engine as _;
@@ -51,7 +49,7 @@ pub fn stream(sessions: Sessions, followed: Followed, pid: i32, is_terminal: boo
         Some((frame, Some((followed, sessions))))
     });
     let begun = event(&json!({ "start": { "pid": pid } }));
-    let frames = stream::iter([begun]).chain(frames).map(Ok::<_, Infallible>);
+    let frames = stream::iter([begun]).chain(frames).map(Ok::<_, !>);
     connect::stream(Body::from_stream(frames))
 }
 

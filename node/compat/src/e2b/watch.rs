@@ -3,7 +3,6 @@
 //! Events are the differences between two checkpoints. A client either keeps a stream open, which
 //! remembers the first of them, or asks a watcher. That is kept with the sandbox, and names a run.
 
-use std::convert::Infallible;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -241,7 +240,7 @@ pub async fn stream(
         })
     });
     let begun = connect::message(&json!({ "start": {} }));
-    let frames = stream::iter([begun]).chain(frames).map(Ok::<_, Infallible>);
+    let frames = stream::iter([begun]).chain(frames).map(Ok::<_, !>);
     Ok(connect::stream(Body::from_stream(frames)))
 }
 

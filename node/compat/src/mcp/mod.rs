@@ -356,7 +356,7 @@ fn with_progress(called: Pending, id: Value, token: Value, waits: Permit) -> Res
                         Err(fault) => fault.into_message(&id),
                         Ok(result) => response(&id, &result),
                     };
-                    return Some((Ok::<_, std::convert::Infallible>(event(&answered)), None));
+                    return Some((Ok::<_, !>(event(&answered)), None));
                 }
                 () = tokio::time::sleep(PROGRESS) => json!({
                     "jsonrpc": "2.0", "method": "notifications/progress",

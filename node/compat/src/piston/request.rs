@@ -221,8 +221,10 @@ fn hex(text: &str) -> Vec<u8> {
         .map(|digit| digit as u8)
         .collect();
     digits
-        .chunks_exact(2)
-        .map(|pair| (pair[0] << 4) | pair[1])
+        .as_chunks()
+        .0
+        .iter()
+        .map(|[high, low]| (high << 4) | low)
         .collect()
 }
 

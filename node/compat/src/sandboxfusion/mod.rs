@@ -403,7 +403,7 @@ async fn left(
                     .await?,
             )
         }
-        None => Some(file.content.clone()).filter(|_| !file.truncated),
+        None => (!file.truncated).then(|| file.content.clone()),
     })
 }
 

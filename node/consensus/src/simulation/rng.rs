@@ -1,7 +1,5 @@
 //! Random numbers: from the seed in a simulation, from the system otherwise.
 
-use std::convert::Infallible;
-
 use rand::{Rng as _, TryRng};
 
 use quorun_storage::simulation::random;
@@ -10,17 +8,17 @@ use quorun_storage::simulation::random;
 pub(crate) struct SimulationRng;
 
 impl TryRng for SimulationRng {
-    type Error = Infallible;
+    type Error = !;
 
-    fn try_next_u32(&mut self) -> Result<u32, Infallible> {
+    fn try_next_u32(&mut self) -> Result<u32, !> {
         Ok(random(|rng| rng.next_u32()).unwrap_or_else(|| rand::rng().next_u32()))
     }
 
-    fn try_next_u64(&mut self) -> Result<u64, Infallible> {
+    fn try_next_u64(&mut self) -> Result<u64, !> {
         Ok(random(|rng| rng.next_u64()).unwrap_or_else(|| rand::rng().next_u64()))
     }
 
-    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), Infallible> {
+    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), !> {
         if random(|rng| rng.fill_bytes(bytes)).is_none() {
             rand::rng().fill_bytes(bytes);
         }

@@ -1,7 +1,6 @@
 //! Sending of a single delivery. The client only connects to addresses that were checked, does not
 //! follow redirects, and reads little of the response.
 
-use std::convert::Infallible;
 use std::error::Error as _;
 use std::future::{Ready, ready};
 use std::net::SocketAddr;
@@ -217,10 +216,10 @@ struct Found(Vec<SocketAddr>);
 
 impl Service<Name> for Found {
     type Response = std::vec::IntoIter<SocketAddr>;
-    type Error = Infallible;
-    type Future = Ready<Result<Self::Response, Infallible>>;
+    type Error = !;
+    type Future = Ready<Result<Self::Response, !>>;
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), !>> {
         Poll::Ready(Ok(()))
     }
 

@@ -1,9 +1,7 @@
 //! Signature of a delivery. It lets the receiver verify that the delivery comes from this cluster,
 //! and when it was signed.
 
-use std::fmt::Write as _;
-
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
 
 /// Returns `t=<Unix seconds>,v1=<hex of HMAC-SHA256 over "t.body">`.
@@ -14,9 +12,7 @@ pub fn signature(secret: &str, time_s: u64, body: &[u8]) -> String {
         mac.update(time_s.to_string().as_bytes());
         mac.update(b".");
         mac.update(body);
-        for byte in mac.finalize().into_bytes() {
-            let _ = write!(text, "{byte:02x}");
-        }
+        text += &hex::encode(mac.finalize().into_bytes());
     }
     text
 }

@@ -48,7 +48,7 @@ pub(super) fn waiting_for(needs: &str, nodes: &[Node]) -> Option<String> {
             }
         });
     let groups: Vec<String> = groups.collect();
-    let wanted = wanted(Some(language).filter(|_| requires.is_empty()), &requires);
+    let wanted = wanted(requires.is_empty().then_some(language), &requires);
     Some(format!("{wanted}: {}", groups.join(", ")))
 }
 
@@ -96,7 +96,7 @@ fn none_able(language: &str, requires: &[&str], nodes: &[Node]) -> String {
         let mut requirements = requires.iter().map(|text| text.parse::<Requirement>());
         requirements.all(|r| r.is_ok_and(|r| r.is_met(&node.labels)))
     });
-    let language = Some(language).filter(|_| together);
+    let language = together.then_some(language);
     format!("{}, and no node is all of this", wanted(language, requires))
 }
 

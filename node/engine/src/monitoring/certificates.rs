@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use der::asn1::{AnyRef, GeneralizedTime, UtcTime};
-use der::{DateTime, Decode as _, Reader as _, SliceReader, Tag, Tagged as _};
+use der::{DateTime, Decode as _, SliceReader, Tag, Tagged as _};
 use rustls::pki_types::CertificateDer;
 use tracing::{error, info, warn};
 
@@ -82,7 +82,7 @@ fn not_after(certificate: &[u8]) -> der::Result<DateTime> {
 
     let mut certificate = enter(&mut SliceReader::new(certificate)?)?;
     let mut fields = enter(&mut certificate)?;
-    if fields.peek_tag()?.is_context_specific() {
+    if Tag::peek(&fields)?.is_context_specific() {
         let _version = AnyRef::decode(&mut fields)?;
     }
     let _serial_number = AnyRef::decode(&mut fields)?;

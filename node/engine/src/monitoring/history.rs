@@ -117,7 +117,6 @@ pub struct History {
 
 impl History {
     /// Creates an empty history, and the task that measures the latency of finished jobs.
-    #[must_use]
     pub fn new(consensus: Handle) -> (Self, BoxFuture<'static, ()>) {
         let (samples, finished) = mpsc::channel(SAMPLES);
         let history = Self {

@@ -25,7 +25,7 @@ pub(super) struct CachedFile {
 
 impl CachedFile {
     pub(super) fn new(files: Files, url: &str) -> Self {
-        let name = format!("{:x}", Sha256::digest(url));
+        let name = hex::encode(Sha256::digest(url));
         Self { files, name }
     }
 

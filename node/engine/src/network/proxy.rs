@@ -4,7 +4,6 @@
 //! A session's gateway sends `CONNECT` for all connections. If the host has secrets or packages, the
 //! proxy reads the unencrypted requests in such a tunnel, and treats them like those with absolute URIs.
 
-use std::convert::Infallible;
 use std::sync::{Mutex, PoisonError};
 use std::{io, mem};
 
@@ -104,7 +103,7 @@ impl Connection {
             } else {
                 self.forward(request).await
             };
-            Ok::<_, Infallible>(answered.unwrap_or_else(Answer::from))
+            Ok::<_, !>(answered.unwrap_or_else(Answer::from))
         });
         let gone = program.peer_gone();
         let mut served = request::server().serve_connection(TokioIo::new(&mut *program), service);

@@ -129,7 +129,6 @@ pub(super) fn remove_hop_by_hop(headers: &mut HeaderMap) {
 #[cfg(test)]
 mod tests {
     use std::cell::Cell;
-    use std::convert::Infallible;
 
     use bytes::Bytes;
     use http::{Method, Response};
@@ -170,7 +169,7 @@ mod tests {
             let is_accepted = accepts(&mut request);
             let is_whole = request.into_body().collect().await.is_ok();
             count.set(count.get() + usize::from(is_accepted && is_whole));
-            Ok::<_, Infallible>(Response::new(Empty::<Bytes>::new()))
+            Ok::<_, !>(Response::new(Empty::<Bytes>::new()))
         });
         let stream = TokioIo::new(tokio::io::join(input, tokio::io::sink()));
         let served = server().half_close(true).serve_connection(stream, service);

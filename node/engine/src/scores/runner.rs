@@ -126,7 +126,7 @@ impl<'a> Runner<'a> {
             .finalize();
         IdempotencyKey {
             // No key of a client has a control character.
-            key: format!("\u{3}{hash:.32x}"),
+            key: format!("\u{3}{}", hex::encode(&hash[..16])),
             fingerprint: [0; 16],
         }
     }

@@ -6,7 +6,6 @@
 //! read blocks only the clients that write to it.
 
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -147,7 +146,7 @@ impl WorkerEnd {
     }
 
     /// Closes stdin once no client has been attached for [`CLIENT_TIMEOUT`]. Never returns.
-    pub async fn close_abandoned_stdin(&self) -> Infallible {
+    pub async fn close_abandoned_stdin(&self) -> ! {
         let mut attached = self.channel.attached.subscribe();
         loop {
             // This cannot fail, because the channel holds the sender.
@@ -155,7 +154,7 @@ impl WorkerEnd {
             let comes = attached.wait_for(|count| *count > 0);
             if tokio::time::timeout(CLIENT_TIMEOUT, comes).await.is_err() {
                 self.channel.end_stdin();
-                return std::future::pending().await;
+                std::future::pending::<!>().await;
             }
         }
     }

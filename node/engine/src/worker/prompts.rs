@@ -1,6 +1,5 @@
 //! Interactive jobs that wait for a person. They vacate their slots, and go on within their limits.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use quorun_ledger::Command;
@@ -25,7 +24,7 @@ impl Inner {
         (job, attempt): Attempt,
         output: &OutputLog,
         memory_kb: u64,
-    ) -> Infallible {
+    ) -> ! {
         let mut reader = output.read([0; 2], 0);
         let mut silence = SILENCE_AT_START;
         while let Ok(Some(_)) = timeout(silence, reader.next()).await {
@@ -47,7 +46,7 @@ impl Inner {
                 .try_acquire_many(memory_kb.div_ceil(PLACE_KB) as u32)
             {
                 self.commit_command(vacate).await;
-                return std::future::pending().await;
+                std::future::pending::<!>().await;
             }
             tokio::time::sleep(RETRY_EVERY).await;
         }

@@ -1,7 +1,6 @@
 //! Results with output files. The files must be stored before the result is reported, and the
 //! attempt gives up its slot if that takes long.
 
-use std::convert::Infallible;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -129,7 +128,7 @@ impl Inner {
     }
 
     /// Gives up the slot of an attempt after a moment. Never returns.
-    async fn vacate_while_storing(&self, (job, attempt): Attempt) -> Infallible {
+    async fn vacate_while_storing(&self, (job, attempt): Attempt) -> ! {
         sleep(VACATE_AFTER).await;
         let _waiting = self.waiting_results.add();
         let vacate = Command::Vacate {

@@ -83,6 +83,10 @@ fn read(certificate: &Path, key: &Path) -> anyhow::Result<Loaded> {
     let chain = certificates("--tls-cert", certificate)?;
     let secret = PrivateKeyDer::from_pem_file(key)
         .with_context(|| format!("--tls-key: read a key in PEM from {}", key.display()))?;
+    #[expect(
+        deprecated,
+        reason = "the other provider, AWS-LC, is a long build of C"
+    )]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()

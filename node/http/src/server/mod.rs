@@ -29,7 +29,6 @@ pub(crate) mod listener;
 pub(crate) mod malformed;
 
 use std::borrow::Cow;
-use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
@@ -225,7 +224,7 @@ impl Serving {
                         .headers_mut()
                         .insert(CONNECTION, HeaderValue::from_static("close"));
                 }
-                Ok::<_, Infallible>(response.map(|body| TrackedBody {
+                Ok::<_, !>(response.map(|body| TrackedBody {
                     body,
                     _under_way: under_way,
                 }))

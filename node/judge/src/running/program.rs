@@ -647,7 +647,7 @@ mod tests {
         };
         for (length, truncated) in [(1024, false), (1025, true)] {
             let program = JobProgram::new(&task, Some(key), Some(artefact(length)));
-            let compile = program.compile.clone().unwrap();
+            let compile = program.compile.unwrap();
             assert_eq!((compile.stderr.len(), compile.truncated), (1024, truncated));
             assert!(compile.cached);
             let mut fresh = JobProgram::new(&task, Some(key), None);

@@ -31,7 +31,7 @@ fn key(number: u8) -> SandboxKey {
 
 fn owner(number: u8) -> Owner {
     let name = number.to_string();
-    Owner::of(Some(name.as_str()).filter(|_| number > 0))
+    Owner::of((number > 0).then_some(name.as_str()))
 }
 
 /// Lets other tasks make progress. Operations of the fake engine take a few turns.

@@ -83,7 +83,7 @@ impl CachedRun {
         if let Some(Import { from, export }) = &self.import {
             hash.update(codec::encode(&(&from.checkpoint, export)));
         }
-        format!("step/{:x}", hash.finalize())
+        format!("step/{}", hex::encode(hash.finalize()))
     }
 }
 

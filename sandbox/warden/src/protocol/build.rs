@@ -113,6 +113,6 @@ impl Operation {
     /// Returns it as the input of the [`TOOL`].
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        postcard::to_stdvec(self).unwrap_or_default()
+        postcard::to_vec(self).unwrap_or_default()
     }
 }

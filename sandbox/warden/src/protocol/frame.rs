@@ -19,7 +19,7 @@ pub enum FrameError {
     /// The frame is longer than [`MAX_FRAME`].
     TooLong(usize),
     /// The payload is not an encoding of the expected type.
-    Malformed(postcard::Error),
+    Malformed(Box<dyn std::error::Error + Send + Sync>),
 }
 
 impl fmt::Display for FrameError {
@@ -37,7 +37,7 @@ impl std::error::Error for FrameError {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         match self {
             Self::TooLong(_) => None,
-            Self::Malformed(error) => Some(error),
+            Self::Malformed(error) => Some(&**error),
         }
     }
 }
@@ -62,7 +62,7 @@ fn encode_at<T: Serialize>(
     start: usize,
 ) -> Result<(), FrameError> {
     buffer.extend_from_slice(&[0; HEADER]);
-    postcard::to_io(message, &mut *buffer).map_err(FrameError::Malformed)?;
+    postcard::to_extend(message, buffer).map_err(|error| FrameError::Malformed(error.into()))?;
     let length = buffer.len() - start - HEADER;
     match u32::try_from(length) {
         Ok(header) if length <= MAX_FRAME => {
@@ -108,7 +108,8 @@ impl Decoder {
             self.buffer.reserve_exact(missing);
             return Ok(None);
         };
-        let message = postcard::from_bytes(payload).map_err(FrameError::Malformed)?;
+        let message =
+            postcard::from_bytes(payload).map_err(|error| FrameError::Malformed(error.into()))?;
         self.read += HEADER + length;
         if self.read == self.buffer.len() {
             self.read = 0;

@@ -123,7 +123,7 @@ pub async fn registry(count: usize) -> String {
     );
     let mut add = |kind: &str, content: Vec<u8>, tag: Option<usize>| {
         let (digest, kind) = (
-            format!("sha256:{:x}", Sha256::digest(&content)),
+            format!("sha256:{}", hex::encode(Sha256::digest(&content))),
             format!("application/vnd.oci.image.{kind}"),
         );
         let keys = tag

@@ -128,7 +128,7 @@ impl<'a> Contents<'a> {
             warn_of_bytes(file);
         }
 
-        let hash = format!("{:x}", scan.hash.finalize());
+        let hash = hex::encode(scan.hash.finalize());
         self.stored.insert(hash.clone(), (file.clone(), length));
         Ok(hash)
     }

@@ -15,7 +15,6 @@
 //! The last three end the stream. Each event except `error` has an id with the position in the
 //! stream. A client that sends the last id it received continues from there, at any node.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::extract::rejection::PathRejection;
@@ -113,7 +112,7 @@ pub async fn events(
     });
     let events = events.map(move |item| {
         let _waits = &waits;
-        Ok::<_, Infallible>(event(visible_part(&requester, item), &show))
+        Ok::<_, !>(event(visible_part(&requester, item), &show))
     });
     let mut response = Sse::new(events)
         .keep_alive(KeepAlive::new().interval(KEEP_ALIVE))

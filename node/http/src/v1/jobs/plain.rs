@@ -334,7 +334,7 @@ fn streamed(jobs: &Jobs, job: JobId, waits: Option<Permit>, only_stdout: bool) -
     response
 }
 
-type BodyFrame = Result<Frame<Bytes>, std::convert::Infallible>;
+type BodyFrame = Result<Frame<Bytes>, !>;
 
 /// Progress of a streamed body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

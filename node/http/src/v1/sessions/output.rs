@@ -1,6 +1,5 @@
 //! `/v1/sessions/{id}/runs/{run}/stdout` and `stderr`: all bytes that are kept of a run's output.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::extract::State;
@@ -76,7 +75,7 @@ async fn send(
     let size = bytes.len();
     let pieces = (0..size)
         .step_by(PIECE)
-        .map(move |at| Ok::<_, Infallible>(bytes.slice(at..size.min(at + PIECE))));
+        .map(move |at| Ok::<_, !>(bytes.slice(at..size.min(at + PIECE))));
     Ok(content::response(
         Some(size as u64),
         stream::iter(pieces),

@@ -93,12 +93,12 @@ fn read_document(report: &mut Report, reader: &mut Reader<&[u8]>) -> Result<(), 
                 };
                 let case = open.last_mut().and_then(|parent| parent.case.as_mut());
                 match (tag.name().as_ref(), case) {
-                    (b"testcase", _) => element.case = Some(Case::new(&tag, open.last())),
-                    (b"failure" | b"error" | b"skipped", Some(case)) => {
+                    ("testcase", _) => element.case = Some(Case::new(&tag, open.last())),
+                    ("failure" | "error" | "skipped", Some(case)) => {
                         case.fail(&tag);
                         in_message = case.test.message.is_empty();
                     }
-                    (b"failure" | b"error", None) => {
+                    ("failure" | "error", None) => {
                         result = Err("ends a report with a failure outside its test cases");
                     }
                     _ => {}
@@ -119,8 +119,8 @@ fn read_document(report: &mut Report, reader: &mut Reader<&[u8]>) -> Result<(), 
             Event::Decl(_) if open.is_empty() => continue,
             Event::Eof | Event::Decl(_) => return Err("ends an incomplete document"),
             Event::Text(text) if in_message => unescaped(&text),
-            Event::CData(text) if in_message => String::from_utf8_lossy(&text).into_owned(),
-            Event::GeneralRef(name) if in_message => unescaped(&[b"&", &*name, b";"].concat()),
+            Event::CData(text) if in_message => str::to_owned(&text),
+            Event::GeneralRef(name) if in_message => unescaped(&["&", &*name, ";"].concat()),
             _ => continue,
         };
         if let [
@@ -181,7 +181,7 @@ impl Case {
 
     /// Applies the element of a failure, an error or a skip.
     fn fail(&mut self, tag: &BytesStart<'_>) {
-        if tag.name().as_ref() == b"skipped" {
+        if tag.name().as_ref() == "skipped" {
             self.is_marked |= matches!(&*attribute(tag, "type"), "pytest.xfail" | "todo");
             SKIPPED.clone_into(&mut self.test.message);
         } else {
@@ -208,9 +208,8 @@ impl Case {
     }
 }
 
-fn unescaped(bytes: &[u8]) -> String {
-    let text = String::from_utf8_lossy(bytes);
-    unescape(&text).map_or_else(|_| text.to_string(), Into::into)
+fn unescaped(text: &str) -> String {
+    unescape(text).map_or_else(|_| text.to_owned(), Into::into)
 }
 
 fn attribute(tag: &BytesStart<'_>, name: &str) -> String {

@@ -7,7 +7,8 @@ use bollard::auth::DockerCredentials;
 use bollard::errors::Error as DockerError;
 use bollard::models::{ImageInspect, ImageSummary};
 use bollard::query_parameters::{
-    CreateImageOptionsBuilder, ListContainersOptionsBuilder, ListImagesOptions, RemoveImageOptions,
+    CreateImageOptionsBuilder, InspectImageOptions, ListContainersOptionsBuilder,
+    ListImagesOptions, RemoveImageOptions,
 };
 use futures::StreamExt;
 
@@ -87,7 +88,9 @@ impl Docker {
     pub(super) async fn look_up(&self, name: &str) -> Result<ImageInspect, NotShown> {
         let asked = async {
             let client = self.client().await?;
-            client.inspect_image(name).await
+            client
+                .inspect_image(name, None::<InspectImageOptions>)
+                .await
         };
         Err(match self.ask(Box::pin(asked)).await {
             Ok(Ok(found)) => return Ok(found),

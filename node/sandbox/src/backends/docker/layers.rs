@@ -9,7 +9,9 @@ use std::io;
 use std::sync::atomic::Ordering;
 
 use bollard::models::ImageInspect;
-use bollard::query_parameters::{ImportImageOptions, ListImagesOptionsBuilder};
+use bollard::query_parameters::{
+    ImportImageOptions, InspectImageOptions, ListImagesOptionsBuilder,
+};
 use bytes::Bytes;
 use futures::{SinkExt as _, Stream, StreamExt as _, TryStreamExt as _};
 use serde_json::json;
@@ -64,7 +66,12 @@ fn description(
 
 impl Docker {
     pub(super) async fn inspect_image(&self, name: &str) -> io::Result<ImageInspect> {
-        let found = async { self.client().await?.inspect_image(name).await };
+        let found = async {
+            self.client()
+                .await?
+                .inspect_image(name, None::<InspectImageOptions>)
+                .await
+        };
         found
             .await
             .map_err(|error| io::Error::other(describe(&error)))
@@ -101,7 +108,7 @@ impl Docker {
             }
             // With its name, no two images are the same, so each can be removed.
             let image = json!({ "comment": name, "config": { "Labels": self.container_labels() } });
-            let rest = description(base, &format!("{:x}", digest.finalize()), image, &name)?;
+            let rest = description(base, &hex::encode(digest.finalize()), image, &name)?;
             let _ = sender.send(rest.into()).await;
             sender.close_channel();
             io::Result::Ok(())

@@ -598,7 +598,13 @@ mod tests {
         let client = bollard::Docker::connect_with_unix(path.to_str().unwrap(), 60, version);
         let client = client.unwrap();
         let hang_up = async { drop(listener.accept().await.unwrap()) };
-        let (answer, ()) = tokio::join!(client.inspect_image("any"), hang_up);
+        let (answer, ()) = tokio::join!(
+            client.inspect_image(
+                "any",
+                None::<bollard::query_parameters::InspectImageOptions>
+            ),
+            hang_up
+        );
 
         let error = answer.unwrap_err();
         for message in [describe(&error), classify(error, "any").to_string()] {

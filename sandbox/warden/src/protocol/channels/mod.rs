@@ -392,7 +392,7 @@ impl Sender {
     /// # Errors
     /// Returns an error if the value is too large, or the receiver is gone.
     pub async fn send(&self, value: &impl Serialize) -> io::Result<()> {
-        self.send_bytes(postcard::to_stdvec(value).map_err(io::Error::other)?)
+        self.send_bytes(postcard::to_vec(value).map_err(io::Error::other)?)
             .await
     }
 
