@@ -8,9 +8,10 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::Executor;
 use crate::client::Client;
 use crate::engine::Sweep;
-use crate::node::{Executor, Join, Node, Settings};
+use crate::node::{Join, Node, Settings};
 use crate::{LONG, eventually, ports, settle};
 
 /// Number of attempts to start a cluster when other processes take its ports.

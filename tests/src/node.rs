@@ -8,7 +8,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use crate::client::Client;
-use crate::{eventually, program, say};
+use crate::{Executor, eventually, program, say};
 
 /// The `PATH` of nodes and of the jobs of the process executor. It excludes programs in a user's
 /// home, which do not work because the home of a job is its own directory.
@@ -16,32 +16,6 @@ pub const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:
 
 /// Number of log lines that are shown when a test fails.
 const SHOWN: usize = 300;
-
-/// The executor of a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Executor {
-    /// Local processes.
-    Process,
-    /// Local processes that the kernel confines.
-    Native,
-    /// Containers.
-    Docker,
-    /// Executes nothing.
-    Noop,
-}
-
-impl Executor {
-    /// Returns the name on the command line.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Process => "process",
-            Self::Native => "native",
-            Self::Docker => "docker",
-            Self::Noop => "noop",
-        }
-    }
-}
 
 /// Parameters for joining a cluster.
 #[derive(Clone, Debug)]

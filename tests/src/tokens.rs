@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use tempfile::TempDir;
 
+use crate::Executor;
 use crate::cluster::Plan;
-use crate::node::Executor;
 use crate::program;
 
 /// A token file that is removed when this value is dropped.

@@ -182,8 +182,8 @@ impl fmt::Display for ImageState {
 }
 
 words! {
-    /// Role of a node. An executor is not a member of the Raft group, and has no copy of the
-    /// ledger.
+    /// Role of a node. A worker node, `executor`, is not a member of the Raft group, and has no
+    /// copy of the ledger.
     #[derive(Default)]
     Role { Voter, #[default] Learner, Executor }
 }

@@ -112,7 +112,7 @@ fn missing(cluster: &Cluster, least: usize) -> Option<String> {
 mod tests {
     use super::*;
 
-    /// Returns a cluster of voters (`v`), learners (`l`) and executors (`e`). Capitals are lost.
+    /// Returns a cluster of voters (`v`), learners (`l`) and worker nodes (`e`). Capitals are lost.
     fn cluster(nodes: &str) -> Cluster {
         let nodes = nodes.chars().zip(1..).map(|(letter, id)| ClusterNode {
             id,

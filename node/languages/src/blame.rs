@@ -14,7 +14,7 @@ use crate::prepare::joined;
 const MAX_QUOTE: usize = 300;
 
 /// A run that looks for errors in an assertion alone.
-pub struct AssertionTrial {
+pub struct AssertionCheck {
     /// Files and commands of the run.
     pub plan: Plan,
     question: Question,
@@ -30,28 +30,28 @@ enum Question {
     },
 }
 
-/// Returns the trials for a job with this result, if its joined assertion may have caused that.
+/// Returns the checks for a job with this result, if its joined assertion may have caused that.
 #[must_use]
-pub fn assertion_trials(
+pub fn assertion_checks(
     language: &Language,
     spec: &JobSpec,
     assertion: &str,
     result: &JobResult,
-) -> Vec<AssertionTrial> {
-    let mut trials = Vec::new();
+) -> Vec<AssertionCheck> {
+    let mut checks = Vec::new();
     let Some(calls) = spec.checker.calls() else {
-        return trials;
+        return checks;
     };
     let Some(joined) = joined(language, calls) else {
-        return trials;
+        return checks;
     };
     if result.outcome.verdict != joined.verdict_of_syntax_error() {
-        return trials;
+        return checks;
     }
     let tests = joined.tests(&calls.setup, assertion);
     // These continue a function of the program.
     if tests.trim_start().starts_with('}') {
-        return trials;
+        return checks;
     }
 
     if let Some(check) = joined.syntax_check(&tests) {
@@ -59,7 +59,7 @@ pub fn assertion_trials(
         let mut command = words(check.command);
         command.push(plan.spec.entrypoint.clone());
         plan.language.compile = Some(command);
-        trials.push(AssertionTrial {
+        checks.push(AssertionCheck {
             plan,
             question: Question::Syntax,
         });
@@ -80,10 +80,10 @@ pub fn assertion_trials(
                 check,
                 joined_errors,
             };
-            trials.push(AssertionTrial { plan, question });
+            checks.push(AssertionCheck { plan, question });
         }
     }
-    trials
+    checks
 }
 
 fn compile_only(language: &Language, spec: &JobSpec, source: SourceFile) -> Plan {
@@ -109,8 +109,8 @@ fn compile_errors(result: &JobResult) -> Option<String> {
     Some(String::from_utf8_lossy(&output).into_owned())
 }
 
-impl AssertionTrial {
-    /// Returns the outcome of the job if the trial's run has found an error.
+impl AssertionCheck {
+    /// Returns the outcome of the job if the check's run has found an error.
     #[must_use]
     pub fn fault(&self, run: &JobResult) -> Option<Outcome> {
         let errors = compile_errors(run)?;

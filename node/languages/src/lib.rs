@@ -54,7 +54,7 @@ mod tables;
 mod tests;
 mod tokens;
 
-pub use blame::{AssertionTrial, assertion_trials};
+pub use blame::{AssertionCheck, assertion_checks};
 pub use case_format::CaseFormat;
 pub use families::java::server as java_server;
 pub use families::python::bytecode as python_bytecode;

@@ -107,6 +107,7 @@ impl Files {
             let (archive, found) = members(path).with_context(|| label.to_string())?;
             (Some(Mutex::new(archive)), found)
         };
+
         let paths: Vec<&str> = found.keys().map(String::as_str).collect();
         let root = root(&paths).with_context(|| label.to_string())?;
         let layout = if options.plain {
@@ -115,6 +116,7 @@ impl Files {
             Layout::of(root, &paths).with_context(|| label.to_string())?
         };
         let root = root.to_owned();
+
         let own = path.canonicalize().unwrap_or_else(|_| path.to_owned());
         let own = if kind.is_dir() {
             own.file_name()
@@ -126,6 +128,7 @@ impl Files {
         let top = top
             .filter(|top| !top.is_empty() && layout != Layout::Plain)
             .map(str::to_owned);
+
         let mut files = Self {
             archive,
             entries: BTreeMap::new(),
@@ -170,6 +173,7 @@ impl Files {
                 }
             }
         }
+
         let mut needed = Vec::new();
         for path in links.keys().filter(|path| uses(path)) {
             // Judging needs no input validators.
@@ -184,6 +188,7 @@ impl Files {
             }
         }
         self.resolve(&needed, &links)?;
+
         self.entries.retain(|path, _| {
             uses(path)
                 || is_statement(path)
@@ -191,6 +196,7 @@ impl Files {
                 || is_picture(path)
                 || path == GENERATORS
         });
+
         let mut total = 0_u64;
         for (path, entry) in &self.entries {
             total = total.saturating_add(entry.size);

@@ -237,6 +237,7 @@ pub fn claim(directory: &DataDirectory, config: &Config) -> anyhow::Result<u64> 
     let found = read(&path)?;
     let origin = found.as_ref().and_then(|record| record.origin.clone());
     let listed = found.as_ref().and_then(|record| record.listed.clone());
+
     let incarnation = match found {
         Some(record) if record.peers.is_empty() && !config.peers.is_empty() => bail!(
             "the data directory {} belongs to node {}, which has joined a running cluster; start it with --join, and without --peers and --id",
@@ -304,6 +305,7 @@ pub fn claim(directory: &DataDirectory, config: &Config) -> anyhow::Result<u64> 
             1
         }
     };
+
     if directory.lock.is_none() {
         return Ok(incarnation);
     }

@@ -66,7 +66,7 @@ pub struct HealthState {
 }
 
 impl Default for HealthState {
-    /// Creates the state of an executor that is starting.
+    /// Creates the state of sandboxes that are starting.
     fn default() -> Self {
         Self {
             current: watch::Sender::new(Health::Starting),

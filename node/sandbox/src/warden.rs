@@ -12,7 +12,7 @@ use crate::kernel;
 
 static PROVIDED: OnceLock<&[u8]> = OnceLock::new();
 
-/// Provides the warden's static binary for all executors of this process. Call it before one starts.
+/// Provides the warden's static binary for all back ends of this process. Call it before one starts.
 pub fn provide_warden(program: &'static [u8]) {
     PROVIDED.get_or_init(|| program);
 }

@@ -16,10 +16,11 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::history::{History, Invariant};
+use crate::Executor;
 use crate::client::Client;
 use crate::engine::Sweep;
 use crate::engine_proxy::EngineProxy;
-use crate::node::{Executor, Join, Node, Settings};
+use crate::node::{Join, Node, Settings};
 use crate::proxy::Network;
 use crate::shim::Shim;
 use crate::{LONG, eventually, ports, say, settle};

@@ -49,7 +49,7 @@ use self::report::Report;
 use self::sessions::SessionStats;
 use self::sick::Alarms;
 use self::workload::Workload;
-use crate::node::Executor;
+use crate::Executor;
 use crate::say;
 
 /// Time limit for the nodes to become ready once the faults are over.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
-use crate::node::Executor;
+use crate::Executor;
 
 /// Part of the cluster that a fault may disable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -14,7 +14,7 @@ use super::mix::{Counts, MixStats};
 use super::plan::Kind;
 use super::sessions::SessionStats;
 use super::sick::{self, Recovery};
-use crate::node::Executor;
+use crate::Executor;
 
 /// The result of a run.
 #[derive(Clone, Debug)]

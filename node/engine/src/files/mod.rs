@@ -16,7 +16,7 @@
 //!    client gets its answer when the command is committed. If the node dies before that, the copies
 //!    have no record, and each node removes its own after ten minutes.
 //! 4. **Spread.** Each node sees the record in its ledger. A member fetches what it lacks, and gets
-//!    a vote only when it has all files (`voting`), so every majority keeps a copy. On an executor
+//!    a vote only when it has all files (`voting`), so every majority keeps a copy. On a worker
 //!    node, and on all nodes with an object storage, the disk is only a `cache`.
 //! 5. **Use.** A job holds hashes. The executing node opens them (`content`), copying first what it
 //!    lacks, and `job_runner` streams them into the sandbox. Each read from the disk verifies the

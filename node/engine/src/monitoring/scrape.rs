@@ -216,7 +216,7 @@ impl Scrape {
              apply: applying a group of entries; \
              reply: from the commit of a batch until its replies are there (leader); \
              read: one read from the ledger of a member (worker nodes); \
-             start: from an assignment in the ledger to the executor; \
+             start: from an assignment in the ledger to the judge; \
              sandbox: waiting for a sandbox; \
              program: the program itself; \
              result: from its end until its result is committed; \

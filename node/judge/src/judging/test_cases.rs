@@ -1,6 +1,6 @@
 //! The path of a job with test cases, from its task to its score.
 
-use quorun_languages::{Plan, assertion_trials, joins_assertion, quotations};
+use quorun_languages::{Plan, assertion_checks, joins_assertion, quotations};
 use quorun_model::job::{JobResult, Output};
 use quorun_sandbox::attempt::output_log::OutputLog;
 use quorun_sandbox::health::Unavailable;
@@ -176,12 +176,12 @@ async fn blame_assertion(
     result: JobResult,
     cancel: &CancellationToken,
 ) -> Result<JobResult, Unavailable> {
-    for trial in assertion_trials(&task.language, &task.spec, assertion, &result) {
-        let Plan { language, spec } = trial.plan.clone();
+    for check in assertion_checks(&task.language, &task.spec, assertion, &result) {
+        let Plan { language, spec } = check.plan.clone();
         let run = runner
             .run_unwatched(&task.auxiliary(language, spec), cancel)
             .await?;
-        if let Some(outcome) = trial.fault(&run) {
+        if let Some(outcome) = check.fault(&run) {
             let output = Output::default();
             return Ok(JobResult { outcome, output });
         }

@@ -1,4 +1,4 @@
-//! Checks the container engine and the images with an executor like that of a node.
+//! Checks the container engine and the images with sandboxes like those of a node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -11,8 +11,9 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::{ActiveFault, FaultResult, RECOVERY_TIMEOUT, TRIGGER_TIMEOUT};
+use crate::Executor;
 use crate::chaos::history::Invariant;
-use crate::node::{Executor, Node};
+use crate::node::Node;
 use crate::ports;
 
 /// Polling interval.

@@ -267,6 +267,7 @@ impl Docker {
         let volume = session.map_or(Volume::Jobs, |_| Volume::Containers);
         let classify = |error| classify(error, &key.image);
         let client = self.client().await.map_err(classify)?;
+
         let mut with_socket = session.is_none() && self.is_directory_usable.get() != Some(&false);
         let mut tries = 0;
         loop {
@@ -328,6 +329,7 @@ impl Docker {
         let sandbox = format!("{}-{:08x}-{number}", self.labels.node, self.tag as u32);
         let name = format!("quorun-sandbox-{sandbox}");
         let options = CreateContainerOptionsBuilder::default().name(&name).build();
+
         let mut body = self.container(key);
         if session.is_none() && is_layer(&key.image) {
             body.cmd
@@ -356,6 +358,7 @@ impl Docker {
             .unwrap_or_else(PoisonError::into_inner)
             .adapt(&mut body)
             .map_err(CreateFailure::NotReady)?;
+
         let created = self
             .creations
             .measure(client.create_container(Some(options), body))
@@ -378,6 +381,7 @@ impl Docker {
                 return Err(error.into());
             }
         };
+
         // The container is asked for its image because the image's name may be reassigned at any
         // time.
         let image_id = client
@@ -389,6 +393,7 @@ impl Docker {
             Some(id) => Some(self.content_id_of(id).await),
             None => None,
         };
+
         let (link, ready) = match self.open(client, &id, socket).await {
             Ok(opened) => opened,
             Err(error) => {
@@ -441,6 +446,7 @@ impl Docker {
                 _ => CreateFailure::Docker(error),
             })?;
         drop(starting);
+
         let short = id.get(..12).unwrap_or(id).to_owned();
         // The engine labels each chunk with its stream. The warden uses stderr for its own log.
         let stdout = attached.output.filter_map(move |piece| {
@@ -456,6 +462,7 @@ impl Docker {
             })
         });
         let mut link = Link::new(StreamReader::new(stdout), attached.input);
+
         let connected = async {
             match socket {
                 Some(socket) => socket.accept().await,
@@ -471,6 +478,7 @@ impl Docker {
                 link.ready(START_TIMEOUT).await
             }
         };
+
         let ready = ready.map_err(|error| {
             CreateFailure::NotReady(format!("the warden of container {id}: {error}"))
         })?;

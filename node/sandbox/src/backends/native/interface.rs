@@ -119,7 +119,7 @@ fn explain_lack_of_namespaces(proof: &Proof) -> Option<String> {
         .as_deref()
         .unwrap_or("--native-isolation is landlock");
     Some(format!(
-        "sandboxes have no namespaces, which would give programs {gains}, true paths and quicker files: {cause}"
+        "sandboxes have no namespaces, which would give programs {gains}, their own file system and quicker files: {cause}"
     ))
 }
 
