@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorun_consensus::Handle;
+use quorun_model::action::FileAction;
 use quorun_model::{Content, FileHash, IdempotencyKey, JobSpec, StoredContent};
 use quorun_opaque::OpaqueArc;
 
@@ -274,7 +275,12 @@ impl Submissions {
         Box::pin(async move {
             spec.end_user = end_user_of(caller, spec.end_user.as_deref())?;
 
-            let mut found = self.find_files(caller, spec.stored_files_mut()).await;
+            // An archive has come with this request. A use would extend its short retention.
+            let archives = stored_archives(spec);
+            let mut stored = spec.stored_files_mut();
+            stored.retain(|(_, content)| !archives.contains(&content.hash));
+
+            let mut found = self.find_files(caller, stored).await;
             if found.is_ok() {
                 found = self.pin_environment(caller, spec).await;
             }
@@ -360,4 +366,13 @@ impl Submissions {
             Ok(hash)
         })
     }
+}
+
+/// Returns the stored archives that a run unpacks.
+fn stored_archives(spec: &JobSpec) -> Vec<FileHash> {
+    let calls = spec.run.iter().flat_map(|run| &run.calls);
+    calls
+        .filter(|call| call.action == FileAction::Unpack)
+        .filter_map(|call| Some(call.content.stored()?.hash))
+        .collect()
 }
