@@ -150,6 +150,16 @@ fn files_in(archive: &Bytes, file_bytes: u64) -> Result<Vec<(String, Bytes)>, Ap
         }
         files.push((name, archive.slice(start as usize..end as usize)));
     }
+
+    // The library takes any end of the input for the archive's, and stops at its first empty block.
+    let position = reader.into_inner().position() as usize;
+    let rest = archive.get(position..).unwrap_or_default();
+    if rest.is_empty() && !archive.is_empty() {
+        return Err(invalid("the archive lacks its end, so it may be cut short"));
+    }
+    if rest.iter().any(|byte| *byte != 0) {
+        return Err(invalid("further data follows the end of the archive"));
+    }
     Ok(files)
 }
 
@@ -179,6 +189,8 @@ mod tests {
             ("link", archive(EntryType::Symlink, 1)),
             ("many", archive(EntryType::Regular, MAX_BATCH_FILES + 1)),
             ("cut", one.slice(..3 * 512 + 2)),
+            ("cut between files", one.slice(..4 * 512)),
+            ("joined", one.repeat(2).into()),
             ("text", "hello".into()),
         ] {
             fuzz::assert_names(files_in(&archive, 3).map(drop), "body", &what);
