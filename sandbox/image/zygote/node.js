@@ -35,8 +35,13 @@ function warm() {
   }
 }
 
-// Uses V8's threads, the pool of threads, a timer and a signal, and so each of the descriptors.
-async function prove() {
+// Checks that Math.random() gets a new seed. Then uses V8's threads, the pool of threads, a timer and a signal, and so each
+// of the descriptors.
+async function prove(countSeeds) {
+  const seeds = countSeeds();
+  Math.random();
+  if (countSeeds() === seeds) return;
+
   await WebAssembly.compile(Uint8Array.of(0, 0x61, 0x73, 0x6d, 1, 0, 0, 0));
   await require('fs').promises.stat('/');
   await require('timers/promises').setTimeout(1);
@@ -62,11 +67,11 @@ function serve() {
   process.dlopen(addon, `${__dirname}/node.so`);
   warm();
 
-  const [pid, name, ...args] = addon.exports();
+  const [pid, name, ...args] = addon.exports.serve();
   Object.defineProperty(process, 'pid', { value: pid });
   if (name === undefined) {
     process.exitCode = 1;
-    return replaceMain(prove);
+    return replaceMain(() => prove(addon.exports.countSeeds));
   }
   const path = require('path').resolve(name);
   process.argv.splice(1, 1, path, ...args);

@@ -45,10 +45,19 @@ int madvise(void *address, size_t size, int advice) {
     return is_template && advice == MADV_DONTFORK ? 0 : (int)syscall(SYS_madvise, address, size, advice);
 }
 
+/* Number of seeds that this thread has drawn. The proof reads it. */
+static _Thread_local uint32_t seeds;
+
 /* V8 seeds Math.random() by this method of a generator that all forks would share. */
 void next_bytes(void *generator, void *bytes, size_t size) asm(NEXT_BYTES);
 void next_bytes(void *generator, void *bytes, size_t size) {
     if (getrandom(bytes, size, 0) != (ssize_t)size) abort();
+    seeds++;
+}
+
+static napi_value count_seeds(napi_env env, napi_callback_info call) {
+    napi_value count;
+    return napi_create_uint32(env, seeds, &count) == napi_ok ? count : NULL;
 }
 
 void mark_milestone(void *state, int milestone, uint64_t ns) asm(MARK_MILESTONE);
@@ -117,6 +126,6 @@ static napi_value serve(napi_env env, napi_callback_info call) {
 
 NAPI_MODULE_INIT() {
     begin_warm_up();
-    napi_value function;
-    return napi_create_function(env, "serve", NAPI_AUTO_LENGTH, serve, NULL, &function) == napi_ok ? function : NULL;
+    napi_property_descriptor functions[] = {{.utf8name = "serve", .method = serve}, {.utf8name = "countSeeds", .method = count_seeds}};
+    return napi_define_properties(env, exports, sizeof functions / sizeof *functions, functions) == napi_ok ? exports : NULL;
 }
