@@ -170,6 +170,8 @@ async fn compare_forks_of(judge: Judge, language: Language, count: usize) {
     for path in programs {
         let (mut task, printed) = task(&language, &path);
         let name = path.file_name().unwrap().to_str().unwrap().to_owned();
+        // Node reads this file at its start.
+        let is_forked = !path.join("package.json").exists();
         // In the second round the template has imported its modules, too.
         for _ in 0..by_profile(1, 2) {
             task.spec.fresh_interpreter = true;
@@ -180,9 +182,9 @@ async fn compare_forks_of(judge: Judge, language: Language, count: usize) {
             let is_of_host = !judge.capabilities().has(Capability::Images);
             assert!(is_of_host || stdout.contains(&printed), "{name}: {plain}");
             task.spec.fresh_interpreter = false;
-            let forked = seen(&run(&judge, &task, true).await);
+            let forked = seen(&run(&judge, &task, is_forked).await);
             // Only a program that follows a forked one can find a spare.
-            let again = seen(&run(&judge, &task, true).await);
+            let again = seen(&run(&judge, &task, is_forked).await);
             let [plain, forked, again] =
                 [plain, forked, again].map(|text| common::without_addresses(&text));
             if let Some(forked) = [forked, again].iter().find(|text| **text != plain) {

@@ -68,8 +68,7 @@ pub(crate) fn make_readable(
 }
 
 /// Acts as the job's user until it is dropped. The process keeps root as its real and saved user
-/// id. No process of the job's user exists meanwhile, except possibly the interpreter that waits
-/// for the job and has not seen anything of it.
+/// id. No process of the job's user exists meanwhile.
 #[derive(Debug)]
 pub(crate) struct ActingAs {
     changed: bool,

@@ -267,6 +267,10 @@ pub const TEMPLATE_VARIABLE: &str = "QUORUN_TEMPLATE";
 /// Python, Node and the JVM fit together.
 pub const TEMPLATE_MEMORY_KB: u64 = 48 << 10;
 
+/// Time that a template may take for its start or an answer, in seconds. Most need less than a
+/// twentieth of it, but the host may be busy.
+pub const TEMPLATE_TIMEOUT_S: u64 = 15;
+
 /// Memory of a sandbox's jobs below which it has no template, in KiB.
 pub const TEMPLATE_LEAST_KB: u64 = 128 << 10;
 

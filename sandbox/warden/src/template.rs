@@ -44,10 +44,6 @@ const WORN: u32 = 1000;
 /// Time without a run after which a sandbox is idle.
 const IDLE: Duration = Duration::from_secs(1);
 
-/// Time that a template may take for an answer. Most imports need less than a hundredth of it, but the
-/// host may be busy.
-const PATIENCE: Duration = Duration::from_secs(30);
-
 /// Maximum size in bytes of the command and the environment of a forked program.
 const MAX_TEXT: usize = 64 << 10;
 
@@ -368,10 +364,10 @@ fn send(
 
 /// Returns the next answer, or `None` if there is none in time.
 fn answer(socket: &OwnedFd) -> Option<i64> {
-    let patience = Timespec::try_from(PATIENCE).ok();
+    let timeout = Timespec::try_from(Duration::from_secs(protocol::TEMPLATE_TIMEOUT_S)).ok();
     let mut fds = [PollFd::from_borrowed_fd(socket.as_fd(), PollFlags::IN)];
     loop {
-        match rustix::event::poll(&mut fds, patience.as_ref()) {
+        match rustix::event::poll(&mut fds, timeout.as_ref()) {
             Ok(0) => return None,
             Ok(_) => break,
             Err(Errno::INTR) => {}

@@ -29,6 +29,9 @@ use crate::running::{request, verdict};
 /// not die.
 pub(crate) const GRACE: Duration = Duration::from_secs(20);
 
+// The warden must give up on a hanging template first, or no program would ever start plainly.
+const _: () = assert!(quorun_warden::protocol::TEMPLATE_TIMEOUT_S < GRACE.as_secs());
+
 /// A program and the current state of its sandbox.
 ///
 /// Before the first of several runs, the warden takes an archive of the box, which has the sources and

@@ -184,8 +184,8 @@ pub(crate) fn compile_and_run(task: &Task, limits: &job::Limits, program: Progra
 /// interpreter to the code that makes it wait.
 ///
 /// Returns `None` if the language has none or the job does not want one. The same applies to jobs
-/// with environment variables or hidden files, because these may be meant for the start of the
-/// interpreter.
+/// with environment variables, hidden files or a `package.json`, because these may be meant for the
+/// start of the interpreter.
 pub(crate) fn template(
     task: &Task,
     limits: &Limits,
@@ -214,7 +214,7 @@ pub(crate) fn template(
         // Its sandbox serves only this job.
         || task.network.is_some()
         || !spec.env.is_empty()
-        || has_hidden_files(task)
+        || has_start_files(task)
     {
         return None;
     }
@@ -283,9 +283,10 @@ fn mentions(spec: &JobSpec, words: &str) -> bool {
         })
 }
 
-fn has_hidden_files(task: &Task) -> bool {
-    let hidden = |name: &str| name.split('/').any(|part| part.starts_with('.'));
-    task.spec.files.iter().any(|file| hidden(&file.name))
+fn has_start_files(task: &Task) -> bool {
+    let is_hidden = |name: &str| name.split('/').any(|part| part.starts_with('.'));
+    let mut names = task.spec.files.iter().map(|file| &file.name);
+    names.any(|name| is_hidden(name) || name == "package.json")
 }
 
 /// Returns the values of the placeholders in a language's commands and environment, for a step with

@@ -190,6 +190,28 @@ fn programs_start_plainly_if_a_template_fails() {
 }
 
 #[test]
+fn fork_reads_a_package_that_its_compiler_has_written() {
+    const COMPILE: &str = r#"echo '{"type": "module"}' > package.json"#;
+    with_one_slot(|judge| async move {
+        let mut task = node("console.log(typeof require)");
+        task.language.compile = Some(["sh", "-c", COMPILE].map(String::from).into());
+        assert_eq!(printed(&judge, &task).await, "undefined\n");
+    });
+}
+
+#[test(long)]
+fn program_starts_plainly_if_its_template_hangs() {
+    const HANG: &str = r#"if [ "$QUORUN_TEMPLATE" ]; then exec sleep 600; fi; exec node "$0""#;
+    with_one_slot(|judge| async move {
+        let mut task = node("console.log(1)");
+        task.language.run = ["sh", "-c", HANG, "{source}"].map(String::from).into();
+        task.language.zygote = [("HOOK".to_owned(), "none".to_owned())].into();
+        common::assert_prints(&run(&judge, &task, false).await, b"1\n");
+        assert_eq!(judge.sandboxes()["discarded"], 0);
+    });
+}
+
+#[test]
 fn template_outlasts_a_program_that_is_killed() {
     // Its memory takes the kernel much longer to free than the warden's interval of killing.
     const LARGE: &str =
