@@ -181,6 +181,8 @@ class Result(unittest.TestResult):
         self.cause = file.failure or "it has not run"
         # Failures of fixtures after their tests.
         self.late: list[Test] = []
+        # The exception that was being handled when the current test began.
+        self.handled: BaseException | None = None
 
     def run(self) -> None:
         self.pending[0].report_begin()
@@ -233,12 +235,13 @@ class Result(unittest.TestResult):
             test.subTest = lambda msg=None, **values: running.subtest(msg, values)
         for capture in captures:
             capture.clear()
+        self.handled = sys.exc_info()[1]
         super().startTest(test)
 
     def stopTest(self, test: Any) -> None:
         super().stopTest(test)
-        # unittest also gets here if an interrupt leaves the test without a result.
-        if isinstance(sys.exc_info()[1], KeyboardInterrupt):
+        # unittest also gets here if an interrupt, or an error in describing an error, leaves the test without a result.
+        if sys.exc_info()[1] is not self.handled:
             return
         self.finish_first()
 
