@@ -192,6 +192,13 @@ def describe(kind: type) -> list[Any]:
     return [str(kind.__module__), kind.__qualname__, kind.__name__, line, [] if kind is object else names, disabled, has_members]
 
 
+def covers(twins: list[type], ancestors: list[type]) -> dict[str, Any]:
+    """Returns members that hide the special methods which only twins have. These would run here, on attributes that the other side chooses."""
+    names = {name for twin in twins for name in vars(twin)}.difference(*map(vars, [*ancestors, Barrier]))
+    hiding = {name: getattr(object, name) if name in vars(object) else None for name in names & SPECIAL}
+    return hiding | dict.fromkeys(names & {"__getattr__"}, get_attribute)
+
+
 def make_class(description: list[Any], bases: list[type], ancestors: list[type]) -> type:
     module, qualified, name, line, names, disabled, has_members = description
     owner: list[type] = []
@@ -213,7 +220,7 @@ def make_class(description: list[Any], bases: list[type], ancestors: list[type])
 
     def create(twins: list[type]) -> type:
         details = {"ancestors": ancestors, "twins": twins, "twin": twin}
-        return type.__new__(meta, name, tuple(bases), {**members, "__handle__": details})
+        return type.__new__(meta, name, tuple(bases), {**covers(twins, ancestors), **members, "__handle__": details})
 
     try:
         owner.append(create(twins))
