@@ -297,7 +297,9 @@ class Needs:
 
 def names_file(call: ast.Call) -> bool:
     words = [word for argument in call.args for word in getattr(argument, "elts", [])]
-    return any(os.path.isfile(path_of(word).partition("::")[0]) for word in words if isinstance(word, ast.Constant))
+    paths = [path_of(word).partition("::")[0] for word in words if isinstance(word, ast.Constant)]
+    # A submitted file can have the name of an option.
+    return any(path.endswith(".py") and os.path.isfile(path) for path in paths)
 
 
 def is_automatic(function: Any) -> bool:

@@ -54,7 +54,8 @@ class Runners:
         """Stands for `pytest.main`. Unless it is given other files, it runs the tests of the assertion."""
         words = [str(word) for word in args or ()]
         own = self.tests.names.get("__file__")
-        if any(os.path.isfile(word.partition("::")[0]) and os.path.abspath(word) != own for word in words):
+        # Tests that name a file share the process. If they are apart, the program has made it.
+        if not self.tests.is_apart and any(os.path.isfile(word.partition("::")[0]) and os.path.abspath(word) != own for word in words):
             self.tests.checks += self.run_pytest(words, plugins or [])
         else:
             self.run(self.tests.defined, self.tests.defined)
@@ -107,7 +108,12 @@ class Runners:
         vars(module).update({name: self.tests.names.get(name) for name in helpers}, **fixtures | found, __file__=path)
         with open(path, "w"):
             pass
-        self.run_pytest(["-qc", os.devnull, "--rootdir=.", "--noconftest", "--assert=plain", "--tb=short", path], [])
+
+        # The program can make pytest find something else at that path, for example with an `__init__.py`.
+        search = Search()
+        self.run_pytest(["-qc", os.devnull, "--rootdir=.", "--noconftest", "-pno:doctest", "--assert=plain", "--tb=short", path], [search])
+        if id(module) not in search.owners:
+            self.tests.fail("not all tests have run")
 
     def run_pytest(self, words: list[str], plugins: list[object]) -> int:
         """Returns the number of tests that have passed, and fails if one has not."""
@@ -124,6 +130,16 @@ class Runners:
         if reports.failures or reports.unfinished or code not in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED):
             self.tests.fail(next(iter(reports.failures), "not all tests have run"))
         return reports.passed
+
+
+class Search:
+    """Plugin for pytest that notes the modules and classes in which it looks for tests."""
+
+    def __init__(self) -> None:
+        self.owners: set[int] = set()
+
+    def pytest_pycollect_makeitem(self, collector: Any) -> None:
+        self.owners.add(id(collector.obj))
 
 
 class Reports:
