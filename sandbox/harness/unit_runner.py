@@ -26,7 +26,7 @@ from apart_imports import Imports, machinery
 from apart_needs import Needs, asked_built_ins
 from apart_process import Program
 from apart_side import flush
-from apart_tests import TestsSide
+from apart_tests import STARTING_PROCESSES, TestsSide
 from quorun_parts import load_part, read_parts, take
 from unit_python import ROOT, START, TEST_FILES
 from unit_sources import Sources
@@ -34,6 +34,7 @@ from unit_sources import Sources
 PROGRAM_HAS_ENDED = 97
 """Exit code of the tests' process that stands for that of the program."""
 GRACE_S = 2
+RUNNING_PROGRAMS = STARTING_PROCESSES | {"__import__", "exec", "import_module", "importorskip", "runpy", "spec_from_file_location"}
 OF_SHARED_TESTS = "# | ", "# score: ", "# extra: ", "# subtest: "
 """Lines that a test can add to its result in the program's process."""
 
@@ -92,7 +93,9 @@ class Runner:
         if paths:
             return {part.removesuffix(".py") for path in paths if path.endswith(".py") for part in path.split("/")[-2:]}
 
-        # Tests that import only libraries would test nothing.
+        # Tests that import only libraries would test nothing, unless they run the program in another way.
+        if any(source.words & RUNNING_PROGRAMS for source in self.sources.parsed.values()):
+            return set()
         own = {os.path.basename(path).removesuffix(".py") for path in self.sources.code} | {"gradescope_utils", "subprocess32"}
         names = {name.partition(".")[0] for source in self.sources.parsed.values() for name in source.modules} - own - {""}
         if any(name not in sys.builtin_module_names and not self.imports.find_library(name) for name in names):
