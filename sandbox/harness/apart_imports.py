@@ -22,7 +22,7 @@ machinery: Any = sys.modules["_frozen_importlib_external"]
 ALIASES = {"np": "numpy", "pd": "pandas"}
 IMPORTERS = "_pytest.monkeypatch", "_pytest.outcomes", "_pytest.pathlib", "pkgutil", "unit_unittest", "unittest.mock"
 """Modules that import on behalf of the tests."""
-FOR_FRAMEWORKS = "load_tests", "pytest", "setUp", "setup", "tearDown", "teardown", "Test", "test"
+FOR_FRAMEWORKS = "collect_ignore", "load_tests", "pytest", "setUp", "setup", "tearDown", "teardown", "Test", "test"
 """Beginnings of the names that frameworks look for in a test file."""
 OF_MACHINERY = {"__file__", "__handle__", "__loader__", "__name__", "__package__", "__path__", "__spec__", "__cached__", "__doc__"}
 

@@ -115,9 +115,10 @@ class TestsSide(Side):
         """Reasons for which the program's operators have had no say, since the caller has last cleared them."""
         self.names: dict[str, Any] = {}
         """Global names of assertions."""
-        self.watched: set[str] = set()
+        self.watched: dict[str, Any] = {}
+        """Those that the program has, with the values that it has given them."""
         self.offered: set[str] = set()
-        """Those that the program has, and those that it gets once they are defined."""
+        """Those that it gets once they are defined."""
         self.given: dict[object, object] = {}
         """The short texts and the numbers among recent arguments."""
         self.depth = sys.getrecursionlimit()
@@ -155,8 +156,9 @@ class TestsSide(Side):
             if subject in ("stdout", "stderr"):
                 with suppress(Exception):
                     getattr(sys, subject).write(str(details[0]))
-            elif details[0] in self.watched:
-                self.names[details[0]] = self.library_meant(details[0]) or details[1]
+            elif details[0] in self.watched and self.names.get(details[0]) is self.watched[details[0]]:
+                # The tests have not bound this name themselves, as with `from math import *`.
+                self.names[details[0]] = self.watched[details[0]] = self.library_meant(details[0]) or details[1]
 
     def recognize(self, result: Any, arguments: tuple[Any, ...]) -> object:
         """Gives a text or a number that the program has kept its identity again, because tests compare these with `is`."""

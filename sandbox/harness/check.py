@@ -231,14 +231,15 @@ def start_apart(tests: Tests, codes: list[Code], side: TestsSide, mentioned: set
     own = {name for code in codes for name in [*code.defined, *code.source.origins]}
     wanted = set().union(*(source.read for source in sources)) - own - (BUILT_IN - side.imports.asked_names)
     wanted = {name for name in wanted if not name.startswith("__")}
-    side.watched = wanted.difference(*(source.assigned for source in sources))
+    watched = wanted.difference(*(source.assigned for source in sources))
     lists_names = not tests.used.isdisjoint({"dir", "globals", "locals", "vars"})
     is_imported = any("solution" in code.imported for code in codes)
 
-    module, found, lacking = side.ask("solution", sys.argv[0], is_imported, None if lists_names else tuple(wanted), tuple(side.watched))
+    module, found, lacking = side.ask("solution", sys.argv[0], is_imported, None if lists_names else tuple(wanted), tuple(watched))
     for name, value in found:
         if name in wanted or (lists_names and name not in BUILT_IN and not name.startswith(("__", "test", "Test"))):
             tests.names[name] = side.adopt_global(name, value)
+    side.watched = {name: tests.names.get(name) for name in watched}
     side.offered = offered_names(codes, mentioned).intersection(lacking)
     solution = sys.modules["solution"] = ModuleType("solution")
     solution.__file__ = tests.names["__file__"]
