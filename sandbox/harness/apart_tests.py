@@ -139,9 +139,15 @@ class TestsSide(Side):
 
     def ask(self, operation: str, *arguments: Any) -> Any:
         __tracebackhide__ = True
-        if operation in ("call", "special") and is_in_loop():
-            return super().ask("in_loop", operation, *arguments)
-        return super().ask(operation, *arguments)
+        try:
+            if operation in ("call", "special") and is_in_loop():
+                return super().ask("in_loop", operation, *arguments)
+            return super().ask(operation, *arguments)
+        except StopIteration as stop:
+            # Only an iterator may end a loop of the tests, such as that of `map`.
+            if "StopIteration" in self.words or (operation == "special" and arguments[2] == "__next__"):
+                raise
+            raise RuntimeError("the program has raised StopIteration") from stop
 
     def news(self, kind: str) -> tuple[Any, ...]:
         flush(sys.__stdout__, sys.__stderr__)
@@ -230,20 +236,6 @@ class TestsSide(Side):
             return self.operators.guard_method(handle, name, value)
         return value
 
-    def construct(self, kind: type, arguments: tuple[Any, ...], named: dict[str, Any]) -> Any:
-        __tracebackhide__ = True
-        return self.without_stop(lambda: Side.construct(self, kind, arguments, named))
-
-    def without_stop(self, call: Callable[[], Any]) -> Any:
-        """Makes a call of the program, which must not end a loop of the tests, such as that of `map`."""
-        __tracebackhide__ = True
-        try:
-            return call()
-        except StopIteration as stop:
-            if "StopIteration" in self.words:
-                raise
-            raise RuntimeError("the program has raised StopIteration") from stop
-
     def apply(self, owner: type, name: str, handle: object, arguments: tuple[Any, ...], named: dict[str, Any]) -> Any:
         __tracebackhide__ = True
 
@@ -251,8 +243,6 @@ class TestsSide(Side):
             __tracebackhide__ = True
             return Side.apply(self, owner, name, handle, operands, named)
 
-        if name == "__call__":
-            return self.without_stop(lambda: send(*arguments))
         if name == "__exit__" and is_failed_check(arguments[1]) and arguments[1] is not self.caught:
             send(AssertionError, AssertionError(), None)
             return False
