@@ -67,6 +67,8 @@ class Operators:
         """Notes why an operator has had no say."""
         self.sources = sources
         self.examined: set[int] = set()
+        self.ordered: tuple[Any, Any] | None = None
+        """The handle that was last compared by order, and its value, until the next request."""
 
     @functools.cached_property
     def subjects(self) -> Any:
@@ -137,7 +139,13 @@ class Operators:
         if name == "__contains__" and base_of(type(handle)) is object and defines(type(handle), "__iter__"):
             # The program learns the value only if it has given it.
             return any(item is other or item == other for item in handle) and send(other)
-        value = built_in_value(handle) if name == "__contains__" else self.own_value(handle, other)
+        if name in ORDER:
+            # Both bounds of `low < result < high` get the same value.
+            if self.ordered is None or self.ordered[0] is not handle:
+                self.ordered = handle, self.own_value(handle, other)
+            value = self.ordered[1]
+        else:
+            value = built_in_value(handle) if name == "__contains__" else self.own_value(handle, other)
         if value is handle:
             raise AssertionError(self.explain(handle))
         self.explain(handle)

@@ -139,6 +139,7 @@ class TestsSide(Side):
 
     def ask(self, operation: str, *arguments: Any) -> Any:
         __tracebackhide__ = True
+        self.operators.ordered = None
         try:
             if operation in ("call", "special") and is_in_loop():
                 return super().ask("in_loop", operation, *arguments)
