@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import builtins
 import os
 import sys
@@ -13,7 +14,7 @@ from typing import Any, NoReturn
 from apart_handles import SPECIAL, is_handle
 from apart_imports import ALIASES, Imports, ProgramModule
 from apart_kinds import library
-from apart_needs import Source
+from apart_needs import Source, walk
 from apart_operators import BINARY, COMPARING_METHODS, Operators
 from apart_process import Program, guard_subprocesses
 from apart_side import Side, flush, is_in_loop, signature_of
@@ -272,14 +273,23 @@ class TestsSide(Side):
                 raise TypeError("the program cannot do that with an object of the tests")
         elif operation.endswith("attr") and not self.is_public(kind, arguments[1], operation, is_of_tests):
             raise AttributeError(f"{kind.__name__!r} object has no attribute {arguments[1]!r} that the program can use")
+        elif operation == "setattr" and is_of_framework(kind) and not self.table.is_own(arguments[2]) and self.leads_to_check(arguments[1]):
+            raise AttributeError(f"the program cannot replace {arguments[1]!r}, which the tests check as a mock")
+
+    def leads_to_check(self, name: str) -> bool:
+        """Returns whether the tests take an attribute on their way to an assertion of a mock, as in `mailer.send.assert_called()`."""
+        attributes = (node for source in self.sources if name in source.attributes for node in source.nodes if type(node) is ast.Attribute)
+        return any(getattr(part, "attr", "") == name for node in attributes if node.attr.startswith("assert_") for part in walk(node.value))
 
     @staticmethod
     def is_public(kind: type, name: str, operation: str, is_of_tests: bool) -> bool:
         if type(name) is not str:
             return False
-        if name in NAMING or (name == "__dict__" and is_of_tests and not any(map(is_of_framework, kind.__mro__))):
+        # A test case has its result among its private members.
+        is_open = is_of_tests and not any(map(is_of_framework, kind.__mro__))
+        if name in NAMING or (name == "__dict__" and is_open):
             return operation == "getattr"
-        if name.startswith("__" if is_of_tests or kind.__module__ == "dataclasses" else "_"):
+        if name.startswith("__" if is_open or kind.__module__ == "dataclasses" else "_"):
             return False
 
         owners = [base for base in kind.__mro__ if name in vars(base)]
