@@ -10,6 +10,7 @@ import linecache
 import os
 import pathlib
 import re
+import stat
 import sys
 from collections.abc import Callable
 from contextlib import suppress
@@ -17,6 +18,7 @@ from pathlib import Path
 from types import CodeType, ModuleType
 from typing import Any
 
+from apart_kinds import library
 from apart_needs import Source
 from apart_program import watch_files
 
@@ -131,6 +133,9 @@ class Sources:
                 self.opened.discard(path)
 
         builtins.open = io.open = open_file
+        if any("filecmp" in source.words for source in self.parsed.values()):
+            # It reads no files with equal signatures, and a link to a hidden file has the signature of that.
+            library("filecmp")._sig = lambda status: (stat.S_IFMT(status.st_mode), status.st_size, object())
         if sys.version_info[:2] == (3, 10):
             vars(pathlib)["_normal_accessor"].open = open_file
 
