@@ -35,8 +35,8 @@ PROGRAM_HAS_ENDED = 97
 """Exit code of the tests' process that stands for that of the program."""
 GRACE_S = 2
 RUNNING_PROGRAMS = STARTING_PROCESSES | {"__import__", "exec", "import_module", "importorskip", "runpy", "spec_from_file_location"}
-OF_SHARED_TESTS = "# | ", "# score: ", "# extra: ", "# subtest: "
-"""Lines that a test can add to its result in the program's process."""
+OF_SHARED_TESTS = "# | ", "# score: ", "# extra: -", "# subtest: "
+"""Lines that a test can add to its result in the program's process. A bonus would make up for isolated tests."""
 
 
 def fail_check(reason: str) -> NoReturn:
@@ -209,6 +209,7 @@ class Runner:
         """Runs tests until their process ends. Returns its exit code, or the negative number of a signal."""
         self.marks.clear()
         self.listed.clear()
+        self.takes_details = False
         self.write(f"# isolated: {'yes' if self.is_apart else 'no'}")
         self.report.flush()
         self.sources.write(hides=self.is_apart)
