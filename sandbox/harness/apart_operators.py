@@ -80,6 +80,8 @@ class Operators:
         while frame and frame.f_code.co_filename not in self.sources:
             frame = frame.f_back
         group = "equality" if name in EQUALITY else "order" if name in ORDER else "arithmetic" if name in ARITHMETIC else "search"
+        if name in COMPARING_METHODS:
+            group = "method"
         return bool(frame) and (frame.f_code.co_filename, frame.f_lineno, group) in self.subjects.places
 
     def guard_method(self, handle: Any, name: str, method: Callable[..., Any]) -> Callable[..., Any]:
@@ -88,6 +90,8 @@ class Operators:
 
         def guarded(*arguments: Any, **named: Any) -> Any:
             __tracebackhide__ = True
+            if self.is_tested(name):
+                return method(*arguments, **named)
             expected = type(arguments[0]) if len(arguments) == 1 and not is_handle(arguments[0]) else object
             if kind is None and expected.__module__.startswith("pandas"):
                 raise AssertionError(self.explain(handle))
@@ -129,7 +133,8 @@ class Operators:
         __tracebackhide__ = True
         if name in EQUALITY:
             return self.compare(name, handle, other, send)
-        if is_handle(other) or self.is_tested(name):
+        # `sum` begins with 0.
+        if is_handle(other) or (name == "__radd__" and type(other) is int and other == 0) or self.is_tested(name):
             return send(other)
         if name in ARITHMETIC - DIFFERENCES and type(handle).__name__ in self.subjects.classes:
             return send(other)

@@ -9,6 +9,7 @@ import ast
 from typing import Any
 
 from apart_needs import FUNCTIONS, Source, is_check, path_of, walk
+from apart_operators import COMPARING_METHODS
 
 OF_ASSERTIONS = {"Equal": "equality", "In": "search", "Less": "order", "Greater": "order", "LessEqual": "order", "GreaterEqual": "order"}
 """The groups of operators behind the methods of unittest."""
@@ -26,6 +27,8 @@ def operations(node: Any) -> list[tuple[str, Any, Any]]:
         return [("arithmetic", getattr(node, "left", None) or node.target, getattr(node, "right", None) or node.value)]
     if type(node) is ast.Compare:
         return list(zip(map(group_of, node.ops), [node.left, *node.comparators], node.comparators))
+    if type(node) is ast.Call and type(node.func) is ast.Attribute and node.func.attr in COMPARING_METHODS:
+        return [("method", node.func.value, None)]
     if type(node) is ast.Call and is_check(node) and len(node.args) > 1:
         group = OF_ASSERTIONS.get(path_of(node.func).rpartition(".")[2].removeprefix("assert").removeprefix("Not"))
         return [(group, node.args[0], node.args[1])] if group else []

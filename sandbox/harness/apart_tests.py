@@ -124,6 +124,9 @@ class TestsSide(Side):
         """The short texts and the numbers among recent arguments."""
         self.depth = sys.getrecursionlimit()
         imports.install(self)
+        # A program lifts this limit for its large integers, which the tests then convert too.
+        if hasattr(sys, "set_int_max_str_digits"):
+            sys.set_int_max_str_digits(0)
         self.surroundings.pass_on_seeds()
         if not self.words.isdisjoint(STARTING_PROCESSES):
             guard_subprocesses()
