@@ -67,6 +67,8 @@ class Operators:
         """Notes why an operator has had no say."""
         self.sources = sources
         self.examined: set[int] = set()
+        self.ordered: tuple[Any, Any] | None = None
+        """The handle that was last compared by order, and its value, until the next request."""
 
     @functools.cached_property
     def subjects(self) -> Any:
@@ -78,6 +80,8 @@ class Operators:
         while frame and frame.f_code.co_filename not in self.sources:
             frame = frame.f_back
         group = "equality" if name in EQUALITY else "order" if name in ORDER else "arithmetic" if name in ARITHMETIC else "search"
+        if name in COMPARING_METHODS:
+            group = "method"
         return bool(frame) and (frame.f_code.co_filename, frame.f_lineno, group) in self.subjects.places
 
     def guard_method(self, handle: Any, name: str, method: Callable[..., Any]) -> Callable[..., Any]:
@@ -86,6 +90,8 @@ class Operators:
 
         def guarded(*arguments: Any, **named: Any) -> Any:
             __tracebackhide__ = True
+            if self.is_tested(name):
+                return method(*arguments, **named)
             expected = type(arguments[0]) if len(arguments) == 1 and not is_handle(arguments[0]) else object
             if kind is None and expected.__module__.startswith("pandas"):
                 raise AssertionError(self.explain(handle))
@@ -127,7 +133,8 @@ class Operators:
         __tracebackhide__ = True
         if name in EQUALITY:
             return self.compare(name, handle, other, send)
-        if is_handle(other) or self.is_tested(name):
+        # `sum` begins with 0.
+        if is_handle(other) or (name == "__radd__" and type(other) is int and other == 0) or self.is_tested(name):
             return send(other)
         if name in ARITHMETIC - DIFFERENCES and type(handle).__name__ in self.subjects.classes:
             return send(other)
@@ -137,7 +144,13 @@ class Operators:
         if name == "__contains__" and base_of(type(handle)) is object and defines(type(handle), "__iter__"):
             # The program learns the value only if it has given it.
             return any(item is other or item == other for item in handle) and send(other)
-        value = built_in_value(handle) if name == "__contains__" else self.own_value(handle, other)
+        if name in ORDER:
+            # Both bounds of `low < result < high` get the same value.
+            if self.ordered is None or self.ordered[0] is not handle:
+                self.ordered = handle, self.own_value(handle, other)
+            value = self.ordered[1]
+        else:
+            value = built_in_value(handle) if name == "__contains__" else self.own_value(handle, other)
         if value is handle:
             raise AssertionError(self.explain(handle))
         self.explain(handle)

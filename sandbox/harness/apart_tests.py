@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import builtins
 import os
 import sys
@@ -13,7 +14,7 @@ from typing import Any, NoReturn
 from apart_handles import SPECIAL, is_handle
 from apart_imports import ALIASES, Imports, ProgramModule
 from apart_kinds import library
-from apart_needs import Source
+from apart_needs import Source, walk
 from apart_operators import BINARY, COMPARING_METHODS, Operators
 from apart_process import Program, guard_subprocesses
 from apart_side import Side, flush, is_in_loop, signature_of
@@ -115,13 +116,17 @@ class TestsSide(Side):
         """Reasons for which the program's operators have had no say, since the caller has last cleared them."""
         self.names: dict[str, Any] = {}
         """Global names of assertions."""
-        self.watched: set[str] = set()
+        self.watched: dict[str, Any] = {}
+        """Those that the program has, with the values that it has given them."""
         self.offered: set[str] = set()
-        """Those that the program has, and those that it gets once they are defined."""
+        """Those that it gets once they are defined."""
         self.given: dict[object, object] = {}
         """The short texts and the numbers among recent arguments."""
         self.depth = sys.getrecursionlimit()
         imports.install(self)
+        # A program lifts this limit for its large integers, which the tests then convert too.
+        if hasattr(sys, "set_int_max_str_digits"):
+            sys.set_int_max_str_digits(0)
         self.surroundings.pass_on_seeds()
         if not self.words.isdisjoint(STARTING_PROCESSES):
             guard_subprocesses()
@@ -138,9 +143,16 @@ class TestsSide(Side):
 
     def ask(self, operation: str, *arguments: Any) -> Any:
         __tracebackhide__ = True
-        if operation in ("call", "special") and is_in_loop():
-            return super().ask("in_loop", operation, *arguments)
-        return super().ask(operation, *arguments)
+        self.operators.ordered = None
+        try:
+            if operation in ("call", "special") and is_in_loop():
+                return super().ask("in_loop", operation, *arguments)
+            return super().ask(operation, *arguments)
+        except StopIteration as stop:
+            # Only an iterator may end a loop of the tests, such as that of `map`.
+            if "StopIteration" in self.words or (operation == "special" and arguments[2] == "__next__"):
+                raise
+            raise RuntimeError("the program has raised StopIteration") from stop
 
     def news(self, kind: str) -> tuple[Any, ...]:
         flush(sys.__stdout__, sys.__stderr__)
@@ -155,8 +167,9 @@ class TestsSide(Side):
             if subject in ("stdout", "stderr"):
                 with suppress(Exception):
                     getattr(sys, subject).write(str(details[0]))
-            elif details[0] in self.watched:
-                self.names[details[0]] = self.library_meant(details[0]) or details[1]
+            elif details[0] in self.watched and self.names.get(details[0]) is self.watched[details[0]]:
+                # The tests have not bound this name themselves, as with `from math import *`.
+                self.names[details[0]] = self.watched[details[0]] = self.library_meant(details[0]) or details[1]
 
     def recognize(self, result: Any, arguments: tuple[Any, ...]) -> object:
         """Gives a text or a number that the program has kept its identity again, because tests compare these with `is`."""
@@ -228,20 +241,6 @@ class TestsSide(Side):
             return self.operators.guard_method(handle, name, value)
         return value
 
-    def construct(self, kind: type, arguments: tuple[Any, ...], named: dict[str, Any]) -> Any:
-        __tracebackhide__ = True
-        return self.without_stop(lambda: Side.construct(self, kind, arguments, named))
-
-    def without_stop(self, call: Callable[[], Any]) -> Any:
-        """Makes a call of the program, which must not end a loop of the tests, such as that of `map`."""
-        __tracebackhide__ = True
-        try:
-            return call()
-        except StopIteration as stop:
-            if "StopIteration" in self.words:
-                raise
-            raise RuntimeError("the program has raised StopIteration") from stop
-
     def apply(self, owner: type, name: str, handle: object, arguments: tuple[Any, ...], named: dict[str, Any]) -> Any:
         __tracebackhide__ = True
 
@@ -249,8 +248,6 @@ class TestsSide(Side):
             __tracebackhide__ = True
             return Side.apply(self, owner, name, handle, operands, named)
 
-        if name == "__call__":
-            return self.without_stop(lambda: send(*arguments))
         if name == "__exit__" and is_failed_check(arguments[1]) and arguments[1] is not self.caught:
             send(AssertionError, AssertionError(), None)
             return False
@@ -279,14 +276,23 @@ class TestsSide(Side):
                 raise TypeError("the program cannot do that with an object of the tests")
         elif operation.endswith("attr") and not self.is_public(kind, arguments[1], operation, is_of_tests):
             raise AttributeError(f"{kind.__name__!r} object has no attribute {arguments[1]!r} that the program can use")
+        elif operation == "setattr" and is_of_framework(kind) and not self.table.is_own(arguments[2]) and self.leads_to_check(arguments[1]):
+            raise AttributeError(f"the program cannot replace {arguments[1]!r}, which the tests check as a mock")
+
+    def leads_to_check(self, name: str) -> bool:
+        """Returns whether the tests take an attribute on their way to an assertion of a mock, as in `mailer.send.assert_called()`."""
+        attributes = (node for source in self.sources if name in source.attributes for node in source.nodes if type(node) is ast.Attribute)
+        return any(getattr(part, "attr", "") == name for node in attributes if node.attr.startswith("assert_") for part in walk(node.value))
 
     @staticmethod
     def is_public(kind: type, name: str, operation: str, is_of_tests: bool) -> bool:
         if type(name) is not str:
             return False
-        if name in NAMING or (name == "__dict__" and is_of_tests and not any(map(is_of_framework, kind.__mro__))):
+        # A test case has its result among its private members.
+        is_open = is_of_tests and not any(map(is_of_framework, kind.__mro__))
+        if name in NAMING or (name == "__dict__" and is_open):
             return operation == "getattr"
-        if name.startswith("__" if is_of_tests or kind.__module__ == "dataclasses" else "_"):
+        if name.startswith("__" if is_open or kind.__module__ == "dataclasses" else "_"):
             return False
 
         owners = [base for base in kind.__mro__ if name in vars(base)]
