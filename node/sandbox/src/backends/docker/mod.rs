@@ -142,8 +142,15 @@ impl Docker {
         })
     }
 
-    async fn ping(&self) -> Result<String, DockerError> {
-        self.current().map_or_else(connect, Ok)?.ping().await
+    async fn ping(&self) -> Result<(), DockerError> {
+        match self.current().map_or_else(connect, Ok)?.ping().await {
+            // Until the version is negotiated, an older engine refuses ours. That is an answer too.
+            Ok(_)
+            | Err(DockerError::DockerResponseServerError {
+                status_code: 400, ..
+            }) => Ok(()),
+            Err(error) => Err(error),
+        }
     }
 
     /// Waits for an answer. A busy engine gets more time than one that does not even answer pings.
@@ -171,8 +178,8 @@ impl Docker {
         // Only the ping is quick: Podman asks the package manager before it tells its version.
         let supported = async { self.check_support(&self.client().await?).await };
         let asked = match tokio::time::timeout(PING_TIMEOUT, self.ping()).await {
-            Ok(Ok(_)) if self.is_suitable.load(Ordering::Relaxed) => return Ok(()),
-            Ok(Ok(_)) => tokio::time::timeout(INFO_TIMEOUT, Box::pin(supported))
+            Ok(Ok(())) if self.is_suitable.load(Ordering::Relaxed) => return Ok(()),
+            Ok(Ok(())) => tokio::time::timeout(INFO_TIMEOUT, Box::pin(supported))
                 .await
                 .map_err(|_| INFO_TIMEOUT),
             Ok(Err(error)) => Ok(Err(error)),
