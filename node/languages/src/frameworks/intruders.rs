@@ -56,7 +56,14 @@ const PYTHON_MODULES: &str = "__future__ __main__ _pytest abc argparse array ast
     tarfile tempfile termios textwrap threading timeit token tokenize tomli tomllib trace traceback \
     tracemalloc tty types typing typing_extensions unicodedata unittest urllib usercustomize uuid \
     warnings weakref xml zipfile zlib";
-/// Those of them after which courses also name a task.
+/// Modules that those import in their turn, or try to import although Linux lacks them.
+const PYTHON_INTERNALS: &str = "_android_support _apple_support _ast_unparse _bootsubprocess \
+    _codecs_cn _codecs_hk _codecs_iso2022 _codecs_jp _codecs_kr _codecs_tw _collections_abc \
+    _colorize _compat_pickle _compression _curses _lsprof _markupbase _multibytecodec \
+    _opcode_metadata _osx_support _overlapped _posixshmem _posixsubprocess _py_abc _py_warnings \
+    _pydatetime _pydecimal _pyio _pylong _pyrepl _scproxy _strptime _threading_local _weakrefset \
+    _winapi _wmi _zoneinfo annotationlib msvcrt nt org typeguard winreg";
+/// Modules of the library after which courses also name a task.
 const PYTHON_TASKS: [&str; 8] = [
     "array",
     "bisect",
@@ -315,6 +322,7 @@ impl<'a> Submitted<'a> {
 
         let is_task = !self.has_layout() && PYTHON_TASKS.contains(&module) && self.is_named(module);
         let is_library = is_listed(PYTHON_MODULES, module)
+            || is_listed(PYTHON_INTERNALS, module)
             || module
                 .strip_prefix('_')
                 .is_some_and(|rest| is_listed(PYTHON_MODULES, rest))

@@ -496,7 +496,7 @@ fn command_gets_nothing_that_python_would_obey() {
         -sub/conftest.py -pytest.ini -.pytest.ini -setup.cfg -doctest.py -unittest/__init__.py \
         -sitecustomize.py -pytest.py -_pytest/__init__.py -util/__init__.py -util.abi3.so \
         -__pycache__/util.cpython-313.pyc -x.dist-info/entry_points.txt -test_mine.py -tests/b.py \
-        -out/mine.xml";
+        -out/mine.xml -msvcrt.py -_weakrefset.py _helper.py";
     assert_files_of_command(
         "pytest",
         &own,
