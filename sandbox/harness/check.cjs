@@ -98,6 +98,7 @@ module.exports = class Assertions {
   #setup;
   #evaluate;
   #proofs;
+  #halves;
   #current;
   #originals;
   /** True if an assertion needs no check, and may catch one that has failed. */
@@ -106,6 +107,7 @@ module.exports = class Assertions {
   constructor(setup, texts, proofs, isPlain) {
     this.#isPlain = isPlain;
     this.#proofs = proofs;
+    this.#halves = proofs.map((proof) => proof.slice(0, proof.length / 2));
     this.#originals = new Originals(isPlain ? "" : [setup, ...texts].join("\n"));
     try {
       setup = complete(plain(setup));
@@ -183,16 +185,16 @@ module.exports = class Assertions {
   }
 
   #record(exitCode) {
-    const { failure, fault, hasChecked, proof } = this.#current;
+    const { failure, fault, hasChecked, proof, half } = this.#current;
     const replaced = this.#originals.restore();
     if (replaced) return `!the program replaces ${replaced}, which the tests use`;
     if (failure !== undefined || exitCode) return `!${failure ?? "a test or a callback has failed"}`;
-    return (hasChecked || this.#isPlain) && !fault ? `=${proof}` : `?${proof}${fault ?? "it has reached no check"}`;
+    return (hasChecked || this.#isPlain) && !fault ? `=${half}` : `?${proof}${fault ?? "it has reached no check"}`;
   }
 
   /** Runs an assertion and all that it starts, such as timers, and returns the record. */
   async check(n) {
-    this.#current = { proof: this.#proofs[n] };
+    this.#current = { proof: this.#proofs[n], half: this.#halves[n] };
     try {
       const value = await this.#evaluate(this.scripts[n]);
       if (value === false) return "!its value is false";

@@ -192,7 +192,7 @@ class Tests:
         if self.failures:
             return "!" + "; ".join([self.failures[0], *(note for note in self.notes if note not in self.failures[0])])
         if self.checks or IS_PLAIN_MODE:
-            return f"={proof}"
+            return f"={proof[:16]}"  # its first half
         return "!it has reached no check" if case.can_check(setup) else f"?{proof}it has reached no check"
 
 

@@ -154,6 +154,7 @@ module QuorunHarness
     def initialize(program, setup, texts, proofs, is_plain)
       @is_plain = is_plain
       @proofs = proofs
+      @halves = proofs.map { _1[0, _1.size / 2] }
       @codes = []
       @exit_handlers = []
       required = [setup, *texts].flat_map { _1.b.scan(%r{^require[ (]+['"]([\w/-]+)['"]}) }.flatten
@@ -223,7 +224,7 @@ module QuorunHarness
       @failure ||= @spoiled || @originals&.replaced&.then { "the program replaces #{_1}, which the tests use" }
       return "!#{@failure}" if @failure
 
-      @has_checked || @is_plain ? "=#{@proofs[n]}" : "?#{@proofs[n]}it has reached no check"
+      @has_checked || @is_plain ? "=#{@halves[n]}" : "?#{@proofs[n]}it has reached no check"
     rescue Failed => error
       "!#{error.message}"
     rescue LoadError => error

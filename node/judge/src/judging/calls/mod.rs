@@ -15,7 +15,7 @@
 //!
 //! | record | function | assertion |
 //! | --- | --- | --- |
-//! | `=…` | the returned value, in JSON | its proof: a random word, from a file that the harness has removed |
+//! | `=…` | the returned value, in JSON | its proof: a random word, from a file that the harness has removed; half of it is enough |
 //! | `!…` | why the value cannot be written | why it has failed |
 //! | `?…` | why it cannot be called | its proof, and why it has decided nothing |
 //! | `#…` | | its proof, and why it or the setup cannot be compiled |
@@ -23,7 +23,8 @@
 //! | `~` | in a [series](reuse): the program needs a process of its own | |
 //!
 //! For an assertion, `?` and `#` blame the test. They have the proof, so that a program cannot
-//! escape its verdict by writing them. A `?` with only the proof has reached its end without a check,
+//! escape its verdict by writing them. An interpreter's `=` shows only the first half, so that the
+//! program cannot turn that record into one of them. A `?` with only the proof has reached its end without a check,
 //! which is enough for a plain assertion.
 //!
 //! The harness of an interpreter or a JVM puts a line `@…` before a function's record, with the
@@ -136,7 +137,8 @@ impl<'a> Batch<'a> {
     }
 
     fn proof(&self, case: usize) -> String {
-        format!("{:016x}", self.random.hash_one(case))
+        let [first, second] = [0, 1].map(|half| self.random.hash_one((case, half)));
+        format!("{first:016x}{second:016x}")
     }
 
     /// Returns the word by which a harness proves that it has run apart from the program.
@@ -366,7 +368,9 @@ impl<'a> Batch<'a> {
             ..CheckResult::failed(Party::Checker.failed(reason), message)
         };
         match &kind[..] {
-            b"=" if record == proof => CheckResult::judged(true),
+            b"=" if record == proof || record == proof[..proof.len() / 2] => {
+                CheckResult::judged(true)
+            }
             b"!" => failed(Reason::WrongAnswer, "the assertion has failed"),
             b"?" if record == proof && self.calls.plain_assertions => CheckResult::judged(true),
             b"?" if record == proof => {
