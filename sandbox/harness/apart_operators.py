@@ -16,7 +16,7 @@ from contextlib import suppress
 from typing import Any
 
 from apart_handles import ARITHMETIC, EQUALITY, ORDER, EnumerationHandle, defines, dunders, is_handle
-from apart_kinds import CONTAINERS, VALUES
+from apart_kinds import CONTAINERS, VALUES, library
 from apart_needs import Source
 from apart_values import COMMON_KEYS, base_of
 from quorun_parts import load_part
@@ -31,6 +31,59 @@ COMPARING_METHODS: dict[str, Any] = {
     "equals": None,
 }
 """Methods to which tests pass an expected value, with the type of the results that have them."""
+BROADCASTING = {
+    "numpy": {"allclose"},
+    "numpy.testing": {"assert_allclose", "assert_almost_equal", "assert_array_almost_equal", "assert_array_equal", "assert_equal"},
+}
+"""Checks that an empty array can pass, because NumPy stretches the expected value to no element."""
+
+
+def guard_broadcasting(words: set[str]) -> None:
+    """Makes the checks among the tests' words fail for an empty array in the place of a value."""
+    # The tests' own import reports a missing library.
+    with suppress(ImportError):
+        if {"approx", "pytest"} <= words:
+            guard_approx(type(library("pytest").approx(0)))
+        for module, names in BROADCASTING.items() if "numpy" in words else ():
+            for name in names & words:
+                setattr(library(module), name, guard_check(getattr(library(module), name)))
+
+
+def as_array(value: Any) -> Any:
+    """Converts a handle that poses as an array, so that it gives one value to both the guard and the check."""
+    return library("numpy").asarray(value) if is_handle(value) and hasattr(value, "__array__") else value
+
+
+def has_no_element(value: Any) -> bool:
+    # Rows of different lengths are no array.
+    with suppress(ValueError):
+        return bool(library("numpy").size(value) == 0)
+    return False
+
+
+def guard_approx(scalar: Any) -> None:
+    equals = scalar.__eq__
+
+    def guarded(self: Any, actual: Any) -> Any:
+        actual = as_array(actual)
+        return not (hasattr(actual, "__array__") and has_no_element(actual)) and equals(self, actual)
+
+    scalar.__eq__ = guarded
+
+
+def guard_check(check: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(check)
+    def guarded(*arguments: Any, **named: Any) -> Any:
+        __tracebackhide__ = True
+        sides = [as_array(side) for side in arguments[:2]]
+        # Tests also compare a selection, which can be empty, with 0.
+        if not (any(map(has_no_element, sides)) and any(map(library("numpy").any, sides))):
+            return check(*sides, *arguments[2:], **named)
+        if check.__name__.startswith("assert"):
+            raise AssertionError("an empty array is not the expected value")
+        return False
+
+    return guarded
 
 
 def built_in_value(handle: Any) -> Any:

@@ -15,7 +15,7 @@ from apart_handles import SPECIAL, is_handle
 from apart_imports import ALIASES, Imports, ProgramModule
 from apart_kinds import library
 from apart_needs import Source, walk
-from apart_operators import BINARY, COMPARING_METHODS, Operators
+from apart_operators import BINARY, COMPARING_METHODS, Operators, guard_broadcasting
 from apart_process import Program, guard_subprocesses
 from apart_side import Side, flush, is_in_loop, signature_of
 
@@ -130,6 +130,7 @@ class TestsSide(Side):
         self.surroundings.pass_on_seeds()
         if not self.words.isdisjoint(STARTING_PROCESSES):
             guard_subprocesses()
+        guard_broadcasting(self.words)
 
     def end(self, reason: str | None) -> NoReturn:
         self.on_end(reason)
