@@ -3,13 +3,21 @@
 import tarfile
 from collections.abc import Iterable, Iterator, Sequence
 from io import BytesIO
+from pathlib import Path
 
 File = tuple[str, bytes]
 
+AMBIGUOUS = "a str can mean a name or a content: pass a Path or bytes"
 _END = tarfile.RECORDSIZE + 2 * tarfile.BLOCKSIZE
 """Most that the end of an archive takes, in bytes."""
 _OVERHEAD = 2560
 """Most that a file takes in an archive beside its name and its content, in bytes."""
+
+
+def read(content: bytes | Path) -> bytes:
+    if isinstance(content, str):
+        raise TypeError(AMBIGUOUS)
+    return content.read_bytes() if isinstance(content, Path) else content
 
 
 def groups(files: Iterable[File], max_bytes: int, max_files: int | None = None) -> Iterator[list[File]]:
@@ -32,6 +40,9 @@ def pack(files: Sequence[File], mode: int = 0o644) -> bytes:
     packed = BytesIO()
     with tarfile.open(fileobj=packed, mode="w", format=tarfile.GNU_FORMAT, encoding="utf-8") as archive:
         for name, content in files:
+            # The format would cut these off.
+            if "\0" in name or name.endswith("/"):
+                raise ValueError(f"{name!r} is not the path of a file")
             header = tarfile.TarInfo(name)
             header.mode = mode
             header.size = len(content)

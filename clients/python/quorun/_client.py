@@ -11,7 +11,7 @@ from typing import Any, Literal
 
 from typing_extensions import Self, Unpack
 
-from ._archives import groups, pack, unpack
+from ._archives import AMBIGUOUS, groups, pack, read, unpack
 from ._attachment import AsyncAttachment
 from ._batch import CONCURRENCY, Batch
 from ._builds import build_path, follow_build
@@ -180,13 +180,13 @@ class AsyncClient:
     async def upload(self, content: bytes | Path) -> str:
         """Stores a file, and returns the SHA-256 by which jobs name it."""
         if isinstance(content, str):
-            raise TypeError("a str can mean a name or a content: pass a Path or bytes")
+            raise TypeError(AMBIGUOUS)
         return str(json.loads(await self._transport.bytes_of("POST", "/v1/files", content))["sha256"])
 
-    async def upload_many(self, contents: Iterable[bytes]) -> list[str]:
+    async def upload_many(self, contents: Iterable[bytes | Path]) -> list[str]:
         """Stores files with few requests, and returns the SHA-256 of each."""
         hashes = []
-        for group in groups((("file", content) for content in contents), BATCH_BYTES, BATCH_FILES):
+        for group in groups((("file", read(content)) for content in contents), BATCH_BYTES, BATCH_FILES):
             if len(group) == 1:
                 hashes.append(await self.upload(group[0][1]))
             else:

@@ -40,6 +40,7 @@ def test_many_files_travel_together(client: Client) -> None:
     contents = [b"%d" % n for n in range(1001)] + [bytes(5 << 20), b""]
     assert client.upload_many(contents) == [hashlib.sha256(content).hexdigest() for content in contents]
     assert client.download(hashlib.sha256(b"7").hexdigest()) == b"7"
+    assert client.upload_many([b"", Path(__file__)])[1] == client.upload(Path(__file__))
     files = {f"{'ä' * 60}/{n}": bytes([n]) * n for n in range(200)}
     with client.session() as session:
         session.write_files(files, "tree", mode="755")
@@ -47,6 +48,9 @@ def test_many_files_travel_together(client: Client) -> None:
         assert session.read_files("tree") == files
         with pytest.raises(RequestError, match="absolute"):
             session.write_files({"../above": ""})
+        for name in "a\0b", "a/":
+            with pytest.raises(ValueError, match="not the path of a file"):
+                session.write_files({name: ""})
 
 
 def test_signature_gives_starters_and_custom_runs(client: Client) -> None:

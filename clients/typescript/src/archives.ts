@@ -11,6 +11,10 @@ const OVERHEAD = 5 * BLOCK;
 const END = 22 * BLOCK;
 
 export function fileOf(name: string, content: Content): File {
+  // The format would cut these off.
+  if (name.includes("\0") || name.endsWith("/")) {
+    throw new RangeError(`${JSON.stringify(name)} is not the path of a file`);
+  }
   return [name, new Blob([content as BlobPart])];
 }
 

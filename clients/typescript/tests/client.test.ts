@@ -162,6 +162,9 @@ test("many files travel together", async () => {
   await session.writeFiles(files, "tree");
   assert.equal((await session.command(`ln -s ${"x".repeat(200)} tree/a`)).run, 2);
   assert.deepEqual(await session.readFiles("tree"), files);
+  for (const name of ["a\0b", "a/"]) {
+    await assert.rejects(session.writeFiles({ [name]: "" }), /not the path of a file/);
+  }
   await session.delete();
 });
 
