@@ -311,10 +311,10 @@ fn writes_and_syncs_fail_on_demand() {
     assert!(case.shim.writes() > 10, "{} writes", case.shim.writes());
     case.shim.clear();
     case.shim.fail_writes(true);
-    assert_eq!(case.run("write").1, "Err(Uncategorized) 0");
+    assert_eq!(case.run("write").1, "Err(InputOutputError) 0");
     case.shim.clear();
     case.shim.fail_syncs(true);
-    assert_eq!(case.run("write").1, "Err(Uncategorized) 10000");
+    assert_eq!(case.run("write").1, "Err(InputOutputError) 10000");
     case.shim.clear();
     case.shim.disk_full_after(4_321);
     assert_eq!(case.run("write").1, "Err(StorageFull) 4321");
