@@ -276,7 +276,7 @@ fn many_forks_under_load_neither_crash_nor_hang() {
         new Thread(() -> System.out.println(number * 30000)).start();";
     const SLOTS: usize = 4;
     with_options(
-        |options| options.slots = SLOTS.try_into().unwrap(),
+        |options| options.slots = SLOTS,
         |judge| async move {
             let (cases, rounds) = (by_profile(10, 250), by_profile(1, 10));
             let texts: Vec<_> = (0..cases)
