@@ -18,8 +18,8 @@ BUILT_IN = {name for name in vars(builtins) if not name.startswith("_")}
 PASSED_ON = {"argv", "environ", "input", "print", "stderr", "stdin", "stdout"}
 """What tests can replace for a program in another process."""
 IN_PROCESS_MODULES = {
-    *("cProfile", "ctypes", "dis", "doctest", "gc", "logging", "multiprocessing", "pickle", "shelve", "timeit", "tkinter", "trace"),
-    *("tracemalloc", "turtle", "weakref", "xml"),
+    *("cProfile", "ctypes", "dis", "doctest", "gc", "ipaddress", "logging", "multiprocessing", "pickle", "shelve", "timeit", "tkinter"),
+    *("trace", "tracemalloc", "turtle", "weakref", "xml"),
 }
 """Standard modules that examine the program's process, or have objects that do not cross."""
 CROSSING_LIBRARIES = {"_pytest", "dateutil", "gradescope_utils", "hypothesis", "mock", "numpy", "pandas", "parameterized", "pytest"} | {

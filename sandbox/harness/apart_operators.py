@@ -31,6 +31,8 @@ COMPARING_METHODS: dict[str, Any] = {
     "equals": None,
 }
 """Methods to which tests pass an expected value, with the type of the results that have them."""
+VIEWS = type({}.keys()), type({}.items())
+"""The views of a dictionary that compare as sets."""
 BROADCASTING = {
     "numpy": {"allclose"},
     "numpy.testing": {"assert_allclose", "assert_almost_equal", "assert_array_almost_equal", "assert_array_equal", "assert_equal"},
@@ -173,8 +175,8 @@ class Operators:
         elif isinstance(other, dict):
             if defines(kind, "__getitem__") and hasattr(handle, "keys"):
                 return dict(handle)
-        elif isinstance(other, (frozenset, list, set, tuple)):
-            base = base_of(type(other))
+        elif isinstance(other, (frozenset, list, set, tuple, *VIEWS)):
+            base = set if isinstance(other, VIEWS) else base_of(type(other))
             if defines(kind, "__iter__") and not defines(kind, "__next__"):
                 return base(itertools.islice(handle, len(other) + 1))
             if len(fields := self.ask("fields", handle)) > 1 and not isinstance(fields[0], base):
