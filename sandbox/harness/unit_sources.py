@@ -20,8 +20,10 @@ from typing import Any
 
 from apart_kinds import library
 from apart_needs import Source
+from apart_process import c_function
 from apart_program import watch_files
 
+MFD_CLOEXEC = 1
 CONFIGURATIONS = "pytest.ini", ".pytest.ini", "pyproject.toml", "tox.ini", "setup.cfg"
 NAMED_AS_TEST = r"(^|[/_.-])(conftest|specs?|tests?)[/_.-]"
 NAMED_AS_ANSWER = r"(^|[/_.-])expected[/_.-]|\.ans$|cases\.(json|ya?ml)$|(^|/)reference[^/]*\.py$"
@@ -140,6 +142,7 @@ class Sources:
             vars(pathlib)["_normal_accessor"].open = open_file
 
     def in_memory(self, path: str) -> int:
-        descriptor = os.memfd_create("test file")
+        # A Python that was built for an old C library lacks `os.memfd_create`.
+        descriptor = int(c_function("memfd_create")(b"test file", MFD_CLOEXEC))
         os.pwrite(descriptor, self.contents[path], 0)
         return descriptor
