@@ -31,7 +31,7 @@ COMPARING_METHODS: dict[str, Any] = {
     "equals": None,
 }
 """Methods to which tests pass an expected value, with the type of the results that have them."""
-VIEWS = type({}.keys()), type({}.items())
+VIEWS: Any = type({}.keys()), type({}.items())
 """The views of a dictionary that compare as sets."""
 BROADCASTING = {
     "numpy": {"allclose"},
@@ -178,7 +178,7 @@ class Operators:
         elif isinstance(other, (frozenset, list, set, tuple, *VIEWS)):
             base = set if isinstance(other, VIEWS) else base_of(type(other))
             if defines(kind, "__iter__") and not defines(kind, "__next__"):
-                return base(itertools.islice(handle, len(other) + 1))
+                return base(itertools.islice(handle, len(other) + 1))  # type: ignore[arg-type]
             if len(fields := self.ask("fields", handle)) > 1 and not isinstance(fields[0], base):
                 return base(fields)
         return next(iter(self.ask("fields", handle)), handle)
