@@ -164,6 +164,25 @@ fn empty_files_do_not_exhaust_memory() {
     );
 }
 
+#[test]
+fn files_and_processes_do_not_get_the_memory_of_templates() {
+    with_options(
+        |_| {},
+        |judge| async move {
+            let files = "head -c 60M /dev/zero > /box/a; head -c 30M /dev/zero > /tmp/b";
+            for (mebibytes, verdict) in [(50, Verdict::Accepted), (75, Verdict::MemoryLimit)] {
+                let holder =
+                    format!("import time; x = b'x' * ({mebibytes} << 20); time.sleep(0.5)");
+                let mut task =
+                    common::task(common::bash(), format!("{files}; python3 -c \"{holder}\""));
+                task.spec.limits.memory_kb = 128 << 10;
+                let result = common::run(&judge, task).await;
+                assert_eq!(result.outcome.verdict, verdict, "{result:?}");
+            }
+        },
+    );
+}
+
 /// The engine completes a creation that a killed node has asked for, however late.
 #[test]
 fn orphan_that_appears_after_the_start_is_removed() {

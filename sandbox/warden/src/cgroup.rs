@@ -1,14 +1,19 @@
 //! Counters that the kernel keeps for the container: CPU time of all its processes, memory in use,
-//! and kills for lack of memory. In a native sandbox, the supervisor keeps some of them instead.
+//! and the times that a limit was reached. In a native sandbox, the supervisor keeps some of them instead.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use quorun_warden::protocol::{TEMPLATE_LEAST_KB, TEMPLATE_MEMORY_KB, TEMPLATE_RESERVE_KB};
+
 use crate::supervision::{self, Count};
 
 /// Mount point of the cgroup file system.
 const ROOT: &str = "/sys/fs/cgroup";
+
+/// Key of the time for which a cgroup of version 1 was throttled, in nanoseconds.
+const THROTTLED_NS: &str = "throttled_time";
 
 /// Divisor of the memory limit that gives the tolerance for memory figures.
 const SHARE: u64 = 16;
@@ -23,6 +28,8 @@ pub(crate) struct Cgroup {
     cpu: Option<Counter>,
     oom: Option<Counter>,
     tasks: Option<Counter>,
+    refused_tasks: Option<Counter>,
+    throttled: Option<Counter>,
     memory: Option<Memory>,
     kernel: Option<Counter>,
     /// CPU weight at the start. Only version 2 has it.
@@ -89,6 +96,16 @@ impl Cgroup {
                 .and_then(|weight| weight.read()),
             tasks: Counter::first(&unified("pids.current"), Format::Number)
                 .or_else(|| Counter::first(&legacy(&["pids"], "pids.current"), Format::Number)),
+            refused_tasks: Counter::first(&unified("pids.events"), Format::Keyed("max")).or_else(
+                || Counter::first(&legacy(&["pids"], "pids.events"), Format::Keyed("max")),
+            ),
+            throttled: Counter::first(&unified("cpu.stat"), Format::Keyed("throttled_usec"))
+                .or_else(|| {
+                    Counter::first(
+                        &legacy(&["cpu", "cpu,cpuacct"], "cpu.stat"),
+                        Format::Keyed(THROTTLED_NS),
+                    )
+                }),
             memory: Memory::open(&unified, "memory.max", ["anon", "shmem"]).or_else(|| {
                 Memory::open(
                     &|name| legacy(&["memory"], name),
@@ -115,6 +132,17 @@ impl Cgroup {
     /// Returns the memory that cannot be reclaimed, in bytes.
     pub(crate) fn memory_bytes(&self) -> Option<u64> {
         supervision::count(Count::MemoryBytes).or_else(|| self.memory.as_ref()?.used())
+    }
+
+    /// Returns the memory that is free outside of the templates' reserve, in KiB. It is negative if the
+    /// reserve is in use. Returns `None` if the container has no memory for templates.
+    pub(crate) fn room_beside_reserve_kb(&self) -> Option<i64> {
+        let memory = self.memory.as_ref()?;
+        let limit_kb = memory.limit >> 10;
+        if limit_kb < TEMPLATE_LEAST_KB + TEMPLATE_MEMORY_KB {
+            return None;
+        }
+        (limit_kb - TEMPLATE_RESERVE_KB).checked_signed_diff(memory.used()? >> 10)
     }
 
     /// Returns the memory that would be free if all processes ended, in bytes. Files in memory stay.
@@ -163,6 +191,21 @@ impl Cgroup {
     /// until they are reaped.
     pub(crate) fn tasks(&self) -> Option<u64> {
         supervision::count(Count::Tasks).or_else(|| self.tasks.as_ref()?.read())
+    }
+
+    /// Returns the number of processes and threads that the container's limit has refused.
+    pub(crate) fn refused_tasks(&self) -> Option<u64> {
+        self.refused_tasks.as_ref()?.read()
+    }
+
+    /// Returns the time for which the container has waited for its limit on processors, in microseconds.
+    pub(crate) fn throttled_us(&self) -> Option<u64> {
+        let counter = self.throttled.as_ref()?;
+        let value = counter.read()?;
+        Some(match counter.format {
+            Format::Keyed(THROTTLED_NS) => value / 1000,
+            _ => value,
+        })
     }
 
     /// Returns the number of processes of the container that were killed for lack of memory.

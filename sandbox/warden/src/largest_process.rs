@@ -4,12 +4,16 @@
 //! records the peak of a process exactly, but with the pages of the image's files, which do not
 //! count. So the warden samples how many of those there are, more often near the limit.
 //!
+//! All processes and files together are sampled too. The kernel would let them take the memory of
+//! the templates that the container does not have.
+//!
 //! In [gVisor](crate::gvisor), the limit applies to the growth of the whole sandbox instead.
 
 use std::time::Duration;
 
 use rustix::process::Pid;
 
+use crate::step::Meters;
 use crate::{gvisor, processes};
 
 /// Speed at which a process is assumed to fill memory, in KiB per microsecond.
@@ -29,6 +33,8 @@ pub(crate) struct LargestProcess {
     own_kb: u64,
     /// Most memory in files that it had while it used more than half of the limit, in KiB.
     files_kb: Option<u64>,
+    /// Memory that all processes and files could still take at the last sample, in KiB.
+    room_kb: u64,
     /// Memory of a gVisor sandbox before the step, in KiB.
     before_kb: Option<u64>,
     /// Smallest excess of gVisor's heap in the samples, in KiB.
@@ -41,14 +47,15 @@ impl LargestProcess {
             limit_kb,
             own_kb: 0,
             files_kb: None,
+            room_kb: u64::MAX,
             before_kb,
             least_heap_kb: u64::MAX,
         }
     }
 
     /// Measures all processes of the container but the templates. Returns whether one is beyond the
-    /// limit.
-    pub(crate) fn sample(&mut self, templates: &[Pid]) -> bool {
+    /// limit, or all together take the memory of templates.
+    pub(crate) fn sample(&mut self, meters: &Meters) -> bool {
         if let Some((before_kb, now_kb)) = self.before_kb.zip(gvisor::memory_kb()) {
             // The compile step may have left garbage there.
             let heap_kb = gvisor::excess_heap_kb();
@@ -56,7 +63,9 @@ impl LargestProcess {
             self.own_kb = now_kb.saturating_sub(before_kb) + heap_kb - self.least_heap_kb;
             return self.own_kb > self.limit_kb;
         }
-        let pids = processes::others(templates).unwrap_or_default().into_iter();
+        let pids = processes::others(&meters.templates)
+            .unwrap_or_default()
+            .into_iter();
         let sizes = pids
             .filter_map(Pid::from_raw)
             .map(|pid| processes::resident_bytes(Some(pid)));
@@ -65,14 +74,24 @@ impl LargestProcess {
         if self.own_kb > (self.limit_kb / 2).max(STARTED_KB) {
             self.files_kb = self.files_kb.max(Some(files / 1024));
         }
-        self.own_kb > self.limit_kb
+        self.own_kb > self.limit_kb || self.takes_reserve(meters)
+    }
+
+    fn takes_reserve(&mut self, meters: &Meters) -> bool {
+        let Some(room_kb) = meters.cgroup.room_beside_reserve_kb() else {
+            return false;
+        };
+        self.room_kb = room_kb.try_into().unwrap_or(0);
+        let own_kb = |pid: &Pid| processes::resident_bytes(Some(*pid)).0 >> 10;
+        room_kb < 0 && room_kb.unsigned_abs() > meters.templates.iter().map(own_kb).sum()
     }
 
     /// Returns the time until the next sample.
     pub(crate) fn pause(&self) -> Duration {
         // A sample stops all of gVisor for a moment.
         let soonest = self.before_kb.map_or(SOONEST, |_| 10 * SOONEST);
-        Duration::from_micros(self.limit_kb.saturating_sub(self.own_kb) / GROWTH).max(soonest)
+        let room_kb = self.limit_kb.saturating_sub(self.own_kb).min(self.room_kb);
+        Duration::from_micros(room_kb / GROWTH).max(soonest)
     }
 
     /// Returns whether the kernel's record of the peak shows that the limit was exceeded.

@@ -59,7 +59,7 @@ pub use frame::{Decoder, FrameError, HEADER, MAX_FRAME, encode};
 use network::Traffic;
 
 /// Version of the protocol. It changes whenever one of its types changes.
-pub const VERSION: u32 = 21;
+pub const VERSION: u32 = 22;
 
 /// Environment variable with a token and the path of a socket, separated by a blank. The warden sends
 /// the token there, and receives a connection ([`handover`]) that it uses in place of its stdin and
@@ -266,6 +266,9 @@ pub const TEMPLATE_VARIABLE: &str = "QUORUN_TEMPLATE";
 /// Memory that a sandbox has for its templates in addition to that of its jobs, in KiB. Those of
 /// Python, Node and the JVM fit together.
 pub const TEMPLATE_MEMORY_KB: u64 = 48 << 10;
+
+/// Part of [`TEMPLATE_MEMORY_KB`] that a job cannot take where the templates leave it free, in KiB.
+pub const TEMPLATE_RESERVE_KB: u64 = 24 << 10;
 
 /// Time that a template may take for its start or an answer, in seconds. Most need less than a
 /// twentieth of it, but the host may be busy.
