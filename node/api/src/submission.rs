@@ -28,7 +28,12 @@ pub const MAX_CUSTOM_TESTS: usize = 100;
 /// Maximum number of entries in `outputs`.
 pub const MAX_OUTPUTS: usize = 16;
 /// Maximum number of environment variables.
-pub const MAX_ENV: usize = 64;
+pub const MAX_ENV: usize = 4096;
+/// Maximum size of an environment variable as `NAME=VALUE`, in bytes. It is that of Linux.
+pub const MAX_VARIABLE: usize = (128 << 10) - 1;
+/// Maximum size of all variables of a job, a session or a run, in bytes. With its usual stack, Linux gives
+/// a process twice as much.
+pub const MAX_ENV_BYTES: usize = 1 << 20;
 /// Maximum number of labels.
 pub const MAX_LABELS: usize = 16;
 /// Maximum number of requirements.
@@ -655,12 +660,24 @@ pub fn hosts() -> RefOr<Schema> {
 /// Schema of a program's environment variables.
 #[must_use]
 pub fn env() -> RefOr<Schema> {
+    let about = "Environment variables. As in Linux, each `NAME=VALUE` is shorter than 128 KiB. Together they can have 1 MiB";
+    variables(MAX_ENV, MAX_VARIABLE, about)
+}
+
+/// Schema of the environment variables in a language's definition.
+#[must_use]
+pub fn env_of_language() -> RefOr<Schema> {
+    variables(64, 4096, "Environment variables")
+}
+
+fn variables(max_count: usize, max_value: usize, about: &str) -> RefOr<Schema> {
+    let values = AdditionalProperties::RefOr(strings(0, max_value).into());
     ObjectBuilder::new()
         .schema_type(Type::Object)
-        .additional_properties(Some(AdditionalProperties::RefOr(strings(0, 4096).into())))
+        .additional_properties(Some(values))
         .property_names(Some(strings(1, 4096).pattern(Some("^[^=\\u0000]+$"))))
-        .max_properties(Some(MAX_ENV))
-        .description(Some("Environment variables"))
+        .max_properties(Some(max_count))
+        .description(Some(about))
         .into()
 }
 

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use quorun_api::submission::{MAX_ENV_BYTES, MAX_VARIABLE};
 use quorun_languages::features::Feature;
 use quorun_languages::frameworks::{self, replaces};
 use quorun_model::{
@@ -16,7 +17,7 @@ use super::end_user::check_end_user;
 use super::error::Invalid;
 use super::evidence::check_judged;
 use super::judging::Judging;
-use super::rules::{Rules, not_printable, word, words};
+use super::rules::{Rules, not_printable, string_of_exec, word, words};
 use super::{callback, environment, interactive};
 use crate::callbacks;
 use crate::languages::has_standard_commands;
@@ -427,14 +428,19 @@ fn parse_priority(word: Option<&str>) -> Result<Priority, Invalid> {
 /// # Errors
 /// Returns an error if no process can have one of them.
 pub fn check_variables(env: &BTreeMap<String, String>) -> Result<(), Invalid> {
+    let mut total = 0;
     for (name, value) in env {
-        let field = format!("env.{name}");
+        let field = format!("env.{name:.200}");
         if name.is_empty() || name.contains('=') {
             let text = "the name of an environment variable cannot be empty or contain =";
-            return Err(Invalid::new(&field, text).with_value(name.as_str()));
+            return Err(Invalid::new(&field, text).with_value(format!("{name:.200}")));
         }
         word(&field, name)?;
-        word(&field, value)?;
+        string_of_exec(&field, value, MAX_VARIABLE - name.len() - 1)?;
+        total += name.len() + 1 + value.len();
+    }
+    if total > MAX_ENV_BYTES {
+        return Err(Invalid::too_long("env", total, MAX_ENV_BYTES, "bytes"));
     }
     Ok(())
 }

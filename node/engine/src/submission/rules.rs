@@ -84,10 +84,15 @@ pub fn words(field: &str, words: &[String]) -> Result<(), Invalid> {
     words.try_for_each(|(n, text)| word(&format!("{field}[{n}]"), text))
 }
 
-/// Validates a string that becomes an argument or an environment variable.
+/// Validates a string that becomes an argument or the name of an environment variable.
 pub fn word(field: &str, text: &str) -> Result<(), Invalid> {
-    if text.len() > MAX_WORD {
-        return Err(Invalid::too_long(field, text.len(), MAX_WORD, "bytes"));
+    string_of_exec(field, text, MAX_WORD)
+}
+
+/// Validates a string that a program gets at its start.
+pub fn string_of_exec(field: &str, text: &str, max_bytes: usize) -> Result<(), Invalid> {
+    if text.len() > max_bytes {
+        return Err(Invalid::too_long(field, text.len(), max_bytes, "bytes"));
     }
     if text.contains('\0') {
         return Err(Invalid::new(

@@ -42,11 +42,11 @@ pub struct DefinitionRequest {
     #[schema(min_items = 1, max_items = 64)]
     run: Vec<String>,
     #[serde(default)]
-    #[schema(schema_with = submission::env)]
+    #[schema(schema_with = submission::env_of_language)]
     env: BTreeMap<String, String>,
     /// Environment variables that make the interpreter load the hook of its template. See `preload`.
     #[serde(default)]
-    #[schema(schema_with = submission::env)]
+    #[schema(schema_with = submission::env_of_language)]
     zygote: BTreeMap<String, String>,
     /// Modules that a template imports before the first job. Programs are forked from it. Leave it out
     /// to give each program an interpreter of its own.

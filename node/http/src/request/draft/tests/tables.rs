@@ -164,7 +164,7 @@ fn long_lists_are_counted() {
         (json!({ "args": vec![""; 100_000] }), "args", 100_000, 256),
         (json!({ "labels": vec!["a"; 17] }), "labels", 17, 16),
         (json!({ "outputs": vec!["a"; 17] }), "outputs", 17, 16),
-        (json!({ "env": names(65) }), "env", 65, 64),
+        (json!({ "env": names(4097) }), "env", 4097, 4096),
         (
             json!({ "source": null, "files": vec![file; 101] }),
             "files",
