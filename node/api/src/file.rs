@@ -92,6 +92,15 @@ pub struct FileList {
     /// Cursor of the next page; null on the last one.
     #[schema(required = true)]
     pub next_cursor: Option<String>,
+    /// Quota of the caller's owner, in bytes.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub quota_bytes: u64,
+    /// Part of it that files, sessions and environments take, in bytes. Earlier checkpoints give way
+    /// to new files, and do not count.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub used_bytes: u64,
 }
 
 /// Maximum size of the archive of a batch, in bytes.

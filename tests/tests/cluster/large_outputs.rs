@@ -73,7 +73,15 @@ async fn output_without_room_is_explained() {
     assert_eq!(reason(1_000_000).await, "");
     let full = reason(900_000).await;
     assert!(full.contains("2097152"), "{full}");
-    assert_eq!(stored(&cluster.any().get("/v1/files").await).len(), 2);
+    let listed = cluster.any().get("/v1/files").await;
+    assert_eq!(stored(&listed).len(), 2);
+    let listed = listed.json();
+    let sizes = listed["files"].as_array().unwrap().iter();
+    let used: u64 = sizes.map(|file| file["size"].as_u64().unwrap()).sum();
+    assert_eq!(
+        [&listed["used_bytes"], &listed["quota_bytes"]],
+        [used, 2 << 20]
+    );
 }
 
 #[test]

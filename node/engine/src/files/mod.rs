@@ -444,6 +444,19 @@ impl Files {
         opened.ok_or(Error::Unavailable(hash))
     }
 
+    /// Returns the part of an owner's quota that cannot give way to new files, in bytes.
+    ///
+    /// # Errors
+    /// Returns an error if the ledger cannot be read.
+    pub async fn used_bytes(&self, owner: &str) -> Result<u64, Error> {
+        let owner = owner.to_owned();
+        let bytes = ledger::read_few(&self.inner.consensus, move |view| {
+            let history = view.history_bytes(&owner)?;
+            Ok(view.bytes_of(&owner)?.saturating_sub(history))
+        });
+        Ok(bytes.await?)
+    }
+
     /// Lists files, starting behind the position `behind` of an earlier page. The read is
     /// linearizable unless `stale` is set.
     ///

@@ -8,10 +8,10 @@ pub(super) mod identity;
 
 use std::collections::BTreeSet;
 
-use quorun_model::RULES_KEEPING;
 use quorun_model::content::StoredContent;
 use quorun_model::file::{FileHash, FileTotals, StoredFile};
 use quorun_model::job::{Job, JobEnvironment, JobSpec, Output};
+use quorun_model::{RULES_KEEPING, RULES_SAFE_DEFAULTS};
 
 use crate::command::{Rejection, Reply};
 use crate::event::Event;
@@ -30,6 +30,8 @@ const MAX_NAMES: usize = 16;
 /// Reason for an output file that was not stored. It is part of the ledger, so all versions must use
 /// the same text.
 const NO_ROOM: &str = "the files of the job's owner have no room for it";
+/// Replaces [`NO_ROOM`] from [`RULES_SAFE_DEFAULTS`] on.
+const QUOTA_FULL: &str = "the owner's quota of files is full; remove files, sessions or environments, or raise --files-per-owner-mb";
 /// Like [`NO_ROOM`], for the share of an end user.
 const NO_SHARE: &str = "it exceeds the end user's share of the owner's storage quota";
 
@@ -163,6 +165,7 @@ pub(crate) fn store_outputs<S: Store>(
         if let Reply::Rejected(rejection) = stored {
             let reason = match rejection {
                 Rejection::FileShare { .. } => NO_SHARE,
+                _ if tx.counters.rules >= RULES_SAFE_DEFAULTS => QUOTA_FULL,
                 _ => NO_ROOM,
             };
             file.stored = None;

@@ -173,7 +173,7 @@ fn full_quota_parks_the_session_and_says_why() {
             assert_eq!(cluster.save(session, 1, saved((1, 2), &[4])), PARKED);
             cluster.checkpoint(session).stopped
         };
-        assert!(reason.unwrap().contains("no room"));
+        assert!(reason.unwrap().contains("--files-per-owner-mb"));
         assert_eq!(
             (cluster.home(session), cluster.checkpoint(session).version),
             (None, (1, 1))
