@@ -111,9 +111,16 @@ pub struct EnvironmentList {
 pub struct Build {
     #[schema(format = DateTime)]
     pub changed_at: String,
+    /// Command line of its `ENTRYPOINT` and `CMD`. Returned together with `log`, once it is ready.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub entrypoint: Option<String>,
     /// Cause of its failure.
     #[schema(required = true)]
     pub error: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub healthcheck: Option<Healthcheck>,
     pub id: Uuid,
     /// Job of the step that runs now, whose output can be followed.
     #[schema(required = true)]
@@ -125,6 +132,24 @@ pub struct Build {
     /// with `log`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warnings: Option<Vec<String>>,
+}
+
+/// The `HEALTHCHECK` of a build's Dockerfile or base image, with Docker's defaults. The cluster does not
+/// run it. Returned together with `log`, once the build is ready.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize, ToSchema)]
+pub struct Healthcheck {
+    /// Time between two checks, in seconds.
+    pub interval_s: f64,
+    /// Number of failures in a row after which the container is unhealthy.
+    pub retries: u32,
+    /// Time between two checks during the start period, in seconds.
+    pub start_interval_s: f64,
+    /// Time after the start in which failures do not count, in seconds.
+    pub start_period_s: f64,
+    /// `CMD` followed by a program and its arguments, or `CMD-SHELL` and a line for `/bin/sh`.
+    pub test: Vec<String>,
+    /// Time limit of a check, in seconds.
+    pub timeout_s: f64,
 }
 
 /// Progress of a build.

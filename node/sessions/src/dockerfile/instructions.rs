@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::healthcheck::Healthcheck;
 use super::lines::{Document, Line, first_word};
 use super::words;
 
@@ -26,6 +27,7 @@ pub(crate) enum Instruction {
     Cmd(CommandLine),
     Entrypoint(CommandLine),
     Volume(Vec<String>),
+    Healthcheck(Healthcheck),
     OnBuild,
     Ignored,
 }
@@ -99,6 +101,7 @@ impl Reading<'_> {
             }
             "RUN" => return self.run(line),
             "COPY" | "ADD" => return self.copy(line).map(Instruction::Copy),
+            "HEALTHCHECK" => return Healthcheck::parse(line).map(Instruction::Healthcheck),
             "ARG" => Instruction::Arg(words().map(argument).collect()),
             "ENV" => Instruction::Env(self.assignments(rest)?),
             "WORKDIR" => Instruction::Workdir(rest.clone()),
@@ -115,7 +118,7 @@ impl Reading<'_> {
                     .push("VOLUME only creates its directory".to_owned());
                 Instruction::Volume(directories)
             }
-            "EXPOSE" | "HEALTHCHECK" | "LABEL" | "MAINTAINER" | "ONBUILD" | "STOPSIGNAL" => {
+            "EXPOSE" | "LABEL" | "MAINTAINER" | "ONBUILD" | "STOPSIGNAL" => {
                 self.warnings.push(format!("{keyword} has no effect"));
                 return Ok(if keyword == "ONBUILD" {
                     Instruction::OnBuild

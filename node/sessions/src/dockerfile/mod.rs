@@ -3,6 +3,7 @@
 //! `lines` and `instructions` read the file, and this module finds its stages. `words` expands variables,
 //! mostly during the build, because their values depend on the image.
 
+pub(crate) mod healthcheck;
 pub(crate) mod instructions;
 mod lines;
 pub(crate) mod words;

@@ -12,6 +12,7 @@ use serde::Deserialize;
 use super::builder::{Builder, failed};
 use super::runner::CachedRun;
 use super::starting_point::StartingPoint;
+use crate::dockerfile::healthcheck::Healthcheck;
 use crate::dockerfile::instructions::{CommandLine, Instruction, Mount, Source};
 use crate::dockerfile::words::Variables;
 use crate::dockerfile::{Dockerfile, MAX_PARTS};
@@ -50,6 +51,7 @@ struct Configuration {
     shell: Option<Vec<String>>,
     entrypoint: Option<Vec<String>>,
     cmd: Option<Vec<String>>,
+    healthcheck: Option<Healthcheck>,
     on_build: Option<Vec<String>>,
 }
 
@@ -64,6 +66,7 @@ pub(super) struct State {
     cmd: Vec<String>,
     /// True if the stage has a `CMD` of its own.
     has_cmd: bool,
+    healthcheck: Healthcheck,
     volumes: BTreeSet<String>,
     has_triggers: bool,
 }
@@ -126,6 +129,7 @@ pub(super) async fn build(
     let quoted =
         String::from_iter(command.map(|word| format!(" '{}'", word.replace('\'', r"'\''"))));
     point.entrypoint = (!quoted.is_empty()).then(|| format!("exec{quoted}"));
+    point.healthcheck = state.healthcheck.complete(&state.shell);
     point.checkpoint = state.point.checkpoint;
     let stage_settings = state.point.settings;
     point.settings.image = stage_settings.image;
@@ -164,6 +168,7 @@ impl Stages<'_> {
             .unwrap_or_else(|| ["/bin/sh", "-c"].map(str::to_owned).into());
         state.entrypoint = found.entrypoint.unwrap_or_default();
         state.cmd = found.cmd.unwrap_or_default();
+        state.healthcheck = found.healthcheck.unwrap_or_default();
         state.has_triggers = found.on_build.is_some_and(|all| !all.is_empty());
 
         if !self.builder.can_be_root() {
@@ -244,6 +249,7 @@ impl Stages<'_> {
                     return Err(failed(format!("there are more than {MAX_PARTS} volumes")));
                 }
             }
+            Instruction::Healthcheck(check) => self.state.healthcheck = check,
             Instruction::OnBuild => self.state.has_triggers = true,
             Instruction::Ignored => {}
         }
@@ -299,12 +305,9 @@ impl Stages<'_> {
             argv: self.state.argv(command),
             directory: self.state.absolute("").display().to_string(),
         };
-        // Only the image has longer values, and the step inherits them.
-        let mut env = variables.clone();
-        env.retain(|_, value| value.len() <= submission::MAX_WORD);
         let run = RunSpec {
             user: point.settings.user.clone(),
-            env,
+            env: variables.clone(),
             ..self.tool(&operation)
         };
         self.builder

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use futures::future::BoxFuture;
+use quorun_api::environment::Healthcheck;
 use quorun_engine::caller::Principal;
 use quorun_engine::submission::Invalid;
 use quorun_ledger::environment::{Build, BuildState};
@@ -28,7 +29,10 @@ pub struct StartingPoint {
     pub(super) ready: Option<String>,
     /// Command that its `ENTRYPOINT` and `CMD` give.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) entrypoint: Option<String>,
+    pub entrypoint: Option<String>,
+    /// Its `HEALTHCHECK`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub healthcheck: Option<Healthcheck>,
     pub(super) checkpoint: Checkpoint,
     /// Result of its Dockerfile without the account `user` and its directories, for sessions with the
     /// image's permissions.
@@ -72,6 +76,17 @@ impl Environments {
             point.settings.environment = Some(reference.to_owned());
             Ok(point)
         })
+    }
+
+    /// Returns the result of a build, if it is ready.
+    ///
+    /// # Errors
+    /// Returns an error if its file cannot be read.
+    pub async fn result_of(&self, build: &Build) -> Result<Option<StartingPoint>, Error> {
+        match build.state {
+            BuildState::Ready(result) => self.load(result).await.map(Some),
+            _ => Ok(None),
+        }
     }
 
     /// Creates a session that begins at `point`. It takes the image from there, and also variables, user,
@@ -156,6 +171,7 @@ impl Environments {
                 ready: session.settings.ready.take(),
                 settings: session.settings,
                 entrypoint: None,
+                healthcheck: None,
                 checkpoint,
                 plain: None,
             };

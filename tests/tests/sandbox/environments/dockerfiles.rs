@@ -164,6 +164,54 @@ async fn results_are_those_of_the_engine() {
 }
 
 #[test]
+async fn build_shows_its_entrypoint_and_health_check() {
+    let site = Site::new().await;
+    let inherit = r#"printf '%s\n' "FROM $1" 'HEALTHCHECK --timeout=1m30s --retries=7 CMD ["test", "-e", "a b"]' | build -t "$1" -"#;
+    shell(site.directory.path(), inherit, &[&site.base]).await;
+    let check = |test: Value, own: Value| {
+        let mut all = json!({ "test": test, "interval_s": 30.0, "timeout_s": 30.0, "start_period_s": 0.0, "start_interval_s": 5.0, "retries": 3 });
+        all.as_object_mut()
+            .unwrap()
+            .extend(own.as_object().unwrap().clone());
+        all
+    };
+
+    for (instructions, expected) in [
+        (
+            "",
+            check(
+                json!(["CMD", "test", "-e", "a b"]),
+                json!({ "timeout_s": 90.0, "retries": 7 }),
+            ),
+        ),
+        ("HEALTHCHECK NONE", Value::Null),
+        (
+            "HEALTHCHECK --interval=1.5s --start-period=500ms \\\n cmd [ -e $A ] || exit 1",
+            check(
+                json!(["CMD-SHELL", "[ -e $A ] || exit 1"]),
+                json!({ "interval_s": 1.5, "start_period_s": 0.5 }),
+            ),
+        ),
+        (
+            "HEALTHCHECK CMD true\nSHELL [\"/bin/bash\", \"-c\"]",
+            check(json!(["CMD", "/bin/bash", "-c", "true"]), json!({})),
+        ),
+    ] {
+        let build = site.build(instructions, json!({})).await;
+        assert_eq!(build["healthcheck"], expected, "{build}");
+        assert_eq!(build["entrypoint"], "exec 'false'");
+    }
+    for (wrong, cause) in [
+        ("--interval=soon CMD true", "--interval=soon"),
+        ("true", "CMD COMMAND or NONE"),
+    ] {
+        let refused = site.build(&format!("HEALTHCHECK {wrong}"), json!({})).await;
+        assert_has(&refused["detail"], cause);
+    }
+    site.close().await;
+}
+
+#[test]
 async fn here_documents_and_entrypoint_work() {
     let site = Site::new().await;
     let instructions = r#"ARG A=a.b

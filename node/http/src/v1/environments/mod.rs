@@ -42,7 +42,9 @@ fn render_build(id: Uuid, build: &record::Build) -> Build {
     };
     Build {
         changed_at: values::time(build.changed_ms),
+        entrypoint: None,
         error,
+        healthcheck: None,
         id,
         job,
         log: None,
@@ -64,7 +66,10 @@ async fn with_log(
         step: entry.step,
         text: entry.text,
     });
+    let point = environments.result_of(build).await?.unwrap_or_default();
     Ok(Json(Build {
+        entrypoint: point.entrypoint,
+        healthcheck: point.healthcheck,
         log: Some(log.collect()),
         warnings: Some(warnings),
         ..render_build(id, build)
