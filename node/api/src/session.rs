@@ -12,6 +12,11 @@ use super::submission::{FilesRequest, HostsRequest, LimitsRequest, MAX_ENV, MAX_
 
 /// Header of a directory's archive with the total size of its files, in bytes.
 pub const FILE_BYTES: &str = "quorun-file-bytes";
+/// Maximum number of a session's links.
+pub const MAX_LINKS: usize = 64;
+
+/// IDs of sessions, by the host names that lead to them.
+pub type LinksRequest = BoundedMap<Uuid, MAX_LINKS>;
 
 /// A session to create.
 #[derive(Debug, Default, Deserialize, Serialize, ToSchema)]
@@ -91,6 +96,11 @@ pub struct SessionRequest {
     /// Hosts that the session can access over the network.
     #[schema(schema_with = super::submission::hosts)]
     pub network: HostsRequest,
+    /// Up to 64 host names, each with the ID of another session of the same owner. Programs can
+    /// connect to any TCP port of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<BTreeMap<String, Uuid>>)]
+    pub links: Option<LinksRequest>,
 }
 
 /// Code to run in a session.
@@ -170,13 +180,17 @@ pub struct RewindRequest {
     pub to: u32,
 }
 
-/// A run of a session. The first one is 0, which creates the session.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
+/// A copy of a session to create.
+#[derive(Debug, Default, Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = SessionPoint)]
-pub struct PointRequest {
+pub struct ForkRequest {
     /// Number of the run whose checkpoint (snapshot of files and variables) to use.
     pub run: Option<u32>,
+    /// Links of the copy. It does not get those of the original.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<BTreeMap<String, Uuid>>)]
+    pub links: Option<LinksRequest>,
 }
 
 /// New settings of a session. Omitted fields are unchanged.
@@ -204,6 +218,10 @@ pub struct ChangeRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<String>>)]
     pub network: Option<HostsRequest>,
+    /// New links, which replace all others. The connections of an unchanged link go on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<BTreeMap<String, Uuid>>)]
+    pub links: Option<LinksRequest>,
     /// Whether its programs can become root with `sudo` from now on, if it has `root`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sudo: Option<bool>,
@@ -271,6 +289,10 @@ pub struct Session {
     /// Job of the last run.
     pub job: Uuid,
     pub language: String,
+    /// IDs of the sessions that its programs can reach, by their host names.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub links: BTreeMap<String, Uuid>,
     /// Hosts that the session can access over the network.
     #[serde(default)]
     #[schema(required = true)]
@@ -402,6 +424,18 @@ pub struct Loss {
     pub text: String,
 }
 
+/// A limit that a process of a session has reached.
+#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
+pub struct LimitReached {
+    /// Host that was refused, if its name is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub host: Option<String>,
+    pub kind: crate::words::LimitKind,
+    /// Description for people, which names the setting.
+    pub text: String,
+}
+
 /// Result of a run.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
 pub struct SessionRun {
@@ -409,6 +443,10 @@ pub struct SessionRun {
     pub error: Option<CodeError>,
     #[serde(flatten)]
     pub job: Job,
+    /// Limits that any process of the session has reached since the last run that was not in the
+    /// background, whatever the verdict of this one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub limits_reached: Vec<LimitReached>,
     /// The sentences in `restored.changed` and `not_saved`, each with a kind for programs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub losses: Vec<Loss>,

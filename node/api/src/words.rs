@@ -125,6 +125,12 @@ words! {
 }
 
 words! {
+    /// Limit that a session has reached. `network` is its own list of hosts, and `node_network` an option
+    /// of its node. Later versions can add kinds.
+    LimitKind { Memory, Processes, Cpus, Disk, Sockets, Terminals, Network, NodeNetwork }
+}
+
+words! {
     /// Subject of a notice. Later versions can add kinds.
     NoticeKind { ImageReplaced, EnvironmentOutdated, CheckpointsDropped, OutputLost, TotalUnverified, TestsMissing, TestsUnknown, LibraryMissing, CasesUnchecked }
 }

@@ -688,6 +688,7 @@ impl Gated for SessionSettings {
             limits,
             env: _,
             network: _,
+            links,
             labels: _,
             end_user,
             retention_ms: _,
@@ -713,6 +714,7 @@ impl Gated for SessionSettings {
             if_used(*no_sudo, RULES_RECORDS),
             if_used(*image_permissions, RULES_HEALTH),
             if_used(*is_build, RULES_HEALTH),
+            if_used(!links.is_empty(), RULES_SAFE_DEFAULTS),
             if_used(ready.is_some() || ready_timeout_s.is_some(), RULES_HEALTH),
         ])
     }

@@ -86,7 +86,7 @@ pub struct Live {
     pub generation: u64,
     /// Memory with which the session counts there, in MiB.
     pub memory_mb: u64,
-    /// Processors with which it counts there, in thousandths. Only those that it has asked for count.
+    /// Processors with which it counts there, in thousandths.
     #[serde(default, skip_serializing_if = "is_default")]
     pub millicpus: u64,
 }
@@ -248,6 +248,9 @@ pub struct SessionSettings {
     /// Hosts that the runs can reach.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub network: Vec<String>,
+    /// Sessions of the same owner that its programs can reach, by their host names.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub links: BTreeMap<String, Uuid>,
     /// Labels of the runs' jobs.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub labels: Vec<String>,
@@ -272,6 +275,12 @@ impl SessionSettings {
     pub fn runs_as_root(&self) -> bool {
         let user = self.user.as_deref().and_then(|user| user.split(':').next());
         matches!(user, Some("root" | "0"))
+    }
+
+    /// Returns whether its programs can reach neither hosts nor other sessions.
+    #[must_use]
+    pub fn is_isolated(&self) -> bool {
+        self.network.is_empty() && self.links.is_empty()
     }
 
     /// Returns whether its processes get the variables of their provider's language.

@@ -18,16 +18,19 @@ pub enum Capability {
     Loopback,
     /// Terminals that the programs of a session create themselves.
     Terminals,
+    /// Connections between sessions.
+    Links,
 }
 
 impl Capability {
     /// All capabilities, in the order of the manual's table.
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::Network,
         Self::Images,
         Self::Root,
         Self::Loopback,
         Self::Terminals,
+        Self::Links,
     ];
 
     /// Returns its name in messages and in the manual.
@@ -39,6 +42,7 @@ impl Capability {
             Self::Root => "root",
             Self::Loopback => "loopback",
             Self::Terminals => "terminals",
+            Self::Links => "links",
         }
     }
 }
@@ -52,6 +56,8 @@ impl Capabilities {
     pub const NONE: Self = Self(0);
     /// Every capability.
     pub const ALL: Self = Self((1 << Capability::ALL.len()) - 1);
+    /// Those of containers that can have no network interface.
+    pub const WITHOUT_LINKS: Self = Self::ALL.without(Self::NONE.with(Capability::Links));
 
     /// Returns this set with one more capability.
     #[must_use]

@@ -16,6 +16,9 @@ const NAMESPACES: &str = "isolation:namespaces";
 const OF_NAMESPACES: Capabilities = Capabilities::NONE
     .with(Capability::Loopback)
     .with(Capability::Terminals);
+/// Mark of a node that has all capabilities but links. Released nodes would take [`LIMITED`] for a
+/// native one.
+const WITHOUT_LINKS: &str = "without:links";
 
 /// Prefixes of the marks with a value.
 const HAS: &str = "has";
@@ -114,6 +117,9 @@ impl NodeOffer {
     /// Reads only the capabilities of the stored form.
     #[must_use]
     pub fn decode_capabilities(stored: &BTreeSet<String>) -> Capabilities {
+        if stored.contains(WITHOUT_LINKS) {
+            return Capabilities::WITHOUT_LINKS;
+        }
         if !stored.contains(LIMITED) {
             return Capabilities::ALL;
         }
@@ -134,6 +140,9 @@ impl NodeOffer {
 fn encode_capabilities(mut capabilities: Capabilities) -> Vec<String> {
     if capabilities == Capabilities::ALL {
         return Vec::new();
+    }
+    if capabilities == Capabilities::WITHOUT_LINKS {
+        return vec![WITHOUT_LINKS.to_owned()];
     }
 
     let mut marks = vec![LIMITED.to_owned()];
@@ -185,6 +194,7 @@ mod tests {
                     "lacks:functions:zig@3",
                 ]),
             ),
+            (native(Capabilities::WITHOUT_LINKS), set(&["without:links"])),
             (native(Capabilities::NONE), set(&["executor:native"])),
             (
                 native(OF_NAMESPACES),

@@ -211,7 +211,6 @@ impl Config {
         options.templates = !settings.fresh_interpreters;
         options.session_image_bytes = sessions::image_cache_mb(settings) << 20;
         options.session_layer_bytes = sessions::layer_cache_mb(settings) << 20;
-        options.allows_hosts = !self.network.allow.is_empty();
         options.artefact_bytes = settings.artefact_cache_mb.saturating_mul(1 << 20);
         options.artefacts_kept_for = Duration::from_secs(settings.reclaim_interval_s);
         options.runtime.clone_from(&settings.runtime);

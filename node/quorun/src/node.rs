@@ -88,6 +88,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     }
     tasks.spawn(app.sessions.clone().convert_chains());
     tasks.spawn(app.sessions.clone().renew_used());
+    tasks.spawn(app.sessions.clone().serve_links());
     if base.judge.image_store().is_some() {
         let supply = base.judge.containers().clone();
         tasks.spawn(

@@ -42,9 +42,6 @@ pub struct Options {
     pub session_image_bytes: u64,
     /// Size of the layers from which sessions start, in bytes. With 0, there are none.
     pub session_layer_bytes: u64,
-    /// True if the node lets programs reach any hosts. Only then do the wardens of sessions get the
-    /// capabilities for networks.
-    pub allows_hosts: bool,
     /// Images and the memory of their sandboxes in KiB. One sandbox of each is always kept warm. At
     /// startup, one is created of the first image for every slot.
     pub images: Vec<(String, u64)>,
@@ -96,7 +93,6 @@ impl Options {
             templates: true,
             session_image_bytes: u64::MAX,
             session_layer_bytes: 0,
-            allows_hosts: false,
             images: Vec::new(),
             cpus_per_sandbox: 1.0,
             artefact_bytes: Self::ARTEFACT_BYTES,

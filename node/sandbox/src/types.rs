@@ -51,8 +51,6 @@ pub struct ContainerKey {
     pub size: ContainerSize,
     /// True if set-ID programs and file capabilities take effect.
     pub(crate) allows_set_id: bool,
-    /// True if its session can be given hosts to reach.
-    pub(crate) allows_hosts: bool,
 }
 
 /// A sandbox whose warden is ready, with its id at the engine and the connection to the warden.

@@ -58,6 +58,7 @@ pub use quorun_warden::checkpoint;
 pub use quorun_warden::protocol::container::{FileInfo, HOME, Process, Status, USER};
 pub use run_plan::{LANGUAGES, RunPlan, check_language, session_limits};
 pub use service::changes::{Change, Diff, Difference, RunState};
+pub use service::links::session_links;
 pub use service::live::RunningCommand;
 pub use service::reading::{FileStream, Place};
 pub use service::run::{Run, Source};

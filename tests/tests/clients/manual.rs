@@ -38,6 +38,8 @@ const PAGES: [&str; 18] = [
 ];
 /// Reference page whose examples need a cluster with tokens.
 const AUTHENTICATION: &str = "docs/reference/authentication.md";
+/// Reference page whose examples need containers.
+const LINKS: &str = "docs/reference/links.md";
 /// Directory whose pages are all run.
 const GUIDES: &str = "docs/guides";
 /// Script that writes the guides of the last release into a directory.
@@ -534,10 +536,18 @@ async fn guides_work_on_native_nodes_or_are_refused() {
 }
 
 #[test]
+async fn example_of_links_works() {
+    require_tools();
+    let cluster = Cluster::start(Plan::new(Executor::Docker).nodes(1).slots(1)).await;
+    check(&examples(LINKS), &cluster).await;
+}
+
+#[test]
 fn every_page_with_examples_is_run() {
     let mut others = pages("docs");
     others.insert("README.md".to_owned());
     others.remove(AUTHENTICATION);
+    others.remove(LINKS);
     others.retain(|page| !PAGES.contains(&page.as_str()) && !page.starts_with(GUIDES));
     others.retain(|page| !examples(page).is_empty());
     assert!(others.is_empty(), "pages to add to PAGES: {others:?}");

@@ -104,6 +104,20 @@ async fn use_capability(client: &Client, capability: Capability, host: &str) -> 
                 "python3 -c 'import os; assert os.isatty(os.openpty()[1]); print(\"works\")'";
             in_session(client, json!({}), command).await
         }
+        Capability::Links => {
+            let server = json!({
+                "start": ["echo works > index.html; python3 -m http.server 8000"],
+                "ready": "test -e index.html",
+            });
+            let server = client.post_json("/v1/sessions", &server).await.expect(201);
+            let links = json!({ "links": { "web": server["id"] } });
+            in_session(
+                client,
+                links,
+                "curl -s --retry 9 --retry-connrefused web:8000",
+            )
+            .await
+        }
     }
 }
 

@@ -13,6 +13,8 @@ mod in_use;
 mod layers;
 mod libraries;
 mod limits;
+mod limits_reached;
+mod links;
 mod many_files;
 mod output;
 mod owners;
@@ -109,6 +111,39 @@ async fn runs_have_environment_variables() {
             "{shown}"
         );
     }
+}
+
+#[test]
+async fn variables_are_as_large_as_in_linux() {
+    let cluster = SharedCluster::join().await;
+    let client = cluster.any();
+    let largest = (128 << 10) - "A=\0".len();
+    let mut many = Value::from_iter((0..1000).map(|n| (format!("V{n}"), "v")));
+    many["A"] = "a".repeat(largest).into();
+    let session = create(client, &json!({ "env": many })).await;
+    let runs = format!("{session}/runs");
+    let command = "/bin/sh -c 'echo ${#A} ${#B} $V999'";
+    let with = |size: usize| json!({ "command": command, "env": { "B": "b".repeat(size) } });
+
+    let done = client.post_json(&runs, &with(largest)).await.expect(200);
+    assert_eq!(
+        done["stdout"],
+        format!("{largest} {largest} v\n"),
+        "{}",
+        done["stderr"]
+    );
+    let code = run(client, &session, "import os\nprint(len(os.environ['A']))").await;
+    assert_eq!(code["stdout"], format!("{largest}\n"));
+    let job = json!({ "language": "python", "source": "import os\nprint(len(os.environ['A']))", "env": many });
+    assert_eq!(client.run(&job).await["stdout"], format!("{largest}\n"));
+
+    let refused = client.post_json(&runs, &with(largest + 1)).await;
+    assert_eq!(refused.problem(422, "invalid-request")["limit"], largest);
+    let too_much = Value::from_iter((0..9).map(|n| (n.to_string(), "x".repeat(largest))));
+    let refused = client
+        .post_json(&runs, &json!({ "command": ":", "env": too_much }))
+        .await;
+    assert_eq!(refused.problem(422, "invalid-request")["limit"], 1 << 20);
 }
 
 #[test]

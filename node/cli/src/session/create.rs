@@ -8,7 +8,7 @@ use quorun_client::target::Target;
 use serde_json::json;
 
 use super::files::stored;
-use super::{SESSIONS, created};
+use super::{SESSIONS, created, links};
 use crate::run::job;
 
 /// Settings of a new session.
@@ -57,6 +57,9 @@ pub struct CreateArgs {
     /// Allow network access to this host; repeatable
     #[arg(long, value_name = "HOST")]
     network: Option<Vec<String>>,
+    /// Host name that leads to another session, such as db=ID; repeatable
+    #[arg(long, value_name = "NAME=SESSION")]
+    link: Vec<String>,
     /// Resource limit, such as wall_ms=10000 for each run, cpus=2 or disk_mb=2048; repeatable
     #[arg(long, value_name = "NAME=NUMBER")]
     limit: Vec<String>,
@@ -84,6 +87,7 @@ pub async fn create(args: &CreateArgs) -> anyhow::Result<ExitCode> {
         "ttl_s": args.ttl_s, "idle_s": args.idle_s, "sudo": args.no_sudo.then_some(false),
         "env": job::variables(&args.env)?, "limits": job::limits(&args.limit)?,
         "files": stored(&client, &args.files).await?, "end_user": args.end_user,
+        "links": links(&args.link)?,
     });
     if let Some(fields) = request.as_object_mut() {
         // Not every field of the request can be null.

@@ -7,6 +7,7 @@ mod files;
 mod forward;
 mod update;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -20,6 +21,7 @@ use quorun_client::error::{ErrorResponse, to_json, usage};
 use quorun_client::target::Target;
 use quorun_client::{Client, IDEMPOTENCY_KEY, parse, success_body};
 use serde_json::{Value, json};
+use uuid::Uuid;
 
 use self::files::SessionFilesCommand;
 use super::files::{receive, remove};
@@ -46,7 +48,7 @@ const IMAGES: [(&str, &str); 3] = [
 pub enum SessionCommand {
     /// Create a session, and print its ID
     Create(Box<create::CreateArgs>),
-    /// Change the commands that restart a session's servers after a fork, rewind or restore
+    /// Change a session's links, or the commands that restart its servers after a restore
     Update(update::UpdateArgs),
     /// Run code, and print its output and results
     Run(RunArgs),
@@ -68,6 +70,9 @@ pub enum SessionCommand {
         /// Fork from the checkpoint (snapshot) after this run [default: the latest run]
         #[arg(long, value_name = "N")]
         run: Option<u32>,
+        /// Link of the copy, such as db=ID; repeatable. It does not get those of the original
+        #[arg(long, value_name = "NAME=SESSION")]
+        link: Vec<String>,
         /// Cluster to talk to.
         #[command(flatten)]
         target: Target,
@@ -156,10 +161,15 @@ pub fn session(command: SessionCommand) -> LocalBoxFuture<'static, anyhow::Resul
             SessionCommand::Fork {
                 session,
                 run,
+                link,
                 target,
             } => {
                 let path = format!("{}/fork", path(&session)?);
-                created(&target.client()?, &path, &json!({ "run": run }), &target).await
+                let mut request = json!({ "run": run });
+                if let Some(links) = links(&link)? {
+                    request["links"] = json!(links);
+                }
+                created(&target.client()?, &path, &request, &target).await
             }
             SessionCommand::Rewind {
                 session,
@@ -193,11 +203,26 @@ pub fn session(command: SessionCommand) -> LocalBoxFuture<'static, anyhow::Resul
     })
 }
 
+fn session_id(id: &str) -> anyhow::Result<Uuid> {
+    let parsed = id.parse();
+    parsed.map_err(|_| usage(&anyhow!("\"{id}\" is not the id of a session")))
+}
+
 /// Returns the API path of a session. Rejects anything that is not an id.
 fn path(id: &str) -> anyhow::Result<String> {
-    let parsed = id.parse::<uuid::Uuid>();
-    let id = parsed.map_err(|_| usage(&anyhow!("\"{id}\" is not the id of a session")))?;
-    Ok(format!("{SESSIONS}/{id}"))
+    Ok(format!("{SESSIONS}/{}", session_id(id)?))
+}
+
+/// Reads the values of `--link`, if there are any.
+fn links(options: &[String]) -> anyhow::Result<Option<BTreeMap<&str, Uuid>>> {
+    let mut links = BTreeMap::new();
+    for option in options {
+        let (name, id) = job::pair("--link", option)?;
+        if links.insert(name, session_id(id)?).is_some() {
+            return Err(usage(&anyhow!("--link has the name {name} twice")));
+        }
+    }
+    Ok(Some(links).filter(|links| !links.is_empty()))
 }
 
 /// Creates a session, and prints its id.
@@ -298,7 +323,7 @@ async fn code(args: &RunArgs) -> anyhow::Result<String> {
 /// Begins a run, after the one that is under way.
 async fn begin(client: &Client, session: &str, request: &Value) -> anyhow::Result<SessionRun> {
     let path = format!("{session}/runs?wait=0");
-    let key = uuid::Uuid::now_v7().to_string();
+    let key = Uuid::now_v7().to_string();
     loop {
         let headers = [(IDEMPOTENCY_KEY, key.as_str())];
         let answer = client.send_with(Method::POST, &path, Some(request), &headers);

@@ -7,7 +7,7 @@ use http::Method;
 use quorun_client::target::Target;
 use serde_json::{Value, json};
 
-use super::path;
+use super::{links, path};
 
 /// New settings of a session.
 #[derive(Args, Debug)]
@@ -27,6 +27,12 @@ pub struct UpdateArgs {
     /// Timeout of the readiness check, in seconds
     #[arg(long, value_name = "SECONDS", group = "change")]
     ready_timeout_s: Option<u32>,
+    /// Host name that leads to another session, such as db=ID; repeatable. These replace all links
+    #[arg(long, value_name = "NAME=SESSION", group = "change")]
+    link: Vec<String>,
+    /// Remove all links
+    #[arg(long, conflicts_with = "link", group = "change")]
+    no_links: bool,
     #[command(flatten)]
     target: Target,
 }
@@ -42,6 +48,9 @@ pub async fn update(args: &UpdateArgs) -> anyhow::Result<ExitCode> {
     }
     if let Some(seconds) = args.ready_timeout_s {
         request["ready_timeout_s"] = json!(seconds);
+    }
+    if args.no_links || !args.link.is_empty() {
+        request["links"] = json!(links(&args.link)?.unwrap_or_default());
     }
 
     let session = path(&args.session)?;

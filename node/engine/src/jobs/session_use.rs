@@ -49,19 +49,27 @@ impl SessionUses {
     }
 
     fn change(&self, session: Uuid, edit: impl FnOnce(&mut Use)) {
-        let now_ms = self.0.consensus.steady_ms();
+        self.change_at(session, self.0.consensus.steady_ms(), edit);
+    }
+
+    fn change_at(&self, session: Uuid, used_ms: u64, edit: impl FnOnce(&mut Use)) {
         let mut all = self.all();
         let entry = all.entry(session).or_insert_with(|| {
             self.0.news.notify_one();
             Use::default()
         });
-        entry.last_ms = now_ms;
+        entry.last_ms = entry.last_ms.max(used_ms);
         edit(entry);
     }
 
     /// Notes a request about a session.
     pub fn note(&self, session: Uuid) {
         self.change(session, |_| {});
+    }
+
+    /// Notes a use of a session at an earlier steady time, in milliseconds.
+    pub fn note_at(&self, session: Uuid, used_ms: u64) {
+        self.change_at(session, used_ms, |_| {});
     }
 
     /// Notes the start of a stream or a connection.

@@ -6,13 +6,15 @@
 //! - `secrets` adds headers to requests that programs must not see.
 //! - [`packages`] names the sources of packages, and `cache` keeps those of their files that
 //!   `cache_control` allows.
-//! - `transfers` records the connections for the job's result.
+//! - `transfers` records the connections for the job's result, and `refused` those that a session
+//!   has yet to report.
 
 pub mod addresses;
 mod cache;
 mod cache_control;
 pub mod packages;
 mod proxy;
+mod refused;
 mod request;
 pub mod secrets;
 mod tls;
@@ -30,6 +32,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use self::addresses::{AddressRange, is_allowed};
+pub use self::refused::{RefusedHosts, Refuser};
 use self::secrets::Secrets;
 use self::transfers::{Counted, Transfers};
 use crate::callbacks::lookup::Lookups;
@@ -108,21 +111,22 @@ impl Proxy {
     /// Returns the network of a job, if it has one.
     #[must_use]
     pub fn of_job(&self, spec: &JobSpec) -> Option<JobNetwork> {
-        self.of(&spec.network, spec.owner_name())
-    }
-
-    /// Returns a network with these hosts, if there are any.
-    pub fn of(&self, hosts: &[String], owner: Option<&str>) -> Option<JobNetwork> {
-        if hosts.is_empty() {
+        if spec.network.is_empty() {
             return None;
         }
+        Some(self.of(&spec.network, spec.owner_name(), RefusedHosts::default()))
+    }
+
+    /// Returns a network with these hosts, which adds all others to `refused`.
+    pub fn of(&self, hosts: &[String], owner: Option<&str>, refused: RefusedHosts) -> JobNetwork {
         let hosts = hosts.iter().filter_map(|host| host.parse().ok());
-        Some(JobNetwork {
+        JobNetwork {
             proxy: self.clone(),
             hosts: hosts.collect(),
             owner: owner.map(ToOwned::to_owned),
-            transfers: Transfers::new(self.rules.max_bytes),
-        })
+            transfers: Transfers::new(self.rules.max_bytes, refused.clone()),
+            refused,
+        }
     }
 }
 
@@ -133,6 +137,7 @@ pub struct JobNetwork {
     hosts: Arc<[HostPattern]>,
     owner: Option<String>,
     transfers: Transfers,
+    refused: RefusedHosts,
 }
 
 /// Reason why a host is not connected, for the program.
@@ -259,17 +264,29 @@ impl JobNetwork {
         if !self.transfers.has_room() {
             return Err(Refusal {
                 outcome: ConnectionOutcome::OverLimit,
-                message: format!(
-                    "the job has transferred {} MiB, the most that --max-network-mb allows",
-                    rules.max_bytes >> 20
-                ),
+                message: self.transfers.limit_message(),
             });
         }
         Ok(())
     }
 
-    /// Returns the addresses of a host to which the job can connect.
+    /// Returns the addresses of a host to which the job can connect, or notes who has refused it.
     async fn find(&self, host: &str, port: u16) -> Result<Vec<SocketAddr>, Refusal> {
+        let found = self.look_up(host, port).await;
+        if let Err(refusal) = &found
+            && refusal.outcome != ConnectionOutcome::Failed
+        {
+            let refuser = if self.hosts.iter().any(|own| own.matches(host, port)) {
+                Refuser::Node(refusal.message.clone())
+            } else {
+                Refuser::Session((port != 0).then_some(port))
+            };
+            self.refused.add(host, refuser);
+        }
+        found
+    }
+
+    async fn look_up(&self, host: &str, port: u16) -> Result<Vec<SocketAddr>, Refusal> {
         self.permit(host, port)?;
         let rules = &self.proxy.rules;
         let mut found = match host.trim_matches(['[', ']']).parse() {

@@ -10,10 +10,14 @@ use quorun_sandbox::relay::{Endpoint, Socket, Waiting};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
+use super::refused::{RefusedHosts, Refuser};
+
 /// Connections of a job. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Transfers {
     inner: Arc<Mutex<Inner>>,
+    max_bytes: u64,
+    refused: RefusedHosts,
 }
 
 #[derive(Debug)]
@@ -24,15 +28,24 @@ struct Inner {
 }
 
 impl Transfers {
-    /// Creates an empty list for a job that can transfer so many bytes.
-    pub fn new(max_bytes: u64) -> Self {
+    /// Creates an empty list for a job that can transfer so many bytes. The host at which it reaches
+    /// that limit is added to `refused`.
+    pub fn new(max_bytes: u64, refused: RefusedHosts) -> Self {
         let inner = Inner {
             left: max_bytes,
             connections: Vec::new(),
         };
         Self {
             inner: Arc::new(Mutex::new(inner)),
+            max_bytes,
+            refused,
         }
+    }
+
+    /// Says that the job has reached its limit.
+    pub fn limit_message(&self) -> String {
+        let mebibytes = self.max_bytes >> 20;
+        format!("the job has transferred {mebibytes} MiB, the most that --max-network-mb allows")
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
@@ -79,6 +92,7 @@ impl Transfers {
         if had_room {
             let Connections { host, port, .. } = inner.connections[entry].clone();
             inner.record(&host, port, ConnectionOutcome::OverLimit);
+            self.refused.add(&host, Refuser::Node(self.limit_message()));
         }
         Err(io::Error::other("the job has reached its limit"))
     }
@@ -187,7 +201,7 @@ mod tests {
 
     #[test]
     fn entries_are_bounded() {
-        let transfers = Transfers::new(1);
+        let transfers = Transfers::new(1, RefusedHosts::default());
         for number in 0..1000 {
             transfers.record(&format!("h{number}"), 80, ConnectionOutcome::Refused);
             transfers.record("same", 80, ConnectionOutcome::Connected);
@@ -205,7 +219,8 @@ mod tests {
 
     #[tokio::test]
     async fn bytes_are_counted_up_to_limit() {
-        let transfers = Transfers::new(10);
+        let refused = RefusedHosts::default();
+        let transfers = Transfers::new(10, refused.clone());
         let entry = transfers.record("a", 1, ConnectionOutcome::Connected);
         let (near, mut far) = tokio::io::duplex(100);
         let mut stream = transfers.counted(near, entry);
@@ -223,5 +238,6 @@ mod tests {
             (ConnectionOutcome::OverLimit, 1)
         );
         assert_eq!(all.len(), 2);
+        assert!(matches!(refused.list(false)["a"], Refuser::Node(_)));
     }
 }

@@ -136,4 +136,11 @@ mod tests {
         settings.ready = Some("true".to_owned());
         assert_eq!([run.rules(), settings.rules()], [RULES_HEALTH; 2]);
     }
+
+    #[test]
+    fn links_wait_for_their_rules() {
+        let mut settings = SessionSettings::default();
+        settings.links.insert("db".to_owned(), uuid::Uuid::max());
+        assert_eq!(settings.rules(), RULES_SAFE_DEFAULTS);
+    }
 }

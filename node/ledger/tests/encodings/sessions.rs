@@ -205,6 +205,10 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
             ready_timeout_s: Some(5),
             ..SessionSettings::default()
         }),
+        "settings-with-links" => encode(&SessionSettings {
+            links: [("db".to_owned(), uuid::Uuid::from_u128(7))].into(),
+            ..SessionSettings::default()
+        }),
         "truncating-run" => encode(&RunSpec {
             truncates_output: true,
             ..RunSpec::default()

@@ -130,7 +130,6 @@ struct Inner {
     health: HealthState,
     images: ImageCache,
     layers: Layers,
-    allows_hosts: bool,
     /// Builds that containers have begun with since the last [`ContainerSupply::release_except`]. The
     /// ledger may not name them yet.
     recent_builds: tokio::sync::Mutex<BTreeSet<String>>,
@@ -205,7 +204,6 @@ impl ContainerSupply {
                 options.session_image_bytes,
             ),
             layers: Layers::new(options.session_layer_bytes),
-            allows_hosts: options.allows_hosts,
             recent_builds: tokio::sync::Mutex::default(),
             spares: Mutex::default(),
             started: Mutex::default(),
@@ -645,7 +643,6 @@ impl ContainerSupply {
         let key = ContainerKey {
             size: kind.size,
             allows_set_id: kind.allows_set_id,
-            allows_hosts: inner.allows_hosts,
         };
         let backend = inner.pool.backend();
         let sandbox = SandboxKey {

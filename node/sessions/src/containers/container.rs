@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use quorun_engine::network::RefusedHosts;
 use quorun_ledger::session::SessionSettings;
 use quorun_model::checkpoint::{Checkpoint, Segment};
 use quorun_model::{FileHash, JobId};
@@ -16,7 +17,9 @@ use quorun_sandbox::containers::{
 };
 use quorun_sandbox::warden_client::Network;
 use quorun_warden::protocol::channels::{Channel, ChannelStream};
-use quorun_warden::protocol::container::{Call, Configuration, Launch, Process, Status, Upcall};
+use quorun_warden::protocol::container::{
+    Call, Configuration, Launch, LimitCounts, Process, Status, Upcall,
+};
 use quorun_warden::protocol::network::MAX_DIRECT;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -24,6 +27,7 @@ use tokio_util::sync::CancellationToken;
 use super::cells::WaitingKernel;
 use super::end_reason::EndReason;
 use super::entrypoint::EntrypointState;
+use super::links::{LinkConnection, Links, Peers};
 use super::notice::Notice;
 use super::process::{self, Start};
 use super::ready::Readiness;
@@ -43,7 +47,11 @@ pub struct Container {
     pub(super) disk_bytes: u64,
     pub(super) segment_bytes: u64,
     state: Mutex<State>,
-    proxy_places: Semaphore,
+    /// Places of its connections to the proxy and to other sessions.
+    proxy_places: Arc<Semaphore>,
+    peers: Peers,
+    /// Hosts that its programs were refused.
+    pub refused_hosts: RefusedHosts,
     /// Reason why it can make no more checkpoints. Held while it makes one.
     pub(super) saving: Arc<tokio::sync::Mutex<Option<String>>>,
     /// Version of the settings that its warden has, and what it has of them.
@@ -79,9 +87,12 @@ pub(super) struct State {
     pub(super) ended: Option<EndReason>,
     network: Option<Network>,
     hosts: Vec<String>,
+    links: Links,
+    /// Counts at the last report that has reached a client.
+    pub(super) reported_limits: LimitCounts,
     /// Variables that name the proxy, as the warden has reported them.
     pub(super) proxy_variables: Vec<(String, String)>,
-    /// Number of attempts to reach another host while it had no network.
+    /// Number of its requests to the proxy while it had no network.
     pub(super) refused_connections: u64,
     /// Number of processes during which the sandbox has refused an internet socket.
     pub(super) refused_sockets: u64,
@@ -104,17 +115,22 @@ impl Container {
     pub fn start(
         supply: &ContainerSupply,
         spec: ContainerSpec,
+        peers: Peers,
     ) -> BoxFuture<'_, io::Result<Arc<Self>>> {
         Box::pin(async move {
             let spec = &spec;
-            let restore = |provided| Self::begin(provided, spec).boxed();
+            let restore = |provided| Self::begin(provided, spec, peers.clone()).boxed();
             supply.start(spec, restore).await
         })
     }
 
-    async fn begin(mut provided: Provided, spec: &ContainerSpec) -> io::Result<Arc<Self>> {
+    async fn begin(
+        mut provided: Provided,
+        spec: &ContainerSpec,
+        peers: Peers,
+    ) -> io::Result<Arc<Self>> {
         let layered_directories = provided.layered_directories.take();
-        let container = Self::new(provided, spec);
+        let container = Self::new(provided, spec, peers);
         container
             .restore(
                 spec.may_be_root,
@@ -128,7 +144,7 @@ impl Container {
         Ok(container)
     }
 
-    fn new(provided: Provided, spec: &ContainerSpec) -> Arc<Self> {
+    fn new(provided: Provided, spec: &ContainerSpec, peers: Peers) -> Arc<Self> {
         let mut handle = provided.handle;
         let base = &spec.checkpoint;
         let upcalls = handle.upcalls.take();
@@ -152,7 +168,9 @@ impl Container {
             disk_bytes: spec.disk_bytes,
             segment_bytes: spec.file_bytes.min(SEGMENT_BYTES),
             state: Mutex::new(state),
-            proxy_places: Semaphore::new(MAX_PROXIED),
+            proxy_places: Arc::new(Semaphore::new(MAX_PROXIED)),
+            peers,
+            refused_hosts: RefusedHosts::default(),
             saving: Arc::default(),
             configured: tokio::sync::Mutex::default(),
             kernel: tokio::sync::Mutex::default(),
@@ -215,6 +233,20 @@ impl Container {
                 connections.run_until_cancelled(serving).await;
                 Ok(())
             }
+            Upcall::Link(name, port) => {
+                let link = self.state().links.get(&name);
+                let (target, cut) = link.ok_or(io::ErrorKind::NotFound)?;
+                let place = Arc::clone(&self.proxy_places).try_acquire_owned();
+                let connection = LinkConnection {
+                    target,
+                    port,
+                    channel,
+                    cut,
+                    place: place.map_err(io::Error::other)?,
+                };
+                let sent = self.peers.connections.send(connection);
+                sent.map_err(|_| io::ErrorKind::BrokenPipe.into())
+            }
         }
     }
 
@@ -233,6 +265,11 @@ impl Container {
     /// Returns an error if the container does not answer.
     pub async fn configure(&self, version: u64, settings: &SessionSettings) -> io::Result<()> {
         let network = self.state().network.clone();
+        let names = |is_own: bool| {
+            let links = settings.links.iter();
+            let chosen = links.filter(|(_, target)| (**target == self.peers.own_id) == is_own);
+            chosen.map(|(name, _)| name.clone()).collect()
+        };
         let new = Configuration {
             processors: settings.limits.processors(),
             has_sudo: !settings.no_sudo,
@@ -240,6 +277,8 @@ impl Container {
             implied_hosts: network
                 .map(|network| network.implied_hosts)
                 .unwrap_or_default(),
+            links: names(false),
+            own_names: names(true),
         };
         let mut configured = self.configured.lock().await;
         if version < configured.0 {
@@ -247,6 +286,7 @@ impl Container {
         }
         configured.0 = version;
         self.readiness.configure(settings);
+        self.state().links.set(&settings.links);
         // If the caller gives up, it is unknown what the warden has.
         if configured.1.take().as_ref() != Some(&new) {
             let call = Call::Configure(new.clone());
@@ -258,10 +298,11 @@ impl Container {
         Ok(())
     }
 
-    /// Returns whether its network has these hosts.
+    /// Returns whether it has the network of these settings.
     #[must_use]
-    pub fn reaches(&self, hosts: &[String]) -> bool {
-        self.state().hosts == hosts
+    pub fn has_network_of(&self, settings: &SessionSettings) -> bool {
+        let state = self.state();
+        state.hosts == settings.network && state.network.is_none() == settings.is_isolated()
     }
 
     /// Makes a call to the warden, and returns the channel of its replies.

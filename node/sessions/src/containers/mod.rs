@@ -8,7 +8,8 @@
 //! `printed`, and ends with its `verdict`. The container limits memory and processes (`size`). Code runs
 //! in the kernel, a process that stays (`cells`).
 //!
-//! Each run has a `report` with each `loss`, such as those in the `notice` of a restore. The caller
+//! Each run has a `report` with each `loss`, such as those in the `notice` of a restore, and
+//! the `limits` that were reached. `links` lead to other sessions. The caller
 //! decides which session has a container, when it has to `stop` and with which `end_reason`, and commits
 //! the checkpoints.
 
@@ -17,6 +18,8 @@ mod clock;
 mod container;
 mod end_reason;
 mod entrypoint;
+mod limits;
+mod links;
 mod loss;
 mod notice;
 mod printed;
@@ -35,6 +38,7 @@ mod verdict;
 
 pub use self::container::Container;
 pub use self::end_reason::EndReason;
+pub use self::links::{LinkConnection, Peers};
 pub use self::loss::{Loss, LossKind};
 pub use self::printed::WHOLE_OUTPUT;
 pub use self::report::{Completeness, Restored, RunReport};

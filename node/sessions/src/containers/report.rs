@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use quorun_api::session::LimitReached;
 use serde::{Deserialize, Serialize};
 
 use super::loss::Loss;
@@ -35,6 +36,9 @@ pub struct RunReport {
     /// The sentences of `not_saved` and [`Restored::changed`] with their kinds. Nodes of 1.0.0 write none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub losses: Vec<Loss>,
+    /// Limits that the session's processes have reached since they were last reported.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub limits_reached: Vec<LimitReached>,
     /// Process of its command.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pid: Option<i32>,

@@ -94,7 +94,13 @@ async fn run_names_the_shutdown_that_ends_it() {
         files: task.files.clone(),
         file_bytes: 1 << 20,
     };
-    let container = Container::start(&sandboxes.containers, spec).await.unwrap();
+    let peers = super::Peers {
+        own_id: uuid::Uuid::nil(),
+        connections: tokio::sync::mpsc::unbounded_channel().0,
+    };
+    let container = Container::start(&sandboxes.containers, spec, peers)
+        .await
+        .unwrap();
 
     let assigned = AssignedRun {
         task: &task,

@@ -172,17 +172,12 @@ impl Host {
         streams: JobStreams,
         cancel: &CancellationToken,
     ) -> Result<JobResult, NotRun> {
-        let node = &self.0.node;
         let container = &hosted.container;
         let settings = &assignment.session.settings;
         let _running = hosted.runs.read().await;
 
-        let has_other_hosts = !container.reaches(&settings.network);
-        let network = node.proxy.of(&settings.network, hosted.owner.as_deref());
-        container.set_network(
-            &settings.network,
-            network.as_ref().map(JobNetwork::for_sandbox),
-        );
+        let has_other_hosts = !container.has_network_of(settings);
+        let network = self.set_network(hosted, settings);
         if has_other_hosts {
             // A client may have changed them since they were read.
             hosted.news.notify_one();

@@ -24,7 +24,7 @@ use tokio::time::Instant;
 use super::hosted::{Activity, Hosted, InUse, Losses};
 use super::requests::MAX_CALLS;
 use super::{Host, HostParts, not_run};
-use crate::containers::{Container, EndReason};
+use crate::containers::{Container, EndReason, Peers};
 
 /// Number of images and environments that the node tells the ledger of.
 const CACHED: usize = 48;
@@ -36,11 +36,17 @@ fn begins_plain(settings: &SessionSettings, checkpoint: &Checkpoint) -> bool {
         && *checkpoint == Checkpoint::default()
 }
 
-/// Checks that this node has the executor and the processors that a session needs.
+/// Checks that this node has the executor, the links and the processors that a session needs.
 fn check_node_suits(node: &HostParts, settings: &SessionSettings) -> Result<(), NotRun> {
     if !requires_native(&settings.requires) && !node.supply.capabilities().has(Capability::Images) {
         return Err(not_run(format!(
             "the session needs a node with --executor docker, but node {} is native",
+            node.node
+        )));
+    }
+    if !settings.links.is_empty() && !node.supply.capabilities().has(Capability::Links) {
+        return Err(not_run(format!(
+            "the session has links, and node {} lacks that capability",
             node.node
         )));
     }
@@ -190,7 +196,11 @@ impl Host {
         let spec = self
             .describe_container(session, task, checkpoint, &segments)
             .await;
-        let container = Container::start(&node.supply, spec)
+        let peers = Peers {
+            own_id: session.id,
+            connections: self.0.link_connections.0.clone(),
+        };
+        let container = Container::start(&node.supply, spec, peers)
             .await
             .map_err(not_run)?;
         let build = settings

@@ -18,7 +18,6 @@ use anyhow::Result;
 use futures::future::BoxFuture;
 use quorun_engine::jobs::DEADLINE;
 use quorun_engine::ledger;
-use quorun_engine::network::JobNetwork;
 use quorun_ledger::session::Session;
 use quorun_ledger::{Command, Reply, View};
 use quorun_model::checkpoint::Checkpoint;
@@ -127,26 +126,18 @@ impl Host {
     /// Ends a container that the ledger has given up, or else gives it the session's settings.
     pub(super) async fn follow_ledger(&self, hosted: &Hosted) -> Result<Option<Session>> {
         let session = self.record(hosted).await?;
-        match &session {
-            None => hosted.container.end(EndReason::GivenUp),
-            Some(Session {
-                settings, owner, ..
-            }) if !hosted.container.reaches(&settings.network) => {
-                let network = self.0.node.proxy.of(&settings.network, owner.as_deref());
-                hosted.container.set_network(
-                    &settings.network,
-                    network.as_ref().map(JobNetwork::for_sandbox),
-                );
-            }
-            Some(_) => {}
-        }
-
-        if let Some(Session {
+        let Some(Session {
             version, settings, ..
         }) = &session
-        {
-            hosted.container.configure(*version, settings).await?;
+        else {
+            hosted.container.end(EndReason::GivenUp);
+            return Ok(None);
+        };
+
+        if !hosted.container.has_network_of(settings) {
+            self.set_network(hosted, settings);
         }
+        hosted.container.configure(*version, settings).await?;
         Ok(session)
     }
 

@@ -4,13 +4,14 @@
 //! container of its epoch or restores one (`containers`). `keeper` saves, parks and ends containers between
 //! runs, `room` shares the node among the owners, `sickness` moves sessions away, `standby` prepares for
 //! those of other nodes, and `requests` serves the calls that need no entry in the log.
-//! `job_layers` gives jobs the files of their environments.
+//! `links` lets other sessions in, and `job_layers` gives jobs the files of their environments.
 
 mod attempt;
 mod containers;
 mod hosted;
 mod job_layers;
 mod keeper;
+pub(crate) mod links;
 pub(crate) mod requests;
 mod room;
 mod sickness;
@@ -26,19 +27,21 @@ use quorun_engine::files::{Files, StorageWatch};
 use quorun_engine::keyed_semaphore::KeyedSemaphore;
 use quorun_engine::ledger;
 use quorun_engine::metrics::Metrics;
-use quorun_engine::network::Proxy;
+use quorun_engine::network::{JobNetwork, Proxy};
 use quorun_engine::streams::input_channel::InputChannels;
 use quorun_engine::worker::NotRun;
+use quorun_ledger::session::SessionSettings;
 use quorun_model::checkpoint::{Checkpoint, Saved};
 use quorun_model::{NodeId, OutputFile};
 use quorun_opaque::OpaqueArc;
 use quorun_sandbox::containers::ContainerSupply;
 use quorun_sandbox::kernel::PARTS;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tracing::warn;
 use uuid::Uuid;
 
 use self::hosted::Hosted;
+use crate::containers::LinkConnection;
 
 /// Time limit for starting or saving a container, or making a layer. It is the sum of the limits for
 /// pulling an image and for moving a disk twice.
@@ -92,6 +95,11 @@ struct Inner {
     /// Held while sessions are chosen that give way.
     shedding: Mutex<()>,
     cached: Mutex<VecDeque<u32>>,
+    /// Queue of the connections to linked sessions. Each container bounds its own.
+    link_connections: (
+        mpsc::UnboundedSender<LinkConnection>,
+        tokio::sync::Mutex<mpsc::UnboundedReceiver<LinkConnection>>,
+    ),
 }
 
 fn not_run(error: impl std::fmt::Display) -> NotRun {
@@ -102,12 +110,14 @@ impl Host {
     /// Creates a host without containers.
     #[must_use]
     pub fn new(node: HostParts) -> Self {
+        let (sender, receiver) = mpsc::unbounded_channel();
         Self(OpaqueArc::new(Inner {
             node,
             hosted: watch::Sender::default(),
             starting: KeyedSemaphore::new(1),
             shedding: Mutex::default(),
             cached: Mutex::default(),
+            link_connections: (sender, receiver.into()),
         }))
     }
 
@@ -123,6 +133,21 @@ impl Host {
             .get(&id)
             .filter(|hosted| !hosted.container.ended().is_cancelled())
             .cloned()
+    }
+
+    /// Gives a container the network of its session's settings, and returns that. One with only links
+    /// has a network without hosts, which learns the names that it refuses.
+    fn set_network(&self, hosted: &Hosted, settings: &SessionSettings) -> Option<JobNetwork> {
+        let container = &hosted.container;
+        let mut network = None;
+        if !settings.is_isolated() {
+            let refused = container.refused_hosts.clone();
+            let proxy = &self.0.node.proxy;
+            network = Some(proxy.of(&settings.network, hosted.owner.as_deref(), refused));
+        }
+        let for_sandbox = network.as_ref().map(JobNetwork::for_sandbox);
+        container.set_network(&settings.network, for_sandbox);
+        network
     }
 
     fn live(&self) -> Vec<Arc<Hosted>> {

@@ -23,6 +23,7 @@ use uuid::Uuid;
 
 use super::Host;
 use super::hosted::{Hosted, InUse};
+use super::links::{self, Entry};
 
 /// Version of these calls and of the warden's messages that they carry. Nodes with different ones refuse
 /// each other's calls, so it stays that of the previous release while the types only gain variants.
@@ -31,6 +32,8 @@ const VERSION: u32 = 15;
 const START_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time in which a node must say whether it has a container.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// Time for which a call waits for one of the [`MAX_CALLS`] places.
+pub(super) const PLACE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Number of connections and downloads of a session from which further ones wait. A connection takes
 /// two of its sockets.
@@ -49,6 +52,8 @@ pub enum HostRequest {
     Save,
     /// Replies when the container has the session's present settings, or has ended.
     Refresh,
+    /// Replies when a server has accepted the connection of a link, whose bytes follow.
+    Link(Entry),
 }
 
 pub(super) fn outgoing(bytes: DuplexStream) -> impl Stream<Item = MachineBytes> {
@@ -175,7 +180,7 @@ impl Host {
             HostRequest::Warden(call) => {
                 let _place = match call {
                     Call::Connect(_) | Call::Start(_) => {
-                        Some(timeout(6 * TIMEOUT, hosted.calls.acquire()).await?)
+                        Some(timeout(PLACE_TIMEOUT, hosted.calls.acquire()).await?)
                     }
                     _ => None,
                 };
@@ -206,6 +211,7 @@ impl Host {
                 }
                 return channel.sender.send(&Ok::<_, String>(input.is_some())).await;
             }
+            HostRequest::Link(entry) => return links::enter(hosted, entry, channel).await,
             HostRequest::Save => self.save_now(&hosted).await,
             HostRequest::Refresh => match self
                 .0

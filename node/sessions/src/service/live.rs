@@ -16,13 +16,12 @@ use tokio::time::{sleep, timeout};
 use super::run::Run;
 use super::{BUSY_TIMEOUT, Sessions, User, deadline};
 use crate::error::Error;
+use crate::host::links::LISTEN_WITHIN;
 use crate::host::requests::HostRequest;
 
 /// Time in which a node that does not answer is declared lost.
 const LOST_WITHIN: Duration = Duration::from_secs(30);
 const RETRY_AFTER: Duration = Duration::from_millis(100);
-/// Time that the `start` commands of a restored session have to open a port.
-const LISTEN_WITHIN: Duration = Duration::from_secs(10);
 
 /// A command that is under way.
 #[derive(Clone, Copy, Debug)]

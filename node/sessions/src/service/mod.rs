@@ -5,6 +5,7 @@ pub(crate) mod changes;
 mod checkpoint;
 mod directories;
 mod files;
+pub(crate) mod links;
 pub(crate) mod live;
 mod native;
 mod packing;

@@ -9,7 +9,7 @@ use quorun_api::cluster::NATIVE_LABEL;
 use quorun_engine::languages::offers::requires_native;
 use quorun_engine::submission::{Invalid, Need};
 use quorun_ledger::session::{Session, SessionSettings};
-use quorun_model::{Capabilities, Capability, JobSpec, requirement};
+use quorun_model::{Capabilities, Capability, JobSpec, NodeId, requirement};
 
 use super::{Sessions, User};
 
@@ -56,15 +56,25 @@ impl Sessions {
         Ok(())
     }
 
-    /// Refuses the ports of a session whose node has no loopback, or none of whose nodes would have one.
-    pub(super) fn check_ports(&self, session: &Session) -> Result<(), Invalid> {
+    /// Returns the capabilities of a session's node, or else of the nodes that it can get.
+    pub(super) fn capabilities_of(
+        &self,
+        settings: &SessionSettings,
+        home: Option<NodeId>,
+    ) -> Capabilities {
         let languages = self.node.languages.current();
         let offers = languages.offers();
-        let capabilities = match session.live.and_then(|live| offers.of(live.node)) {
+        match home.and_then(|node| offers.of(node)) {
             Some(offer) => offer.capabilities,
-            None => offers.admitted_by(&session.settings.requires),
-        };
+            None if requires_native(&settings.requires) => offers.admitted_by(&settings.requires),
+            None => offers.capabilities(),
+        }
+    }
 
+    /// Refuses the ports of a session whose node has no loopback, or none of whose nodes would have one.
+    pub(super) fn check_ports(&self, session: &Session) -> Result<(), Invalid> {
+        let home = session.live.map(|live| live.node);
+        let capabilities = self.capabilities_of(&session.settings, home);
         let need = Need::new(Capability::Loopback, "port", "a port");
         if !capabilities.has(need.capability) {
             return Err(need.refuse(&format!("{IS_NATIVE} without namespaces")));

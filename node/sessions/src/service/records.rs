@@ -42,6 +42,8 @@ impl Sessions {
             };
             self.choose_executor(user, &mut settings);
             self.check_settings(&settings, 0)?;
+            self.check_new_links(user, &settings, first.key.as_ref())
+                .await?;
             if settings.ready.is_some() {
                 // Every command waits for it.
                 first.run.action = Action::Command(action::Command::shell(":"));
@@ -49,6 +51,24 @@ impl Sessions {
             let run = self.first_run(user, &settings, &first).await?;
             self.created(&user.principal, run).await
         })
+    }
+
+    /// Checks the links of a new session. Those of a repeated request may be gone by now.
+    async fn check_new_links(
+        &self,
+        user: &User,
+        settings: &SessionSettings,
+        key: Option<&IdempotencyKey>,
+    ) -> Result<(), Error> {
+        let principal = &user.principal;
+        let place = (principal.owner_name(), None);
+        match self
+            .check_links(principal, place, settings, &[].into())
+            .await
+        {
+            Err(_) if self.repeated_creation(principal, key).await?.is_some() => Ok(()),
+            checked => checked,
+        }
     }
 
     /// Waits for the run 0 of a session, and removes the session if that fails.
@@ -109,10 +129,14 @@ impl Sessions {
                 original.settings.end_user = None;
             }
             original.settings.is_build = false;
+            // The copy would share the servers of the original.
+            original.settings.links.clear();
             let before = data_size(&original.settings);
             edit(&mut original.settings);
             // The size is that of the original, which a larger node may have accepted.
             self.check_changeable(&original.settings, before)?;
+            self.check_new_links(user, &original.settings, key.as_ref())
+                .await?;
 
             let first = RunPlan {
                 from,
@@ -288,6 +312,13 @@ impl Sessions {
                 edit(&mut session.settings);
                 session.settings.ready.take_if(|ready| ready.is_empty());
                 self.check_changeable(&session.settings, data_size(&before))?;
+                let has_new_links = session.settings.links != before.links;
+                if has_new_links {
+                    let owner = session.owner.as_deref().unwrap_or_default();
+                    let place = (owner, self.home(&session).await?);
+                    self.check_links(&user.principal, place, &session.settings, &before.links)
+                        .await?;
+                }
 
                 let pauses = session.settings.paused && !before.paused;
                 let has_new_hosts = session.settings.network != before.network;
@@ -306,6 +337,7 @@ impl Sessions {
                         || session.settings.ready_timeout_s != before.ready_timeout_s;
                     if pauses
                         || has_new_hosts
+                        || has_new_links
                         || has_other_servers
                         || session.settings.no_sudo != before.no_sudo
                     {

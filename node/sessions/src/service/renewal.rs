@@ -4,6 +4,8 @@
 //! without new settings for each [`interval_ms`], and into one more after the last request. The ledger
 //! then has a time of use that is no earlier than that request. Expiry and the keeper of the container
 //! both go by it, whichever nodes lead and host the session.
+//!
+//! A use passes along links with its own time, so it ends in a cycle of them.
 
 use std::time::Duration;
 
@@ -11,6 +13,7 @@ use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use quorun_engine::jobs::session_use::OpenUse;
 use quorun_ledger::session::Session;
+use quorun_model::Job;
 use tracing::debug;
 use uuid::Uuid;
 
@@ -35,6 +38,17 @@ fn interval_ms(session: &Session) -> u64 {
         interval_ms = interval_ms.min(u64::from(settings.idle_s) * 1000 / 4);
     }
     interval_ms
+}
+
+/// Returns the steady time of the last use of a session that the ledger has, in milliseconds.
+fn recorded_use_ms(session: &Session, last_run: &Job) -> u64 {
+    match last_run.expires_ms() {
+        // Without a container, only the expiry of its last run matters.
+        Some(expires_ms) if session.live.is_none() => {
+            expires_ms.saturating_sub(session.settings.retention_ms)
+        }
+        _ => session.used_ms,
+    }
 }
 
 impl Sessions {
@@ -65,14 +79,31 @@ impl Sessions {
         })
     }
 
+    async fn with_last_run(&self, id: Uuid) -> Result<Option<(Session, Job)>, Error> {
+        self.read(move |view| match view.session(id)? {
+            Some(session) => Ok(view.job(session.last_job)?.map(|last| (session, last))),
+            None => Ok(None),
+        })
+        .await
+    }
+
+    /// Notes a session's use at the steady time `last_ms` for the sessions to which it links.
+    async fn pass_on_use(&self, session: &Session, last_ms: u64) -> Result<(), Error> {
+        for id in session.settings.links.values() {
+            if let Some((linked, last)) = self.with_last_run(*id).await?
+                && recorded_use_ms(&linked, &last) < last_ms
+            {
+                self.node.jobs.session_uses().note_at(*id, last_ms);
+            }
+        }
+        Ok(())
+    }
+
     /// Records that a session was used at the steady time `last_ms`, unless that can wait.
     async fn renew(&self, id: Uuid, last_ms: u64) -> Result<(), Error> {
         let uses = self.node.jobs.session_uses();
         let now_ms = self.steady_ms();
-        let found = self.read(move |view| match view.session(id)? {
-            Some(session) => Ok(view.job(session.last_job)?.map(|last| (session, last))),
-            None => Ok(None),
-        });
+        let found = self.with_last_run(id);
         // A session with an end of its own follows only that once it has stopped.
         let found = found.await?.filter(|(Session { settings, .. }, _)| {
             settings
@@ -84,13 +115,8 @@ impl Sessions {
             return Ok(());
         };
 
-        // Without a container, only the expiry of its last run matters.
-        let recorded_ms = match last.expires_ms() {
-            Some(expires_ms) if session.live.is_none() => {
-                expires_ms.saturating_sub(session.settings.retention_ms)
-            }
-            _ => session.used_ms,
-        };
+        self.pass_on_use(&session, last_ms).await?;
+        let recorded_ms = recorded_use_ms(&session, &last);
         let interval_ms = interval_ms(&session);
         let due_ms = recorded_ms + interval_ms;
         if last_ms <= recorded_ms || now_ms < due_ms {

@@ -11,7 +11,7 @@ use quorun_warden::protocol::channels::{Channel, ChannelStream, Connection, Side
 use quorun_warden::protocol::container::{
     Call, Configuration, ContainerLimit, MAX_TERMINALS, Status,
 };
-use quorun_warden::protocol::relay::relay;
+use quorun_warden::protocol::relay::{Socket, relay};
 use quorun_warden::protocol::{Event, Ready, VERSION, encode};
 use rustix::process::{DumpableBehavior, Signal};
 use rustix::thread::CapabilitySet;
@@ -230,27 +230,12 @@ async fn answer(
                 Ipv6Addr::LOCALHOST.into(),
             ]
             .map(|address| std::net::SocketAddr::new(address, port));
-            let connected = match port == container.proxy_port {
-                true => None,
-                false => timeout(CONNECT_TIMEOUT, connect_within(&addresses))
-                    .await
-                    .ok()
-                    .flatten(),
-            };
-            channel
-                .sender
-                .send(
-                    &connected
-                        .as_ref()
-                        .map(|_| ())
-                        .ok_or_else(|| format!("nothing listens on port {port} of the session")),
-                )
-                .await?;
-            let Some(mut server) = connected else {
-                return Ok(());
-            };
-            relay(&mut server, &mut ChannelStream::from(channel), None).await;
-            Ok(())
+            serve_port(&container, port, connect_within(&addresses), channel).await
+        }
+        Call::Enter(port) => serve_port(&container, port, network.enter(port), channel).await,
+        Call::CountLimits => {
+            let counts = container.count_limits();
+            channel.sender.send(&Ok::<_, String>(counts)).await
         }
         Call::Limit { memory_kb, tasks } => {
             let set = size::set(&container, memory_kb, tasks);
@@ -280,11 +265,32 @@ async fn answer(
     }
 }
 
+/// Replies whether a program's server has accepted a connection, and then carries its bytes.
+async fn serve_port(
+    container: &Container,
+    port: u16,
+    connecting: impl Future<Output = Option<Socket>>,
+    channel: Channel,
+) -> io::Result<()> {
+    let mut connected = None;
+    if port != container.proxy_port {
+        connected = timeout(CONNECT_TIMEOUT, connecting).await.ok().flatten();
+    }
+    let Some(mut server) = connected else {
+        let refusal = format!("nothing listens on port {port} of the session");
+        return channel.sender.send(&Err::<(), _>(refusal)).await;
+    };
+
+    channel.sender.send(&Ok::<_, String>(())).await?;
+    relay(&mut server, &mut ChannelStream::from(channel), None).await;
+    Ok(())
+}
+
 fn configure(container: &Container, network: &Rc<Network>, new: &Configuration) -> io::Result<()> {
     let count = new.processors.max(1) as usize;
     container.has_sudo.set(new.has_sudo);
     container.processors.set(Some(count));
-    network.set_hosts(new)?;
+    network.configure(new)?;
     if container.is_contained && !container.intercepts {
         processors::bind(count)?;
     }

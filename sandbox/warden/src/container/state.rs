@@ -7,7 +7,7 @@ use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use quorun_warden::protocol::container::{ContainerLimit, Exit, Usage};
+use quorun_warden::protocol::container::{ContainerLimit, Exit, LimitCounts, Usage};
 use tokio::sync::{Notify, oneshot};
 
 use super::launch::Mode;
@@ -44,6 +44,8 @@ pub(super) struct Container {
     pub(super) activity: Notify,
     /// Limit for which all processes were killed, until a client has learned of it.
     pub(super) unreported: Cell<Option<ContainerLimit>>,
+    /// See [`LimitCounts::stops`].
+    pub(super) stops: Cell<Option<(u64, ContainerLimit)>>,
     pub(super) children: RefCell<HashMap<i32, Child>>,
     pub(super) threads: RefCell<Threads>,
 }
@@ -123,6 +125,16 @@ impl Container {
         }
     }
 
+    pub(super) fn count_limits(&self) -> LimitCounts {
+        LimitCounts {
+            oom_kills: self.oom_kills(),
+            refused_tasks: self.cgroup.refused_tasks().unwrap_or(0),
+            throttled_us: self.cgroup.throttled_us().unwrap_or(0),
+            unreached: self.unreached(),
+            stops: self.stops.get(),
+        }
+    }
+
     /// Kills all processes.
     pub(super) fn stop(&self, limit: ContainerLimit) {
         self.children
@@ -130,6 +142,8 @@ impl Container {
             .values_mut()
             .for_each(|child| child.limit = Some(limit));
         self.unreported.set(Some(limit));
+        let earlier = self.stops.get().map_or(0, |(count, _)| count);
+        self.stops.set(Some((earlier + 1, limit)));
         processes::kill_all(self.is_contained);
     }
 }

@@ -4,6 +4,8 @@
 //! opens one for each [`Call`], and the warden one for each [`Upcall`]. A *reply* is a `Result` whose
 //! error is a text for people.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::{Stream, WindowSize};
@@ -59,6 +61,25 @@ pub enum Call {
     Configure(Configuration),
     /// Offers a stored file as a segment of the next checkpoint. The reply is the ID of that segment.
     Offer(Offer),
+    /// Like `Connect`, but to the container's own address, as another host would.
+    Enter(u16),
+    /// Replies with the [`LimitCounts`].
+    CountLimits,
+}
+
+/// How often the programs of a container have reached its limits since its start.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct LimitCounts {
+    /// Processes that were killed for lack of memory.
+    pub oom_kills: u64,
+    /// Processes and threads that could not start.
+    pub refused_tasks: u64,
+    /// Time for which they have waited for the limit on processors, in microseconds.
+    pub throttled_us: u64,
+    /// See [`Usage::unreached`].
+    pub unreached: u64,
+    /// Number of times that all processes were killed, and the last reason.
+    pub stops: Option<(u64, ContainerLimit)>,
 }
 
 /// A stored file that has chunks of the session's files, so that a checkpoint need not write them.
@@ -81,6 +102,24 @@ pub struct Configuration {
     pub hosts: Vec<String>,
     /// Hosts on the node's loopback that it reaches by a wildcard. Of two for one address, the last counts.
     pub implied_hosts: Vec<String>,
+    /// Names that lead to other sessions.
+    pub links: BTreeSet<String>,
+    /// Names that lead to its own address.
+    pub own_names: BTreeSet<String>,
+}
+
+impl Configuration {
+    /// Returns whether programs can look any name up.
+    #[must_use]
+    pub fn has_names(&self) -> bool {
+        !self.hosts.is_empty() || self.has_links()
+    }
+
+    /// Returns whether the session has a link, also one to itself.
+    #[must_use]
+    pub fn has_links(&self) -> bool {
+        !self.links.is_empty() || !self.own_names.is_empty()
+    }
 }
 
 /// Working directory of a container in gVisor, which would cover an empty `/tmp` with a file system in
@@ -96,6 +135,8 @@ pub enum Upcall {
     ImageDirectory(#[serde(with = "serde_bytes")] Vec<u8>),
     /// Asks for the bytes of a segment, from an offset to its end.
     Segment(u32, u64),
+    /// A program connects to a port of a linked name. After an empty reply, the channel carries the bytes.
+    Link(String, u16),
 }
 
 /// A directory as the image has it.

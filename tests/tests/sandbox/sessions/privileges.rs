@@ -1,7 +1,7 @@
 //! The system calls of a session's programs, the capabilities of its warden, and its CPU weight.
 
 use quorun_harness::is_gvisor;
-use quorun_tests::{Client, Cluster, Executor, Plan, SharedCluster};
+use quorun_tests::{Client, SharedCluster};
 use serde_json::{Value, json};
 
 use super::create;
@@ -64,8 +64,9 @@ async fn system_calls_are_those_of_docker_run() {
 async fn check_warden(client: &Client, new: Value, of_first: u64, of_disk: u64) {
     let script = "cd /proc/1/task; for id in $(ls -v); do grep CapPrm $id/status; done | cut -f 2";
     let shown = printed(client, &create(client, &new).await, script).await;
-    let expected =
-        [of_first, of_disk, DAC_OVERRIDE].map(|set| format!("{:016x}", set | SYS_PTRACE));
+    let for_routes = if is_gvisor() { 0 } else { NET_ADMIN };
+    let expected = [of_first | for_routes, of_disk, DAC_OVERRIDE]
+        .map(|set| format!("{:016x}", set | SYS_PTRACE));
     // In gVisor, no thread receives intercepted calls.
     let threads = if is_gvisor() { 2 } else { 3 };
     assert_eq!(Vec::from_iter(shown.lines()), expected[..threads], "{new}");
@@ -82,15 +83,6 @@ async fn warden_keeps_only_the_needed_capabilities() {
     let set_id = if is_gvisor() { 0 } else { SETFCAP };
     let new = json!({ "user": "root" });
     check_warden(cluster.any(), new, OF_ROOT | set_id, FOR_FILES | set_id).await;
-}
-
-#[test]
-async fn allowed_hosts_add_one_capability_to_one_thread() {
-    let plan = Plan::new(Executor::Docker).nodes(1);
-    let cluster = Cluster::start(plan.arg("--network-allow=allowed.example")).await;
-    let for_routes = if is_gvisor() { 0 } else { NET_ADMIN };
-    let new = json!({ "network": ["allowed.example"] });
-    check_warden(cluster.any(), new, OF_ROOT | for_routes, FOR_FILES).await;
 }
 
 #[test]

@@ -19,12 +19,12 @@ use axum::extract::rejection::PathRejection;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, StatusCode, header};
 use quorun_api::session::{
-    ChangeRequest, Permissions, PointRequest, RewindRequest, Session, SessionList, SessionRequest,
+    ChangeRequest, ForkRequest, Permissions, RewindRequest, Session, SessionList, SessionRequest,
     SessionState,
 };
 use quorun_engine::limits::MIN_RETENTION;
 use quorun_ledger::session::{self as record, SessionSettings};
-use quorun_sessions::{RunPlan, Sessions, session_limits};
+use quorun_sessions::{RunPlan, Sessions, session_limits, session_links};
 use serde_json::json;
 use uuid::uuid;
 
@@ -67,6 +67,7 @@ async fn render_session(
         image: session.settings.image,
         job: render::job::id(session.last_job),
         language: session.settings.language,
+        links: session.settings.links,
         network: session.settings.network,
         node,
         owner: session.owner,
@@ -105,6 +106,7 @@ fn example() -> Session {
         environment: None,
         idle_s: 600,
         image: None,
+        links: [].into(),
         network: Vec::new(),
         node: Some(2),
         permissions: None,
@@ -158,6 +160,7 @@ pub async fn create(
         limits: session_limits(&request.limits),
         env: request.env.0,
         network: request.network.0,
+        links: session_links(request.links.as_ref())?.unwrap_or_default(),
         labels: request.labels.0,
         end_user: request.end_user,
         retention_ms: request
@@ -299,6 +302,7 @@ pub async fn change(
             client.sessions.check_sudo(&client.user, Some(&settings))?;
         }
     }
+    let links = session_links(request.links.as_ref())?;
     let edit = |settings: &mut SessionSettings| {
         if let Some(start) = &request.start {
             settings.start.clone_from(&start.0);
@@ -313,6 +317,9 @@ pub async fn change(
 
         if let Some(hosts) = &request.network {
             settings.network.clone_from(&hosts.0);
+        }
+        if let Some(links) = &links {
+            settings.links.clone_from(links);
         }
         if let Some(ttl_s) = request.ttl_s {
             settings.retention_ms = ttl_s.max(MIN_RETENTION.as_secs()).saturating_mul(1000);
@@ -354,7 +361,7 @@ pub async fn remove(
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
             description = "Unique key, such as a UUID, that makes it safe to retry the request; printable ASCII"),
     ),
-    request_body(content = Option<PointRequest>, example = json!({ "run": 1 })),
+    request_body(content = Option<ForkRequest>, example = json!({ "run": 1 })),
     responses((status = 201, description = "Created", body = Session, headers(("Location" = String, description = "URL of the session")), example = json!(example()))),
     extensions(("x-problems" = json!(["unknown-session", "idempotency-conflict", "too-many-sessions", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
@@ -364,12 +371,18 @@ pub async fn fork(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, ApiError> {
-    let PointRequest { run } = client.read(&headers, body).await?;
+    let request: ForkRequest = client.read(&headers, body).await?;
     let id = path(id)?;
-    let key = idempotency::idempotency(&headers, || json!({ "fork": id, "run": run }))?;
+    let key = idempotency::idempotency(&headers, || {
+        let mut asked = json!(request);
+        asked["fork"] = json!(id);
+        asked
+    })?;
+    let links = session_links(request.links.as_ref())?.unwrap_or_default();
+    let edit = |settings: &mut SessionSettings| settings.links.clone_from(&links);
     let copy = client
         .sessions
-        .fork(&client.user, &id, run, key, &|_| {})
+        .fork(&client.user, &id, request.run, key, &edit)
         .await?;
     created(&client.sessions, copy).await
 }

@@ -32,7 +32,7 @@ pub(super) async fn restrict_session(
     let SessionRequest {
         image, environment, files, limits, ttl_s, idle_s, network,
         language: _, entrypoint: _, user: _, sudo: _, cwd: _, start: _, env: _, labels: _, end_user: _,
-        permissions: _, ready: _, ready_timeout_s: _,
+        permissions: _, ready: _, ready_timeout_s: _, links: _,
     } = request;
 
     for (field, is_set) in [("image", image.is_some()), ("network", !network.is_empty())] {

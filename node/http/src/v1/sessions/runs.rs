@@ -38,6 +38,7 @@ async fn render_run(
             value: error.value,
         }),
         job: render::job::details(details),
+        limits_reached: report.limits_reached,
         losses: report
             .losses
             .into_iter()

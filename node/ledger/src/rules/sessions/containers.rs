@@ -34,6 +34,9 @@ const SAVED_WITHIN_MS: u64 = 30_000;
 /// Part of its memory by which a node counts as less used for an image or an environment that it
 /// has, in thousandths.
 const CACHED_BONUS: u64 = 500;
+/// Like [`CACHED_BONUS`], for a node with a session to which the new one links. It outweighs all that
+/// another node can have cached, but the clients of one server do not all follow it.
+const LINKED_BONUS: u64 = 3000;
 
 /// Assigns the queued runs.
 pub(crate) fn place<S: Store>(
@@ -190,11 +193,14 @@ struct Demand {
     millicpus: u64,
     /// Keys of its image, its environment and the build of its image, which a node may have cached.
     cache_keys: Vec<u32>,
+    /// Nodes of the live sessions to which it links.
+    linked_nodes: BTreeSet<NodeId>,
 }
 
 /// Suitability of a node for a session. The fields are compared in their order, and less is better.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
+    lacks_links: bool,
     is_too_small: bool,
     has_declined_run: bool,
     has_failed_run: bool,
@@ -202,7 +208,7 @@ struct Rank {
     /// Clients expect ports without asking for them.
     lacks_loopback: bool,
     /// Reserved parts of its memory and its processors, in thousandths, plus [`CACHED_BONUS`] for
-    /// each key that it has not cached.
+    /// each key that it has not cached, and [`LINKED_BONUS`] if it has no linked session.
     load: u64,
     /// Equal nodes take turns.
     has_had_turn: bool,
@@ -261,11 +267,26 @@ fn read_demand<S: Store>(
         .chain(&settings.environment)
         .chain(&build);
 
+    let mut linked_nodes = BTreeSet::new();
+    for id in settings.links.values().filter(|id| **id != session.id) {
+        if let Some(linked) = tx.view().session(*id)? {
+            let node = linked.live.and_then(|live| tx.nodes.get(&live.node));
+            let home = node.filter(|node| linked.is_live_on(node));
+            linked_nodes.extend(home.map(|node| node.id));
+        }
+    }
+
+    let millicpus = if tx.counters.rules >= RULES_SAFE_DEFAULTS {
+        settings.limits.given_millicpus()
+    } else {
+        settings.limits.millicpus.unwrap_or(0)
+    };
     let spec: Option<JobSpec> = tx.view().spec(job.id)?;
     Ok(Demand {
         memory_mb: spec.map_or(0, |spec| spec.limits.memory_kb >> 10).max(1),
-        millicpus: u64::from(settings.limits.millicpus.unwrap_or(0)),
+        millicpus: millicpus.into(),
         cache_keys: names.map(|name| Hosting::key(name)).collect(),
+        linked_nodes,
     })
 }
 
@@ -296,15 +317,20 @@ fn choose_node<S>(
             .cache_keys
             .iter()
             .filter(|key| !hosting.cached.contains(key));
+        let mut load = memory_part + processor_part + uncached.count() as u64 * CACHED_BONUS;
+        if !demand.linked_nodes.contains(&node.id) {
+            load += LINKED_BONUS;
+        }
 
         Rank {
+            lacks_links: !session.settings.links.is_empty() && !node.has(Capability::Links),
             is_too_small: is_too_small && tx.counters.rules >= RULES_RECORDS,
             has_declined_run: job.declined_by.contains(&node.id),
             has_failed_run: job.failed_on.contains(&node.id),
             has_failed_session: session.failed_on.contains(&node.id),
             lacks_loopback: tx.counters.rules >= RULES_SAFE_DEFAULTS
                 && !node.has(Capability::Loopback),
-            load: memory_part + processor_part + uncached.count() as u64 * CACHED_BONUS,
+            load,
             has_had_turn: node.id <= tx.counters.turn,
             id: node.id,
         }

@@ -1,5 +1,6 @@
 //! The node of a session.
 
+use quorun_ledger::node::Hosting;
 use quorun_ledger::session::SessionSettings;
 use quorun_ledger::{Command, Transaction};
 use quorun_model::checkpoint::Checkpoint;
@@ -171,4 +172,46 @@ fn restored_backup_has_only_parked_sessions() {
     cluster.apply(node_up(1, 1, 1));
     assert_eq!(cluster.home(session), None);
     assert_eq!(cluster.checkpoint(session).version, (1, 1));
+}
+
+/// Returns two nodes with two processors and much memory, of which the first has the cache.
+fn with_cache_on_first_node() -> (Cluster, SessionSettings) {
+    let mut cluster = Cluster::new();
+    for (node, cached) in [(1, vec![Hosting::key("app")]), (2, Vec::new())] {
+        cluster.apply(Command::OfferContainers {
+            node,
+            memory_mb: 1 << 20,
+            millicpus: 2000,
+            cached: cached.into_iter().collect(),
+        });
+    }
+    let settings = SessionSettings {
+        environment: Some("app".to_owned()),
+        ..settings()
+    };
+    (cluster, settings)
+}
+
+#[test]
+fn default_processor_spreads_the_sessions_of_an_environment() {
+    let (mut cluster, settings) = with_cache_on_first_node();
+    let nodes = wake(&mut cluster, &settings, 9);
+    assert_eq!(nodes.iter().filter(|node| **node == 2).count(), 4);
+}
+
+#[test]
+fn link_attracts_some_sessions_and_needs_the_capability() {
+    let (mut cluster, mut linked) = with_cache_on_first_node();
+    cluster.ledger.eligible = [2].into();
+    let server = cluster.create(settings(), Checkpoint::default());
+    cluster.start(server);
+    cluster.ledger.eligible = [1, 2].into();
+
+    linked.links.insert("db".to_owned(), server);
+    let nodes = wake(&mut cluster, &linked, 8);
+    assert_eq!(nodes[..4], [2; 4]);
+    assert!(nodes.contains(&1), "{nodes:?}");
+
+    cluster.apply(node_with(1, 2, Capabilities::WITHOUT_LINKS));
+    assert_eq!(wake(&mut cluster, &linked, 2), [2, 2]);
 }

@@ -42,13 +42,13 @@ fn open(options: &Options) -> Result<Box<dyn Backend>, StartError> {
 #[async_trait]
 impl Backend for Docker {
     fn declaration(&self) -> Declaration {
-        let limiter = if self.is_gvisor() {
-            Limiter::WardenWithinFirstSize
+        let (limiter, capabilities) = if self.is_gvisor() {
+            (Limiter::WardenWithinFirstSize, Capabilities::WITHOUT_LINKS)
         } else {
-            Limiter::Backend
+            (Limiter::Backend, CONTAINERS.capabilities)
         };
         Declaration {
-            capabilities: CONTAINERS.capabilities,
+            capabilities,
             runs_programs: true,
             has_sized_sandboxes: true,
             has_hooks: true,

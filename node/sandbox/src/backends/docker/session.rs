@@ -28,7 +28,7 @@ const CAPABILITIES: [&str; 11] = [
 ];
 
 /// Capabilities with which the warden gives the container's own network namespace a route to the node's
-/// proxy. It keeps them from all programs.
+/// proxy and to linked sessions. It keeps them from all programs.
 const NETWORK_CAPABILITIES: [&str; 2] = ["NET_ADMIN", "NET_RAW"];
 
 /// Returns the limits of the container: bytes of memory, and processes.
@@ -62,7 +62,7 @@ pub(super) fn configure(
     host.cpu_shares = Some(scale.shares(size.millicpus).into());
     host.readonly_rootfs = Some(false);
     host.cap_add = Some(CAPABILITIES.map(str::to_owned).into());
-    if key.allows_hosts && !is_gvisor {
+    if !is_gvisor {
         let capabilities = host.cap_add.get_or_insert_default();
         capabilities.extend(NETWORK_CAPABILITIES.map(str::to_owned));
     }
@@ -140,7 +140,6 @@ mod tests {
                 ContainerKey {
                     size,
                     allows_set_id,
-                    allows_hosts: false,
                 },
                 WeightScale::default(),
                 is_gvisor,

@@ -68,7 +68,7 @@ impl Processes {
 impl Backend for Processes {
     fn declaration(&self) -> Declaration {
         Declaration {
-            capabilities: Capabilities::ALL,
+            capabilities: Capabilities::WITHOUT_LINKS,
             runs_programs: true,
             ..Declaration::default()
         }

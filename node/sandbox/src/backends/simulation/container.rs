@@ -9,7 +9,7 @@ use quorun_warden::checkpoint::{INLINE, SegmentInfo};
 use quorun_warden::protocol::Stream;
 use quorun_warden::protocol::channels::{Channel, Connection, Sender, Side};
 use quorun_warden::protocol::container::{
-    Call, Exit, ImageDirectory, Output, Process, Program, Saving, Status, Upcall,
+    Call, Exit, ImageDirectory, LimitCounts, Output, Process, Program, Saving, Status, Upcall,
 };
 use serde::Serialize;
 use tokio::io::DuplexStream;
@@ -88,6 +88,7 @@ impl Warden {
                 let is_sent = process.is_some_and(|process| process.send(signal).is_ok());
                 reply(sender, is_sent).await
             }
+            Call::CountLimits => reply(sender, LimitCounts::default()).await,
             Call::Status => {
                 let status = Status {
                     processes: self.state.lock().await.processes(),

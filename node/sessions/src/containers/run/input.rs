@@ -109,8 +109,8 @@ impl Run<'_> {
         if after.refused_sockets > before.refused_sockets {
             self.container.state().refused_sockets += 1;
         }
-        if after.unreached > before.unreached && self.assigned.settings.network.is_empty() {
-            self.container.state().refused_connections += 1;
+        if after.unreached > before.unreached && self.assigned.settings.is_isolated() {
+            self.has_missed_network = true;
         }
         Ok(followed)
     }

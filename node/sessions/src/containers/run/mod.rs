@@ -29,6 +29,7 @@ use tokio_util::sync::CancellationToken;
 use self::input::Typing;
 use super::container::Container;
 use super::end_reason::EndReason;
+use super::limits::NO_NETWORK;
 use super::loss::Loss;
 use super::notice::Notice;
 use super::printed::{Excess, Printed};
@@ -40,8 +41,6 @@ use super::uploads::Upload;
 use super::verdict::exited;
 
 const NOT_READY_ADVICE: &str = ". This run has not started. Until the next restore, further runs do not wait: read /tmp/start-*.log, and repair the server or change `start` and `ready`";
-const NO_NETWORK: &str =
-    "a program may have tried to reach another host, but the session has no `network`";
 
 /// A run with its place in the session.
 #[derive(Clone, Copy, Debug)]
@@ -88,6 +87,8 @@ struct Run<'a> {
     report: RunReport,
     /// Large contents that its calls have written.
     uploads: Vec<Upload>,
+    /// True if the kernel has found no way to another host while its process ran.
+    has_missed_network: bool,
 }
 
 impl Container {
@@ -183,6 +184,7 @@ impl<'a> Run<'a> {
             typing,
             report: RunReport::default(),
             uploads: Vec::new(),
+            has_missed_network: false,
         }
     }
 
@@ -290,7 +292,18 @@ impl<'a> Run<'a> {
         if let Some(notice) = notice {
             self.report_restore(notice);
         }
+        let limits = container.limits_reached(&self.assigned, self.reaches_client());
+        self.report.limits_reached = limits.await?;
         Ok(outcome)
+    }
+
+    /// Returns whether a client gets the report. The results of other runs may never be read.
+    fn reaches_client(&self) -> bool {
+        let AssignedRun { spec, number, .. } = self.assigned;
+        number > 0
+            && spec.mode() != Mode::Background
+            && !matches!(spec.action, Action::Reset(_))
+            && !self.supervision.cancel.is_cancelled()
     }
 
     /// Counts the run among those that the next checkpoint includes. Returns the notice of the
@@ -350,7 +363,7 @@ impl<'a> Run<'a> {
             let state = container.state();
             if state.refused_sockets > sockets_before {
                 outcome.message = Some(REFUSED_SOCKET.to_owned());
-            } else if state.refused_connections > connections_before {
+            } else if self.has_missed_network || state.refused_connections > connections_before {
                 outcome.message = Some(NO_NETWORK.to_owned());
             }
         }
@@ -360,7 +373,6 @@ impl<'a> Run<'a> {
     /// Adds the notice of a restore to the report. Once a client has got it, later runs leave it out.
     fn report_restore(&mut self, notice: Notice) {
         let container = self.container;
-        let AssignedRun { spec, number, .. } = self.assigned;
         let is_entrypoint_repeated = container.state().entrypoint.is_repeated();
         notice.add_to_report(
             &mut self.report,
@@ -369,13 +381,8 @@ impl<'a> Run<'a> {
             is_entrypoint_repeated,
         );
 
-        // The results of the other runs may never be read.
-        let reaches_client = number > 0
-            && spec.mode() != Mode::Background
-            && !matches!(spec.action, Action::Reset(_))
-            && !self.supervision.cancel.is_cancelled();
         let mut state = container.state();
-        if reaches_client
+        if self.reaches_client()
             && !state.is_stopping
             && let Some(notice) = &mut state.notice
         {

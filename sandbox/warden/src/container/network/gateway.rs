@@ -58,6 +58,7 @@ impl Gateway {
         let tap = wire.tap(routes::FAR_END)?;
         routes::add_address(routes::OWN_V4)?;
         routes::add_default()?;
+        routes::add_linked()?;
         let socket = TcpSocket::new_v4()?;
         socket.set_recv_buffer_size(BUFFER)?;
         socket.set_send_buffer_size(BUFFER)?;
@@ -234,7 +235,7 @@ impl Gateway {
     }
 }
 
-/// Connects to the host for which an address stands.
+/// Connects to the host or the session for which an address stands.
 async fn reach(
     network: &Network,
     address: SocketAddr,
@@ -259,6 +260,13 @@ async fn reach(
         .await
         .ok_or(Errno::NOBUFS)?;
     let looked_up = network.names.borrow().of(address.ip()).map(str::to_owned);
+    if let Some(name) = &looked_up
+        && network.links.borrow().to_others.contains(name)
+    {
+        let linked = network.follow_link(name.clone(), port).await;
+        return Ok((Box::new(linked.map_err(|_| Errno::CONNREFUSED)?), place));
+    }
+
     let target = match node_port.map(|found| found.name).or(looked_up) {
         Some(name) => format!("{name}:{port}"),
         None => address.to_string(),

@@ -6,9 +6,11 @@
 //!   (`proxy`). That port is open in all containers, because restored files and variables can name it.
 //!
 //! The node decides about each lookup and each connection, so the same rules hold for both kinds.
+//! The gateway also carries the connections to other sessions (`links`).
 
 mod flows;
 mod gateway;
+mod links;
 mod loopback;
 mod names;
 mod packet;
@@ -18,7 +20,7 @@ mod wire;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -33,6 +35,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
 use self::gateway::Gateway;
+use self::links::Links;
 use self::loopback::{NodePorts, node_ports};
 use self::names::Names;
 pub(super) use self::wire::Wire;
@@ -53,11 +56,13 @@ pub(super) struct Network {
     loopback_permits: Places,
     lookups: Semaphore,
     node_ports: RefCell<NodePorts>,
-    /// Sockets for the gateway, until the session first has hosts. `None` if the container can have none.
+    /// Sockets for the gateway, until the session first has hosts or links, or is entered by one.
+    /// `None` if the container can have none.
     wire: Cell<Option<io::Result<Wire>>>,
     /// It stays when the hosts go, so that programs learn of the end of their connections.
     gateway: OnceCell<Rc<Gateway>>,
     names: RefCell<Names>,
+    links: RefCell<Links>,
     name_server: RefCell<Option<JoinHandle<()>>>,
 }
 
@@ -72,32 +77,30 @@ impl Network {
             wire: Cell::new(wire),
             gateway: OnceCell::new(),
             names: RefCell::default(),
+            links: RefCell::default(),
             name_server: RefCell::default(),
         }
     }
 
-    /// Sets the hosts of the session. Without any, the port of the name server is free for programs.
-    pub(super) fn set_hosts(self: &Rc<Self>, new: &Configuration) -> io::Result<()> {
-        let hosts = &new.hosts;
+    /// Sets the hosts and the links of the session. Without any, the port of the name server is free
+    /// for programs.
+    pub(super) fn configure(self: &Rc<Self>, new: &Configuration) -> io::Result<()> {
         self.node_ports
-            .replace(node_ports(hosts, &new.implied_hosts));
-        if !hosts.is_empty()
-            && let Some(wire) = self.wire.take()
-        {
-            match wire.and_then(|wire| Gateway::start(wire, Rc::clone(self))) {
-                Ok(gateway) => drop(self.gateway.set(gateway)),
-                Err(error) => {
-                    eprintln!("a session gets no route, and needs the proxy variables: {error}");
-                    super::capabilities::give_up(rustix::thread::CapabilitySet::NET_ADMIN)?;
-                }
-            }
+            .replace(node_ports(&new.hosts, &new.implied_hosts));
+        self.links.replace(Links::of(new));
+        if new.has_names() {
+            self.start_gateway()?;
         }
         let Some(gateway) = self.gateway.get() else {
+            if new.has_links() {
+                let text = "links need a container with a network interface, which this host's kernel does not give";
+                return Err(io::Error::other(text));
+            }
             return Ok(());
         };
 
         let mut server = self.name_server.borrow_mut();
-        if hosts.is_empty() {
+        if !new.has_names() {
             if let Some(server) = server.take() {
                 server.abort();
             }
@@ -106,6 +109,21 @@ impl Network {
             *server = self.start_name_server().ok();
         }
         gateway.divert(&self.node_ports.borrow())
+    }
+
+    /// Gives the container its interface and its gateway, unless that was tried before.
+    fn start_gateway(self: &Rc<Self>) -> io::Result<()> {
+        let Some(wire) = self.wire.take() else {
+            return Ok(());
+        };
+        match wire.and_then(|wire| Gateway::start(wire, Rc::clone(self))) {
+            Ok(gateway) => drop(self.gateway.set(gateway)),
+            Err(error) => {
+                eprintln!("a session gets no route, and needs the proxy variables: {error}");
+                super::capabilities::give_up(rustix::thread::CapabilitySet::NET_ADMIN)?;
+            }
+        }
+        Ok(())
     }
 
     /// Sends the proxy a request. Returns the connection behind a successful answer.
@@ -132,19 +150,20 @@ impl Network {
 
 /// Connects to a server of the session, at the first of these addresses that has one.
 pub(super) async fn connect_within(addresses: &[SocketAddr]) -> Option<Socket> {
-    let connect = async |address: SocketAddr| {
-        let socket = match address {
-            SocketAddr::V4(_) => TcpSocket::new_v4()?,
-            SocketAddr::V6(_) => TcpSocket::new_v6()?,
-        };
-        // A connection from loopback stays there, even if its port is diverted to the gateway.
-        socket.bind(SocketAddr::new(address.ip(), 0))?;
-        Socket::new(socket.connect(address).await?)
-    };
     for address in addresses {
-        if let io::Result::Ok(stream) = connect(*address).await {
+        // A connection from loopback stays there, even if its port is diverted to the gateway.
+        if let Ok(stream) = connect_from(address.ip(), *address).await {
             return Some(stream);
         }
     }
     None
+}
+
+async fn connect_from(source: IpAddr, address: SocketAddr) -> io::Result<Socket> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    socket.bind(SocketAddr::new(source, 0))?;
+    Socket::new(socket.connect(address).await?)
 }

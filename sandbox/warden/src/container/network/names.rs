@@ -9,7 +9,7 @@ use std::rc::Rc;
 use tokio::net::UdpSocket;
 use tokio::task::{JoinHandle, spawn_local};
 
-use super::Network;
+use super::{Network, routes};
 
 pub(super) const PORT: u16 = 53;
 /// First of these addresses. Their range is reserved for benchmarks, so no real host has one.
@@ -136,15 +136,19 @@ impl Network {
         if !query.message.ends_with(&ADDRESS) {
             return query.answer(NO_ERROR, None);
         }
-        let Ok(_place) = self.lookups.try_acquire() else {
-            return query.answer(SERVER_FAILURE, None);
-        };
-        if self
-            .ask("RESOLVE", &format!("http://{host}/"))
-            .await
-            .is_err()
-        {
-            return query.answer(NO_SUCH_NAME, None);
+        if self.links.borrow().to_itself.contains(host) {
+            return query.answer(NO_ERROR, Some(routes::OWN));
+        }
+
+        let is_linked = self.links.borrow().to_others.contains(host);
+        if !is_linked {
+            let Ok(_place) = self.lookups.try_acquire() else {
+                return query.answer(SERVER_FAILURE, None);
+            };
+            let asked = self.ask("RESOLVE", &format!("http://{host}/")).await;
+            if asked.is_err() {
+                return query.answer(NO_SUCH_NAME, None);
+            }
         }
         let address = self.names.borrow_mut().address(host);
         query.answer(address.map_or(SERVER_FAILURE, |_| NO_ERROR), address)

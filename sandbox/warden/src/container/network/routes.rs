@@ -14,6 +14,7 @@
 //! ip rule add priority 4 ipproto tcp table 100
 //! ip rule delete priority 0
 //! ip route add default via 198.19.0.2 dev eth0 onlink
+//! ip route add local 198.19.0.3 dev lo
 //! ```
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -24,11 +25,15 @@ use rustix::net::{AddressFamily, SocketFlags, SocketType, socket_with};
 use super::packet::octets;
 
 /// Addresses of the container. No public host has one of their ranges.
-pub(super) const OWN_V4: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 19, 0, 1));
+pub(super) const OWN: Ipv4Addr = Ipv4Addr::new(198, 19, 0, 1);
+pub(super) const OWN_V4: IpAddr = IpAddr::V4(OWN);
 pub(super) const OWN_V6: IpAddr = IpAddr::V6(Ipv6Addr::new(0xfd71, 0x756f, 0x7275, 0, 0, 0, 0, 1));
 /// Address of the gateway.
 pub(super) const ROUTER: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 19, 0, 2));
+/// Address from which the connections of linked sessions come.
+pub(super) const LINKED: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 19, 0, 3));
 
+const LOOPBACK_INDEX: u32 = 1;
 /// Indexes of the two ends. A new namespace can have a few tunnels besides loopback.
 const NEAR_END: u32 = 100;
 pub(super) const FAR_END: u32 = 101;
@@ -116,6 +121,21 @@ pub(super) fn add_default() -> Result<()> {
     Request([[family(ROUTER), 0, 0, 0], kind, RTNH_F_ONLINK.to_ne_bytes()].concat())
         .with(libc::RTA_OIF, &NEAR_END.to_ne_bytes())
         .with(libc::RTA_GATEWAY, &octets(ROUTER))
+        .create(libc::RTM_NEWROUTE)
+}
+
+/// Lets the warden connect from [`LINKED`]. No interface has that address, so programs do not take it
+/// for their own.
+pub(super) fn add_linked() -> Result<()> {
+    let kind = [
+        libc::RT_TABLE_LOCAL,
+        libc::RTPROT_STATIC,
+        libc::RT_SCOPE_HOST,
+        libc::RTN_LOCAL,
+    ];
+    Request([[family(LINKED), bits(LINKED), 0, 0], kind, [0; 4]].concat())
+        .with(libc::RTA_DST, &octets(LINKED))
+        .with(libc::RTA_OIF, &LOOPBACK_INDEX.to_ne_bytes())
         .create(libc::RTM_NEWROUTE)
 }
 

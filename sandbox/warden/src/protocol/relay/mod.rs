@@ -29,7 +29,7 @@ pub use self::socket::{Socket, finish_socket, prepare_socket};
 /// Time for which the last bytes of a peer that is gone wait for a reader that takes none.
 pub const GRACE: Duration = Duration::from_secs(30);
 /// Size of the buffer of each direction, in bytes.
-const BUFFER: usize = 16 << 10;
+const BUFFER: usize = super::channels::PIECE;
 
 /// A future that does not borrow its endpoint.
 pub type Waiting = Pin<Box<dyn Future<Output = ()> + Send>>;
