@@ -7,6 +7,7 @@ mod files;
 mod processes;
 mod request;
 mod results;
+mod states;
 mod timeouts;
 mod tools;
 

@@ -3,6 +3,7 @@
 //! A result of a program has a text and `structuredContent`. Clients show a model only one of them,
 //! so each says everything.
 
+use quorun_api::words::LimitKind;
 use quorun_engine::jobs::Details;
 use quorun_model::Verdict;
 use quorun_sessions::RunReport;
@@ -190,6 +191,13 @@ fn with_notes(run: &RunReport, details: &Details, last_notes: Vec<String>) -> Va
     report
         .notes
         .extend(losses.iter().map(|note| shortened(note)));
+    for limit in &run.limits_reached {
+        // Waiting for a processor breaks nothing, and without a host the sandbox has only a guess.
+        let is_guess = limit.kind == LimitKind::Network && limit.host.is_none();
+        if limit.kind != LimitKind::Cpus && !is_guess {
+            report.notes.push(limit.text.clone());
+        }
+    }
     report.notes.extend(last_notes);
 
     let mut result = report.into_result();

@@ -14,7 +14,7 @@ use quorun_engine::submission::{Data, Draft, DraftFile, Submissions};
 use quorun_http::app::{App, Shutdown};
 use quorun_http::error::ApiError;
 use quorun_http::v1::sessions::SessionClient;
-use quorun_ledger::session::SessionSettings;
+use quorun_ledger::session::{Session, SessionSettings};
 use quorun_model::action::{Action, Code, Command, Context, Mode, RunSpec};
 use quorun_model::{Capability, IdempotencyKey, JobId, Limits};
 use quorun_sessions::{LANGUAGES, RunPlan, Sessions};
@@ -24,6 +24,7 @@ use serde_json::{Map, Value, json};
 
 use super::processes::Processes;
 use super::results::{of_job, of_run, shortened, text};
+use super::states::States;
 use super::{files, timeouts};
 use crate::home;
 
@@ -76,11 +77,14 @@ pub enum Tool {
     ReadFile,
     WriteFile,
     EditFile,
+    ListRuns,
+    ForkSession,
+    RewindSession,
     CloseSession,
     ListLanguages,
 }
 
-const TOOLS: [(Tool, &str, &str); 14] = [
+const TOOLS: [(Tool, &str, &str); 17] = [
     (
         Tool::RunCode,
         "run_code",
@@ -142,6 +146,21 @@ const TOOLS: [(Tool, &str, &str); 14] = [
         "Replace a text in a file of a session. It must occur exactly once, unless replace_all is true.",
     ),
     (
+        Tool::ListRuns,
+        "list_runs",
+        "List the last runs of a session with their numbers. Each command, piece of code and change of a file is a run, after which the session is saved.",
+    ),
+    (
+        Tool::ForkSession,
+        "fork_session",
+        "Create a copy of a session with its files and variables, but without its processes. Use it to try something and keep the original.",
+    ),
+    (
+        Tool::RewindSession,
+        "rewind_session",
+        "Take the files and variables of a session back to their state after an earlier run. Its processes end. This is a run too, so it can be undone.",
+    ),
+    (
         Tool::CloseSession,
         "close_session",
         "Remove a session with its files.",
@@ -167,9 +186,8 @@ impl Tool {
     fn schema(self, languages: &[&str], maxima: &Limits) -> Value {
         let text = |about: &str| json!({ "type": "string", "description": about });
         let session = || text("The id that create_session has returned");
-        let path = || {
-            text("Path of the file: absolute, or relative to the session's directory /home/user")
-        };
+        let path = || text("Path of the file: absolute, or relative to the session's directory");
+        let run = |about: &str| json!({ "type": "integer", "minimum": 0, "description": about });
         let (properties, required): (Value, &[&str]) = match self {
             Self::RunCode => (
                 json!({
@@ -182,8 +200,23 @@ impl Tool {
                 &["language", "code"],
             ),
             Self::CreateSession => (
-                json!({ "language": { "type": "string", "enum": LANGUAGES, "default": "python" } }),
+                json!({
+                    "language": { "type": "string", "enum": LANGUAGES, "default": "python" },
+                    "environment": text("Name of a prepared environment, whose packages, files and servers the session begins with"),
+                }),
                 &[],
+            ),
+            Self::ListRuns => (
+                json!({ "session_id": session(), "run": run("The last run to list; by default the newest") }),
+                &["session_id"],
+            ),
+            Self::ForkSession => (
+                json!({ "session_id": session(), "run": run("A run from list_runs, whose state the copy gets; by default the present state") }),
+                &["session_id"],
+            ),
+            Self::RewindSession => (
+                json!({ "session_id": session(), "run": run("A run from list_runs; 0 is the start of the session") }),
+                &["session_id", "run"],
             ),
             Self::RunInSession => (
                 json!({
@@ -265,7 +298,11 @@ pub fn list(services: &Services) -> Vec<Value> {
     let tools = TOOLS.iter().map(|(tool, name, about)| {
         let reads = matches!(
             tool,
-            Tool::ReadFile | Tool::ListLanguages | Tool::ProcessOutput | Tool::ListProcesses
+            Tool::ReadFile
+                | Tool::ListLanguages
+                | Tool::ProcessOutput
+                | Tool::ListProcesses
+                | Tool::ListRuns
         );
         let hosts = &services.sessions.policy().network;
         let is_open = !hosts.is_empty()
@@ -309,6 +346,7 @@ struct RunCode {
 struct InSession {
     session_id: String,
     language: Option<String>,
+    environment: Option<String>,
     code: String,
     path: String,
     content: String,
@@ -320,10 +358,17 @@ struct InSession {
     old_text: String,
     new_text: String,
     replace_all: bool,
-    run: u32,
+    run: Option<u32>,
     pid: i32,
     wait_ms: u64,
     timeout_ms: Option<u64>,
+}
+
+impl InSession {
+    fn required_run(&self) -> Result<u32, ApiError> {
+        let missing = || ApiError::invalid("run", "run is missing");
+        self.run.ok_or_else(missing)
+    }
 }
 
 /// Result of a call, or the job that goes on as a task.
@@ -444,7 +489,7 @@ impl Call {
             }
             Tool::ProcessOutput => {
                 let run = sessions
-                    .run_of(&processes.session, "run", arguments.run)
+                    .run_of(&processes.session, "run", arguments.required_run()?)
                     .await?;
                 processes
                     .output(run, Duration::from_millis(arguments.wait_ms).min(TIMEOUT))
@@ -469,29 +514,34 @@ impl Call {
         ))
     }
 
+    /// Returns the session of a call about a file, and that file's path from the root.
+    async fn locate(&self, arguments: &InSession) -> Result<(Session, String), ApiError> {
+        let SessionClient { sessions, user, .. } = &self.client;
+        let session = sessions.get(&user.principal, &arguments.session_id).await?;
+        let directory = home::absolute(session.settings.cwd.as_deref().unwrap_or_default());
+        let path = home::within(&directory, &arguments.path);
+        Ok((session, path))
+    }
+
     async fn in_session(&self, tool: Tool, arguments: InSession) -> Result<Value, ApiError> {
-        let path = home::absolute(&arguments.path);
         let SessionClient { sessions, user, .. } = &self.client;
         let id = arguments.session_id.as_str();
+        let states = States {
+            client: &self.client,
+            key: self.key.clone(),
+        };
         match tool {
             Tool::StartProcess | Tool::ProcessOutput | Tool::ListProcesses | Tool::StopProcess => {
                 Box::pin(self.in_background(tool, arguments)).await
             }
             Tool::SetStartCommands => self.set_start_commands(&arguments).await,
             Tool::CreateSession => {
-                let mut settings = sessions.default_settings();
-                settings.language = arguments.language.unwrap_or(settings.language);
-                settings.network.clone_from(&sessions.policy().network);
-                settings.labels = vec!["mcp".to_owned()];
-                let id = sessions
-                    .create(user, settings, RunPlan::default())
-                    .await?
-                    .id
-                    .to_string();
-                let mut result = text(&format!("session_id: {id}"), false);
-                result["structuredContent"] = json!({ "session_id": id });
-                Ok(result)
+                let environment = arguments.environment.as_deref();
+                states.create(arguments.language, environment).await
             }
+            Tool::ForkSession => states.fork(id, arguments.run).await,
+            Tool::RewindSession => states.rewind(id, arguments.required_run()?).await,
+            Tool::ListRuns => states.list_runs(id, arguments.run).await,
             Tool::RunInSession | Tool::RunCommand => {
                 let action = match tool {
                     Tool::RunCommand => Action::Command(Command::shell(arguments.command)),
@@ -521,12 +571,8 @@ impl Call {
                 Ok(of_run(&sessions.report(&details).await?, &details))
             }
             Tool::ReadFile => {
-                let content = files::read(
-                    &self.client,
-                    &sessions.get(&user.principal, id).await?,
-                    &path,
-                )
-                .await?;
+                let (session, path) = self.locate(&arguments).await?;
+                let content = files::read(&self.client, &session, &path).await?;
                 let part = files::lines(
                     &content,
                     NonZeroUsize::new(arguments.offset),
@@ -540,6 +586,7 @@ impl Call {
                     new: &arguments.new_text,
                     all: arguments.replace_all,
                 };
+                let (_, path) = self.locate(&arguments).await?;
                 let count = files::edit(&self.client, id, &path, &edit).await?;
                 Ok(text(
                     &format!("replacements in {}: {count}", arguments.path),
@@ -547,6 +594,7 @@ impl Call {
                 ))
             }
             Tool::WriteFile => {
+                let (_, path) = self.locate(&arguments).await?;
                 let content = arguments.content.into_bytes();
                 let size = content.len();
                 sessions.write_file(user, id, &path, content.into()).await?;

@@ -102,3 +102,54 @@ async fn protocol_errors_are_answered() {
     assert_eq!(task["status"], "completed");
     assert_eq!(task["result"]["content"][0]["text"], "done");
 }
+
+#[test]
+async fn models_begin_with_an_environment_and_go_back() {
+    let cluster = SharedCluster::with_containers().await;
+    let client = cluster.any();
+    let steps = json!({ "steps": [{ "workdir": "app" }, { "run": "echo built > note" }] });
+    let build = client.request(Method::PUT, "/v1/environments/for-models");
+    client.send(build.json(&steps)).await.expect(200);
+    let call = async |name: &str, arguments: Value| {
+        let params = json!({ "name": name, "arguments": arguments });
+        let call = json!({ "jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params });
+        let answer = client.post_json("/mcp", &call).await.expect(200);
+        answer["result"]["content"][0]["text"]
+            .as_str()
+            .expect("a text")
+            .to_owned()
+    };
+    let id_in = |text: String| text.strip_prefix("session_id: ").expect(&text).to_owned();
+    let note = async |id: &str| {
+        call(
+            "run_command",
+            json!({ "session_id": id, "command": "cat note" }),
+        )
+        .await
+    };
+
+    let unknown = call("create_session", json!({ "environment": "none" })).await;
+    assert!(unknown.contains("does not exist"), "{unknown}");
+    let id = id_in(call("create_session", json!({ "environment": "for-models" })).await);
+    assert_eq!(note(&id).await, "built");
+    // Files and commands have the same directory.
+    call(
+        "write_file",
+        json!({ "session_id": id, "path": "note", "content": "changed" }),
+    )
+    .await;
+    assert_eq!(
+        call("list_runs", json!({ "session_id": id })).await,
+        "run 0: the start of the session\nrun 1: command \"cat note\"\nrun 2: change of \"/home/user/app/note\""
+    );
+
+    let copy = id_in(call("fork_session", json!({ "session_id": id })).await);
+    let early = id_in(call("fork_session", json!({ "session_id": id, "run": 0 })).await);
+    call("rewind_session", json!({ "session_id": id, "run": 1 })).await;
+    for (session, expected) in [(&copy, "changed"), (&early, "built"), (&id, "built")] {
+        let shown = note(session).await;
+        assert_eq!(shown.lines().next(), Some(expected), "{shown}");
+    }
+    let missing = call("rewind_session", json!({ "session_id": id, "run": null })).await;
+    assert_eq!(missing, "run is missing");
+}
