@@ -154,3 +154,29 @@ test("work in a terminal shows in files, processes and history", async ({ ui, cl
   await page.reload();
   await expect(processes).toContainText("No processes.");
 });
+
+test("a link is added, followed and removed", async ({ ui, cluster }) => {
+  test.skip((process.env.EXECUTOR ?? "docker") !== "docker", "only containers have links");
+  const { page } = ui;
+  const [app, db] = [await create(cluster.url(1), {}), await create(cluster.url(1), {})];
+  await ui.open(cluster.url(2), `#/sessions/${app}`);
+  const links = page.getByRole("region", { name: "Links" });
+  const dialog = page.getByRole("dialog");
+  const add = async (name: string): Promise<void> => {
+    await links.getByRole("button", { name: "Add link…" }).click();
+    await dialog.getByLabel("Host name").fill(name);
+    await dialog.getByLabel("Session ID").fill(db);
+    await dialog.getByRole("button", { name: "Add", exact: true }).click();
+  };
+
+  await add("DB");
+  await expect(links.getByRole("link", { name: db })).toHaveAttribute("href", `#/sessions/${db}`);
+  await ui.expectAccessible();
+  await add("db");
+  await expect(dialog.getByRole("alert")).toContainText("There is a link db already");
+  await dialog.getByRole("button", { name: "Cancel" }).click();
+
+  await links.getByRole("button", { name: "Remove link db" }).click();
+  await dialog.getByRole("button", { name: "Remove", exact: true }).click();
+  await expect(links).toContainText("No links.");
+});

@@ -40,7 +40,10 @@ export function* groups(files: File[], maxBytes: number, maxFiles = Infinity): G
 
 export function pack(files: File[], mode = 0o644): Blob {
   return tar(
-    files.map(([name, content]): [string, Entry] => [name, { type: "file", mode, content }]),
+    files.map(([name, content]): [string, Entry] => [
+      name,
+      { type: "file", mode, content, modifiedMs: 0 },
+    ]),
   );
 }
 

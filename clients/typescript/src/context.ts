@@ -1,5 +1,5 @@
 /**
- * A directory as the context of a build: a tar archive that depends only on names, modes and contents.
+ * A directory as the context of a build: a tar archive that depends only on names, modes, times and contents.
  * The console uses this module too, so it needs nothing of Node.js.
  */
 import { Patterns } from "./dockerignore.js";

@@ -10,7 +10,7 @@ interface Kind {
 
 interface Files {
   readdir(path: string, options: { withFileTypes: true }): Promise<(Kind & { name: string })[]>;
-  lstat(path: string): Promise<Kind & { mode: number }>;
+  lstat(path: string): Promise<Kind & { mode: number; mtimeMs: number }>;
   readFile(path: string): Promise<Uint8Array<ArrayBuffer>>;
   readlink(path: string): Promise<string>;
 }
@@ -51,14 +51,16 @@ export function openFolder(top: string): Folder {
       const status = await files.lstat(place);
       // Windows has no modes, and Docker gives its files this one.
       const mode = process?.platform === "win32" ? 0o755 : status.mode & 0o7777;
+      const modifiedMs = status.mtimeMs;
       if (status.isFile()) {
-        return { type: "file", mode, content: new Blob([await files.readFile(place)]) };
+        return { type: "file", mode, modifiedMs, content: new Blob([await files.readFile(place)]) };
       }
       if (status.isDirectory()) {
-        return { type: "folder", mode };
+        return { type: "folder", mode, modifiedMs };
       }
       if (status.isSymbolicLink()) {
-        return { type: "link", target: (await files.readlink(place)).replaceAll(sep, "/") };
+        const target = (await files.readlink(place)).replaceAll(sep, "/");
+        return { type: "link", modifiedMs, target };
       }
       const remedy = `exclude it in ${IGNORE_FILE}`;
       throw new RangeError(`${place} is not a file, a directory or a link; ${remedy}`);

@@ -210,6 +210,8 @@ export interface SessionChange {
   ready?: string;
   ready_timeout_s?: number;
   network?: string[];
+  /** IDs of other sessions, by the host names that lead to them. */
+  links?: Record<string, string>;
 }
 
 export interface SessionOptions extends SessionOrRun, SessionChange {

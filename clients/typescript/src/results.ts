@@ -209,6 +209,8 @@ export interface Run extends Job {
   } | null;
   /** The sentences in `restored.changed` and `not_saved`, each with a kind for programs. */
   losses?: { kind: string; text: string }[];
+  /** Limits that any process of the session has reached since the last run that reported them. */
+  limits_reached?: { kind: string; text: string; host?: string }[];
   not_ready?: boolean;
   not_saved?: string;
   notice?: string;
@@ -262,6 +264,7 @@ export interface SessionInfo {
   ready: string | null;
   ready_timeout_s: number;
   network: string[];
+  links: Record<string, string>;
   ttl_s: number;
   idle_s: number;
   expires_at: string | null;
@@ -307,6 +310,16 @@ export interface LogEntry {
   text: string;
 }
 
+/** The `HEALTHCHECK` of a Dockerfile or its base image. The cluster does not run it. */
+export interface Healthcheck {
+  test: string[];
+  interval_s: number;
+  timeout_s: number;
+  start_period_s: number;
+  start_interval_s: number;
+  retries: number;
+}
+
 /** An attempt to make a version of an environment. */
 export interface Build {
   id: string;
@@ -317,6 +330,9 @@ export interface Build {
   job: string | null;
   log: LogEntry[];
   warnings: string[];
+  /** Command line of its `ENTRYPOINT` and `CMD`. */
+  entrypoint?: string;
+  healthcheck?: Healthcheck;
 }
 
 export interface Environment {

@@ -147,9 +147,10 @@ export class Session {
     return (await this.client.request<{ changes: ChangedPath[] }>("GET", address)).changes;
   }
 
-  /** Returns a new session with the state after a run, by default the last one. */
-  async fork(run?: number): Promise<Session> {
-    const { id } = await this.client.request<{ id: string }>("POST", `${this.path}/fork`, { run });
+  /** Returns a new session with the state after a run, by default the last one. It has only these `links`. */
+  async fork(run?: number, { links }: Pick<SessionChange, "links"> = {}): Promise<Session> {
+    const body = { run, links };
+    const { id } = await this.client.request<{ id: string }>("POST", `${this.path}/fork`, body);
     return new Session(this.client, id);
   }
 

@@ -1,17 +1,18 @@
-/** Tar archives in GNU's format, without owners and with one time for all entries. */
+/** Tar archives in GNU's format, without owners. */
 
 const BLOCK = 512;
 /** Size of which that of an archive is a multiple, in bytes. */
 const RECORD = 20 * BLOCK;
 /** Room for a name in a header, in bytes. A longer one is an entry of its own. */
 const NAME = 100;
-/** The year 2000. Tools that write ZIP archives refuse times before 1980. */
-const MODIFIED_AT = 946_684_800;
 
-export type Entry =
+type Kind =
   | { type: "file"; mode: number; content: Blob }
   | { type: "folder"; mode: number }
   | { type: "link"; target: string };
+
+/** A path, with the time of its last change in Unix milliseconds. */
+export type Entry = Kind & { modifiedMs: number };
 
 const encoder = new TextEncoder();
 
@@ -64,7 +65,8 @@ function longName(flag: "K" | "L", name: string): BlobPart[] {
 
 function partsOf(path: string, entry: Entry): BlobPart[] {
   const name = entry.type === "folder" ? `${path}/` : path;
-  const fields = { name, time: MODIFIED_AT, mode: 0o777, ...entry };
+  const time = Math.max(0, Math.floor(entry.modifiedMs / 1000));
+  const fields = { name, time, mode: 0o777, ...entry };
   switch (entry.type) {
     case "file":
       return [...longName("L", name), ...withContent({ ...fields, flag: "0" }, entry.content)];

@@ -413,6 +413,7 @@ export const texts = {
       `The session was restored, so these variables may have changed: ${names}`,
     ended: (lines: string) => `These background processes have ended: ${lines}`,
     notSaved: (reason: string) => `Files and variables may not be saved: ${reason}`,
+    limitReached: (text: string) => `Limit reached: ${text}`,
     earlier: "Show earlier runs",
     follow: "Follow its output",
     more: (count: number) => `Show more (${count} left)`,
@@ -433,6 +434,25 @@ export const texts = {
       usage: (memory: string, disk: string) => `${memory} memory, ${disk} disk`,
       about: (pid: number, run: number | null, cpu: string, memory: string) =>
         `PID ${pid}${run === null ? "" : `, run ${run}`}, ${cpu} CPU, ${memory}`,
+    },
+    links: {
+      title: "Links",
+      empty: "No links.",
+      name: "Host name",
+      target: "Session ID",
+      exists: (name: string) => `There is a link ${name} already. Remove it first.`,
+      add: {
+        open: "Add link…",
+        title: "Link to another session",
+        about: "Programs of this session can then connect to its TCP ports by the host name.",
+        action: "Add",
+      },
+      remove: {
+        open: (name: string) => `Remove link ${name}`,
+        title: (name: string) => `Remove the link ${name}?`,
+        about: "Its open connections will be reset. The other session stays.",
+        action: "Remove",
+      },
     },
     changes: {
       show: "Show changed files",

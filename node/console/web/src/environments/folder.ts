@@ -20,12 +20,16 @@ export function folderOf(chosen: readonly File[]): Folder {
       folder += `${name}/`;
     }
   }
+  // Browsers do not tell the times of directories.
+  const newestMs = chosen.reduce((newest, file) => Math.max(newest, file.lastModified), 0);
   return {
     list: async (path) =>
       Array.from(folders.get(path) ?? [], ([name, isFolder]) => ({ name, isFolder })),
     entry: async (path) => {
       const content = files.get(path);
-      return content ? { type: "file", mode: MODE, content } : { type: "folder", mode: MODE };
+      return content
+        ? { type: "file", mode: MODE, modifiedMs: content.lastModified, content }
+        : { type: "folder", mode: MODE, modifiedMs: newestMs };
     },
     text: async (path) => files.get(path)?.text(),
   };

@@ -141,6 +141,13 @@ function Content({ run, follows, onEnd }: ContentProps) {
       {changed.length > 0 && <p class="note">{names.changed(changed.join(", "))}</p>}
       {processes.length > 0 && <p class="note">{names.ended(processes.join(", "))}</p>}
       {notSaved && <p class="note">{names.notSaved(notSaved)}</p>}
+      {run.limits_reached
+        ?.filter(({ kind, host }) => kind !== "network" || host)
+        .map(({ text }) => (
+          <p key={text} class="note">
+            {names.limitReached(text)}
+          </p>
+        ))}
       <Notices job={job} />
     </>
   );

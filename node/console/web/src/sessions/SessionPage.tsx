@@ -16,6 +16,7 @@ import { Empty, Loading } from "../ui/status";
 import { copy, type Act } from "./actions";
 import { RunView } from "./RunView";
 import { SessionFiles } from "./SessionFiles";
+import { SessionLinks } from "./SessionLinks";
 import { SessionProcesses } from "./SessionProcesses";
 import { SessionTerminal } from "./SessionTerminal";
 
@@ -137,6 +138,7 @@ function Details({ session, onChange }: { session: Session; onChange: () => void
         <div class="session-machine">
           <SessionProcesses session={id} polled={processes} act={act} />
           <SessionFiles session={id} version={version} act={act} />
+          <SessionLinks session={session} onChange={onChange} />
         </div>
         <div>
           {Array.from({ length: count }, (_, place) => last - place).map((run) => (
