@@ -79,23 +79,27 @@ class Features:
             lambda: docker("cp", f"{self.container}:/tmp/out", str(self.new_path())),
         )
 
-    def junit(self) -> Ways:
+    def junit(self, solution: str = SOLUTION, *, has_hidden: bool = False) -> Ways:
         methods = "".join(f"@Test void t{n}() {{ Assertions.assertEquals({2 * n}, Calc.twice({n})); }}\n" for n in range(TESTS))
-        tests = f"import org.junit.jupiter.api.*;\nclass CalcTest {{\n{methods}}}\n"
+        names = ["CalcTest", "MoreTest"] if has_hidden else ["CalcTest"]
+        files = [{"name": f"{name}.java", "content": f"import org.junit.jupiter.api.*;\nclass {name} {{\n{methods}}}\n"} for name in names]
+        compiles = solution == SOLUTION
 
         def judge() -> None:
             job = {
                 "language": "java",
-                "files": [{"name": "Calc.java", "content": f"{SOLUTION}// {uuid.uuid4()}\n"}],
-                "unit_tests": {"files": [{"name": "CalcTest.java", "content": tests}]},
+                "files": [{"name": "Calc.java", "content": f"{solution}// {uuid.uuid4()}\n"}],
+                "unit_tests": {"files": files[:1], "hidden_files": files[1:]},
             }
-            accepted(self.cluster.request("POST", "/v1/jobs?wait=100", job))
+            result = self.cluster.request("POST", "/v1/jobs?wait=100", job)
+            if result["verdict"] != ("accepted" if compiles else "compile_error"):
+                raise Failure(f"the unit tests have ended with {result['verdict']}")
 
-        script = (
-            'cd "$(mktemp -d)" && echo "$1" > Calc.java && echo "$2" > CalcTest.java && '
-            f"javac -cp {JUNIT} *.java && java -jar {JUNIT} execute -cp . --scan-classpath --fail-if-no-tests"
-        )
-        return judge, lambda: docker("exec", self.container, "sh", "-c", script, "sh", SOLUTION, tests)
+        write = 'cd "$(mktemp -d)" && while [ $# -gt 0 ]; do echo "$2" > "$1"; shift 2; done'
+        javac = f"javac -cp {JUNIT} *.java"
+        run = f"{javac} && java -jar {JUNIT} execute -cp . --scan-classpath --fail-if-no-tests" if compiles else f"! {javac}"
+        sources = ["Calc.java", solution, *(word for file in files for word in file.values())]
+        return judge, lambda: docker("exec", self.container, "sh", "-c", f"{write} && {run}", "sh", *sources)
 
 
 def features(context: Context) -> Results:
@@ -110,6 +114,8 @@ def features(context: Context) -> Results:
             "… out": lambda: all_features.copy_out(count),
             f"`session cp` of {megabytes} MB, in": lambda: all_features.copy_in(1, megabytes * 10**6),
             f"a new solution with {TESTS} tests in JUnit": all_features.junit,
+            "… and as many hidden ones": lambda: all_features.junit(has_hidden=True),
+            "… with a syntax error": lambda: all_features.junit(SOLUTION.replace(";", ""), has_hidden=True),
         }
         rows = {}
         for name, make in makers.items():

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 
-from . import bench, failover, features, memory, sessions
+from . import bench, failover, features, links, memory, sessions
 from .context import Context
 from .data import Results
 
@@ -28,6 +28,7 @@ PARTS = {
     "short": Part(partial(bench.short_jobs, executor="docker"), 240, needs_docker=True, needs_root=True),
     "short-native": Part(partial(bench.short_jobs, executor="native"), 180, toolchains=("python3",)),
     "sessions": Part(sessions.sessions, 240, needs_docker=True),
+    "links": Part(links.links, 240, needs_docker=True),
     "features": Part(features.features, 480, needs_docker=True),
     "leader-killed": Part(bench.leader_failover, 180),
     "node-killed": Part(failover.node_failover, 180, needs_docker=True),

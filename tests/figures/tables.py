@@ -149,6 +149,13 @@ def sessions(measurement: Measurement) -> str:
     return join(table(header, rows), method(measurement, text, commands["disturbed"] + starts["disturbed"]))
 
 
+def links(measurement: Measurement) -> str:
+    results = measurement["results"]
+    rows = [[name, f"{row['trip_ms']:.2f} ms", f"{row['mb_per_s']:,.0f} MB/s"] for name, row in results["rows"].items()]
+    text = f"medians of {results['count']} turns, between two programs in Python"
+    return join(table(["through", "round trip", "download"], rows), method(measurement, text, results["disturbed"]))
+
+
 def features(measurement: Measurement) -> str:
     results = measurement["results"]
     rows = []
@@ -299,6 +306,7 @@ SECTIONS: dict[str, Callable[[Measurement], str]] = {
     "languages": languages,
     "small-cases": small_cases,
     "sessions": sessions,
+    "links": links,
     "features": features,
     "leader-killed": kills("leader killed, until the next accepted job", "no program is executed"),
     "node-killed": kills("follower killed, until its jobs run elsewhere", "jobs in containers print the time of their start"),
