@@ -686,7 +686,7 @@ impl Gated for SessionSettings {
             language: _,
             image: _,
             limits,
-            env: _,
+            env,
             network: _,
             links,
             labels: _,
@@ -715,6 +715,11 @@ impl Gated for SessionSettings {
             if_used(*image_permissions, RULES_HEALTH),
             if_used(*is_build, RULES_HEALTH),
             if_used(!links.is_empty(), RULES_SAFE_DEFAULTS),
+            // Older nodes would refuse each run of the session.
+            if_used(
+                env.values().any(|value| value.len() > 4096),
+                RULES_SAFE_DEFAULTS,
+            ),
             if_used(ready.is_some() || ready_timeout_s.is_some(), RULES_HEALTH),
         ])
     }

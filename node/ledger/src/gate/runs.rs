@@ -138,9 +138,13 @@ mod tests {
     }
 
     #[test]
-    fn links_wait_for_their_rules() {
+    fn links_and_large_variables_wait_for_their_rules() {
         let mut settings = SessionSettings::default();
         settings.links.insert("db".to_owned(), uuid::Uuid::max());
+        assert_eq!(settings.rules(), RULES_SAFE_DEFAULTS);
+
+        let mut settings = SessionSettings::default();
+        settings.env.insert("A".to_owned(), "a".repeat(4097));
         assert_eq!(settings.rules(), RULES_SAFE_DEFAULTS);
     }
 }

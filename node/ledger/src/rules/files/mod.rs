@@ -31,7 +31,7 @@ const MAX_NAMES: usize = 16;
 /// the same text.
 const NO_ROOM: &str = "the files of the job's owner have no room for it";
 /// Replaces [`NO_ROOM`] from [`RULES_SAFE_DEFAULTS`] on.
-const QUOTA_FULL: &str = "the owner's quota of files is full; remove files, sessions or environments, or raise --files-per-owner-mb";
+pub(super) const QUOTA_FULL: &str = "the owner's quota of files is full; remove files, sessions or environments, or raise --files-per-owner-mb";
 /// Like [`NO_ROOM`], for the share of an end user.
 const NO_SHARE: &str = "it exceeds the end user's share of the owner's storage quota";
 

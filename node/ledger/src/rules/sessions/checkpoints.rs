@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use quorun_model::checkpoint::{Checkpoint, Saved};
 use quorun_model::file::FileHash;
 use quorun_model::job::{Job, JobId, JobState, Output};
-use quorun_model::{RULES_ATTEMPTS, RULES_RECORDS};
+use quorun_model::{RULES_ATTEMPTS, RULES_RECORDS, RULES_SAFE_DEFAULTS};
 use uuid::Uuid;
 
 use super::history;
@@ -176,7 +176,13 @@ fn take_over<S: Store>(
         saved.failure.get_or_insert_with(|| GIVEN_UP.to_owned());
     } else if !is_stored(tx, session.owner.as_deref(), new)? {
         let has_share = tx.counters.rules >= RULES_ATTEMPTS && session.settings.end_user.is_some();
-        let reason = if has_share { NO_SHARE } else { NOT_STORED };
+        let reason = if has_share {
+            NO_SHARE
+        } else if tx.counters.rules >= RULES_SAFE_DEFAULTS {
+            crate::rules::files::QUOTA_FULL
+        } else {
+            NOT_STORED
+        };
         saved.failure.get_or_insert_with(|| reason.to_owned());
     }
 

@@ -236,12 +236,13 @@ impl Cluster {
         });
     }
 
+    /// Offers memory, and so many processors that they do not count.
     pub fn offer(&mut self, node: NodeId, memory_mb: u64, cached: &[&str]) {
         let cached = cached.iter().map(|name| Hosting::key(name)).collect();
         self.apply(Command::OfferContainers {
             node,
             memory_mb,
-            millicpus: 0,
+            millicpus: 1 << 40,
             cached,
         });
     }
