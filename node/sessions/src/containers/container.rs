@@ -21,7 +21,7 @@ use quorun_warden::protocol::container::{
     Call, Configuration, Launch, LimitCounts, Process, Status, Upcall,
 };
 use quorun_warden::protocol::network::MAX_DIRECT;
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::cells::WaitingKernel;
@@ -50,6 +50,8 @@ pub struct Container {
     /// Places of its connections to the proxy and to other sessions.
     proxy_places: Arc<Semaphore>,
     peers: Peers,
+    /// Counts at the last report that has reached a client. Held while a report is made.
+    pub(super) reported_limits: tokio::sync::Mutex<LimitCounts>,
     /// Hosts that its programs were refused.
     pub refused_hosts: RefusedHosts,
     /// Reason why it can make no more checkpoints. Held while it makes one.
@@ -88,8 +90,8 @@ pub(super) struct State {
     network: Option<Network>,
     hosts: Vec<String>,
     links: Links,
-    /// Counts at the last report that has reached a client.
-    pub(super) reported_limits: LimitCounts,
+    /// True if it has had the most connections since the last report of limits.
+    pub(super) is_crowded: bool,
     /// Variables that name the proxy, as the warden has reported them.
     pub(super) proxy_variables: Vec<(String, String)>,
     /// Number of its requests to the proxy while it had no network.
@@ -170,6 +172,7 @@ impl Container {
             state: Mutex::new(state),
             proxy_places: Arc::new(Semaphore::new(MAX_PROXIED)),
             peers,
+            reported_limits: tokio::sync::Mutex::default(),
             refused_hosts: RefusedHosts::default(),
             saving: Arc::default(),
             configured: tokio::sync::Mutex::default(),
@@ -228,7 +231,7 @@ impl Container {
                     self.state().refused_connections += 1;
                     return Ok(());
                 };
-                let _place = self.proxy_places.try_acquire().map_err(io::Error::other)?;
+                let _place = self.take_place()?;
                 let serving = network.serve(Box::new(ChannelStream::from(channel)));
                 connections.run_until_cancelled(serving).await;
                 Ok(())
@@ -236,18 +239,31 @@ impl Container {
             Upcall::Link(name, port) => {
                 let link = self.state().links.get(&name);
                 let (target, cut) = link.ok_or(io::ErrorKind::NotFound)?;
-                let place = Arc::clone(&self.proxy_places).try_acquire_owned();
                 let connection = LinkConnection {
                     target,
                     port,
                     channel,
                     cut,
-                    place: place.map_err(io::Error::other)?,
+                    place: self.take_place()?,
                 };
                 let sent = self.peers.connections.send(connection);
                 sent.map_err(|_| io::ErrorKind::BrokenPipe.into())
             }
         }
+    }
+
+    fn take_place(&self) -> io::Result<OwnedSemaphorePermit> {
+        let place = Arc::clone(&self.proxy_places).try_acquire_owned();
+        // The gateway holds further connections back without a word.
+        if MAX_PROXIED - self.proxy_places.available_permits() >= MAX_DIRECT {
+            self.note_crowded();
+        }
+        place.map_err(io::Error::other)
+    }
+
+    /// Notes that further connections from or to it have to wait.
+    pub fn note_crowded(&self) {
+        self.state().is_crowded = true;
     }
 
     /// Sets the network of further connections. If its hosts are other ones, all connections are aborted.

@@ -11,6 +11,7 @@ use quorun_engine::network::Refuser;
 use quorun_model::job::network::OTHER_HOSTS;
 use quorun_sandbox::containers::{CALL_TIMEOUT, within};
 use quorun_warden::protocol::container::{Call, ContainerLimit, LimitCounts};
+use quorun_warden::protocol::network::MAX_DIRECT;
 
 use super::container::Container;
 use super::run::AssignedRun;
@@ -28,21 +29,28 @@ impl Container {
         run: &AssignedRun<'_>,
         forget: bool,
     ) -> io::Result<Vec<LimitReached>> {
+        let mut reported = self.reported_limits.lock().await;
         let asked = async { self.call(&Call::CountLimits).await?.receiver.reply().await };
         let mut now: LimitCounts = within(CALL_TIMEOUT, asked).await?;
+        if now.throttled_us < reported.throttled_us + NOTABLE_THROTTLING_US {
+            now.throttled_us = reported.throttled_us;
+        }
 
         let mut state = self.state();
         now.unreached += state.refused_connections;
-        let before = state.reported_limits;
-        if now.throttled_us < before.throttled_us + NOTABLE_THROTTLING_US {
-            now.throttled_us = before.throttled_us;
+        let mut reached = describe_counts(&reported, &now, run);
+        if state.is_crowded {
+            reached.push(LimitReached {
+                host: None,
+                kind: LimitKind::Sockets,
+                text: format!("the session has had {MAX_DIRECT} connections with other hosts or sessions, beyond which they wait"),
+            });
         }
         if forget {
-            state.reported_limits = now;
+            *reported = now;
+            state.is_crowded = false;
         }
-        drop(state);
 
-        let mut reached = describe_counts(&before, &now, run);
         let hosts = self.refused_hosts.list(forget);
         reached.extend(hosts.into_iter().map(describe_host));
         Ok(reached)

@@ -27,6 +27,9 @@ impl Healthcheck {
         let test = match kind.to_ascii_uppercase().as_str() {
             "NONE" if command.is_empty() => Vec::new(),
             "CMD" if !command.is_empty() => match serde_json::from_str::<Vec<String>>(command) {
+                Ok(argv) if argv.is_empty() => {
+                    return Err("HEALTHCHECK CMD needs a command".to_owned());
+                }
                 Ok(argv) => [vec!["CMD".to_owned()], argv].concat(),
                 Err(_) => vec!["CMD-SHELL".to_owned(), command.to_owned()],
             },
@@ -41,7 +44,8 @@ impl Healthcheck {
             let wrong =
                 |should: &str| format!("HEALTHCHECK --{name}={value:.50} should be {should}");
             let nanoseconds = || {
-                let time = humantime::parse_duration(value).ok();
+                // Docker also takes `.5s`, and nothing at all.
+                let time = humantime::parse_duration(&format!("0{value}")).ok();
                 let time = time.and_then(|time| u64::try_from(time.as_nanos()).ok());
                 time.ok_or_else(|| wrong("a time such as 1m30s"))
             };

@@ -276,8 +276,8 @@ impl Stages<'_> {
     }
 
     fn set(&mut self, new: &Variables) -> Result<(), Error> {
-        submission::check_variables(new)?;
         self.state.variables.extend(new.clone());
+        submission::check_variables(&self.state.variables)?;
         match self.state.variables.len() {
             ..=MAX_PARTS => Ok(()),
             _ => Err(failed(format!("there are more than {MAX_PARTS} variables"))),

@@ -87,9 +87,9 @@ impl Steps<'_> {
                 let new = new
                     .iter()
                     .map(|(name, value)| Ok((name.clone(), self.expand(value)?)));
-                let new = new.collect::<Result<_, Error>>()?;
-                submission::check_variables(&new)?;
+                let new = new.collect::<Result<Vec<_>, Error>>()?;
                 self.point.settings.env.extend(new);
+                submission::check_variables(&self.point.settings.env)?;
                 self.builder.note_step();
                 return Ok(None);
             }

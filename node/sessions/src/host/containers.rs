@@ -22,6 +22,7 @@ use tokio::sync::{Notify, RwLock, Semaphore};
 use tokio::time::Instant;
 
 use super::hosted::{Activity, Hosted, InUse, Losses};
+use super::links::LISTEN_WITHIN;
 use super::requests::MAX_CALLS;
 use super::{Host, HostParts, not_run};
 use crate::containers::{Container, EndReason, Peers};
@@ -89,6 +90,10 @@ fn new_hosted(
         may_be_awaited: None,
         only_once: BTreeSet::new(),
     };
+    let mut listens_by = Instant::now();
+    if !session.settings.start.is_empty() && (session.epoch > 1 || session.last_run > 0) {
+        listens_by += LISTEN_WITHIN;
+    }
     Hosted {
         id: session.id,
         owner: session.owner.clone(),
@@ -102,6 +107,8 @@ fn new_hosted(
         activity: Mutex::new(activity),
         news: Notify::new(),
         calls: Semaphore::new(MAX_CALLS),
+        entries: Semaphore::new(MAX_CALLS),
+        listens_by,
     }
 }
 

@@ -34,6 +34,10 @@ pub(super) struct Hosted {
     pub(super) news: Notify,
     /// Bounds the open connections to its ports and the downloads.
     pub(super) calls: Semaphore,
+    /// Bounds the connections through links. Another session's programs must not keep its owner out.
+    pub(super) entries: Semaphore,
+    /// Time until which a closed port may belong to a server that a restore is starting.
+    pub(super) listens_by: Instant,
 }
 
 #[derive(Clone)]

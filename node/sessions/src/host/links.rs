@@ -26,9 +26,9 @@ const RETRY_AFTER: Duration = Duration::from_millis(50);
 pub struct Entry {
     /// Port of the session's own address.
     pub port: u16,
-    /// True if it has woken the session. Only then does it wait for the servers, because those of two
-    /// sessions can need each other to become ready.
-    pub has_woken: bool,
+    /// True if it has found the session parked. Only then does it wait for `ready`, because the servers
+    /// of two sessions can need each other to become ready.
+    pub was_parked: bool,
 }
 
 impl Host {
@@ -57,19 +57,21 @@ impl Host {
 
 /// Replies on `channel` whether a server has accepted the connection, and then carries its bytes.
 pub(super) async fn enter(hosted: Arc<Hosted>, entry: Entry, channel: Channel) -> io::Result<()> {
-    let _place = timeout(PLACE_TIMEOUT, hosted.calls.acquire()).await?;
-    let _in_use = InUse::new(Arc::clone(&hosted));
     let container = &hosted.container;
+    if hosted.entries.available_permits() == 0 {
+        container.note_crowded();
+    }
+    let _place = timeout(PLACE_TIMEOUT, hosted.entries.acquire()).await?;
+    let _in_use = InUse::new(Arc::clone(&hosted));
 
-    let mut until = Instant::now();
-    if entry.has_woken {
+    if entry.was_parked {
         container.ready_for_connection().await?;
-        until += LISTEN_WITHIN;
     }
     loop {
         let mut inner = container.call(&Call::Enter(entry.port)).await?;
         let reply: Result<(), String> = inner.receiver.receive().await?;
-        if reply.is_ok() || Instant::now() >= until {
+        let is_starting = Instant::now() < hosted.listens_by;
+        if reply.is_ok() || !is_starting {
             channel.sender.send(&reply).await?;
             inner.join(channel).await;
             return Ok(());

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Instant;
 
 use futures::future::BoxFuture;
 use quorun_api::session::LinksRequest;
@@ -15,13 +16,14 @@ use quorun_engine::caller::{Principal, Reach};
 use quorun_engine::submission::{Invalid, Need};
 use quorun_ledger::session::{Session, SessionSettings};
 use quorun_model::action::Action;
-use quorun_model::{Capability, NodeId, Priority};
+use quorun_model::{Capability, Job, JobState, NodeId, Priority};
 use quorun_warden::protocol::channels::Channel;
 use tokio::task::JoinSet;
+use tokio::time::timeout_at;
 use tracing::debug;
 use uuid::Uuid;
 
-use super::{Sessions, User};
+use super::{Sessions, User, deadline};
 use crate::containers::LinkConnection;
 use crate::error::Error;
 use crate::host::links::Entry;
@@ -152,24 +154,57 @@ impl Sessions {
     async fn follow_link(&self, id: Uuid, port: u16, channel: Channel) -> Result<(), Error> {
         let mut entry = Entry {
             port,
-            has_woken: false,
+            was_parked: false,
         };
-        let mut session = self.target(id).await?;
+        let session = self.target(id).await?;
         let Some(channel) = self.try_to_enter(&session, entry, channel).await? else {
             return Ok(());
         };
 
-        // It may have become live through another node.
+        // Another connection or a run may have woken it meanwhile.
+        entry.was_parked = true;
         self.node.jobs.linearize().await?;
-        session = self.target(id).await?;
+        let session = self.target(id).await?;
+        let Some(channel) = self.try_to_enter(&session, entry, channel).await? else {
+            return Ok(());
+        };
+
         if !session.settings.start.is_empty() && !session.settings.paused {
-            let owner = self.owner_of(&session).await?;
-            self.apply(&owner, &id.to_string(), Action::Wake.into())
-                .await?;
-            session = self.target(id).await?;
-            entry.has_woken = true;
+            self.wake_without_use(id).await?;
+            let session = self.target(id).await?;
+            self.try_to_enter(&session, entry, channel).await?;
         }
-        self.try_to_enter(&session, entry, channel).await.map(drop)
+        Ok(())
+    }
+
+    /// Gives a session a container. [`apply`](Self::apply) would count as a use, which its own links
+    /// could pass back to the session that connects.
+    async fn wake_without_use(&self, id: Uuid) -> Result<(), Error> {
+        let deadline = deadline();
+        let plan = Action::Wake.into();
+        let run = loop {
+            let session = self.target(id).await?;
+            let owner = self.owner_of(&session).await?;
+            if let Some(run) = self.next_run(&owner, &session, &plan, deadline).await? {
+                break run;
+            }
+            if Instant::now() >= deadline {
+                return Err(Error::Busy(session.last_job));
+            }
+            self.node.jobs.linearize().await?;
+        };
+
+        let mut watch = self.node.jobs.watch(run.job);
+        let is_under_way = |job: Job| job.state != JobState::Finished;
+        while self
+            .read(move |view| view.job(run.job))
+            .await?
+            .is_some_and(is_under_way)
+        {
+            let ended = timeout_at(deadline.into(), watch.ended()).await;
+            ended.map_err(|_| Error::Busy(run.job))?;
+        }
+        Ok(())
     }
 
     async fn target(&self, id: Uuid) -> Result<Session, Error> {

@@ -186,7 +186,7 @@ async fn build_shows_its_entrypoint_and_health_check() {
         ),
         ("HEALTHCHECK NONE", Value::Null),
         (
-            "HEALTHCHECK --interval=1.5s --start-period=500ms \\\n cmd [ -e $A ] || exit 1",
+            "HEALTHCHECK --interval=1.5s --start-period=.5s \\\n cmd [ -e $A ] || exit 1",
             check(
                 json!(["CMD-SHELL", "[ -e $A ] || exit 1"]),
                 json!({ "interval_s": 1.5, "start_period_s": 0.5 }),

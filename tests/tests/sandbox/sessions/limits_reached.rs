@@ -3,9 +3,11 @@
 use quorun_harness::is_gvisor;
 use quorun_tests::{Client, Cluster, Executor, Plan, SharedCluster, eventually};
 use serde_json::{Value, json};
+use tokio::net::TcpListener;
 
 use super::create;
 use super::disk::command;
+use super::links::with_links;
 
 /// Returns the kinds and hosts that a successful command reports. Any command can wait for a processor.
 async fn reached(client: &Client, session: &str, text: &str) -> Vec<String> {
@@ -67,19 +69,39 @@ async fn limits_of_any_process_are_reported_once() {
 }
 
 #[test]
+async fn failed_start_names_the_limit() {
+    let cluster = SharedCluster::with_containers().await;
+    let settings = json!({
+        "limits": { "memory_kb": 131_072 },
+        "start": ["python3 -c 'x = b\"x\" * (400 << 20)'; touch ended"],
+        "ready": "test -e ended && echo ended; false",
+        "ready_timeout_s": 3,
+    });
+    // On a busy host, the time can be over before the server has reached the limit.
+    let detail = eventually("the server has ended in time", async || {
+        let refused = cluster.any().post_json("/v1/sessions", &settings).await;
+        let detail = refused.problem(422, "invalid-request")["detail"].to_string();
+        detail
+            .contains("prints: ended")
+            .then(|| detail.clone())
+            .ok_or(detail)
+    })
+    .await;
+    assert!(detail.contains("`limits.memory_kb`"), "{detail}");
+}
+
+#[test(needs = with_links())]
 async fn refused_hosts_name_who_has_refused() {
-    if is_gvisor() {
-        return;
-    }
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let own = listener.local_addr().unwrap().to_string();
     let plan = Plan::new(Executor::Docker).nodes(1).slots(1);
-    let plan = plan.arg("--network-allow=192.168.0.1:80");
-    let cluster = Cluster::start(plan).await;
+    let cluster = Cluster::start(plan.arg(format!("--network-allow={own}"))).await;
     let client = cluster.any();
-    let session = create(client, &json!({ "network": ["192.168.0.1:80"] })).await;
+    let session = create(client, &json!({ "network": [own] })).await;
 
     in_background(client, &session, "getent hosts tools.example").await;
-    let private = "curl -s 192.168.0.1; true";
-    let both = ["node_network 192.168.0.1", "network tools.example"];
+    let private = &format!("curl -s -m 10 {own}; true");
+    let both = ["node_network 127.0.0.1", "network tools.example"];
     assert_eq!(reached(client, &session, private).await, both);
     assert_eq!(reached(client, &session, ":").await, [""; 0]);
 

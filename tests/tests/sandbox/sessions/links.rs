@@ -41,7 +41,7 @@ async fn server(client: &Client, name: &str) -> String {
             { "name": "linked.py", "content": include_str!("programs/linked.py") },
             { "name": "name", "content": name },
         ],
-        "start": ["python3 linked.py"],
+        "start": ["[ $(< name) = first ] || sleep 2; python3 linked.py"],
         "ready": ": < /dev/tcp/127.0.0.1/8000",
     });
     create(client, &settings).await
@@ -61,7 +61,7 @@ async fn node_of(client: &Client, session: &str) -> u64 {
     shown["node"].as_u64().expect("a node")
 }
 
-fn with_links() -> Result<(), String> {
+pub(super) fn with_links() -> Result<(), String> {
     match is_gvisor() {
         true => Err("gVisor has no links".to_owned()),
         false => Ok(()),
@@ -80,10 +80,9 @@ async fn link_leads_one_way_to_the_own_address() {
     );
 
     // The warden's own port is closed like any other.
-    let questions =
-        "ask db 8000; ask db 8001; ask db 8002; ask db 49980; ask other 8000; ask 192.0.2.1 80";
+    let questions = "ask db 8000; ask db 8001; ask db 8002; ask db 49980; ask other 8000";
     let refused = "ConnectionRefusedError\n".repeat(3);
-    let answers = format!("first 198.19.0.3\n{refused}gaierror\nOSError\n");
+    let answers = format!("first 198.19.0.3\n{refused}gaierror\n");
     assert_eq!(ask(client, &app, questions).await, answers);
     assert_eq!(printed(client, &app, TRANSFER).await, "True\n");
     assert_eq!(ask(client, &db, "ask db 8000").await, "gaierror\n");
@@ -140,6 +139,28 @@ END"#;
 }
 
 #[test(needs = with_links())]
+async fn crowd_is_reported_and_keeps_no_owner_out() {
+    let cluster = SharedCluster::with_containers().await;
+    let client = cluster.any();
+    let listener = "python3 -c 'import socket, time; own = socket.create_server((\"\", 8000), backlog=999); open(\"/tmp/up\", \"w\"); time.sleep(999)'";
+    let db = create(
+        client,
+        &json!({ "start": [listener], "ready": "test -e /tmp/up" }),
+    )
+    .await;
+    let app = create(client, &json!({ "links": { "db": id(&db) } })).await;
+    let holder = "for n in {1..256}; do exec {fd}<> /dev/tcp/db/8000; done; echo held; sleep 999";
+    let run = start(client, &app, holder).await;
+    assert_eq!(first_line(client, &app, &run).await, "held");
+
+    assert_eq!(client.get(&format!("{db}/root/tmp/up")).await.status, 200);
+    let limits = command(client, &app, ":").await["limits_reached"].to_string();
+    assert!(limits.contains("256 connections"), "{limits}");
+    client.delete(&app).await;
+    client.delete(&db).await;
+}
+
+#[test(needs = with_links())]
 async fn link_crosses_nodes_and_outlasts_either() {
     let mut cluster = Cluster::start(Plan::new(Executor::Docker).slots(1)).await;
     let client = cluster.client(1).clone();
@@ -159,10 +180,10 @@ async fn link_crosses_nodes_and_outlasts_either() {
 
     cluster.node(of_db).kill();
     let client = cluster.client(of_app);
-    assert_eq!(
-        ask(client, &app, "ask db 8000").await,
-        "second 198.19.0.3\n"
-    );
+    // A pool's connections arrive before, during and after the restore.
+    let pool =
+        "for n in {1..30}; do ask db 8000 >> answers & sleep 0.1; done; wait; sort -u answers";
+    assert_eq!(ask(client, &app, pool).await, "second 198.19.0.3\n");
     assert_eq!(
         ask(client, &near, "ask db 8000").await,
         "second 198.19.0.3\n"
@@ -205,6 +226,13 @@ async fn use_keeps_linked_sessions_and_a_cycle_keeps_none() {
         (expiry(&last).await > later).then_some(()).ok_or("not yet")
     })
     .await;
+
+    // This process wakes the next session again and again, whose link leads back.
+    let start = json!({ "start": [":"], "idle_s": 0 });
+    let request = client.request(Method::PATCH, &middle);
+    client.send(request.json(&start)).await.expect(200);
+    let knock = "while sleep 1; do : < /dev/tcp/next/1; done &> /dev/null &";
+    printed(client, &first, knock).await;
 
     eventually("all have expired", async || {
         let listed = client.get("/v1/sessions").await.text();

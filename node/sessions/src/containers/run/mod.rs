@@ -292,9 +292,15 @@ impl<'a> Run<'a> {
         if let Some(notice) = notice {
             self.report_restore(notice);
         }
-        let limits = container.limits_reached(&self.assigned, self.reaches_client());
-        self.report.limits_reached = limits.await?;
+        self.report_limits().await?;
         Ok(outcome)
+    }
+
+    async fn report_limits(&mut self) -> io::Result<()> {
+        let forget = self.reaches_client();
+        let limits = self.container.limits_reached(&self.assigned, forget);
+        self.report.limits_reached = limits.await?;
+        Ok(())
     }
 
     /// Returns whether a client gets the report. The results of other runs may never be read.
@@ -324,13 +330,17 @@ impl<'a> Run<'a> {
     async fn wait_until_ready(&mut self) -> io::Result<Option<Outcome>> {
         let cancel = self.supervision.cancel;
         let waited = cancel.run_until_cancelled(self.container.ready_for_run());
-        let reason = match waited.await.transpose()? {
+        let mut reason = match waited.await.transpose()? {
             None => return Ok(Some(Outcome::without_run(Verdict::Cancelled, "cancelled"))),
             Some(Waited::Ready) => return Ok(None),
             Some(Waited::NotReady(reason)) => reason,
         };
 
-        // A session whose creation fails is removed.
+        // A session whose creation fails is removed, so only this message can name the cause.
+        self.report_limits().await?;
+        for limit in &self.report.limits_reached {
+            reason = format!("{reason}; {}", limit.text);
+        }
         let advice = if self.assigned.number == 0 {
             ""
         } else {
