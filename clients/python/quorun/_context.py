@@ -1,4 +1,4 @@
-"""A directory as the context of a build: a tar archive that depends only on names, modes and contents."""
+"""A directory as the context of a build: a tar archive with its names, modes, times and contents."""
 
 import os
 import stat
@@ -9,8 +9,6 @@ from pathlib import Path
 from ._dockerignore import Patterns
 
 IGNORE_FILE = ".dockerignore"
-MODIFIED_AT = 946_684_800
-"""Time of all entries, the year 2000. Tools that write ZIP archives refuse times before 1980."""
 
 
 def _kept(top: Path, patterns: Patterns, folder: str = "", above: frozenset[int] = frozenset()) -> Iterator[str]:
@@ -29,7 +27,7 @@ def _kept(top: Path, patterns: Patterns, folder: str = "", above: frozenset[int]
 def _add(archive: tarfile.TarFile, name: str, path: Path) -> None:
     status = path.lstat()
     header = tarfile.TarInfo(name)
-    header.mtime = MODIFIED_AT
+    header.mtime = max(0, status.st_mtime_ns // 10**9)
     # Windows has no modes, and Docker gives its files this one.
     header.mode = 0o755 if os.name == "nt" else stat.S_IMODE(status.st_mode)
     if stat.S_ISREG(status.st_mode):
@@ -59,3 +57,12 @@ def pack(folder: Path, dockerfile: Path | None, destination: Path) -> None:
             # The node would apply the file that was replaced.
             if not (has_own and path == IGNORE_FILE):
                 _add(archive, path, folder / path)
+
+
+def pack_whole(path: Path, name: str, destination: Path) -> None:
+    """Writes the archive of a file, or of a directory with all that is in it, under another name."""
+    with tarfile.open(destination, "w", format=tarfile.GNU_FORMAT, encoding="utf-8") as archive:
+        _add(archive, name, path)
+        if path.is_dir():
+            for within in _kept(path, Patterns("", IGNORE_FILE)):
+                _add(archive, f"{name}/{within}", path / within)

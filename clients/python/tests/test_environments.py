@@ -64,20 +64,20 @@ def test_patterns_exclude_what_docker_excludes(tmp_path: Path) -> None:
     assert {text: [name for name in FILES if name not in kept] for text, kept in zip(EXCLUDED, packed(*folders), strict=True)} == EXCLUDED
 
 
-def test_archive_has_modes_and_links_but_no_times(tmp_path: Path) -> None:
+def test_archive_has_modes_links_and_times(tmp_path: Path) -> None:
     long = "ä" * 70
     folder = write(
         tmp_path / "app", {"Dockerfile.dockerignore": "secret", ".dockerignore": "run", "run": "1", "secret": "", f"{long}/a": ""}
     )
     (folder / "run").chmod(0o750)
     (folder / f"{long}.link").symlink_to(long)
+    os.utime(folder / "run", (1, 1_700_000_000.9))
+    os.utime(folder / long, (1, 1_600_000_000))
+    os.utime(folder / f"{long}.link", (1, 1_500_000_000), follow_symlinks=False)
     [entries] = packed(folder)
     assert list(entries) == ["Dockerfile.dockerignore", "run", long, f"{long}/a", f"{long}.link"]
     assert (entries["run"].mode, entries["run"].uid, entries[f"{long}.link"].linkname) == (0o750, 0, long)
-    before = Path(f"{folder}.tar").read_bytes()
-    os.utime(folder / "run", (1, 1))
-    pack(folder, folder / "Dockerfile", tmp_path / "after.tar")
-    assert (tmp_path / "after.tar").read_bytes() == before
+    assert [entries[name].mtime for name in ("run", long, f"{long}.link")] == [1_700_000_000, 1_600_000_000, 1_500_000_000]
 
 
 def test_folder_is_built_cached_and_removed(client: Client, tmp_path: Path) -> None:
