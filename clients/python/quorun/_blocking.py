@@ -1,7 +1,7 @@
 """The synchronous client, which runs the calls of the asynchronous one."""
 
 import functools
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
 from concurrent import futures
 from contextlib import closing
 from pathlib import Path
@@ -197,9 +197,9 @@ class Session:
     rewind = _blocking(AsyncSession.rewind)
     delete = _blocking(AsyncSession.delete)
 
-    def fork(self, run: int | None = None) -> "Session":
-        """Returns a new session with the state after a run, by default the last one."""
-        return Session(self._client, block(self._async.fork(run)).id)
+    def fork(self, run: int | None = None, *, links: Mapping[str, str] | None = None) -> "Session":
+        """Returns a new session with the state after a run, by default the last one. It has no links but `links`."""
+        return Session(self._client, block(self._async.fork(run, links=links)).id)
 
     def __enter__(self) -> Self:
         return self

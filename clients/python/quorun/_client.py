@@ -413,9 +413,10 @@ class AsyncSession:
         found = await self._client.request("GET", f"{self._path}/diff?{query_of({'from': from_run, 'to': to_run})}")
         return [ChangedPath.model_validate(path) for path in found["changes"]]
 
-    async def fork(self, run: int | None = None) -> "AsyncSession":
-        """Returns a new session with the state after a run, by default the last one."""
-        return AsyncSession(self._client, (await self._client.request("POST", f"{self._path}/fork", {"run": run}))["id"])
+    async def fork(self, run: int | None = None, *, links: Mapping[str, str] | None = None) -> "AsyncSession":
+        """Returns a new session with the state after a run, by default the last one. It has no links but `links`."""
+        body = {"run": run, "links": links} if links else {"run": run}
+        return AsyncSession(self._client, (await self._client.request("POST", f"{self._path}/fork", body))["id"])
 
     async def rewind(self, run: int) -> None:
         """Takes files and variables back to their state after a run."""

@@ -222,6 +222,8 @@ class SessionChange(TypedDict, total=False):
     ready: str
     ready_timeout_s: int
     network: Sequence[str]
+    links: Mapping[str, str]
+    """Ids of other sessions, by the host names that lead to them. An update replaces all."""
 
 
 class SessionUpdate(SessionChange, total=False):

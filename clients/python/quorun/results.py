@@ -248,6 +248,14 @@ class Loss(_Answer):
     text: str
 
 
+class LimitReached(_Answer):
+    """A limit that a process of a session has reached. Newer nodes can send further kinds."""
+
+    kind: str
+    text: str
+    host: str | None = None
+
+
 class Run(Job):
     """A run of a session."""
 
@@ -259,6 +267,8 @@ class Run(Job):
     error: CodeError | None
     restored: Restored | None
     losses: list[Loss] = []
+    limits_reached: list[LimitReached] = []
+    """Limits that any process has reached since the last run in the foreground, whatever the verdict."""
     not_ready: bool = False
     not_saved: str | None = None
     notice: str | None = None
@@ -324,6 +334,8 @@ class SessionInfo(_Answer):
     ready: str | None = None
     ready_timeout_s: int | None = None
     network: list[str]
+    links: dict[str, str] = {}
+    """Ids of sessions, by the host names that lead to them."""
     ttl_s: int
     idle_s: int
     expires_at: str | None
@@ -369,6 +381,17 @@ class LogEntry(_Answer):
     text: str
 
 
+class Healthcheck(_Answer):
+    """The `HEALTHCHECK` of an image, with Docker's defaults. The cluster does not run it."""
+
+    test: list[str]
+    interval_s: float
+    timeout_s: float
+    start_period_s: float
+    start_interval_s: float
+    retries: int
+
+
 class Build(_Answer):
     """An attempt to make a version of an environment. Within an `Environment`, its log is empty."""
 
@@ -380,6 +403,9 @@ class Build(_Answer):
     """Job of the step that runs now, for `stream`."""
     log: list[LogEntry] = []
     warnings: list[str] = []
+    entrypoint: str | None = None
+    """Command line of its `ENTRYPOINT` and `CMD`, once it is ready."""
+    healthcheck: Healthcheck | None = None
 
 
 class Environment(_Answer):
