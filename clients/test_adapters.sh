@@ -7,7 +7,7 @@ if [[ ${1:--} == -* ]]; then
 Usage: clients/test_adapters.sh PROGRAM [OPTION OF PYTEST]...
 
 Installs Harbor, Inspect and mini-swe-agent below target/, and runs them with scripted models against three nodes of
-PROGRAM. It needs Docker, the standard image, and Python 3.12 or micromamba. PORTS can name six free ports for the nodes.
+PROGRAM. It needs Docker, the standard image, and Python 3.12 or micromamba. PORTS can name eight free ports for the nodes.
 END
     exit
 fi
@@ -40,7 +40,7 @@ logged "$WORK/client.log" "$TOOLS/bin/pip" install --no-deps --target "$WORK/cli
 
 say "testing"
 cd "$WORK"
-export PROGRAM PORTS=${PORTS:-$(free_ports 6)} EXECUTOR=docker TMPDIR=$WORK PYTHONPATH=$WORK/client PATH=$WORK/client/bin:$TOOLS/bin:$PATH
+export PROGRAM PORTS=${PORTS:-$(free_ports 8)} EXECUTOR=docker TMPDIR=$WORK PYTHONPATH=$WORK/client PATH=$WORK/client/bin:$TOOLS/bin:$PATH
 # The frameworks stay offline, and write only here.
 export HOME=$WORK HF_HOME=$WORK HF_HUB_OFFLINE=1 LITELLM_LOCAL_MODEL_COST_MAP=True HARBOR_TELEMETRY=off
 unset "${!XDG_@}"

@@ -3,7 +3,7 @@
 from ._attachment import AsyncAttachment
 from ._blocking import Attachment, Client, Session
 from ._client import AsyncClient, AsyncSession
-from .errors import BuildError, ClusterError, JobError, QuorunError, RequestError, RowError, WebhookError
+from .errors import AttemptError, BuildError, ClusterError, JobError, QuorunError, RequestError, RowError, ServiceError, WebhookError
 from .options import Case, Limits, Signature, Submission
 from .results import Build, CaseEnded, Environment, Event, Job, LogEntry, Output, Reconnected, Replaced, Run, StateChanged
 from .webhooks import verify_webhook
@@ -13,6 +13,7 @@ __all__ = [
     "AsyncClient",
     "AsyncSession",
     "Attachment",
+    "AttemptError",
     "Build",
     "BuildError",
     "Case",
@@ -32,6 +33,7 @@ __all__ = [
     "RequestError",
     "RowError",
     "Run",
+    "ServiceError",
     "Session",
     "Signature",
     "StateChanged",

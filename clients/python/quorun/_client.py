@@ -381,10 +381,13 @@ class AsyncSession:
     ) -> None:
         """Writes files by their paths from a directory, with one run for each 16 MiB. All get `mode`."""
         encoded = ((path, content.encode() if isinstance(content, str) else content) for path, content in files.items())
+        for group in groups(encoded, ARCHIVE_BYTES):
+            await self._unpack(await asyncio.to_thread(pack, group, int(mode, 8)), directory, user)
+
+    async def _unpack(self, archive: bytes | Path, directory: str, user: str | None) -> None:
         # The root itself has no address for an upload.
         address = self._file("/./." if directory == "/" else directory, type="archive", user=user)
-        for group in groups(encoded, ARCHIVE_BYTES):
-            await self._client._transport.bytes_of("PUT", address, await asyncio.to_thread(pack, group, int(mode, 8)))
+        await self._client._transport.bytes_of("PUT", address, archive)
 
     async def remove(self, path: str, *, user: str | None = None) -> None:
         """Removes a file, or a directory with all that is in it."""

@@ -12,7 +12,7 @@ from minisweagent import environments
 from minisweagent.run.utilities import mini_extra
 
 from ._loop import start
-from ._tasks import internet_hosts
+from ._tasks.plan import internet_hosts
 from ._transport import log
 from .errors import QuorunError
 from .minisweagent import QuorunEnvironment
@@ -26,6 +26,7 @@ class InstanceEnvironment(QuorunEnvironment):
 
     def __init__(self, **settings: Any) -> None:
         super().__init__(**{"interpreter": ["bash", "-lc"], "network": internet_hosts(), **settings})
+        self._terms.has_internet = "network" not in settings
         session = self.session._async
         # A finalizer can run in the client's own thread, so it must not wait.
         self._finalizer = weakref.finalize(self, lambda: _removals.append(start(session.delete())))

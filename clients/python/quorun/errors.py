@@ -24,6 +24,8 @@ class RequestError(QuorunError):
         self.status = status
         self.type: str = document.get("type", "").removeprefix("urn:quorun:error:")
         self.field: str | None = document.get("field")
+        self.limit: Any = document.get("limit")
+        """The bound that the field misses, if there is one."""
 
 
 class RowError(QuorunError, ValueError):
@@ -48,6 +50,14 @@ class JobError(ClusterError):
     def __init__(self, message: str, job: Job) -> None:
         super().__init__(message, job)
         self.job = job
+
+
+class AttemptError(ClusterError):
+    """An attempt at a benchmark's task has failed after the cluster has hindered it, so it has no score."""
+
+
+class ServiceError(QuorunError):
+    """A service of a benchmark's task has not started."""
 
 
 class WebhookError(QuorunError):

@@ -1,22 +1,18 @@
-"""Sandbox provider for Inspect: `inspect eval TASK --sandbox quorun`. Each sample gets a session."""
+"""Sandbox provider for Inspect: `inspect eval TASK --sandbox quorun`. Each service of a sample gets a session."""
 
-import asyncio
 import errno
-import hashlib
-import json
+import math
 import os
 import posixpath
 import shlex
-import time
-from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Literal, overload
 from uuid import uuid4
 
-import anyio
-import yaml
+from inspect_ai.scorer import value_to_float
+from inspect_ai.solver._task_state import sample_state
 from inspect_ai.util import (
     ComposeConfig,
     ExecResult,
@@ -32,8 +28,14 @@ from inspect_ai.util import (
 )
 
 from ._client import AsyncClient, AsyncSession
-from ._compose import Healthcheck, ServicePlan, plan_service
-from ._tasks import LONGEST_S, Launcher, TaskSession, exit_status, stderr_of
+from ._compose.files import load
+from ._compose.plan import plan_services
+from ._tasks.attempt import Attempt
+from ._tasks.environments import Builder
+from ._tasks.group import Group
+from ._tasks.plan import ServicePlan, internet_hosts
+from ._tasks.service import Service
+from ._tasks.session import LONGEST_S, exit_status, stderr_of
 from ._transport import log
 from .errors import QuorunError, RequestError
 from .options import RunOptions
@@ -43,75 +45,75 @@ _INLINE_BYTES = 64 << 10
 """Size above which a command or its input is sent as a file."""
 _OUTPUT_KB = 4096
 """Most output that a cluster keeps of a stream."""
-_HEALTH_INTERVAL_S = 0.5
+_POLLING_INTERVAL_S = 0.2
 _ERRNOS = {"unknown-session-file": errno.ENOENT, "permission-denied": errno.EACCES, "wrong-path-type": errno.EISDIR}
 
 # State of the evaluation, until `task_cleanup`.
-_building: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
-_built: set[str] = set()
-_sessions: set[str] = set()
+_builders: dict[str, Builder] = {}
+_warnings: set[str] = set()
+_groups: set[Group] = set()
 
 
 @sandboxenv(name="quorun")
 class QuorunSandboxEnvironment(SandboxEnvironment):  # type: ignore[misc]
-    def __init__(self, task: TaskSession, launcher: Launcher, output_kb: int) -> None:
+    def __init__(self, group: Group, service: Service) -> None:
         super().__init__()
-        self._task = task
-        self._launcher = launcher
-        self._output_kb = output_kb
+        self._group = group
+        self._task = service.task
+        self._launcher = service.launcher
+        self._output_kb = service.plan.terms.limits.get("output_kb", _OUTPUT_KB)
 
     @property
     def session(self) -> AsyncSession:
-        """The sample's session, which a solver or a scorer can also fork and rewind."""
+        """The service's session, which a solver or a scorer can also fork and rewind."""
         return self._task.session
 
     @classmethod
     def config_files(cls) -> list[str]:
         return ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml", "Dockerfile"]
 
+    def default_polling_interval(self) -> float:
+        return _POLLING_INTERVAL_S
+
     @classmethod
     async def sample_init(
         cls, task_name: str, config: SandboxEnvironmentConfigType | None, metadata: dict[str, str]
     ) -> dict[str, SandboxEnvironment]:
         client = AsyncClient(timeout_s=LONGEST_S)
-        plan = await _plan(client, config, metadata)
-        task = await TaskSession.create(
-            client, {**plan.session, "environment": await _build(client, plan), "labels": [_LABEL]}, _is_time_up
-        )
-        _sessions.add(task.session.id)
-        try:
-            launcher = Launcher(await task.command(Launcher.PROBE, {}))
-            sandbox = cls(task, launcher, plan.session["limits"].get("output_kb", _OUTPUT_KB))
-            await sandbox._wait_until_healthy(plan.healthcheck)
-            await task.register(plan.servers)
-        except Exception:
-            await _delete(task.session.id)
-            raise
-        return {plan.name: sandbox}
+        plans = await _plan(client, config, metadata)
+        for warning in {f"service {plan.name}: {warning}" for plan in plans for warning in plan.warnings} - _warnings:
+            _warnings.add(warning)
+            log.warning(warning)
+
+        builder = _builders.setdefault(repr((client._transport.urls, client._transport.headers)), Builder(client, _LABEL, "refresh"))
+        group = Group(plans, builder, Attempt(_is_time_up), [_LABEL])
+        await group.start()
+        _groups.add(group)
+        # The first one is Inspect's default.
+        return {name: cls(group, service) for name, service in group.services.items()}
 
     @classmethod
     async def sample_cleanup(
         cls, task_name: str, config: SandboxEnvironmentConfigType | None, environments: dict[str, SandboxEnvironment], interrupted: bool
     ) -> None:
-        for environment in environments.values():
-            task = environment.as_type(cls)._task
-            try:
-                # A scorer need not use the sandbox.
-                if not interrupted and task.loss is None and _is_time_up():
-                    await task.check()
-            finally:
-                await _delete(task.session.id)
+        group = next(iter(environments.values())).as_type(cls)._group
+        try:
+            if not interrupted:
+                await _judge(group)
+        finally:
+            _groups.discard(group)
+            await group.remove()
 
     @classmethod
     async def task_cleanup(cls, task_name: str, config: SandboxEnvironmentConfigType | None, cleanup: bool) -> None:
-        _building.clear()
-        _built.clear()
-        while _sessions:
-            session_id = _sessions.pop()
+        _builders.clear()
+        _warnings.clear()
+        while _groups:
+            group = _groups.pop()
             if cleanup:
-                await _delete(session_id)
-            else:
-                print(f"Session {session_id} is kept. Remove it with: inspect sandbox cleanup quorun {session_id}")
+                await group.remove()
+            for session in (service.task.session for service in group.services.values()):
+                print(f"Session {session.id} is kept. Remove it with: inspect sandbox cleanup quorun {session.id}")
 
     @classmethod
     async def cli_cleanup(cls, id: str | None) -> None:
@@ -123,22 +125,7 @@ class QuorunSandboxEnvironment(SandboxEnvironment):  # type: ignore[misc]
         owner = (await client.request("GET", "/v1/token"))["name"]
         for session in await client.sessions():
             if session.owner == owner and _LABEL in (await client.job(session.job)).labels:
-                await _delete(session.id)
-
-    async def _wait_until_healthy(self, check: Healthcheck) -> None:
-        argv = check.argv()
-        deadline = time.monotonic() + check.start_period + check.retries * check.interval
-        while argv:
-            try:
-                result = await self.exec(argv, timeout=check.timeout)
-                if result.success:
-                    return
-                failure = f"exit code {result.returncode}: {(result.stdout + result.stderr)[-1000:]}"
-            except TimeoutError as error:
-                failure = str(error)
-            if time.monotonic() > deadline:
-                raise QuorunError(f"the service's healthcheck has failed: {failure}")
-            await asyncio.sleep(_HEALTH_INTERVAL_S)
+                await _delete(AsyncSession(client, session.id))
 
     async def exec(
         self,
@@ -164,17 +151,18 @@ class QuorunSandboxEnvironment(SandboxEnvironment):  # type: ignore[misc]
 
         if len(command.encode()) > _INLINE_BYTES:
             script = f"/tmp/.quorun-{uuid4()}"
-            await self.session.write(script, f"rm -f {script}; {command}", mode="600", user=user)
+            await self._write(script, f"rm -f {script}; {command}", "600", user)
             command = f". {script}"
         if isinstance(input, str) and len(input) <= _INLINE_BYTES:
             options["stdin"] = input
         elif input is not None:
             file = f"/tmp/.quorun-{uuid4()}"
-            await self.session.write(file, input, mode="600", user=user)
+            await self._write(file, input, "600", user)
             command = f"exec < {file}; rm -f {file}; {command}"
 
         run = await self._task.command(command, options)
         if run.verdict == "time_limit":
+            self._task.attempt.has_timed_out = True
             raise SandboxTimeoutError(f"Command timed out after {timeout} seconds", run.stdout + run.stderr or None, reason="command")
         if run.exit_code == 126 and run.stderr.partition("\n")[0].endswith(f"{posixpath.basename(cmd[0])}: Permission denied"):
             raise PermissionError(errno.EACCES, os.strerror(errno.EACCES), cmd[0])
@@ -183,9 +171,12 @@ class QuorunSandboxEnvironment(SandboxEnvironment):  # type: ignore[misc]
     def _absolute(self, path: str) -> str:
         return posixpath.normpath(posixpath.join(self._launcher.cwd, path))
 
+    async def _write(self, path: str, content: str | bytes, mode: str | None, user: str | None) -> None:
+        await self._task.call(lambda session: session.write(path, content, mode=mode, user=user))
+
     async def write_file(self, file: str, contents: str | bytes, *, user: str | None = None) -> None:
         with _os_errors(file):
-            await self.session.write(self._absolute(file), contents, user=user)
+            await self._write(self._absolute(file), contents, None, user)
 
     @overload
     async def read_file(self, file: str, text: Literal[True] = True, *, user: str | None = None) -> str: ...
@@ -199,7 +190,7 @@ class QuorunSandboxEnvironment(SandboxEnvironment):  # type: ignore[misc]
         limit = SandboxEnvironmentLimits.MAX_READ_FILE_SIZE
         try:
             with _os_errors(file):
-                content = await self.session.read(self._absolute(file), user=user, max_bytes=limit + 1)
+                content = await self._task.call(lambda session: session.read(self._absolute(file), user=user, max_bytes=limit + 1))
         except OSError:
             await self._task.check()
             raise
@@ -211,6 +202,33 @@ class QuorunSandboxEnvironment(SandboxEnvironment):  # type: ignore[misc]
     async def connection(self, *, user: str | None = None) -> SandboxConnection:
         words = ["quorun", "session", "shell", self.session.id, *(["--user", user] if user else [])]
         return SandboxConnection(type="quorun", command=shlex.join(words))
+
+
+async def _judge(group: Group) -> None:
+    """Raises if the cluster may have decided the sample's score. A scorer need not use the sandbox, so this follows it."""
+    state = sample_state()
+    scores = list(state.scores.values()) if state and state.scores else []
+    if not scores and group.attempt.loss is not None:
+        return  # the sample has this error already
+
+    try:
+        await group.check()
+        if group.attempt.obstacles and not all(_is_pass(score.value) for score in scores):
+            group.attempt.reject_failure()
+    except QuorunError as error:
+        # Inspect counts the scores of a sample that has an error, except those that are not a number.
+        for score in scores:
+            score.explanation = f"The score was {score.value}, but {error}"
+            score.value = math.nan
+        raise
+
+
+def _is_pass(value: object) -> bool:
+    if isinstance(value, Mapping):
+        return all(map(_is_pass, value.values()))
+    if isinstance(value, Sequence) and not isinstance(value, str):
+        return all(map(_is_pass, value))
+    return value is not None and bool(value_to_float()(value) >= 1)
 
 
 def _is_time_up() -> bool:
@@ -231,43 +249,30 @@ def _os_errors(file: str) -> Iterator[None]:
         raise
 
 
-async def _plan(client: AsyncClient, config: SandboxEnvironmentConfigType | None, metadata: Mapping[str, object]) -> ServicePlan:
+async def _plan(client: AsyncClient, config: SandboxEnvironmentConfigType | None, metadata: Mapping[str, object]) -> list[ServicePlan]:
     def without_network(**service: object) -> dict[str, Any]:
         return {"services": {"default": {**service, "command": "tail -f /dev/null", "network_mode": "none"}}}
 
+    source: Path | dict[str, Any]
     if config is None:
-        document = without_network(image=(await client.request("GET", "/v1/languages/python"))["image"])
+        source = without_network(image=(await client.request("GET", "/v1/languages/python"))["image"])
     elif isinstance(config, ComposeConfig):
-        document = config.model_dump(by_alias=True, exclude_none=True)
+        source = config.model_dump(by_alias=True, exclude_none=True)
     elif is_dockerfile(config):
-        document = without_network(build={"dockerfile": Path(config).name})
+        source = without_network(build={"dockerfile": Path(config).name})
     elif isinstance(config, str):
-        document = yaml.safe_load(Path(config).read_bytes())
+        source = Path(config)
     else:
         raise TypeError(f"the sandbox's configuration must be a Dockerfile or a compose file, not {type(config).__name__}")
 
     folder = Path(config).absolute().parent if isinstance(config, str) else Path.cwd()
     of_sample = {f"SAMPLE_METADATA_{name.replace(' ', '_').upper()}": str(value) for name, value in metadata.items()}
-    return plan_service(document, folder, os.environ | of_sample)
+    return plan_services(load([source], folder, os.environ | of_sample), folder, internet_hosts())
 
 
-async def _build(client: AsyncClient, plan: ServicePlan) -> str:
-    """Builds a service once in each evaluation, and returns the environment's name."""
-    name = "inspect-" + hashlib.sha256(json.dumps([str(plan.context), plan.environment]).encode()).hexdigest()[:32]
-    async with _building[name]:
-        if name not in _built:
-            build = await client.build_environment(name, plan.context, **plan.environment)
-            for warning in build.warnings + [f"`{key}` has no effect" for key in plan.ignored]:
-                log.warning("service %s: %s", plan.name, warning)
-            _built.add(name)
-    return name
-
-
-async def _delete(session_id: str) -> None:
+async def _delete(session: AsyncSession) -> None:
     try:
-        with anyio.CancelScope(shield=True):
-            await AsyncSession(AsyncClient(), session_id).delete()
+        await session.delete()
     except RequestError as error:
         if error.type != "unknown-session":
             raise
-    _sessions.discard(session_id)

@@ -1,28 +1,31 @@
 """Environment for mini-swe-agent: `environment_class: quorun.minisweagent.QuorunEnvironment`."""
 
-import hashlib
 import os
-import threading
 from contextlib import ExitStack
-from typing import Any
+from typing import Any, cast
 
 from minisweagent import exceptions
 from minisweagent.agents.default import DefaultAgent
-from minisweagent.exceptions import Submitted
+from minisweagent.exceptions import LimitsExceeded, Submitted
 from pydantic import BaseModel, ConfigDict
 
-from ._blocking import Client
-from ._loop import start
-from ._tasks import Launcher, has_not_started, missing_files, reason_of, reject_lost_time, repeated_entrypoint
+from ._blocking import Client, Session
+from ._client import AsyncClient, AsyncSession
+from ._loop import block
+from ._tasks.attempt import Attempt
+from ._tasks.environments import Builder
+from ._tasks.maxima import OF_SESSIONS, with_maxima
+from ._tasks.plan import Recipe, Terms
+from ._tasks.room import with_room
+from ._tasks.session import Launcher, has_not_started, missing_files, reason_of, reject_lost_time, repeated_entrypoint
 from ._transport import log
 from .errors import QuorunError
-from .options import Limits, RunOptions
+from .options import Limits, RunOptions, SessionOptions
 from .results import Run
 
 _SUBMIT = "COMPLETE_TASK_AND_SUBMIT_FINAL_OUTPUT"
 _SWE_BENCH_CWD = "/testbed"
 _UNAME = ("system", "node", "release", "version", "machine")
-_building: dict[str, threading.Lock] = {}
 _plain_query = DefaultAgent.query
 # Early versions of mini-swe-agent have no time limit.
 _TIME_EXCEEDED = getattr(exceptions, "TimeExceeded", ())
@@ -61,11 +64,11 @@ class QuorunEnvironment:
         if self._has_own_image:
             options["permissions"] = "image"
         client = Client(self.config.urls)
-        if self.config.image and not self.config.environment:
-            options["environment"] = _environment_of(client, options.pop("image"))
+        self._attempt = Attempt()
+        self._terms = Terms(self.config.limits)
 
         with ExitStack() as stack:
-            self.session = stack.enter_context(client.session(**options))
+            self.session = stack.enter_context(Session(client, block(_create(client._async, cast(SessionOptions, options))).id))
             # The startup file would change the PATH that the probe finds.
             self._startup = {name: value for name, value in options["env"].items() if name == "BASH_ENV"}
             self._launcher = Launcher(self.session.command(Launcher.PROBE, env=dict.fromkeys(self._startup, "")))
@@ -82,7 +85,10 @@ class QuorunEnvironment:
         if self.config.interpreter:
             command, options["env"] = self._launcher.command([*self.config.interpreter, command], self._startup)
 
-        run = self.session.command(f"exec 2>&1; {command}", **options)
+        session = self.session._async
+        run = block(with_room(session._client, lambda: session.command(f"exec 2>&1; {command}", **options)))
+        self._attempt.note_limits(run, self._terms)
+        self._attempt.has_timed_out |= run.verdict == "time_limit"
         if has_not_started(run) and cwd == _SWE_BENCH_CWD and not self._has_own_image:
             raise QuorunError(f"the standard image has no {cwd}; `quorun-mini-extra swebench` gives each instance its own image")
         for loss in run.losses:
@@ -104,14 +110,20 @@ class QuorunEnvironment:
 
     def reject_lost_time(self) -> None:
         """Raises if the cluster has repeated a command or moved the session. An agent whose time is up calls it."""
-        start(reject_lost_time(self.session._async)).result()
+        self._attempt.has_timed_out = True
+        block(reject_lost_time(self.session._async))
+
+    def reject_failure(self) -> None:
+        """Raises if a limit that the task has not named has hindered the agent. One that ends without a submission calls it."""
+        self._attempt.reject_failure()
 
     def get_template_vars(self, **more: Any) -> dict[str, Any]:
         return self.config.model_dump() | self._uname | more
 
     def serialize(self) -> dict[str, Any]:
         name = f"{type(self).__module__}.{type(self).__name__}"
-        return {"info": {"config": {"environment": self.config.model_dump(), "environment_type": name}, "quorun_session": self.session.id}}
+        config = {"environment": self.config.model_dump(), "environment_type": name}
+        return {"info": {"config": config, "quorun_session": self.session.id, "quorun_obstacles": self._attempt.obstacles}}
 
     def cleanup(self) -> None:
         """Deletes the session. Without this call, it expires `ttl_s` after its last use."""
@@ -119,31 +131,46 @@ class QuorunEnvironment:
 
 
 def _query(agent: Any) -> Any:
-    """Wraps the method in which every agent checks its time, because an environment learns nothing of that."""
+    """Wraps the method in which every agent checks its limits, because an environment learns nothing of that."""
     try:
         return _plain_query(agent)
-    except _TIME_EXCEEDED:
+    except LimitsExceeded as end:
         if isinstance(agent.env, QuorunEnvironment):
-            agent.env.reject_lost_time()
+            if isinstance(end, _TIME_EXCEEDED):
+                agent.env.reject_lost_time()
+            agent.env.reject_failure()
         raise
 
 
 DefaultAgent.query = _query
 
 
-def _environment_of(client: Client, image: str) -> str:
-    """Builds an environment, because that has the image's user and directory, as a container does."""
-    name = "mini-" + hashlib.sha256(image.encode()).hexdigest()[:32]
-    with _building.setdefault(name, threading.Lock()):
-        for warning in client.build_environment(name, dockerfile=f"FROM {image}").warnings:
-            log.warning("%s: %s", image, warning)
-    return name
+async def _create(client: AsyncClient, options: SessionOptions) -> AsyncSession:
+    """Creates a session. An image becomes an environment first, because that has the image's user and directory."""
+    named = options["limits"]
+    if options.get("environment"):
+        # It has limits of its own.
+        return await client.session(**options)
+    if image := options.pop("image", None):
+        built = await Builder(client, "mini", "refresh").environment(
+            Recipe({"dockerfile": f"FROM {image}"}), lambda warning: log.warning("%s: %s", image, warning)
+        )
+        options["environment"] = built.name
+        # A session would inherit the processors of its build.
+        named = {"cpus": 1, **named}
+
+    async def create(limits: Limits) -> AsyncSession:
+        limited: SessionOptions = {**options, "limits": limits}
+        return await client.session(**limited)
+
+    return await with_room(client, lambda: with_maxima(client, OF_SESSIONS, named, create), kept=options.get("environment"))
 
 
 def _losses(run: Run) -> list[str]:
     notes = []
     if run.truncated.stdout:
         notes.append("The output is too long and was cut.")
+    notes += [f"A limit was reached: {reached.text}." for reached in run.limits_reached if reached.host or reached.kind == "processes"]
     if run.not_saved:
         notes.append(f"Changes to files were not saved: {run.not_saved}.")
     if run.restored and run.restored.processes:

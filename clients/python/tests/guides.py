@@ -3,6 +3,7 @@
 - `python`, `ts`: part of the guide's program in that language.
 - `text output`: what both programs print since the previous such block. A line `…` stands for any lines.
 - `LANGUAGE file=NAME`: a file that the reader saves.
+- `LANGUAGE task=PATH`: a file of a task for Harbor, which tests/adapters runs.
 - `LANGUAGE from=PATH`: lines of a file in the repository, which has its own tests.
 
 A paragraph that begins with `**Needs Docker:**` marks the rest of its section, or before the first section the whole guide.

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from tempfile import mkdtemp
 
 from quorun import Client
 
@@ -47,7 +48,7 @@ class Cluster:
         peers = ",".join(f"{node}={address}" for node, address in enumerate(self.addresses[3:], 1))
         for node in missing:
             options = f"""--id={node} --peers={peers} --http={self.addresses[node - 1]} --data=node{node} --tokens=tokens.toml
-                --executor={self.executor} --callback-allow-private --session-images=quorun/*
+                --executor={self.executor} --callback-allow-private --session-images=quorun/*,postgres:* --network-allow=*.invalid
                 --slots=2 --election-ms=1000 --node-timeout-ms=4000 --log=error --until-stdin-closes"""
             self.processes[node] = serve(options, self.stdin)
         for node in missing:
@@ -88,12 +89,12 @@ def release_images(cluster_name: str) -> None:
 
 
 @contextmanager
-def sandboxed_node(executor: str, port: str, peer_port: str) -> Iterator[str]:
+def sandboxed_node(executor: str, port: str, peer_port: str, more_options: str = "") -> Iterator[str]:
     """Runs a single node without authentication, with the executor `docker` or `native`. Yields its address."""
     name = f"clients-{port}"
     url = f"http://127.0.0.1:{port}"
-    options = f"""--id=1 --cluster={name} --peers=1=127.0.0.1:{peer_port} --http=127.0.0.1:{port} --data=single-node
-        --executor={executor} --callback-allow-private --slots=1 --log=error --until-stdin-closes"""
+    options = f"""--id=1 --cluster={name} --peers=1=127.0.0.1:{peer_port} --http=127.0.0.1:{port} --data={mkdtemp(dir=".")}
+        --executor={executor} --callback-allow-private --slots=1 --log=error --until-stdin-closes {more_options}"""
     with serve(options, subprocess.PIPE) as node:
         try:
             Client(url).request("GET", "/readyz")

@@ -2,14 +2,17 @@
 
 import asyncio
 import json
+import os
+import re
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
-from harbor.models.trial.config import TrialConfig
-from harbor.trial.hooks import TrialEvent
-from harbor.trial.trial import Trial
-from servers import Cluster
+from servers import Cluster, sandboxed_node
+from trials import new_trial, outcome, run_trial, write_task
+
+from quorun import Client
 
 SERVER = "exec python3 -m http.server -b 127.0.0.1 8000"
 FETCH = "curl -fs 127.0.0.1:8000"
@@ -22,44 +25,6 @@ def find(pattern: str) -> str:
 
 
 ENTERED = f"until {find('sleep.infinity')}; do sleep 0.1; done"
-
-
-def write_task(folder: Path, dockerfile: str, solution: str, test: str, settings: str = "") -> None:
-    files = {
-        "instruction.md": "Solve the task.",
-        "task.toml": settings,
-        "environment/Dockerfile": dockerfile,
-        "solution/solve.sh": f"#!/bin/bash\n{solution}",
-        "tests/test.sh": f"#!/bin/bash\n{test}\necho $(($? == 0)) > /logs/verifier/reward.txt",
-    }
-    for name, text in files.items():
-        (folder / name).parent.mkdir(exist_ok=True)
-        (folder / name).write_text(text)
-
-
-async def new_trial(folder: Path) -> Any:
-    environment = {"import_path": "quorun.harbor:QuorunEnvironment"}
-    return await Trial.create(TrialConfig(task={"path": folder}, trials_dir=folder / "trials", environment=environment))
-
-
-def outcome(folder: Path, failing: Cluster | None = None) -> str:
-    """Returns the reward or the error of a trial. `failing` loses the session's node before the tests."""
-
-    async def run() -> str:
-        trial = await new_trial(folder)
-
-        async def kill_node(_: object) -> None:
-            if failing:
-                failing.kill((await trial.agent_environment.session.info()).node)
-
-        trial.add_hook(TrialEvent.VERIFICATION_START, kill_node)
-        result = await trial.run()
-        if result.exception_info:
-            assert result.verifier_result is None
-            return str(result.exception_info.exception_traceback)
-        return f"reward {result.verifier_result.rewards['reward']:g}"
-
-    return asyncio.run(run())
 
 
 def test_talkative_command_ends_by_itself(image: str, tmp_path: Path) -> None:
@@ -135,13 +100,121 @@ def test_lost_time_is_never_a_reward_of_zero(cluster: Cluster, image: str, tmp_p
         trial.agent.run = agent
         result = await trial.run()
         assert result.exception_info.exception_type == ("JobError" if is_in_command else "AgentTimeoutError")
-        assert result.verifier_result is None and "time is up" in str(trial.agent_environment._task.loss)
+        assert result.verifier_result is None and "time is up" in str(trial.agent_environment._trial.loss)
 
     asyncio.run(run())
 
 
-def test_several_services_are_refused(image: str, tmp_path: Path) -> None:
-    write_task(tmp_path, f"FROM {image}", "true", "true")
-    (tmp_path / "environment/docker-compose.yaml").write_text("services: {db: {image: x}}")
-    with pytest.raises(ValueError, match=r"several services \(main, db\)"):
-        outcome(tmp_path)
+DOWNLOAD = "curl -fs http://tools.invalid/install.sh"
+ALLOCATE = "python3 -c 'bytes([1]) * ({} << 20)'"
+
+
+@pytest.mark.parametrize(
+    ("test", "settings", "expected"),
+    [
+        (DOWNLOAD, "", "AttemptError: .*tools.invalid.*QUORUN_SESSION_NETWORK"),
+        (f"! {DOWNLOAD}", "", "reward 1"),
+        (DOWNLOAD, '[environment]\nnetwork_mode = "no-network"', "reward 0"),
+        (DOWNLOAD, '[verifier]\nnetwork_mode = "allowlist"\nallowed_hosts = ["packages.invalid"]', "reward 0"),
+        (f"{DOWNLOAD} || exit", "", "AttemptError: .*tools.invalid"),
+    ],
+    ids=["refused", "passed", "closed", "own list", "no reward"],
+)
+def test_refused_host_is_never_a_reward_of_zero(image: str, tmp_path: Path, test: str, settings: str, expected: str) -> None:
+    write_task(tmp_path, f"FROM {image}", "true", test, settings)
+    assert re.search(expected, outcome(tmp_path, network="packages.invalid"))
+
+
+def test_obstacle_of_the_agent_reaches_a_separate_verifier(image: str, tmp_path: Path) -> None:
+    write_task(tmp_path, f"FROM {image}", f"{DOWNLOAD} || true", "false", '[verifier]\nenvironment_mode = "separate"')
+    assert "AttemptError" in outcome(tmp_path, network="packages.invalid")
+
+
+def test_task_without_a_limit_gets_more_than_the_default(image: str, tmp_path: Path) -> None:
+    write_task(tmp_path, f"FROM {image}", "true", ALLOCATE.format(1100))
+    assert outcome(tmp_path) == "reward 1"
+
+
+def test_limits_of_a_task_spare_its_build(image: str, tmp_path: Path) -> None:
+    dockerfile = f"FROM {image}\nRUN {ALLOCATE.format(200)} && yes | head -c 20M > /data"
+    write_task(
+        tmp_path, dockerfile, "true", f"[ $(nproc) = 1 ] && ! {ALLOCATE.format(200)}", "[environment]\nmemory_mb = 128\nstorage_mb = 10"
+    )
+    assert outcome(tmp_path) == "reward 1"
+
+
+def test_healthcheck_of_the_image_is_awaited(image: str, tmp_path: Path) -> None:
+    # The check itself counts its calls, so no time decides.
+    check = "HEALTHCHECK --interval=100ms --retries=3 CMD echo >> /checks; [ $(wc -l < /checks) = 3 ]"
+    write_task(tmp_path, f"FROM {image}\n{check}", "cp /checks /seen", "[ $(wc -l < /seen) = 3 ]")
+    assert outcome(tmp_path) == "reward 1"
+
+
+@pytest.mark.parametrize(
+    ("settings", "compose", "expected"),
+    [
+        ("", "services: {db: {image: x, privileged: true}}", "does not support privileged"),
+        ("", "services: {db: {image: x, volumes: ['$HOST_VERIFIER_LOGS_PATH:/logs']}}", "does not support these volumes"),
+        ("[environment]\ngpus = 1", None, "GPU"),
+        ('[environment]\nnetwork_mode = "allowlist"\nallowed_hosts = ["192.0.2.1"]', None, "IPv4 addresses"),
+    ],
+)
+def test_task_that_cannot_run_fails_alone(image: str, tmp_path: Path, settings: str, compose: str | None, expected: str) -> None:
+    write_task(tmp_path, f"FROM {image}", "true", "true", settings, compose)
+    assert expected in outcome(tmp_path)
+
+
+def test_compose_file_can_set_only_main(image: str, tmp_path: Path) -> None:
+    compose = "services: {main: {environment: [WORD=hello], volumes: ['$HOST_VERIFIER_LOGS_PATH:$ENV_VERIFIER_LOGS_PATH']}}"
+    write_task(tmp_path, f"FROM {image}", "echo $WORD > /answer", "grep hello /answer", compose=compose)
+    assert outcome(tmp_path) == "reward 1"
+
+
+class TestSmallNode:
+    """A node with room for three sessions or environments, 24 MiB of files, and 256 MiB of memory in each session."""
+
+    @pytest.fixture(scope="class")
+    @staticmethod
+    def url() -> Iterator[str]:
+        port, peer_port = os.environ["PORTS"].split()[6:8]
+        with sandboxed_node("docker", port, peer_port, "--sessions-per-owner=3 --files-per-owner-mb=24 --max-session-memory-mb=256") as url:
+            yield url
+
+    @pytest.fixture
+    def client(self, url: str, monkeypatch: pytest.MonkeyPatch) -> Client:
+        monkeypatch.setenv("QUORUN_URL", url)
+        monkeypatch.delenv("QUORUN_TOKEN")
+        return Client(timeout_s=120)
+
+    @pytest.mark.parametrize(("settings", "expected"), [("", "AttemptError: .*memory"), ("[environment]\nmemory_mb = 128", "reward 0")])
+    def test_only_the_tasks_own_memory_limit_counts(self, image: str, tmp_path: Path, settings: str, expected: str) -> None:
+        write_task(tmp_path, f"FROM {image}", "true", ALLOCATE.format(300), settings)
+        assert re.search(expected, outcome(tmp_path))
+
+    def test_groups_take_turns(self, client: Client, image: str, tmp_path: Path) -> None:
+        write_task(tmp_path, f"FROM {image}", "true", "true", compose=f"services: {{other: {{image: '{image}', command: sleep 600}}}}")
+
+        async def run() -> list[str]:
+            return list(await asyncio.gather(*(run_trial(tmp_path) for _ in range(3))))
+
+        assert asyncio.run(run()) == ["reward 1"] * 3
+        assert client.sessions() == []
+
+    def test_group_that_never_fits_leaves_nothing(self, client: Client, image: str, tmp_path: Path) -> None:
+        others = {name: {"image": image, "command": "sleep 600"} for name in "abc"}
+        write_task(tmp_path, f"FROM {image}", "true", "true", compose=json.dumps({"services": others}))
+        assert "--sessions-per-owner" in outcome(tmp_path)
+        assert client.sessions() == []
+
+    @pytest.mark.parametrize("size", ["1K", "5M"], ids=["number", "files"])
+    def test_unused_environments_make_room(self, client: Client, image: str, tmp_path: Path, size: str) -> None:
+        used = "inspect-" + "0" * 32
+        client.build_environment("foreign", steps=[{"run": "true"}])
+        client.build_environment(used, steps=[{"run": "head -c 8M /dev/urandom > data"}])
+        with client.session(environment=used):
+            for name in "abc":
+                folder = tmp_path / name
+                write_task(folder, f"FROM {image}\nCOPY seed /\nRUN head -c {size} /dev/urandom > /{name}", "true", f"test -s /{name}")
+                (folder / "environment/seed").write_bytes(os.urandom(1 << 10 if size == "1K" else 3 << 20))
+                assert outcome(folder) == "reward 1"
+        assert {"foreign", used} < {environment.name for environment in client.environments()}

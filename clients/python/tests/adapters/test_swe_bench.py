@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 from minisweagent.agents.default import DefaultAgent
-from minisweagent.exceptions import TimeExceeded
+from minisweagent.exceptions import LimitsExceeded, TimeExceeded
 from minisweagent.models.test_models import DeterministicModel, make_output
 from servers import Cluster
 
-from quorun import Client, JobError, QuorunError
+from quorun import AttemptError, Client, JobError, QuorunError
 from quorun._mini_extra import InstanceEnvironment
 
 # An instance's image has root's repository, and activates its tools in root's .bashrc.
@@ -50,3 +50,19 @@ def test_token_without_root_is_refused(admin: Client, image: str, monkeypatch: p
     monkeypatch.setenv("QUORUN_TOKEN", admin.create_token(name="plain", role="submit").token)
     with pytest.raises(QuorunError, match="may be root"):
         InstanceEnvironment(image=image)
+
+
+@pytest.mark.parametrize(("settings", "end"), [({}, AttemptError), ({"network": ["packages.invalid"]}, LimitsExceeded)])
+def test_refused_host_is_no_empty_submission(
+    image: str, monkeypatch: pytest.MonkeyPatch, settings: dict[str, object], end: type[Exception]
+) -> None:
+    monkeypatch.setenv("QUORUN_SESSION_NETWORK", "packages.invalid")
+    environment = InstanceEnvironment(image=image, **settings)
+    assert "tools.invalid" in environment.execute({"command": "curl -s tools.invalid"})["exception_info"]
+    assert bool(environment.serialize()["info"]["quorun_obstacles"]) == (end is AttemptError)
+
+    agent = DefaultAgent(DeterministicModel(outputs=[]), environment, system_template="", instance_template="", step_limit=1)
+    agent.n_calls = 1
+    with pytest.raises(end):
+        agent.query()
+    environment.cleanup()

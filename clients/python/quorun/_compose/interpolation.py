@@ -4,7 +4,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from ._transport import log
+from .._transport import log
 
 _REFERENCE = re.compile(r"\$(\$|\{|[A-Za-z_]\w*)", re.ASCII)
 _EXPRESSION = re.compile(r"([A-Za-z_]\w*)(?:(:?)([-+?])(.*))?", re.ASCII | re.DOTALL)

@@ -1,18 +1,21 @@
-"""Sessions in which benchmarks run their tasks in place of containers."""
+"""The commands of a task, and what their results say about the cluster."""
 
 import asyncio
-import os
+import re
 import shlex
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import aclosing
+from typing import TypeVar
 
-from pydantic import ConfigDict, with_config
-from typing_extensions import TypedDict
+from .._client import AsyncSession
+from ..errors import ClusterError, JobError, QuorunError, RequestError
+from ..options import RunOptions
+from ..results import Job, Loss, Restored, Run
+from .attempt import Attempt
+from .plan import Terms
+from .room import make_room, names_full_quota, with_room
 
-from ._client import AsyncClient, AsyncSession
-from .errors import ClusterError, JobError, QuorunError
-from .options import RunOptions, SessionOptions
-from .results import Loss, Run
+T = TypeVar("T")
 
 LONGEST_S = 24 * 3600
 """Time limit of a command for which the framework names none."""
@@ -29,23 +32,20 @@ _HARMLESS_LOSSES = {
     "entrypoint_repeated",
 }
 """Kinds of losses that do not by themselves cost a task its score. One that this client does not know does."""
+RESTART_MARK = ": restart;"
+"""Beginning of a command that only starts a service again when that exits."""
+_HARMLESS_PROCESS = re.compile(
+    # A sleeper that keeps a container alive, or a program that waits for one.
+    r"((\S*/)?(sh|ash|bash|dash|tini|dumb-init) (.* )?)?(\S*/)?(sleep infinity|tail -f /dev/null)"
+    rf"|\S+ -c {RESTART_MARK}.*"
+    # Inspect starts its tools' daemon again. A shell of these tools is a process of its own.
+    r"|\S*/inspect-sandbox-tools server"
+)
+_PATH_ERRORS = {"unknown-session-file", "permission-denied", "wrong-path-type"}
+"""Refusals that come from the session's file system, as they would in Docker."""
 
 
-@with_config(ConfigDict(extra="forbid"))
-class Servers(TypedDict, total=False):
-    """Commands that bring a task's servers back after a fork or the loss of a node."""
-
-    start: list[str]
-    ready: str
-    ready_timeout_s: int
-
-
-def internet_hosts(hosts: str | None = None) -> list[str]:
-    """Returns the hosts that stand for the internet, by default those of QUORUN_SESSION_NETWORK."""
-    return (os.environ.get("QUORUN_SESSION_NETWORK", "") if hosts is None else hosts).replace(",", " ").split()
-
-
-def exit_status(run: Run) -> int:
+def exit_status(run: Job) -> int:
     return 128 + (run.signal or 9) if run.exit_code is None else run.exit_code
 
 
@@ -108,69 +108,86 @@ class Launcher:
 
 
 class TaskSession:
-    """A session whose commands raise once it has lost something, so that this never becomes a score of 0.
+    """A session that tells its attempt what the cluster has done to it. After a loss, its commands raise.
 
-    Time that a failover has taken is a loss only if the agent's time is up. A cancelled command shows that, and so does `is_time_up`.
+    Time that a failover has taken is a loss only if the agent's time is up. A cancelled command shows that, and so does the attempt.
     """
 
-    def __init__(self, session: AsyncSession, is_time_up: Callable[[], bool] = lambda: False) -> None:
+    def __init__(self, session: AsyncSession, attempt: Attempt | None = None, terms: Terms | None = None, prefix: str = "") -> None:
         self.session = session
-        self.loss: ClusterError | None = None
-        self._is_time_up = is_time_up
+        self.attempt = attempt or Attempt()
+        self.terms = terms or Terms()
+        self.prefix = prefix
+        """Beginning of the messages about it."""
+        self.restarts_service = False
+        """Whether a restore starts its main process again."""
+        self.is_stopped = False
+        """Whether its processes were ended on purpose."""
         self._was_cancelled = False
         self._is_time_checked = False
 
-    @classmethod
-    async def create(cls, client: AsyncClient, options: SessionOptions, is_time_up: Callable[[], bool] = lambda: False) -> "TaskSession":
-        """Starts an environment with its entrypoint, and with the users' rights as the image has them."""
-        options = {**options, "entrypoint": True, "permissions": "image"}
-        return cls(await client.session(**options), is_time_up)
-
-    async def register(self, servers: Servers) -> None:
-        """Adds servers to the entrypoint. They start only after a restore."""
-        if servers:
-            servers = {**servers, "start": (await self.session.info()).start + servers.get("start", [])}
-            await self.session.update(**servers)
+    async def call(self, request: Callable[[AsyncSession], Awaitable[T]]) -> T:
+        """Makes a request, and notes if the cluster refuses it. Frameworks go on to the tests after most errors."""
+        try:
+            return await with_room(self.session._client, lambda: request(self.session))
+        except QuorunError as error:
+            if not (isinstance(error, RequestError) and error.type in _PATH_ERRORS):
+                self.attempt.note(f"{self.prefix}a request has failed: {error}")
+            raise
 
     async def command(self, command: str, options: RunOptions) -> Run:
-        # The cluster reports a loss once, and frameworks go on to the tests after most errors.
-        if self.loss is not None:
-            raise self.loss
+        # The cluster reports a loss only once.
+        if self.attempt.loss is not None:
+            raise self.attempt.loss
         options = {**options, "on_output_limit": "truncate"}
         try:
-            run = await self.session.command(command, **options)
+            run = await self.call(lambda session: session.command(command, **options))
+            self.attempt.note_limits(run, self.terms, self.prefix)
             await self._reject_losses(run)
         except asyncio.CancelledError:
             self._was_cancelled = True
             self._is_time_checked = False
             raise
         except ClusterError as error:
-            self.loss = error
+            error.args = (f"{self.prefix}{error.args[0]}", *error.args[1:])
+            self.attempt.loss = self.attempt.loss or error
             raise
         return run
 
-    async def check(self) -> None:
-        """Raises if the session has lost something. Calls about files do not report that."""
-        await self.command(":", {"cwd": "/", "env": {"PATH": SYSTEM_PATH, "BASH_ENV": ""}})
+    async def check(self) -> Run:
+        """Collects what has happened since the last command, and raises for a loss. Calls about files do not report that."""
+        return await self.command(":", {"cwd": "/", "env": {"PATH": SYSTEM_PATH, "BASH_ENV": ""}})
 
     async def _reject_losses(self, run: Run) -> None:
         for loss in run.losses:
             if loss.kind == "files_missing":
                 raise missing_files(run, loss)
             if loss.kind not in _HARMLESS_LOSSES:
+                # It is too late for this attempt, but not for the next ones.
+                if names_full_quota(loss.text):
+                    await make_room(self.session._client)
                 raise JobError(f"the session's files were not saved: {loss.text}", run)
         if run.not_ready:
             raise JobError(str(run.message), run)
-        # With `ready`, the task itself says what must be back, and the run has waited for it.
-        if run.restored and (run.restored.processes or run.restored.entrypoint_repeated) and not (await self.session.info()).ready:
-            if run.restored.entrypoint_repeated:
-                raise repeated_entrypoint(run)
-            lost = ", ".join(run.restored.processes)
-            raise JobError(f"the session was restored without its processes: {lost}; register servers with `start` and `ready`", run)
+        if run.restored and not self.is_stopped:
+            await self._reject_restore(run, run.restored)
 
         # This follows a run, because the cluster may not have noticed a dead node before.
-        is_time_up = self._is_time_up()
-        if not self._is_time_checked and (is_time_up or self._was_cancelled):
+        is_time_up = self.attempt.is_time_up()
+        if not self._is_time_checked and not self.is_stopped and (is_time_up or self._was_cancelled):
             await reject_lost_time(self.session)
             self._was_cancelled = False
             self._is_time_checked = is_time_up
+
+    async def _reject_restore(self, run: Run, restored: Restored) -> None:
+        if self.restarts_service:
+            self.attempt.note(f"{self.prefix}it was restored and is ready again, but has lost its memory and perhaps its last writes")
+            return
+
+        lost = [process for process in restored.processes if not _HARMLESS_PROCESS.fullmatch(process)]
+        # With `ready`, the task itself says what must be back, and the run has waited for it.
+        if (lost or restored.entrypoint_repeated) and not (await self.session.info()).ready:
+            if restored.entrypoint_repeated:
+                raise repeated_entrypoint(run)
+            names = ", ".join(lost)
+            raise JobError(f"the session was restored without its processes: {names}; register servers with `start` and `ready`", run)
