@@ -17,7 +17,7 @@ from ..options import EnvironmentOptions, Limits
 from ..results import Build
 from .maxima import OF_BUILDS, with_maxima
 from .plan import Recipe
-from .room import lock_of, remove_file, with_room
+from .room import keep_spare_room, lock_of, remove_file, with_room
 
 _ATTEMPTS = 3
 """Number of times that a build begins if other evaluations remove its files."""
@@ -47,7 +47,7 @@ class Builder:
     async def environment(self, recipe: Recipe, warn: Callable[[str], object]) -> Built:
         key = repr(recipe)
         # Recipes with the same Dockerfile wait for each other, and then share its cached steps.
-        async with lock_of((asyncio.get_running_loop(), recipe.dockerfile or key)):
+        async with lock_of(recipe.dockerfile or key):
             if key not in self._built:
                 self._built[key] = await self._provide(recipe, warn)
             return self._built[key]
@@ -65,6 +65,7 @@ class Builder:
 
             options: EnvironmentOptions = {**recipe.options, "cache": False} if self._mode == "force" else recipe.options
             build = await with_room(self.client, lambda: self._build(name, options, archive), kept=name)
+        await keep_spare_room(self.client, kept=name)
         for warning in build.warnings:
             # The adapters run the check.
             if "HEALTHCHECK" not in warning:

@@ -99,11 +99,14 @@ class Group:
     async def _start_once(self) -> None:
         try:
             await _run_all(self._reserve(plan) for plan in self._plans)
-        except (BuildError, RequestError) as error:
-            # A build needs a session too.
-            is_full = "--sessions-per-owner" in str(error)
-            never_fits = isinstance(error, RequestError) and is_full and (error.limit or 0) < len(self._plans)
-            if is_full and not never_fits:
+        except RequestError as error:
+            # An owner can have as many environments as sessions.
+            if error.type in ("too-many-sessions", "too-many-environments") and len(self._plans) <= error.limit:
+                raise _NoRoom(str(error)) from error
+            raise
+        except BuildError as error:
+            # A build needs a session too, and has only a text for its failure.
+            if "--sessions-per-owner" in str(error):
                 raise _NoRoom(str(error)) from error
             raise
         self.services = {plan.name: self.services[plan.name] for plan in self._plans}

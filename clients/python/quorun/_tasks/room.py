@@ -14,7 +14,11 @@ from ..results import Environment
 T = TypeVar("T")
 
 _OWN_NAME = re.compile(r"(harbor-task|inspect|mini)-[0-9a-f]{32}")
+_REFUSALS = ("file-quota", "too-many-environments")
 _FULL = re.compile(r"--files-per-owner-mb|storage quota exceeded")
+"""Words for a full quota, in the texts of builds and losses."""
+_SPARE = 0.1
+"""Part of the quota of files that builds leave free for sessions."""
 
 _locks: WeakValueDictionary[Hashable, asyncio.Lock] = WeakValueDictionary()
 _rounds = 0
@@ -22,8 +26,8 @@ _rounds = 0
 
 
 def lock_of(key: Hashable) -> asyncio.Lock:
-    """Returns a lock that lasts while it is used, so that it does not outlive its event loop."""
-    return _locks.setdefault(key, asyncio.Lock())
+    """Returns a lock of the running event loop. It lasts while it is used."""
+    return _locks.setdefault((asyncio.get_running_loop(), key), asyncio.Lock())
 
 
 def names_full_quota(text: str) -> bool:
@@ -37,16 +41,24 @@ async def with_room(client: AsyncClient, call: Callable[[], Awaitable[T]], kept:
         try:
             return await call()
         except (BuildError, RequestError) as error:
-            is_full = isinstance(error, RequestError) and error.type in ("file-quota", "too-many-environments")
-            if not is_full and not names_full_quota(str(error)):
+            if not (error.type in _REFUSALS if isinstance(error, RequestError) else names_full_quota(str(error))):
                 raise
-            async with lock_of((asyncio.get_running_loop(), "room")):
+            async with lock_of("room"):
                 if rounds == _rounds and not await make_room(client, kept):
                     raise
 
 
+async def keep_spare_room(client: AsyncClient, kept: str) -> None:
+    """Makes room ahead, because a run whose files find none cannot be repeated."""
+    async with lock_of("room"):
+        while True:
+            page = await client.request("GET", "/v1/files?limit=1")
+            if page.get("used_bytes", 0) <= (1 - _SPARE) * page.get("quota_bytes", 0) or not await make_room(client, kept):
+                return
+
+
 async def make_room(client: AsyncClient, kept: str | None = None) -> bool:
-    """Removes the older half of the unused environments, so that sessions have room too. Returns whether there was one."""
+    """Removes the older half of the unused environments. Returns whether there was one."""
     global _rounds
     environments = await client.environments()
     used = {kept, *((session.environment or "").partition(":")[0] for session in await client.sessions())}

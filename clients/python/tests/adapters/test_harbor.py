@@ -106,6 +106,7 @@ def test_lost_time_is_never_a_reward_of_zero(cluster: Cluster, image: str, tmp_p
 
 
 DOWNLOAD = "curl -fs http://tools.invalid/install.sh"
+USED = "inspect-" + "0" * 32
 ALLOCATE = "python3 -c 'bytes([1]) * ({} << 20)'"
 
 
@@ -206,15 +207,26 @@ class TestSmallNode:
         assert "--sessions-per-owner" in outcome(tmp_path)
         assert client.sessions() == []
 
-    @pytest.mark.parametrize("size", ["1K", "5M"], ids=["number", "files"])
-    def test_unused_environments_make_room(self, client: Client, image: str, tmp_path: Path, size: str) -> None:
-        used = "inspect-" + "0" * 32
-        client.build_environment("foreign", steps=[{"run": "true"}])
-        client.build_environment(used, steps=[{"run": "head -c 8M /dev/urandom > data"}])
-        with client.session(environment=used):
-            for name in "abc":
+    @pytest.mark.parametrize(("size", "kept"), [(1, ["foreign", USED]), (4 << 20, [USED])], ids=["number", "files"])
+    def test_unused_environments_make_room(self, client: Client, image: str, tmp_path: Path, size: int, kept: list[str]) -> None:
+        for environment in client.environments():
+            client.delete_environment(environment.name)
+        for name in kept:
+            client.build_environment(name, steps=[{"run": f"head -c {2 * size} /dev/urandom > data"}])
+
+        with client.session(environment=USED):
+            for name in "ab":
                 folder = tmp_path / name
-                write_task(folder, f"FROM {image}\nCOPY seed /\nRUN head -c {size} /dev/urandom > /{name}", "true", f"test -s /{name}")
-                (folder / "environment/seed").write_bytes(os.urandom(1 << 10 if size == "1K" else 3 << 20))
+                write_task(folder, f"FROM {image}\nCOPY seed /\nRUN head -c {size} /dev/urandom > /data", "true", "test -s /data")
+                (folder / "environment/seed").write_bytes(os.urandom(size))
                 assert outcome(folder) == "reward 1"
-        assert {"foreign", used} < {environment.name for environment in client.environments()}
+        names = [environment.name for environment in client.environments()]
+        assert set(kept) < set(names) and len(names) == len(kept) + 1
+
+    def test_build_leaves_room_for_sessions(self, client: Client, image: str, tmp_path: Path) -> None:
+        """Both builds fit, but leave less room than the attempt needs."""
+        client.build_environment(USED, steps=[{"run": "head -c 2M /dev/urandom > other"}])
+        files = client.request("GET", "/v1/files?limit=1")
+        size = files["quota_bytes"] - files["used_bytes"] - (1 << 20)
+        write_task(tmp_path, f"FROM {image}\nRUN head -c {size} /dev/urandom > /data", "head -c 2M /dev/urandom > /more", "test -s /more")
+        assert outcome(tmp_path) == "reward 1"

@@ -114,12 +114,11 @@ def test_main_stops_before_evidence_is_collected(image: str, tmp_path: Path) -> 
         artifacts = [{source = "/evidence", service = "db"}]
         [verifier]
         environment_mode = "separate"
-        environment = {docker_image = "%s"}
         collect = [{service = "db", command = "mkdir /evidence; curl -s main; echo $? > /evidence/code"}]
     """
     solution = f"setsid {SERVER} &> /dev/null & until curl -fs main; do sleep 0.1; done"
     # This is curl's code for a refused connection.
-    write_group(tmp_path, image, {"db": {"command": "sleep infinity"}}, solution, "grep -x 7 /evidence/code", settings=settings % image)
+    write_group(tmp_path, image, {"db": {"command": "sleep infinity"}}, solution, "grep -x 7 /evidence/code", settings=settings)
     assert outcome(tmp_path) == "reward 1"
 
 
