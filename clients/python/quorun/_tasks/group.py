@@ -17,7 +17,7 @@ from .._client import AsyncSession
 from ..errors import BuildError, ClusterError, QuorunError, RequestError, ServiceError
 from ..options import Limits, SessionOptions
 from .attempt import Attempt
-from .environments import Builder
+from .environments import Builder, Built
 from .maxima import OF_SESSIONS, with_maxima
 from .plan import ServicePlan
 from .room import with_room
@@ -59,7 +59,7 @@ class Group:
         pause_s = 1.0
         while True:
             try:
-                return await self._start_once()
+                return await self._start_once(is_crowded=deadline is not None)
             except _NoRoom as error:
                 await self.remove()
                 if deadline is None:
@@ -96,8 +96,11 @@ class Group:
             if not (isinstance(error, RequestError) and error.type == "unknown-session"):
                 self.attempt.warn(f"a session with the label {self._label} stays until it expires: {error!r}")
 
-    async def _start_once(self) -> None:
+    async def _start_once(self, is_crowded: bool) -> None:
         try:
+            # Otherwise the group's own sessions could take the place that one of its builds needs.
+            for plan in self._plans if is_crowded else []:
+                await self._environment(plan)
             await _run_all(self._reserve(plan) for plan in self._plans)
         except RequestError as error:
             # An owner can have as many environments as sessions.
@@ -123,11 +126,16 @@ class Group:
                 service.stop_following()
             await _cancel([starting, watching])
 
+    def _prefix(self, plan: ServicePlan) -> str:
+        return f"service {plan.name}: " if len(self._plans) > 1 else ""
+
+    async def _environment(self, plan: ServicePlan) -> Built:
+        return await self._builder.environment(plan.recipe, lambda warning: self.attempt.warn(self._prefix(plan) + warning))
+
     async def _reserve(self, plan: ServicePlan) -> None:
         """Builds a service and creates its session, which keeps the environment from being removed."""
-        prefix = f"service {plan.name}: " if len(self._plans) > 1 else ""
         for left in reversed(range(_REBUILDS)):
-            built = await self._builder.environment(plan.recipe, lambda warning: self.attempt.warn(prefix + warning))
+            built = await self._environment(plan)
             create = partial(with_maxima, self._client, OF_SESSIONS, plan.terms.limits, partial(self._create, plan, built.name))
             try:
                 session = await with_room(self._client, create, kept=built.name)
@@ -136,7 +144,7 @@ class Group:
                     raise
                 self._builder.forget(plan.recipe)
             else:
-                task = TaskSession(session, self.attempt, plan.terms, prefix)
+                task = TaskSession(session, self.attempt, plan.terms, self._prefix(plan))
                 self.services[plan.name] = Service(plan, built.build, task, self._is_supervised)
                 return
 
