@@ -97,6 +97,7 @@ class QuorunEnvironment(BaseEnvironment):  # type: ignore[misc]
         self._client = AsyncClient(timeout_s=LONGEST_S)
         self._trial = _trials.setdefault(id(self.trial_paths), _Trial(self.trial_paths, self.logger.warning))
         self._group: Group | None = None
+        self._has_started = False
 
     @staticmethod
     def type() -> str:
@@ -210,6 +211,7 @@ class QuorunEnvironment(BaseEnvironment):  # type: ignore[misc]
         except BuildError as error:
             raise SandboxBuildFailedError(str(error)) from error
         self._group = group
+        self._has_started = True
         self._trial.groups.append(group)
         await self.ensure_dirs(self._mount_targets(writable_only=True))
         await self._upload_environment_dir_after_start()
@@ -307,7 +309,9 @@ class QuorunEnvironment(BaseEnvironment):  # type: ignore[misc]
         await self.service_download_file(source_path, target_path)
 
     async def download_dir(self, source_dir: str, target_dir: Path | str) -> None:
-        await self.service_download_dir(source_dir, target_dir)
+        # Harbor also asks for the logs of a trial that could not start, which has none.
+        if self._has_started:
+            await self.service_download_dir(source_dir, target_dir)
 
     async def service_download_file(self, source_path: str, target_path: Path | str, *, service: str | None = None) -> None:
         task = self._service(service).task

@@ -140,6 +140,13 @@ def test_volumes_become_directories_and_copies(tmp_path: Path) -> None:
     assert plan(tmp_path, "image: x, volumes: ['./app:/a:ro']}, db: {image: x, volumes: ['./app:/b:ro']").mounts
 
 
+def test_files_that_two_services_mount_are_watched(tmp_path: Path) -> None:
+    (tmp_path / "init").mkdir()
+    (tmp_path / "init/tables.sql").touch()
+    plans = plan_all(tmp_path, "services: {default: {image: x, volumes: ['./:/app']}, db: {image: x, volumes: ['./init:/init']}}")
+    assert [plan.shared_paths for plan in plans.values()] == [{"/app/init": "db"}, {"/init": "default"}]
+
+
 def test_healthcheck_has_only_what_the_file_sets(tmp_path: Path) -> None:
     assert plan(tmp_path, "image: x, healthcheck: {interval: 1m30s}").healthcheck == {"interval_s": 90}
     assert plan(tmp_path, "image: x, healthcheck: {test: a b}").healthcheck == {"test": ["CMD-SHELL", "a b"]}
@@ -160,7 +167,7 @@ def test_healthcheck_has_only_what_the_file_sets(tmp_path: Path) -> None:
         ("image: x}, sandbox: {image: x", "", "does not support the name sandbox"),
         ("image: x, volumes: ['/var/run/engine.sock:/a']", "", "volumes, because .*engine.sock belongs to the host"),
         ("image: x, volumes: ['~/a:/a']", "", "belongs to the host"),
-        ("image: x, volumes: ['data:/a:ro']}, db: {image: x, volumes: ['data:/b']", "", "volumes, because it shares data with db"),
+        ("image: x, volumes: ['data:/a:ro']}, db: {image: x, volumes: ['data:/b']", "", "volumes, because it shares data with default"),
         ("image: x, volumes: ['.:/a']}, db: {image: x, volumes: ['./in:/b:ro']", "", "it shares"),
         ("image: x, volumes: ['.:/']", "", "not an absolute path below /"),
         ("image: x, extra_hosts: [a]", "", "a in extra_hosts"),

@@ -6,25 +6,32 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from .._tasks.plan import Mount
-from .schema import Service, Volume, hint_to_ignore
+from .schema import Service, Volume
 
 
 def _refusal(name: str, reason: str) -> ValueError:
-    return ValueError(f"service {name}: Quorun does not support these volumes, because {reason}; {hint_to_ignore('volumes')}")
+    return ValueError(f"service {name}: Quorun does not support these volumes, because {reason}")
 
 
-def _overlap(one: Volume, other: Volume) -> bool:
-    if one.source is None or other.source is None:
-        return False
-    return Path(one.source).is_relative_to(other.source) or Path(other.source).is_relative_to(one.source)
+def shared_paths(name: str, services: Mapping[str, Service]) -> dict[str, str]:
+    """Returns the paths at which a service could write what another one mounts, with the other's name.
 
+    Services often mount the same files of a task only to read them, and copies serve for that. A volume
+    without such files can only be meant for an exchange, and is refused.
+    """
+    writable = [volume for volume in services[name].volumes if volume.source and not volume.read_only]
+    others = [(other, volume) for other, service in services.items() if other != name for volume in service.volumes if volume.source]
 
-def reject_shared_volumes(services: Mapping[str, Service]) -> None:
-    """Raises if one service could write what another one reads."""
-    volumes = [(name, volume) for name, service in services.items() for volume in service.volumes]
-    for (name, one), (other_name, other) in itertools.combinations(volumes, 2):
-        if name != other_name and _overlap(one, other) and not (one.read_only and other.read_only):
-            raise _refusal(name, f"it shares {one.source} with {other_name}")
+    paths = {}
+    for own, (other, theirs) in itertools.product(writable, others):
+        own_source = Path(str(own.source))
+        outer, inner = sorted([own_source, Path(str(theirs.source))])
+        if not inner.is_relative_to(outer):
+            continue
+        if own.type != "bind" or not (inner.is_file() or any(inner.glob("[!.]*"))):
+            raise _refusal(name, f"it shares {inner} with {other}")
+        paths[posixpath.normpath(f"{own.target}/{inner.relative_to(own_source).as_posix()}")] = other
+    return paths
 
 
 def plan_mounts(name: str, service: Service, root: Path) -> list[Mount]:

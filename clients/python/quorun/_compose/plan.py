@@ -10,7 +10,7 @@ from dotenv import dotenv_values
 
 from .._tasks.plan import Recipe, ServicePlan, Terms
 from ..options import EnvironmentOptions, Limits
-from .mounts import plan_mounts, reject_shared_volumes
+from .mounts import plan_mounts, shared_paths
 from .networks import OWN_NAMES, check_networks, has_internet, host_entries, reachable_names
 from .schema import ComposeFile, Healthcheck, Service, hint_to_ignore
 
@@ -23,7 +23,6 @@ def plan_services(document: Mapping[str, Any], root: Path, internet: list[str], 
     """
     file = ComposeFile.model_validate(document)
     primary = primary or _default_service(file)
-    reject_shared_volumes(file.services)
     plans = [_plan(name, file, root, internet, primary) for name in sorted(file.services, key=lambda name: name != primary)]
     try:
         graphlib.TopologicalSorter({plan.name: plan.depends_on for plan in plans}).prepare()
@@ -79,6 +78,7 @@ def _plan(name: str, file: ComposeFile, root: Path, internet: list[str], primary
         links=links,
         host_lines=host_lines,
         mounts=mounts,
+        shared_paths=shared_paths(name, file.services),
         least_memory_kb=least_memory_kb,
         depends_on=_dependencies(name, file),
         healthcheck=_healthcheck(service.healthcheck),

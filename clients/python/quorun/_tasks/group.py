@@ -75,7 +75,7 @@ class Group:
 
     async def check(self) -> None:
         """Collects what has happened to all services, and raises for a loss."""
-        await _run_all(service.task.check() for service in self.services.values() if not service.task.is_stopped)
+        await _run_all(service.check() for service in self.services.values() if not service.task.is_stopped)
 
     async def remove(self) -> None:
         """Removes all sessions, even if the caller is cancelled meanwhile."""

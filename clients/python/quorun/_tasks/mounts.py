@@ -4,10 +4,11 @@ import asyncio
 import posixpath
 import shlex
 import tempfile
-from pathlib import Path
+from contextlib import suppress
+from pathlib import Path, PurePosixPath
 
 from .._context import pack_whole
-from ..errors import ServiceError
+from ..errors import RequestError, ServiceError
 from .plan import Mount, ServicePlan
 from .session import SYSTEM_PATH, TaskSession, stderr_of
 
@@ -19,6 +20,17 @@ async def prepare_files(task: TaskSession, plan: ServicePlan) -> None:
         await _run_as_root(task, _clearing(mount))
         if mount.source:
             await _copy(task, mount.source, mount.target)
+
+
+async def note_shared_writes(task: TaskSession, plan: ServicePlan, from_run: int, to_run: int) -> None:
+    """Notes an obstacle if the service has changed its copy of files that another one mounts."""
+    # A refusal is an obstacle too.
+    with suppress(RequestError):
+        changes = await task.call(lambda session: session.diff(from_run, to_run))
+        changed = [PurePosixPath("/home/user", change.path) for change in changes]
+        for shared, other in plan.shared_paths.items():
+            if any(path.is_relative_to(shared) for path in changed):
+                task.attempt.note(f"{task.prefix}it has changed {shared}, but the service {other} has its own copy of these `volumes`")
 
 
 def _clearing(mount: Mount) -> str:

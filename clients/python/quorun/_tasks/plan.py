@@ -86,6 +86,8 @@ class ServicePlan:
     host_lines: list[str] = field(default_factory=list)
     """Further lines of /etc/hosts."""
     mounts: list[Mount] = field(default_factory=list)
+    shared_paths: dict[str, str] = field(default_factory=dict)
+    """Paths whose changes Docker would show to another service, with the name of that one."""
     least_memory_kb: int = 0
     depends_on: dict[str, str] = field(default_factory=dict)
     """Compose's conditions, by service."""

@@ -13,7 +13,7 @@ from contextlib import suppress
 
 from ..errors import RequestError, ServiceError
 from ..results import Build, Healthcheck, Job, Run
-from .mounts import prepare_files
+from .mounts import note_shared_writes, prepare_files
 from .plan import Servers, ServicePlan
 from .session import RESTART_MARK, Launcher, TaskSession, exit_status, stderr_of
 
@@ -35,6 +35,8 @@ class Service:
         self._command = build.entrypoint and _with_restarts(build.entrypoint, plan.restart)
         self._check = (build.healthcheck or _DEFAULT_CHECK).model_copy(update=plan.healthcheck)
         self._main: Run | None = None
+        self._prepared_run = 0
+        """Run after which its mounts were in place."""
         self._exit: asyncio.Future[Job] = asyncio.get_running_loop().create_future()
         """End of the main process. It is followed only while the group starts."""
         self._has_started = asyncio.Event()
@@ -46,6 +48,8 @@ class Service:
         self.launcher = Launcher(await self.task.command(Launcher.PROBE, {}))
         if self._is_supervised:
             await prepare_files(self.task, self.plan)
+            if self.plan.shared_paths:
+                self._prepared_run = (await self.task.check()).run
             if not self._command:
                 raise await self._failure("it has no command")
             self._main = await self.task.command(self._command, {"background": True, "interactive": self.plan.has_open_input})
@@ -95,10 +99,16 @@ class Service:
         if not self._exit.cancel() and not self._exit.cancelled():
             self._exit.exception()
 
+    async def check(self) -> None:
+        """Collects what has happened to the service, and raises for a loss."""
+        run = await self.task.check()
+        if self.plan.shared_paths:
+            await note_shared_writes(self.task, self.plan, self._prepared_run, run.run)
+
     async def stop(self) -> None:
         """Ends all processes as `docker stop` does, and keeps the files."""
         session = self.task.session
-        await self.task.check()
+        await self.check()
         self.task.is_stopped = True
         await session.update(start=[])
         if self._main and self._main.pid and (await session._client.job(self._main.id)).state != "finished":

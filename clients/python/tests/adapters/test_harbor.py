@@ -163,6 +163,7 @@ def test_healthcheck_of_the_image_is_awaited(image: str, tmp_path: Path) -> None
 def test_task_that_cannot_run_fails_alone(image: str, tmp_path: Path, settings: str, compose: str | None, expected: str) -> None:
     write_task(tmp_path, f"FROM {image}", "true", "true", settings, compose)
     assert expected in outcome(tmp_path)
+    assert "Failed to download logs" not in next(tmp_path.glob("trials/*/trial.log")).read_text()
 
 
 def test_compose_file_can_set_only_main(image: str, tmp_path: Path) -> None:

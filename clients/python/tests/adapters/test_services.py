@@ -1,18 +1,18 @@
 """Tasks with several services. They run through Harbor, and Inspect has the same planner and starter."""
 
 import asyncio
-import importlib
 import json
 import os
 import re
 import shutil
 import subprocess
+from importlib.metadata import distribution
 from pathlib import Path
 from typing import Any
 
 import pytest
 from guides import ROOT, read
-from servers import Cluster, eventually
+from servers import Cluster, eventually, sandboxed_node
 from trials import new_trial, outcome, write_files, write_task
 
 from quorun import Client
@@ -94,6 +94,34 @@ def test_cancelled_start_leaves_nothing(client: Client, image: str, tmp_path: Pa
     assert {session.id for session in client.sessions()} == before
 
 
+def test_group_without_memory_gives_its_sessions_up(image: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    check = {"test": "true", "interval": "1ms"}
+    services: dict[str, Any] = {f"s{number}": {"command": "sleep 600", "healthcheck": check} for number in range(8)}
+    for number in range(7):
+        services[f"s{number}"]["depends_on"] = {f"s{number + 1}": {"condition": "service_healthy"}}
+    write_group(tmp_path, image, services)
+
+    port, peer_port = os.environ["PORTS"].split()[6:8]
+    with sandboxed_node("docker", port, peer_port, "--session-memory-mb=64") as url:
+        monkeypatch.setenv("QUORUN_URL", url)
+        monkeypatch.delenv("QUORUN_TOKEN")
+        monkeypatch.setattr("quorun._tasks.group.ROOM_TIMEOUT_S", 0)
+        assert re.search("no room.*--session-memory-mb", outcome(tmp_path))
+        assert Client().sessions() == []
+
+
+def test_service_of_a_stopped_node_is_lost(cluster: Cluster, image: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Such a node ends the processes before it saves the session."""
+
+    def stop(node: int) -> None:
+        cluster.processes[node].terminate()
+        cluster.processes[node].wait(120)
+
+    monkeypatch.setattr(cluster, "kill", stop)
+    write_group(tmp_path, image, {"web": {"command": SERVER}}, test="curl -fs web")
+    assert "JobError: service web" in outcome(tmp_path, failing=cluster, service="web")
+
+
 @pytest.mark.parametrize(
     ("web", "test", "expected"),
     [
@@ -107,6 +135,14 @@ def test_cancelled_start_leaves_nothing(client: Client, image: str, tmp_path: Pa
 def test_lost_service_is_never_a_reward_of_zero(cluster: Cluster, image: str, tmp_path: Path, web: Any, test: str, expected: str) -> None:
     write_group(tmp_path, image, {"web": web}, test=test)
     assert re.search(expected, outcome(tmp_path, failing=cluster, service="web"))
+
+
+@pytest.mark.parametrize(("path", "expected"), [("/app/own", "reward 0"), ("/app/init/new", "AttemptError: .*changed /app/init")])
+def test_only_a_write_to_shared_files_is_an_obstacle(image: str, tmp_path: Path, path: str, expected: str) -> None:
+    write_files(tmp_path, {"environment/init/tables.sql": ""})
+    services = {"main": {"volumes": ["./:/app"]}, "db": {"command": "sleep 600", "volumes": ["./init:/init"]}}
+    write_group(tmp_path, image, services, f"touch {path}", "false")
+    assert re.search(expected, outcome(tmp_path))
 
 
 def test_main_stops_before_evidence_is_collected(image: str, tmp_path: Path) -> None:
@@ -145,8 +181,9 @@ def test_task_of_the_guide(image: str, tmp_path: Path) -> None:
             re.sub(r"FROM python:\S+", f"FROM {image}", text).replace(shown, postgres).replace("RUN pip install pg8000", "COPY lib .")
         )
     write_files(tmp_path, {"instruction.md": "", "task.toml": "", **files})
-    for package in ("asn1crypto", "dateutil", "pg8000", "scramp"):
-        shutil.copytree(importlib.import_module(package).__path__[0], tmp_path / "environment/lib" / package)
+    for package in map(distribution, ("asn1crypto", "pg8000", "python-dateutil", "scramp")):
+        for top in {file.parts[0] for file in package.files or []}:
+            shutil.copytree(str(package.locate_file(top)), tmp_path / "environment/lib" / top)
     assert outcome(tmp_path) == "reward 1"
 
     (tmp_path / "solution/solve.sh").write_text("#!/bin/bash")
