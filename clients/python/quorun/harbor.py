@@ -95,7 +95,8 @@ class QuorunEnvironment(BaseEnvironment):  # type: ignore[misc]
         super().__init__(*arguments, **options)
         self._internet = internet_hosts(network)
         self._client = AsyncClient(timeout_s=LONGEST_S)
-        self._trial = _trials.setdefault(id(self.trial_paths), _Trial(self.trial_paths, self.logger.warning))
+        warn = partial(self.logger.warning, "%s: %s", self.environment_name)
+        self._trial = _trials.setdefault(id(self.trial_paths), _Trial(self.trial_paths, warn))
         self._group: Group | None = None
         self._has_started = False
 
@@ -188,7 +189,7 @@ class QuorunEnvironment(BaseEnvironment):  # type: ignore[misc]
             if plan.follows_policy:
                 self._set_policy(plan, self.network_policy)
             for warning in plan.warnings:
-                self.logger.warning("%s, service %s: %s", self.environment_name, plan.name, warning)
+                self._trial.warn(f"service {plan.name}: {warning}")
         return plans
 
     def _servers(self) -> Servers:

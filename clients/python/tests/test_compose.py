@@ -1,6 +1,7 @@
 from pathlib import Path
 
 import pytest
+import yaml
 
 from quorun._compose.files import load
 from quorun._compose.interpolation import interpolate
@@ -153,11 +154,17 @@ def test_healthcheck_has_only_what_the_file_sets(tmp_path: Path) -> None:
     assert plan(tmp_path, "image: x, healthcheck: {disable: true}").healthcheck == {"test": ["NONE"]}
 
 
+def test_malformed_file_is_named(tmp_path: Path) -> None:
+    with pytest.raises(yaml.YAMLError, match="compose0.yaml"):
+        plan(tmp_path, "image: [x")
+
+
 @pytest.mark.parametrize(
     ("service", "rest", "message"),
     [
         ("image: x, privileged: true, devices: [/dev/kvm]", "", "does not support devices, privileged"),
-        ("image: x, runtime: nvidia", "", "does not support runtime"),
+        ("image: x, runtime: nvidia", "", "^services.default: Quorun does not support runtime"),
+        ("image: x, enviroment: [A=b]", "", "did you mean environment"),
         ("image: x, deploy: {resources: {reservations: {devices: [{count: 1}]}}}", "", "does not support devices"),
         ("image: x, deploy: {replicas: 2}", "", "replicas"),
         ("image: x, network_mode: host", "", "does not support network_mode: host"),

@@ -93,7 +93,10 @@ class _Project:
         return document
 
     def read(self, source: Path | Section) -> Section:
-        file = yaml.load(source.read_bytes(), _Loader) or {} if isinstance(source, Path) else source
+        file = source
+        if isinstance(source, Path):
+            with source.open("rb") as stream:
+                file = yaml.load(stream, _Loader) or {}
         if not isinstance(file, dict) or not isinstance(file.get("services") or {}, dict):
             raise ValueError(f"{source} is not a compose file")  # noqa: TRY004
         expanded: Section = interpolate(file, self.variables)

@@ -12,7 +12,7 @@ from .._tasks.plan import Recipe, ServicePlan, Terms
 from ..options import EnvironmentOptions, Limits
 from .mounts import plan_mounts, shared_paths
 from .networks import OWN_NAMES, check_networks, has_internet, host_entries, reachable_names
-from .schema import ComposeFile, Healthcheck, Service, hint_to_ignore
+from .schema import ComposeFile, Healthcheck, Service, hint_to_ignore, validate
 
 
 def plan_services(document: Mapping[str, Any], root: Path, internet: list[str], primary: str | None = None) -> list[ServicePlan]:
@@ -21,7 +21,7 @@ def plan_services(document: Mapping[str, Any], root: Path, internet: list[str], 
     `root` has the files of the task, and `internet` the hosts that stand for the internet. Without a
     `primary`, the agent's service is chosen as in Inspect.
     """
-    file = ComposeFile.model_validate(document)
+    file = validate(document)
     primary = primary or _default_service(file)
     plans = [_plan(name, file, root, internet, primary) for name in sorted(file.services, key=lambda name: name != primary)]
     try:
@@ -84,7 +84,8 @@ def _plan(name: str, file: ComposeFile, root: Path, internet: list[str], primary
         healthcheck=_healthcheck(service.healthcheck),
         restart=service.restart,
         has_open_input=service.stdin_open,
-        stop_signal=service.stop_signal,
+        has_init=service.init,
+        stop_signal=service.stop_signal.upper().removeprefix("SIG"),
         stop_grace_s=service.stop_grace_period,
         servers=service.quorun.servers,
         warnings=warnings,

@@ -1,11 +1,12 @@
 """The keys of a compose file that sessions can follow, in the long syntax. Any other key is refused by its name."""
 
+import difflib
 import re
 import shlex
 from pathlib import Path
 from typing import Annotated, Any, ClassVar, Literal
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_validator
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationError, model_validator
 
 from .._tasks.plan import Servers
 from ..options import Limits
@@ -164,7 +165,7 @@ class _Extension(BaseModel):
 
 class Service(_Section):
     NEEDLESS = frozenset(
-        {"annotations", "attach", "develop", "expose", "init", "label_file", "labels", "logging", "pull_policy", "pull_refresh_after"}
+        {"annotations", "attach", "develop", "expose", "label_file", "labels", "logging", "pull_policy", "pull_refresh_after"}
         | {"mem_reservation", "mem_swappiness", "memswap_limit", "tty"}
     )
 
@@ -181,6 +182,7 @@ class Service(_Section):
     depends_on: dict[str, _Dependency] = {}
     healthcheck: Healthcheck = Healthcheck()
     restart: str = Field(default="no", pattern=r"^(no|always|unless-stopped|on-failure(:\d+)?)$")
+    init: bool = False
     stop_signal: str = "TERM"
     stop_grace_period: Seconds = 10
     scale: Literal[1, "1"] = 1
@@ -218,6 +220,9 @@ class Service(_Section):
 
         harmless = _WITHOUT_EFFECT | ({"runtime"} if kept.get("runtime") in ("runc", "crun", "runsc") else set())
         kept["without_effect"] = [key for key in sorted(harmless) if _is_set(kept.pop(key, None))]
+        for key in cls._unsupported(kept).split(", "):
+            if meant := difflib.get_close_matches(key, cls.model_fields, cutoff=0.9):
+                raise ValueError(f"the key {key} is unknown; did you mean {meant[0]}?")
         has_hostname = bool(kept.get("hostname")) and "hostname" not in ignored
         if unsupported := ", ".join(filter(None, [cls._unsupported(kept), "hostname" if has_hostname else ""])):
             raise ValueError(f"Quorun does not support {unsupported}; {hint_to_ignore(unsupported)}")
@@ -244,6 +249,15 @@ class ComposeFile(_Section):
     services: dict[str, Service] = Field(min_length=1)
     networks: dict[str, _Network] = {}
     volumes: dict[str, _NamedVolume] = {}
+
+
+def validate(document: object) -> ComposeFile:
+    """Raises an error that has each fault with its place in the file."""
+    try:
+        return ComposeFile.model_validate(document)
+    except ValidationError as error:
+        places = ((".".join(map(str, fault["loc"])) or "the compose file", fault["msg"]) for fault in error.errors())
+        raise ValueError("\n".join(f"{place}: {text.removeprefix('Value error, ')}" for place, text in places)) from None
 
 
 def hint_to_ignore(keys: str) -> str:

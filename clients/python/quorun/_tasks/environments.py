@@ -67,8 +67,8 @@ class Builder:
             build = await with_room(self.client, lambda: self._build(name, options, archive), kept=name)
         await keep_spare_room(self.client, kept=name)
         for warning in build.warnings:
-            # The adapters run the check.
-            if "HEALTHCHECK" not in warning:
+            # The adapters run the check, and links reach every port.
+            if "HEALTHCHECK" not in warning and "EXPOSE" not in warning:
                 warn(warning)
         return Built(name, build)
 

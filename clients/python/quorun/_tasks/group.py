@@ -22,7 +22,7 @@ from .maxima import OF_SESSIONS, with_maxima
 from .plan import ServicePlan
 from .room import with_room
 from .service import Service
-from .session import TaskSession
+from .session import TaskSession, prefixed_errors
 
 ROOM_TIMEOUT_S = 300
 """Time for which a group begins again while the cluster has no room for it."""
@@ -130,7 +130,8 @@ class Group:
         return f"service {plan.name}: " if len(self._plans) > 1 else ""
 
     async def _environment(self, plan: ServicePlan) -> Built:
-        return await self._builder.environment(plan.recipe, lambda warning: self.attempt.warn(self._prefix(plan) + warning))
+        with prefixed_errors(self._prefix(plan)):
+            return await self._builder.environment(plan.recipe, lambda warning: self.attempt.warn(self._prefix(plan) + warning))
 
     async def _reserve(self, plan: ServicePlan) -> None:
         """Builds a service and creates its session, which keeps the environment from being removed."""
@@ -138,7 +139,8 @@ class Group:
             built = await self._environment(plan)
             create = partial(with_maxima, self._client, OF_SESSIONS, plan.terms.limits, partial(self._create, plan, built.name))
             try:
-                session = await with_room(self._client, create, kept=built.name)
+                with prefixed_errors(self._prefix(plan)):
+                    session = await with_room(self._client, create, kept=built.name)
             except RequestError as error:
                 if error.type != "unknown-environment" or not left:
                     raise
@@ -150,7 +152,7 @@ class Group:
 
     async def _create(self, plan: ServicePlan, environment: str, limits: Limits) -> AsyncSession:
         if limits["memory_kb"] < plan.least_memory_kb:
-            raise ServiceError(f"service {plan.name}: shm_size needs twice as much memory, which is more than --max-session-memory-mb")
+            raise ServiceError("shm_size needs twice as much memory, which is more than --max-session-memory-mb")
         options: SessionOptions = {
             "environment": environment,
             "entrypoint": not self._is_supervised,
@@ -187,9 +189,11 @@ class Group:
             await asyncio.sleep(_ROOM_INTERVAL_S)
             if len(self._plans) > 1:
                 async with aclosing(self._client.jobs(label=self._label, state=["queued", "running"])) as jobs:
-                    async for job in jobs:
-                        if job.waiting and job.waiting.kind == "session_memory":
-                            raise _NoRoom(f"a service waits for {job.waiting.text} (--session-memory-mb)")
+                    async for listed in jobs:
+                        # A list does not say what its jobs wait for.
+                        waiting = (await self._client.job(listed.id)).waiting
+                        if waiting and waiting.kind == "session_memory":
+                            raise _NoRoom(f"a service waits for {waiting.text}")
 
 
 async def _run_all(calls: Iterable[Awaitable[object]]) -> None:

@@ -95,6 +95,7 @@ class ServicePlan:
     """Fields that replace those of the image's health check."""
     restart: str = "no"
     has_open_input: bool = False
+    has_init: bool = False
     stop_signal: str = "TERM"
     stop_grace_s: float = 10
     servers: Servers = field(default_factory=Servers)

@@ -7,6 +7,7 @@ its main process starts later as a command in the background, which also shows h
 
 import asyncio
 import math
+import re
 import shlex
 import time
 from contextlib import suppress
@@ -20,6 +21,8 @@ from .session import RESTART_MARK, Launcher, TaskSession, exit_status, stderr_of
 _DEFAULT_CHECK = Healthcheck(test=["NONE"], interval_s=30, timeout_s=30, start_period_s=0, start_interval_s=5, retries=3)
 _READY_TIMEOUT_S = (120, 240)
 """The usual and the longest wait of the cluster for `ready`."""
+_SIGNALS = {"HUP": 1, "INT": 2, "QUIT": 3, "USR1": 10, "USR2": 12, "TERM": 15, "WINCH": 28}
+"""Linux's numbers of the signals with which services are stopped."""
 _SHOWN = 1000
 """Number of characters of a program's output that an error quotes."""
 
@@ -112,15 +115,23 @@ class Service:
         self.task.is_stopped = True
         await session.update(start=[])
         if self._main and self._main.pid and (await session._client.job(self._main.id)).state != "finished":
-            try:
-                await session.kill(self._main.pid, self.plan.stop_signal)
-            except RequestError as error:
-                if error.type != "unknown-process":
-                    raise
+            await self._signal(self._main.pid)
             with suppress(asyncio.TimeoutError):
                 await asyncio.wait_for(session._client.wait(self._main.id), self.plan.stop_grace_s)
         # Unlike signals, the end of the container reaches every process.
         await session.rewind((await self.task.check()).run)
+
+    async def _signal(self, pid: int) -> None:
+        """Sends the stop signal. Without `init`, a container's process is PID 1, which ignores a signal unless it has a handler."""
+        if not self.plan.has_init and (number := _SIGNALS.get(self.plan.stop_signal)):
+            status = await self.task.command(f"cat /proc/{pid}/status", {})
+            if (caught := re.search(r"SigCgt:\s*(\w+)", status.stdout)) and not int(caught[1], 16) & 1 << (number - 1):
+                return
+        try:
+            await self.task.session.kill(pid, self.plan.stop_signal)
+        except RequestError as error:
+            if error.type != "unknown-process":
+                raise
 
     def _check_argv(self) -> list[str]:
         kind, *words = self._check.test
@@ -137,7 +148,8 @@ class Service:
         if not self._check_argv():
             return
         command, env = self.launcher.command(self._check_argv(), {})
-        period_ends = time.monotonic() + check.start_period_s
+        began = time.monotonic()
+        period_ends = began + check.start_period_s
         failures = 0
         while True:
             await asyncio.wait([self._exit], timeout=check.start_interval_s if time.monotonic() < period_ends else check.interval_s)
@@ -152,7 +164,17 @@ class Service:
             failures += counts
             if failures >= check.retries:
                 output = (run.stdout + stderr_of(run))[-_SHOWN:].strip()
-                raise await self._failure(f"its healthcheck has failed: exit code {exit_status(run)}: {output}")
+                reason = f"its healthcheck has failed: exit code {exit_status(run)}: {output}"
+                raise await self._failure(
+                    f"{reason}\nAfter {time.monotonic() - began:.0f} s, the service has printed: {await self._output()}"
+                )
+
+    async def _output(self) -> str:
+        """Returns the end of what the main process has printed so far."""
+        if self._main is None:
+            return (await self.task.command(f"tail -c {_SHOWN} /tmp/start-0.log", {})).stdout.strip()
+        streams = [await self.task.session.output(self._main.run, "stdout"), await self.task.session.output(self._main.run, "stderr")]
+        return b"".join(stream[-_SHOWN:] for stream in streams).decode(errors="replace").strip()
 
     async def _reject_failed_exit(self) -> None:
         if self._exit.done() and not self._exit.result().ok:

@@ -3,8 +3,8 @@
 import asyncio
 import re
 import shlex
-from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import aclosing
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import aclosing, contextmanager
 from typing import TypeVar
 
 from .._client import AsyncSession
@@ -71,6 +71,16 @@ def repeated_entrypoint(run: Run) -> JobError:
 
 def missing_files(run: Run, loss: Loss) -> JobError:
     return JobError(f"the session was restored without {loss.text}", run)
+
+
+@contextmanager
+def prefixed_errors(prefix: str) -> Iterator[None]:
+    """Lets the client's errors name the service that they are about."""
+    try:
+        yield
+    except QuorunError as error:
+        error.args = (f"{prefix}{error.args[0]}", *error.args[1:])
+        raise
 
 
 async def reject_lost_time(session: AsyncSession) -> None:
@@ -141,15 +151,15 @@ class TaskSession:
             raise self.attempt.loss
         options = {**options, "on_output_limit": "truncate"}
         try:
-            run = await self.call(lambda session: session.command(command, **options))
-            self.attempt.note_limits(run, self.terms, self.prefix)
-            await self._reject_losses(run)
+            with prefixed_errors(self.prefix):
+                run = await self.call(lambda session: session.command(command, **options))
+                self.attempt.note_limits(run, self.terms, self.prefix)
+                await self._reject_losses(run)
         except asyncio.CancelledError:
             self._was_cancelled = True
             self._is_time_checked = False
             raise
         except ClusterError as error:
-            error.args = (f"{self.prefix}{error.args[0]}", *error.args[1:])
             self.attempt.loss = self.attempt.loss or error
             raise
         return run

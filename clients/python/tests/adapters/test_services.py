@@ -6,6 +6,7 @@ import os
 import re
 import shutil
 import subprocess
+import time
 from importlib.metadata import distribution
 from pathlib import Path
 from typing import Any
@@ -61,10 +62,18 @@ def test_services_start_in_order_within_their_networks(image: str, tmp_path: Pat
     [
         ({"command": "echo broken; exit 3"}, "service_completed_successfully", "service db: it has exited with code 3: broken"),
         ({"command": "exit 4", "healthcheck": {"test": "true", "interval": "1h"}}, "service_healthy", "exited with code 4"),
-        ({"command": "sleep 600", "healthcheck": {"test": "exit 5", "interval": "1ms"}}, "service_started", "has failed: exit code 5"),
+        (
+            {"command": "echo stuck; sleep 600", "healthcheck": {"test": "exit 5", "interval": "100ms"}},
+            "service_started",
+            "code 5.*printed: stuck",
+        ),
         ({"command": "sleep 600"}, "service_healthy", "it has no healthcheck"),
         ({"command": "curl tools.invalid"}, "service_completed_successfully", "exited with code 6.*tools.invalid was refused"),
-        ({"command": "true", "build": {"dockerfile_inline": "FROM quorun/missing"}}, "service_started", "SandboxBuildFailedError"),
+        (
+            {"command": "true", "build": {"dockerfile_inline": "FROM quorun/missing"}},
+            "service_started",
+            "SandboxBuildFailedError: service db",
+        ),
     ],
     ids=["failed", "exited", "unhealthy", "no check", "refused host", "no image"],
 )
@@ -154,8 +163,37 @@ def test_main_stops_before_evidence_is_collected(image: str, tmp_path: Path) -> 
     """
     solution = f"setsid {SERVER} &> /dev/null & until curl -fs main; do sleep 0.1; done"
     # This is curl's code for a refused connection.
-    write_group(tmp_path, image, {"db": {"command": "sleep infinity"}}, solution, "grep -x 7 /evidence/code", settings=settings)
+    write_group(
+        tmp_path,
+        image,
+        {"main": {"init": True}, "db": {"command": "sleep infinity"}},
+        solution,
+        "grep -x 7 /evidence/code",
+        settings=settings,
+    )
     assert outcome(tmp_path) == "reward 1"
+
+
+def test_service_that_ignores_its_signal_gets_its_grace_period(image: str, tmp_path: Path) -> None:
+    services = {
+        "deaf": {"command": "sleep 600", "stop_grace_period": "3s"},
+        "trapping": {"command": "trap 'touch /ended; exit' TERM; touch /up; sleep 600 & wait", "stop_grace_period": "1h"},
+    }
+    write_group(tmp_path, image, services)
+
+    async def run() -> None:
+        environment = (await new_trial(tmp_path)).agent_environment
+        await environment.start(force_build=False)
+        began = time.monotonic()
+        await environment.stop_service("deaf")
+        assert time.monotonic() - began >= 3
+
+        await environment.service_exec("until [ -e /up ]; do sleep 0.1; done", service="trapping")
+        await environment.stop_service("trapping")
+        assert (await environment.service_exec("test -e /ended", service="trapping")).return_code == 0
+        await environment.stop(delete=True)
+
+    asyncio.run(asyncio.wait_for(run(), 300))
 
 
 def test_fork_has_only_the_links_that_it_names(client: Client) -> None:
