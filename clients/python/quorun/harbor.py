@@ -25,6 +25,7 @@ from harbor.environments.tar_transfer import (
     tar_pack_succeeded,
 )
 from harbor.models.task.config import NetworkMode, NetworkPolicy, TaskConfig
+from harbor.trial.trial import Trial
 from harbor.verifier.factory import VerifierFactory
 from pydantic import TypeAdapter
 
@@ -339,5 +340,16 @@ def _create_verifier(*arguments: Any, environment: Any, **options: Any) -> Any:
     return verifier
 
 
+def _record_exception(trial: Any, error: BaseException) -> None:
+    """Wraps the method that keeps a trial's first error, because the cluster's can be the cause of the agent's."""
+    first = trial.result.exception_info
+    if isinstance(error, ClusterError) and first and first.exception_message != str(error):
+        trial.logger.info("%s replaces %s: %s", type(error).__name__, first.exception_type, first.exception_message)
+        trial.result.exception_info = None
+    _plain_record_exception(trial, error)
+
+
+_plain_record_exception = Trial._record_exception
+Trial._record_exception = _record_exception
 _plain_create_verifier = VerifierFactory.create_verifier_from_config
 VerifierFactory.create_verifier_from_config = staticmethod(_create_verifier)

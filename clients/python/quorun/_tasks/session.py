@@ -191,7 +191,9 @@ class TaskSession:
 
     async def _reject_restore(self, run: Run, restored: Restored) -> None:
         if self.restarts_service:
-            self.attempt.note(f"{self.prefix}it was restored and is ready again, but has lost its memory and perhaps its last writes")
+            self.attempt.note(
+                f"{self.prefix}it was restored, as after the loss of a node, and is ready again, but has lost its memory and perhaps its last writes"
+            )
             return
 
         lost = [process for process in restored.processes if not _HARMLESS_PROCESS.fullmatch(process)]
@@ -200,4 +202,7 @@ class TaskSession:
             if restored.entrypoint_repeated:
                 raise repeated_entrypoint(run)
             names = ", ".join(lost)
-            raise JobError(f"the session was restored without its processes: {names}; register servers with `start` and `ready`", run)
+            remedy = "to survive the loss of a node, register servers with `start` and `ready`"
+            if self.prefix:
+                remedy += ", or give a service beside the agent's a `healthcheck`"
+            raise JobError(f"the session was restored without its processes: {names}; {remedy}", run)

@@ -99,7 +99,7 @@ def test_lost_time_is_never_a_reward_of_zero(cluster: Cluster, image: str, tmp_p
         trial = await new_trial(tmp_path)
         trial.agent.run = agent
         result = await trial.run()
-        assert result.exception_info.exception_type == ("JobError" if is_in_command else "AgentTimeoutError")
+        assert result.exception_info.exception_type == "JobError"
         assert result.verifier_result is None and "time is up" in str(trial.agent_environment._trial.loss)
 
     asyncio.run(run())
@@ -124,6 +124,11 @@ ALLOCATE = "python3 -c 'bytes([1]) * ({} << 20)'"
 def test_refused_host_is_never_a_reward_of_zero(image: str, tmp_path: Path, test: str, settings: str, expected: str) -> None:
     write_task(tmp_path, f"FROM {image}", "true", test, settings)
     assert re.search(expected, outcome(tmp_path, network="packages.invalid"))
+
+
+def test_obstacle_replaces_the_error_that_it_has_caused(image: str, tmp_path: Path) -> None:
+    write_task(tmp_path, f"FROM {image}", DOWNLOAD, "false")
+    assert re.search("AttemptError: .*tools.invalid", outcome(tmp_path, network="packages.invalid"))
 
 
 def test_obstacle_of_the_agent_reaches_a_separate_verifier(image: str, tmp_path: Path) -> None:
