@@ -381,10 +381,13 @@ class AsyncSession:
     ) -> None:
         """Writes files by their paths from a directory, with one run for each 16 MiB. All get `mode`."""
         encoded = ((path, content.encode() if isinstance(content, str) else content) for path, content in files.items())
+        for group in groups(encoded, ARCHIVE_BYTES):
+            await self._unpack(await asyncio.to_thread(pack, group, int(mode, 8)), directory, user)
+
+    async def _unpack(self, archive: bytes | Path, directory: str, user: str | None) -> None:
         # The root itself has no address for an upload.
         address = self._file("/./." if directory == "/" else directory, type="archive", user=user)
-        for group in groups(encoded, ARCHIVE_BYTES):
-            await self._client._transport.bytes_of("PUT", address, await asyncio.to_thread(pack, group, int(mode, 8)))
+        await self._client._transport.bytes_of("PUT", address, archive)
 
     async def remove(self, path: str, *, user: str | None = None) -> None:
         """Removes a file, or a directory with all that is in it."""
@@ -413,9 +416,10 @@ class AsyncSession:
         found = await self._client.request("GET", f"{self._path}/diff?{query_of({'from': from_run, 'to': to_run})}")
         return [ChangedPath.model_validate(path) for path in found["changes"]]
 
-    async def fork(self, run: int | None = None) -> "AsyncSession":
-        """Returns a new session with the state after a run, by default the last one."""
-        return AsyncSession(self._client, (await self._client.request("POST", f"{self._path}/fork", {"run": run}))["id"])
+    async def fork(self, run: int | None = None, *, links: Mapping[str, str] | None = None) -> "AsyncSession":
+        """Returns a new session with the state after a run, by default the last one. It has no links but `links`."""
+        body = {"run": run, "links": links} if links else {"run": run}
+        return AsyncSession(self._client, (await self._client.request("POST", f"{self._path}/fork", body))["id"])
 
     async def rewind(self, run: int) -> None:
         """Takes files and variables back to their state after a run."""
