@@ -4,8 +4,8 @@
     tests/smoke/smoke.py target/release/quorun
 
 It starts one node with a data directory of its own, runs ordinary jobs and jobs that reach every limit, looks whether one
-job leaves anything to the next, uses a session, defines a language with an image that is built here, builds that image
-again, and ends the node. For Podman, set DOCKER_HOST and ENGINE_CLIENT=podman.
+job leaves anything to the next, uses a session and a link, defines a language with an image that is built here, builds
+that image again, and ends the node. For Podman, set DOCKER_HOST and ENGINE_CLIENT=podman.
 
 It needs python3 and an engine with an image that has python3, gcc and bash. The exit code is 0 if everything
 was as expected, 1 if something was not, and 2 if it could not be tried.
@@ -256,10 +256,27 @@ def sessions(suite: Suite) -> None:
     run("input arrives unchanged", {"command": "sha256sum", "stdin": data}, stdout=f"{digest}  -\n")
     large: dict[str, object] = {"command": "python3 -c 'x = b\"x\" * (160 << 20)'"}
     run("too much memory in a session", large, verdict="memory_limit")
+    hungry = {"command": f"{large['command']}; true"}
+    run("a child's lack of memory is named", hungry, verdict="accepted", limits_reached=Matches("'kind': 'memory'"))
+    threads = "import threading as t, time\nwhile True: t.Thread(target=time.sleep, args=[60], daemon=True).start()"
+    crowded = {"command": f"python3 -c '{threads}'; true"}
+    run("so is a lack of processes", crowded, verdict="accepted", limits_reached=Matches("'kind': 'processes'"))
     run("a run raises the limit", {**large, "limits": {"memory_kb": 256 << 10}}, verdict="accepted")
     session = suite.expect("a fork", suite.call(f"/v1/sessions/{session}/fork", {}), http=201).get("id")
     run("restores the variable", {"code": "print(x)"}, stdout="42\n")
     run("restores the files", {"command": "cat /etc/note; stat -c %u /etc/note; ls /usr/bin/tac"}, stdout="kept\n1234\n")
+
+
+def links(suite: Suite) -> None:
+    """Checks that a session reaches the server of another by its name."""
+    serve = "echo hello > index.html; python3 -m http.server 8000"
+    ready = ": < /dev/tcp/127.0.0.1/8000"
+    settings = {"start": [serve], "ready": f"bash -c '{ready}'", "ready_timeout_s": 280}
+    web = suite.expect("a session with a server", suite.call("/v1/sessions", settings), http=201).get("id")
+    app = suite.expect("one that links to it", suite.call("/v1/sessions", {"links": {"web": web}}), http=201).get("id")
+    suite.expect("the server starts", suite.call(f"/v1/sessions/{web}/runs?wait=290", {"command": ":"}), verdict="accepted")
+    fetch = "import urllib.request as r; print(r.urlopen('http://web:8000').read().decode(), end='')"
+    suite.expect("the link leads there", suite.call(f"/v1/sessions/{app}/runs?wait=290", {"code": fetch}), stdout="hello\n")
 
 
 def docker(*arguments: str) -> str:
@@ -375,6 +392,7 @@ def main() -> int:
             limits(suite)
             leftovers(suite)
             sessions(suite)
+            links(suite)
             own_image(suite, options.image)
             sandboxes = suite.call("/v1/cluster")["nodes"][0]["sandboxes"]
             unclean = sum(sandboxes["discarded_by"].get(reason, 0) for reason in ("unclean", "hung", "broken"))
