@@ -28,6 +28,8 @@ ROOM_TIMEOUT_S = 300
 """Time for which a group begins again while the cluster has no room for it."""
 START_TIMEOUT_S = 3600
 """Time in which all services must have started, after their builds."""
+HEAD_START_S = 3
+"""Time that services without a health check get before the attempt. Tasks rely on Docker's tools taking about as long."""
 _LONGEST_PAUSE_S = 30
 _ROOM_INTERVAL_S = 2
 """Time between two looks at whether a run waits for memory."""
@@ -181,6 +183,8 @@ class Group:
         if len(services) > 1:
             await _run_all(link(service) for service in services if service.plan.links)
         await _run_all(map(start, services))
+        if any(service.needs_head_start for service in services):
+            await asyncio.sleep(HEAD_START_S)
         await _run_all(service.conclude_start() for service in services)
 
     async def _reject_wait_for_memory(self) -> None:

@@ -23,6 +23,8 @@ _READY_TIMEOUT_S = (120, 240)
 """The usual and the longest wait of the cluster for `ready`."""
 _SIGNALS = {"HUP": 1, "INT": 2, "QUIT": 3, "USR1": 10, "USR2": 12, "TERM": 15, "WINCH": 28}
 """Linux's numbers of the signals with which services are stopped."""
+_SLEEPER = re.compile(r"exec ((/bin/)?(ba)?sh -c )?(sleep infinity|tail -f /dev/null)")
+"""The words of an entrypoint that only keeps a container alive."""
 _SHOWN = 1000
 """Number of characters of a program's output that an error quotes."""
 
@@ -37,6 +39,9 @@ class Service:
         self._is_supervised = is_supervised
         self._command = build.entrypoint and _with_restarts(build.entrypoint, plan.restart)
         self._check = (build.healthcheck or _DEFAULT_CHECK).model_copy(update=plan.healthcheck)
+        does_work = build.entrypoint and not _SLEEPER.fullmatch(" ".join(shlex.split(build.entrypoint)))
+        self.needs_head_start = bool(does_work and not self._check_argv() and "ready" not in plan.servers)
+        """Whether it may start a server, of which nothing tells when it is ready."""
         self._main: Run | None = None
         self._prepared_run = 0
         """Run after which its mounts were in place."""

@@ -154,6 +154,13 @@ def test_only_a_write_to_shared_files_is_an_obstacle(image: str, tmp_path: Path,
     assert re.search(expected, outcome(tmp_path))
 
 
+def test_server_without_a_check_gets_a_head_start(image: str, tmp_path: Path) -> None:
+    write_files(tmp_path, {"environment/begin.sh": 'date +%s%3N > /began; exec "$@"'})
+    dockerfile = f'FROM {image}\nCOPY begin.sh /\nENTRYPOINT ["sh", "/begin.sh"]'
+    write_task(tmp_path, dockerfile, "date +%s%3N > /solved", "(($(cat /solved) - $(cat /began) > 2500))")
+    assert outcome(tmp_path) == "reward 1"
+
+
 def test_main_stops_before_evidence_is_collected(image: str, tmp_path: Path) -> None:
     settings = """
         artifacts = [{source = "/evidence", service = "db"}]

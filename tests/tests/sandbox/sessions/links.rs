@@ -182,7 +182,7 @@ async fn link_crosses_nodes_and_outlasts_either() {
     let client = cluster.client(of_app);
     // A pool's connections arrive before, during and after the restore.
     let pool =
-        "for n in {1..30}; do ask db 8000 >> answers & sleep 0.1; done; wait; sort -u answers";
+        "for n in {1..30}; do ask db 8000 > answer$n & sleep 0.1; done; wait; sort -u answer*";
     assert_eq!(ask(client, &app, pool).await, "second 198.19.0.3\n");
     assert_eq!(
         ask(client, &near, "ask db 8000").await,

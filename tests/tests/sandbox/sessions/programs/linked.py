@@ -17,5 +17,7 @@ class Echo(socketserver.BaseRequestHandler):
 
 
 private = socket.create_server(("127.0.0.1", 8001))
+# The connections that have waited for a restore arrive at once. Linux forgets those beyond the backlog.
+socketserver.TCPServer.request_queue_size = 128
 server = socketserver.ThreadingTCPServer(("", 8000), Echo)
 threading.Thread(target=server.serve_forever).start()
