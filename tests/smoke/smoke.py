@@ -271,7 +271,7 @@ def links(suite: Suite) -> None:
     """Checks that a session reaches the server of another by its name."""
     serve = "echo hello > index.html; python3 -m http.server 8000"
     ready = ": < /dev/tcp/127.0.0.1/8000"
-    settings = {"start": [serve], "ready": f"bash -c '{ready}'", "ready_timeout_s": 280}
+    settings = {"start": [serve], "ready": f"bash -c '{ready}'", "ready_timeout_s": 240}
     web = suite.expect("a session with a server", suite.call("/v1/sessions", settings), http=201).get("id")
     app = suite.expect("one that links to it", suite.call("/v1/sessions", {"links": {"web": web}}), http=201).get("id")
     suite.expect("the server starts", suite.call(f"/v1/sessions/{web}/runs?wait=290", {"command": ":"}), verdict="accepted")
