@@ -58,6 +58,8 @@ class Case(_Input, total=False):
     group: str
     limits: Limits
     checker_args: Sequence[str]
+    input_file: str
+    output_file: str
 
 
 class CustomCase(TypedDict, total=False):

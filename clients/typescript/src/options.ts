@@ -55,6 +55,8 @@ export interface Case extends Input {
   group?: string;
   limits?: Pick<Limits, "cpu_ms" | "wall_ms">;
   checker_args?: string[];
+  input_file?: string;
+  output_file?: string;
 }
 
 /** Input with which a learner tries a program. */

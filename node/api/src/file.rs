@@ -92,6 +92,10 @@ pub struct FileList {
     /// Cursor of the next page; null on the last one.
     #[schema(required = true)]
     pub next_cursor: Option<String>,
+    /// Maximum size of a file, in bytes.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub max_file_bytes: u64,
     /// Quota of the caller's owner, in bytes.
     #[serde(default)]
     #[schema(required = true)]

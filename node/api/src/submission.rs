@@ -322,6 +322,15 @@ pub struct TestRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<String>>, max_items = 256)]
     pub checker_args: Option<ArgsRequest>,
+    /// File in which the program finds `stdin`, such as `sum.in`. Its standard input is then empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(min_length = 1)]
+    pub input_file: Option<String>,
+    /// File that the program must write, such as `sum.out`. It is checked and shown in the place of
+    /// `stdout`, and what the program prints is added to `stderr`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(min_length = 1)]
+    pub output_file: Option<String>,
 }
 
 /// A custom test case for a problem. Without an expected value, the problem's solution supplies one

@@ -30,6 +30,7 @@ pub mod problem;
 mod progress;
 pub mod rejudge;
 mod retry;
+pub mod roster;
 pub mod run;
 pub mod session;
 mod stream;

@@ -46,6 +46,34 @@ pub async fn finished(client: &Client, mut body: Value) -> anyhow::Result<(Value
     Ok((body, job))
 }
 
+/// Returns whether an error says that the cluster has too much to do.
+pub fn is_busy(error: &anyhow::Error) -> bool {
+    let status = error.downcast_ref().map(ErrorResponse::status);
+    matches!(
+        status,
+        Some(StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE)
+    )
+}
+
+/// Repeats a step of several requests while the cluster is busy, with growing pauses.
+pub async fn while_busy<T>(mut step: impl AsyncFnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    let deadline = Instant::now() + RETRY_TIMEOUT;
+    let mut pause = PAUSE;
+    loop {
+        match step().await {
+            Err(error) if is_busy(&error) && Instant::now() < deadline => {
+                if pause == 4 * PAUSE {
+                    let cause = crate::printable::line(&format!("{error:#}"));
+                    eprintln!("quorun: waiting for the cluster: {cause}");
+                }
+                tokio::time::sleep(pause).await;
+                pause = (2 * pause).min(30 * PAUSE);
+            }
+            ended => return ended,
+        }
+    }
+}
+
 /// Sends a request, and retries it while nodes reject it temporarily (429 or 5xx) or do not answer.
 pub async fn ask(
     client: &Client,

@@ -18,7 +18,7 @@ use crate::batches::{ARCHIVE_END, archived_size, groups};
 /// Number of requests that are sent at the same time.
 const AT_ONCE: usize = 4;
 /// Size above which a content has a request of its own, in bytes. No node refuses a file up to it.
-const SMALL: u64 = 1 << 20;
+pub const SMALL: u64 = 1 << 20;
 
 /// A content to be stored.
 pub trait Storable: Sync {

@@ -482,8 +482,12 @@ impl Gated for TestCase {
             files,
             checker_args,
             is_shared,
+            input_file,
+            output_file,
         } = self;
         newest([
+            if_used(input_file.is_some(), RULES_SAFE_DEFAULTS),
+            if_used(output_file.is_some(), RULES_SAFE_DEFAULTS),
             if_used(*is_shared, RULES_SAFE_DEFAULTS),
             stdin.rules(),
             expected.rules(),

@@ -253,8 +253,12 @@ impl Manifest {
         let groups = GroupTree::of(judging);
         let sample = judging.tests.iter().find(|case| !case.hidden);
         let checker_args = sample.and_then(|case| groups.checker_args(case));
+        // The statement of a problem without samples names its files too.
+        let model = sample.or(judging.tests.first());
         for case in &mut spec.tests {
             case.checker_args = checker_args.map(<[String]>::to_vec);
+            case.input_file = model.and_then(|model| model.input_file.clone());
+            case.output_file = model.and_then(|model| model.output_file.clone());
         }
         spec.checker_needs_expected = judging.unanswered().is_empty();
 

@@ -51,6 +51,7 @@ pub const RULES_EDITS: u32 = 10;
 /// Sessions, and jobs that have failed without a loopback, go to nodes that have one.
 /// A run can unpack an archive, and an upload can be a segment, which never becomes history.
 /// Sessions have links, and placement counts their default processor.
+/// A test case can have its input and its output in files.
 pub const RULES_SAFE_DEFAULTS: u32 = 11;
 
 /// The newest rules that this program knows. The effect of a command may only change through

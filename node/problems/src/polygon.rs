@@ -74,14 +74,12 @@ fn test_set<'a>(judging: &'a Element, package: &mut Package) -> anyhow::Result<&
         matches!(judging.get("run-count"), "" | "1"),
         "{place}: a run-count above 1 is not supported"
     );
-    for (key, stream) in [("input-file", "stdin"), ("output-file", "stdout")] {
+    let file = |key, stream| {
         let name = judging.get(key);
-        if !name.is_empty() && name != stream {
-            package.gaps.push(format!(
-                "{place}: {key} {name} is not supported, so submissions must use {stream}"
-            ));
-        }
-    }
+        (!name.is_empty() && name != stream).then(|| name.to_owned())
+    };
+    package.settings.input_file = file("input-file", "stdin");
+    package.settings.output_file = file("output-file", "stdout");
     let mut sets = judging.all("testset");
     sets.sort_by_key(|set| set.get("name") != "tests");
     let (set, others) = sets
@@ -219,6 +217,9 @@ fn read_programs(package: &mut Package, problem: &Element) -> anyhow::Result<()>
     package.input_validators = programs("assets/validators/validator")?;
     let gives_points = files.lossy_text(&checker.path)?.contains("quitp");
     if let Some(interactor) = &package.interactor {
+        // A submission talks to its interactor, which has these files for itself.
+        package.settings.input_file = None;
+        package.settings.output_file = None;
         let languages = (interactor.language.as_deref(), checker.language.as_deref());
         ensure!(
             matches!(languages, (Some("cpp"), Some("cpp" | "python3"))) && !gives_points,

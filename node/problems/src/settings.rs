@@ -30,6 +30,10 @@ pub struct ProblemSettings {
     pub interactive: bool,
     /// Maximum number of passes of a problem with several.
     pub passes: Option<u32>,
+    /// File in which submissions find their input, unless they read stdin.
+    pub input_file: Option<String>,
+    /// File to which submissions write their output, unless they print it.
+    pub output_file: Option<String>,
     /// Submissions are answers instead of programs.
     pub submit_answer: bool,
     /// Whether the package says that it has a validator of its own. The newer form does not say it.
@@ -95,6 +99,8 @@ impl ProblemSettings {
             grading: Grading::default(),
             interactive: false,
             passes: None,
+            input_file: None,
+            output_file: None,
             submit_answer: false,
             custom_validator: None,
             validator_args: Vec::new(),

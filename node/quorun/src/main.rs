@@ -23,8 +23,6 @@ mod node;
 #[cfg(target_os = "linux")]
 mod restore;
 #[cfg(target_os = "linux")]
-mod roster;
-#[cfg(target_os = "linux")]
 mod serve;
 #[cfg(target_os = "linux")]
 mod settings;

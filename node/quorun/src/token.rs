@@ -12,6 +12,7 @@ use std::process::ExitCode;
 use anyhow::{Context, ensure};
 use clap::{Args, Subcommand};
 use quorun_api::words::TokenRole;
+use quorun_cli::roster::Roster;
 use quorun_cli::text_files::TextArgs;
 use quorun_cli::token::{self as remote, IssueCommand, NewToken, TokenOptions};
 use quorun_cli::{print, println};
@@ -24,7 +25,6 @@ use quorun_http::access::tokens::Token;
 use quorun_text::document::text_of;
 
 use self::handout::{Existing, Handout, MARK, Namesakes};
-use crate::roster::Roster;
 
 /// Create, list, rotate and revoke API tokens.
 #[derive(Debug, Subcommand)]

@@ -15,6 +15,27 @@ pub fn is_named(name: &str, key: &str) -> bool {
     })
 }
 
+/// Returns the line of a compiler or a runtime that most likely names the cause of its failure.
+#[must_use]
+pub fn error_line(printed: &str) -> Option<&str> {
+    /// Signs of such a line, the surest first. Go names only the place of an error.
+    static SIGNS: LazyLock<[Regex; 3]> = LazyLock::new(|| {
+        [
+            r"(?i:error)(?:\[\w+\]| \[\w+\]| TS\d+)?:|Error\)$|undefined reference|multiple definition",
+            r"^\S+\.go:\d+:\d+: ",
+            r"rror|Exception|undefined|Cannot",
+        ]
+        .map(fixed)
+    });
+    let mut lines = SIGNS
+        .iter()
+        .map(|sign| printed.lines().find(|line| sign.is_match(line)));
+    let line = lines.find_map(|line| line)?;
+    // Ruby begins with a long path in its own library.
+    let own = line.split_once("require': ").map_or(line, |(_, rest)| rest);
+    Some(own.trim())
+}
+
 /// Returns whether the path of a source suggests that it has tests.
 #[must_use]
 pub fn is_test_file(path: &str) -> bool {

@@ -55,6 +55,10 @@ pub fn line(row: &[String]) -> String {
 }
 
 fn cell(text: &str) -> String {
+    // Moodle writes this for a missing date.
+    if text == "-" {
+        return text.to_owned();
+    }
     let (mut cell, mut begins) = (String::new(), true);
     for sign in text
         .chars()

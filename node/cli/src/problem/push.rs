@@ -20,7 +20,7 @@ use super::limits::{
     ALL_RUNS_MS, LimitOptions, explain_maximum, milliseconds, runs, set_time, within_maxima,
 };
 use super::stale::Extent;
-use super::upload::upload;
+use super::upload::{check_sizes, upload};
 use super::{delete, path, task, temporary_name, timing};
 use crate::run::job;
 use crate::run::package::contents::Contents;
@@ -139,6 +139,7 @@ pub async fn push(
 ) -> anyhow::Result<ExitCode> {
     let client = target.client()?;
     let earlier = Earlier::find(&client, path(name)?, options.replace).await?;
+    check_sizes(&client, package).await?;
     let mut warnings = Vec::new();
     let text = TextArgs {
         encoding: package.files.encoding,

@@ -4,21 +4,51 @@ use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Write};
 use std::sync::Arc;
 
+use anyhow::{anyhow, ensure};
 use bytes::Bytes;
 use futures::TryStreamExt as _;
+use http::Method;
 use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::Frame;
 use indicatif::ProgressBar;
+use quorun_api::file::FileList;
+use quorun_client::error::usage;
 use quorun_client::{Client, RequestBody};
 use quorun_problems::{Package, PackageFile};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::progress;
-use crate::upload_many::{Storable, store_all};
+use crate::upload_many::{SMALL, Storable, store_all};
 
 /// Number of bytes that are sent at a time.
 const PIECE: usize = 256 << 10;
+
+/// Rejects a package by the stated sizes of its cases, before any of them is read.
+pub async fn check_sizes(client: &Client, package: &Package) -> anyhow::Result<()> {
+    let files = package.tests().flat_map(|test| {
+        let own = [&test.input, &test.answer];
+        own.into_iter().chain(test.files.values())
+    });
+    let largest = files.max_by_key(|file| file.size);
+    let Some(largest) = largest.filter(|file| file.size > SMALL) else {
+        return Ok(());
+    };
+
+    // A node of an earlier version states no limit, and a token may lack the right to ask.
+    let listed = client.ask::<FileList>(Method::GET, "/v1/files?limit=1", None);
+    let most = listed.await.map_or(0, |list| list.max_file_bytes);
+    ensure!(
+        most == 0 || largest.size <= most,
+        usage(&anyhow!(
+            "{} has {} MiB, but the cluster stores files of up to {} MiB (--max-stored-file-mb)",
+            largest.path,
+            largest.size.div_ceil(1 << 20),
+            most >> 20
+        ))
+    );
+    Ok(())
+}
 
 /// Stores the files that the cluster lacks, and shows the progress on a terminal.
 pub async fn upload(

@@ -4,7 +4,8 @@ use std::fmt::Display;
 
 use quorun_api::event::TestEvent;
 use quorun_api::job::{Job, TestResult};
-use quorun_api::words::Verdict;
+use quorun_api::words::{NoticeKind, Verdict};
+use quorun_text::report::error_line;
 use serde_json::Value;
 
 use super::super::table::{cell, score, table};
@@ -107,7 +108,7 @@ pub fn first_difference(job: &Job, judging: &Value) -> Option<String> {
 
 /// Returns the first difference in a case that was run. If the kept part of a truncated output has
 /// no difference, returns the number of its lines as the error.
-fn difference(
+pub(super) fn difference(
     test: &TestResult,
     case: &Value,
     checker: &Value,
@@ -143,23 +144,40 @@ pub fn first_failure(job: &Job, judging: &Value) -> String {
             None => message.clone(),
         };
     }
-    let Some((n, test)) = tests.find(|(_, test)| failed(test)) else {
-        let compile = job.compile.iter().flatten();
-        let compile = compile.filter(|_| job.verdict == Some(Verdict::CompileError));
-        let printed = compile.flat_map(|c| [&c.stderr, &c.stdout]).flatten();
-        let error = printed
-            .flat_map(|text| text.lines())
-            .find(|line| names_error(line));
-        let error = error.or_else(|| {
-            job.stderr
-                .as_ref()?
-                .lines()
-                .rfind(|line| line.contains("Error"))
-        });
-        let reason = error.or(job.message.as_deref()).unwrap_or_default();
-        return reason.trim().to_owned();
-    };
-    failure(n, test, judging)
+    match tests.find(|(_, test)| failed(test)) {
+        Some((n, test)) if has_run_a_test(job) => failure(n, test, judging),
+        failed => {
+            let of_test = failed.map(|(n, test)| failure(n, test, judging));
+            let reason = error_before_tests(job).map(str::to_owned).or(of_test);
+            reason.or_else(|| job.message.clone()).unwrap_or_default()
+        }
+    }
+}
+
+/// Returns false if all tests have failed because their run has reported none of them.
+pub fn has_run_a_test(job: &Job) -> bool {
+    let mut notices = job.notices.iter();
+    let missing = notices.find(|notice| notice.kind == NoticeKind::TestsMissing);
+    let ran = job
+        .tests
+        .iter()
+        .flatten()
+        .filter(|test| test.verdict.is_some());
+    let missing = missing.and_then(|notice| notice.count).unwrap_or(0);
+    ran.count() > missing as usize
+}
+
+/// Returns the words of the compiler or the runtime that has kept the tests from running.
+fn error_before_tests(job: &Job) -> Option<&str> {
+    let compile = job.compile.iter().flatten();
+    let compile = compile.filter(|_| job.verdict == Some(Verdict::CompileError));
+    let mut printed = compile.flat_map(|own| [&own.stderr, &own.stdout]).flatten();
+    let of_compiler = printed.find_map(|text| error_line(text));
+    let has_hit_limit = matches!(
+        job.verdict,
+        Some(Verdict::TimeLimit | Verdict::MemoryLimit | Verdict::OutputLimit)
+    );
+    of_compiler.or_else(|| error_line(job.stderr.as_deref().filter(|_| !has_hit_limit)?))
 }
 
 /// Describes the failure of the case with the index `n` in a line.

@@ -2,11 +2,13 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
+use std::time::Duration;
 
 use anyhow::anyhow;
 use http::Method;
 use quorun_api::job::Job;
 use quorun_api::language::Language;
+use quorun_api::words::{Party, Verdict};
 use quorun_api::yardstick::Yardstick;
 use quorun_client::error::{self as errors, ErrorResponse};
 use quorun_client::{Client, parse};
@@ -15,16 +17,19 @@ use quorun_problems::handins::{self, Tree};
 use quorun_text::report::is_test_file;
 use serde_json::{Value, json};
 
+use super::doubt::{self, Doubt, is_same_text};
 use super::handin_language::Task;
-use super::job::{LANGUAGES, Languages, ProgramFiles};
+use super::job::{FileContent, LANGUAGES, Languages, ProgramFiles};
 use super::layout::{self, Project, path_of_argument};
 use super::{RunArgs, UnfinishedJobs, cases, handin, job, submit_and_wait};
 use crate::outcome;
-use crate::retry::ask;
+use crate::retry::{ask, while_busy};
 use crate::uploads::Uploads;
 
 /// Maximum number of `submitted_files`.
 pub const MAX_SUBMITTED: usize = 256;
+/// Pauses before a job of a class is sent again, after the cluster has failed to run it.
+const PAUSES_S: [u64; 4] = [2, 10, 30, 60];
 
 /// The person whose files a job has.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -74,7 +79,7 @@ impl<'a> Grader<'a> {
         };
         let uploads = Uploads::new(client);
         let mut sent = judging.clone();
-        uploads.replace_large(&mut sent).await?;
+        while_busy(async || uploads.replace_large(&mut sent).await).await?;
         let mut grader = Self {
             client,
             args,
@@ -88,7 +93,7 @@ impl<'a> Grader<'a> {
 
         grader.task = grader.read_task();
         // The validation says so if the solution cannot be read.
-        if let Ok(solution) = grader.project(grader.read(&args.solution), &mut Vec::new()) {
+        if let Ok(solution) = grader.solution(&mut Vec::new()) {
             let paths = solution.files.iter().map(|(path, _)| job::name_of(path));
             grader.task.layout = paths.flatten().collect();
         }
@@ -161,6 +166,15 @@ impl<'a> Grader<'a> {
         files
     }
 
+    /// Finds the program among the files of the solution.
+    pub fn solution(&self, notes: &mut Vec<String>) -> anyhow::Result<Project> {
+        let files = match &self.args.course {
+            Some(course) => course.solution.clone(),
+            None => self.read(&self.args.solution),
+        };
+        self.project(files, notes)
+    }
+
     /// Finds the program among the files of a hand-in.
     pub fn project(&self, mut files: Tree, notes: &mut Vec<String>) -> anyhow::Result<Project> {
         handin::restore_names(&mut files, &self.task.texts, self.languages(), notes);
@@ -176,10 +190,14 @@ impl<'a> Grader<'a> {
     ) -> anyhow::Result<Value> {
         for (name, text) in self.test_files() {
             let is_merged = text.is_some_and(|text| inline_tests(name, text.as_bytes()).is_some());
-            if !is_test_file(name)
-                && !is_merged
-                && files.iter().any(|(path, _)| path.as_os_str() == name)
-            {
+            let differs = |(path, content): &(PathBuf, FileContent)| {
+                let is_same = match (content, text) {
+                    (FileContent::Read(own), Some(text)) => is_same_text(own, text.as_bytes()),
+                    _ => false,
+                };
+                path.as_os_str() == name && !is_same
+            };
+            if !is_test_file(name) && !is_merged && files.iter().any(differs) {
                 notes.push(format!("{name} is replaced by that of the tests"));
             }
         }
@@ -194,7 +212,7 @@ impl<'a> Grader<'a> {
             notes,
         );
         let mut request = request.await?;
-        self.uploads.replace_large(&mut request).await?;
+        while_busy(async || self.uploads.replace_large(&mut request).await).await?;
         Ok(request)
     }
 
@@ -202,10 +220,13 @@ impl<'a> Grader<'a> {
     async fn submit(
         &self,
         author: Author,
-        files: ProgramFiles,
+        mut files: ProgramFiles,
         mut notes: Vec<String>,
         unfinished: &UnfinishedJobs,
     ) -> anyhow::Result<Graded> {
+        if let Some(course) = &self.args.course {
+            course.supply(&mut files);
+        }
         let paths = Vec::from_iter(files.iter().flat_map(|(path, _)| job::name_of(path)));
         let mut request = self.request(files, &mut notes).await?;
         let has_command = !request["unit_tests"]["command"].is_null();
@@ -218,7 +239,20 @@ impl<'a> Grader<'a> {
         } else if self.args.each && !request["unit_tests"].is_null() {
             request["unit_tests"]["list_tests"] = true.into();
         }
-        let (json, job) = submit_and_wait(self.client, &request, unfinished).await?;
+
+        let mut pauses = PAUSES_S.into_iter().filter(|_| self.args.each);
+        let (json, job) = loop {
+            let (json, job) = submit_and_wait(self.client, &request, unfinished).await?;
+            let cause = job.cause.as_ref().map(|cause| cause.party);
+            let is_of_cluster =
+                cause == Some(Party::Cluster) && job.verdict == Some(Verdict::InternalError);
+            match pauses.next() {
+                Some(pause) if is_of_cluster => {
+                    tokio::time::sleep(Duration::from_secs(pause)).await;
+                }
+                _ => break (json, job),
+            }
+        };
         Ok(Graded {
             job,
             json,
@@ -227,27 +261,37 @@ impl<'a> Grader<'a> {
         })
     }
 
-    /// Judges a project. `empty` is the result of an empty submission, if there is one. A project
-    /// that can be read in two ways is refused if it earns nothing in the likelier one.
+    /// Judges a project. `empty` is the result of an empty submission, if there is one. In a class, a
+    /// result that is in doubt becomes an error with the reason.
     pub async fn judge(
         &self,
         project: &Project,
         empty: Option<&Job>,
         unfinished: &UnfinishedJobs,
     ) -> anyhow::Result<Graded> {
-        let graded = self.judge_in_place(project, empty, unfinished).await;
-        let is_lost = match &graded {
-            Ok(graded) => earns_nothing(&graded.job, empty),
-            Err(error) => self.is_of_handin(error),
-        };
-        match &project.doubt {
-            Some(doubt) if is_lost && self.args.each => Err(errors::usage(&anyhow!("{doubt}"))),
-            Some(doubt) if is_lost => graded.map(|mut graded| {
-                graded.notes.push(doubt.clone());
-                graded
-            }),
-            _ => graded,
+        let refusal = |doubt: &Doubt| Err(errors::usage(&anyhow!("{}", doubt.reason)));
+        let layout = self.layout();
+        let mut doubts = project.doubts.clone();
+        doubts.extend(doubt::of_versions(project, &layout, &self.task, self.args));
+        if let Some(doubt) = doubts.iter().find(|doubt| doubt.voids_any_result())
+            && self.args.each
+        {
+            return refusal(doubt);
         }
+
+        let mut graded = match self.judge_in_place(project, empty, unfinished).await {
+            Err(error) if self.args.each && self.is_of_handin(&error) => {
+                return doubts.first().map_or(Err(error), refusal);
+            }
+            graded => graded?,
+        };
+        doubts.extend(doubt::of_missing_files(&graded.paths, &layout, &self.task));
+        match doubts.iter().find(|doubt| doubt.voids(&graded.job, empty)) {
+            Some(doubt) if self.args.each => return refusal(doubt),
+            Some(doubt) => graded.notes.push(doubt.reason.clone()),
+            None => {}
+        }
+        Ok(graded)
     }
 
     /// Judges a project, once if the layout is known.

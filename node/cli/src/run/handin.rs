@@ -9,8 +9,8 @@ use quorun_problems::handins::{Content, Tree};
 use quorun_text::decode;
 use quorun_text::encoding::{declares_code_page, searchable};
 use quorun_text::pattern::fixed;
-use quorun_text::report::{is_copy_of, is_test_file};
 
+use super::doubt::{self, Doubt};
 use super::handin_language::{self, Task};
 use super::job::{beside, find};
 use super::layout::{Project, is_header};
@@ -21,8 +21,8 @@ const UNNEEDED: [&str; 11] = [
     "class", "doc", "docx", "exe", "mov", "mp4", "o", "obj", "odt", "pdf", "pptx",
 ];
 
-/// Names that several sources of one project can have.
-const COMMON_STEMS: [&str; 4] = ["__init__", "index", "main", "mod"];
+/// Maximum number of notes on files that cannot be a part of a program.
+const MAX_CAUSES: usize = 10;
 
 /// Gives sources the names that they have lost on the student's host: Notepad adds `.txt`, browsers
 /// number their downloads, and Windows ignores letter case. `tests` are the sources of the unit tests.
@@ -43,7 +43,6 @@ pub fn restore_names(
         .filter_map(|found| found.iter().skip(1).flatten().next());
     let imported = Vec::from_iter(imported.map(|name| name.as_str()));
     let copy = fixed(r"(?i)(?: ?\(\d+\)| - copy| copy)+$");
-    // Of several copies, the last one is meant.
     for path in Vec::from_iter(files.keys().rev().cloned()) {
         let plain = path
             .strip_suffix(".txt")
@@ -97,6 +96,10 @@ fn usable(
         };
         causes.push(cause);
     }
+    if let more @ 2.. = causes.len().saturating_sub(MAX_CAUSES) {
+        causes.truncate(MAX_CAUSES);
+        causes.push(format!("{more} more files are left out"));
+    }
     Ok(files)
 }
 
@@ -110,11 +113,13 @@ pub fn program(
 ) -> anyhow::Result<Project> {
     let is_alone = handed_in.len() == 1;
     litter::remove_generated(&mut handed_in, notes);
+    let language_of = |path: &Path| handin_language::language_of(languages, path);
+    let is_code = |path: &Path| language_of(path).is_some() || is_header(path);
+    let of_unread = doubt::of_unread_files(&handed_in, task, is_code);
     let mut causes = Vec::new();
     let mut files = usable(handed_in, args, &mut causes)?;
     notes.extend_from_slice(&causes);
 
-    let language_of = |path: &Path| handin_language::language_of(languages, path);
     let choice = handin_language::choose(&files, args, task, languages);
     let language = choice.as_ref().map(|choice| choice.name);
     let with = beside(&args.with)?;
@@ -193,14 +198,16 @@ pub fn program(
     files.sort_by_key(|(path, _)| *path != start);
     let mut project = Project::new(files, &sources, args.is_library);
 
+    project.doubts = of_unread;
+
     // A command finds its files itself.
-    if let Some(choice) = choice.filter(|_| !args.tests.has_command()) {
-        let versions = versions(&sources).filter(|_| args.is_library && task.layout.is_empty());
-        let languages = choice.rival.map(|rival| {
-            let name = choice.name;
-            format!("it can be in {name} or in {rival}; choose with --lang or --entrypoint")
-        });
-        project.doubt = languages.or(versions);
+    if let Some(choice) = choice.filter(|_| !args.tests.has_command())
+        && let Some(rival) = choice.rival
+    {
+        let name = choice.name;
+        let reason =
+            format!("it can be in {name} or in {rival}; choose with --lang or --entrypoint");
+        project.doubts.push(Doubt::of_zero(reason));
     }
 
     // A source is sent byte for byte if it looks binary, or if only a command can know that it is one.
@@ -213,7 +220,7 @@ pub fn program(
         .iter()
         .filter(|(path, _)| may_run(path))
         .find_map(|(path, content)| why_unreadable(path, content, args));
-    project.doubt = unreadable.or(project.doubt);
+    project.doubts.splice(..0, unreadable.map(Doubt::of_zero));
     Ok(project)
 }
 
@@ -224,28 +231,6 @@ fn why_unreadable(path: &Path, content: &[u8], args: &RunArgs) -> Option<String>
         return None;
     }
     Some(format!("{} {}", path.display(), error.with_option()))
-}
-
-/// Says which two sources look like versions of one, if any do.
-fn versions(sources: &[PathBuf]) -> Option<String> {
-    let is_telling = |path: &&PathBuf| {
-        let stem = path.file_stem().unwrap_or_default().to_string_lossy();
-        !COMMON_STEMS.contains(&&*stem) && !is_test_file(&stem)
-    };
-    let names = Vec::from_iter(
-        sources
-            .iter()
-            .filter(is_telling)
-            .map(|path| path.to_string_lossy()),
-    );
-    // A job with more files is refused anyway.
-    let names = &names[..names.len().min(MAX_FILES)];
-    names.iter().find_map(|copy| {
-        let original = names.iter().find(|original| is_copy_of(copy, original))?;
-        Some(format!(
-            "both {original} and {copy} can be the work; show its path with --solution or --submitted-file"
-        ))
-    })
 }
 
 /// Returns the source that starts a program. Each sign that some have rules out the others.

@@ -249,9 +249,8 @@ pub fn beside(paths: &[PathBuf]) -> anyhow::Result<Vec<(String, Vec<u8>)>> {
             ));
             continue;
         }
-        for (name, content) in handins::tree(path)?
+        for (name, content) in handins::directory(path)?
             .into_iter()
-            .flatten()
             .filter(|(name, _)| !name.ends_with('/'))
         {
             let content =

@@ -7,9 +7,9 @@
 use std::cmp::Reverse;
 use std::path::{Component, Path, PathBuf};
 
-use quorun_text::pattern::fixed;
 use serde_json::Value;
 
+use super::doubt::{Doubt, backup_marks};
 use super::job::{FileContent, ProgramFiles};
 
 /// Maximum number of roots that are tried.
@@ -23,8 +23,10 @@ pub struct Project {
     pub root: PathBuf,
     /// Other possible roots, the outermost first.
     pub other_roots: Vec<PathBuf>,
-    /// Another way to read the files, with the remedy. A 0 would then be a guess.
-    pub doubt: Option<String>,
+    /// Reasons why a score may not be that of the work.
+    pub doubts: Vec<Doubt>,
+    /// Paths of its sources, in the language in which it is judged.
+    pub sources: Vec<PathBuf>,
 }
 
 pub fn is_header(path: &Path) -> bool {
@@ -70,7 +72,8 @@ impl Project {
             files,
             root,
             other_roots,
-            doubt: None,
+            doubts: Vec::new(),
+            sources: sources.to_vec(),
         }
     }
 
@@ -115,7 +118,6 @@ impl Project {
         }
 
         // Of equally good places, the outer one is more likely the work than a copy of it.
-        let backup = fixed(r"(?i)backup|copy|(?:^|[^a-z])(?:bak|build|old|orig)(?:$|[^a-z])");
         let best = places.into_iter().min_by_key(|(root, directory)| {
             let inside = sources().filter_map(|path| path.strip_prefix(root).ok());
             let fitting = inside.filter(|path| {
@@ -124,7 +126,7 @@ impl Project {
             });
             (
                 Reverse(fitting.count()),
-                backup.find_iter(&root.to_string_lossy()).count(),
+                backup_marks(&root.to_string_lossy()),
                 directory.iter().count(),
                 root.iter().count(),
             )

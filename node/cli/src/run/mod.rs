@@ -3,8 +3,9 @@
 pub(crate) mod attach;
 mod case_details;
 pub mod cases;
+mod class;
 mod difference;
-mod each;
+mod doubt;
 mod end_of_input;
 mod file_name;
 mod file_watcher;
@@ -18,9 +19,7 @@ mod layout;
 mod litter;
 pub(crate) mod outputs;
 pub(crate) mod package;
-mod shared_failure;
 pub(crate) mod test_files;
-mod totals;
 mod unchecked;
 mod unfinished_jobs;
 mod unit_files;
@@ -54,19 +53,20 @@ use super::text_files::TextArgs;
 use super::uploads::Uploads;
 use super::{NOT_RUN, out, printable};
 use attach::AttachOptions;
+use class::course::Course;
+use class::options::ClassArgs;
 use file_watcher::FileWatcher;
 use grader::Grader;
 use input::{Input, StdinReader};
 use job::Languages;
 use test_files::{Purpose, TestArgs};
 
-pub use each::{submit_and_wait, until_interrupted};
-pub use unfinished_jobs::UnfinishedJobs;
+pub use unfinished_jobs::{UnfinishedJobs, submit_and_wait, until_interrupted};
 
 /// Run a program on a cluster.
 #[derive(Args, Clone, Debug, Default)]
 #[command(group(clap::ArgGroup::new("judged").multiple(true)
-    .args(["tests", "unit_tests", "hidden_tests", "problem"])
+    .args(["tests", "unit_tests", "hidden_tests", "problem", "starter"])
     .conflicts_with_all(["stdin", "interactive", "output"])))]
 pub struct RunArgs {
     /// Program file, or - for stdin. If there are several files, the first is the program and the
@@ -125,13 +125,8 @@ pub struct RunArgs {
     /// if one could not be judged
     #[arg(long, requires = "judged", conflicts_with = "watch")]
     each: bool,
-    /// With --each: print CSV for a spreadsheet
-    #[arg(long, requires = "each", conflicts_with = "json")]
-    csv: bool,
-    /// With --each: learning platform that the export comes from [default: detected from the file
-    /// names]
-    #[arg(long, value_name = "NAME", requires = "each", value_parser = each::EXPORTS.map(|(name, _)| name))]
-    export: Option<String>,
+    #[command(flatten)]
+    class: ClassArgs,
     /// With --each: file or directory of a reference solution, which must pass before any
     /// submission is judged; repeatable
     #[arg(
@@ -149,6 +144,9 @@ pub struct RunArgs {
     /// the file contents]
     #[arg(long, value_name = "NAME", requires = "each")]
     entrypoint: Option<PathBuf>,
+    /// The files of the course, if its starter is given.
+    #[arg(skip)]
+    course: Option<Course>,
     /// True if unit tests load the program.
     #[arg(skip)]
     is_library: bool,
@@ -272,13 +270,17 @@ pub fn run(mut args: RunArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode
         let client = args.target.client()?;
         args.files = system::expand_wildcards(&args.files).into_owned();
         input::check(&args)?;
+        if let Some(starter) = &args.class.starter {
+            let course = Course::read(starter, &args.solution, &mut args.tests);
+            args.course = Some(course.map_err(|error| errors::usage(&error))?);
+        }
         args.inspect_tests(&client).await?;
         if let Some(directory) = &args.output {
             // Before the program runs, not after it.
             outputs::prepare(directory)?;
         }
         let ended = if args.each {
-            each::judge(&client, &args).await?
+            class::judge(&client, &args).await?
         } else if args.watch {
             run_on_change(&client, &args).await?
         } else {

@@ -27,7 +27,9 @@ const JUDGING: [&str; 8] = [
     "stop_on_failure",
 ];
 /// Members whose values are texts, also if they look like numbers.
-const TEXTS: [&str; 12] = [
+const TEXTS: [&str; 14] = [
+    "input_file",
+    "output_file",
     "stdin",
     "input",
     "expected",
@@ -80,6 +82,12 @@ pub struct TestArgs {
     /// (whole words), substring or regex [default: lines]
     #[arg(long, value_name = "NAME")]
     checker: Option<String>,
+    /// File in which the program finds the input of each test case, instead of stdin
+    #[arg(long, value_name = "NAME", requires = "tests")]
+    input_file: Option<String>,
+    /// File to which the program writes its answer to each test case, instead of stdout
+    #[arg(long, value_name = "NAME", requires = "tests")]
+    output_file: Option<String>,
     /// Read the directory of --tests as inputs and answers, whatever its format
     #[arg(long, requires = "tests")]
     plain: bool,
@@ -145,6 +153,17 @@ pub struct TestArgs {
     /// Also run unit tests that are marked as skipped, as in Exercism's exercises
     #[arg(long)]
     run_skipped: bool,
+    /// Files of unit tests that no option names.
+    #[arg(skip)]
+    pub found: Vec<FoundFile>,
+}
+
+/// A file of the unit tests in a course's repository.
+#[derive(Clone, Debug)]
+pub struct FoundFile {
+    pub name: String,
+    pub content: Vec<u8>,
+    pub is_hidden: bool,
 }
 
 impl TestArgs {
@@ -158,7 +177,10 @@ impl TestArgs {
 
     /// Returns whether the options name unit tests.
     pub const fn has_unit_tests(&self) -> bool {
-        !self.unit_tests.is_empty() || !self.hidden_tests.is_empty() || self.has_command()
+        !self.unit_tests.is_empty()
+            || !self.hidden_tests.is_empty()
+            || !self.found.is_empty()
+            || self.has_command()
     }
 
     /// Returns whether the teacher's own command runs the tests.
@@ -203,17 +225,19 @@ impl TestArgs {
 
     /// Returns the files of unit tests at a path.
     fn files_at(&self, path: &PathBuf, text: TextArgs) -> anyhow::Result<Vec<Value>> {
-        let mut files = Vec::new();
-        for (name, content) in
-            unit_files::read(std::slice::from_ref(path), self.command.as_deref())?
-        {
-            let mut text = text.source_or_data(&name, &content)?;
-            if self.run_skipped {
-                text = text.map(|text| unit_files::without_skips(&name, &text).into());
-            }
-            files.push(job::file(&name, &content, text.as_deref()));
+        let files = unit_files::read(std::slice::from_ref(path), self.command.as_deref())?;
+        let files = files.iter();
+        files
+            .map(|(name, content)| self.file(name, content, text))
+            .collect()
+    }
+
+    fn file(&self, name: &str, content: &[u8], text: TextArgs) -> anyhow::Result<Value> {
+        let mut text = text.source_or_data(name, content)?;
+        if self.run_skipped {
+            text = text.map(|text| unit_files::without_skips(name, &text).into());
         }
-        Ok(files)
+        Ok(job::file(name, content, text.as_deref()))
     }
 
     /// Adds the visible and the hidden files of unit tests.
@@ -231,6 +255,15 @@ impl TestArgs {
         let mut hidden = visibility::list(&members["unit_tests"]["hidden_files"]).to_vec();
         for path in &self.hidden_tests {
             hidden.extend(self.files_at(path, text)?);
+        }
+
+        for found in &self.found {
+            let list = if found.is_hidden {
+                &mut hidden
+            } else {
+                &mut visible
+            };
+            list.push(self.file(&found.name, &found.content, text)?);
         }
 
         let mut secret = Vec::new();
@@ -256,7 +289,8 @@ impl TestArgs {
         hidden.extend(secret);
 
         // Hidden files alone must not take the place of a problem's visible ones.
-        if !self.unit_tests.is_empty() && (!visible.is_empty() || hidden.is_empty()) {
+        let has_files = !self.unit_tests.is_empty() || !self.found.is_empty();
+        if has_files && (!visible.is_empty() || hidden.is_empty()) {
             members["unit_tests"]["files"] = visible.into();
         }
         if !hidden.is_empty() {
@@ -270,6 +304,16 @@ impl TestArgs {
             Some(path) => self.cases(path, purpose, stored, text)?,
             None => Value::Null,
         };
+        let named = [
+            ("input_file", &self.input_file),
+            ("output_file", &self.output_file),
+        ];
+        for (member, name) in named {
+            let cases = members.get_mut("tests").and_then(Value::as_array_mut);
+            for case in cases.into_iter().flatten().filter(|_| name.is_some()) {
+                case[member] = json!(name);
+            }
+        }
         if let Some(checker) = &self.checker {
             members["checker"] = json!(checker);
         }

@@ -9,10 +9,13 @@ use http::Method;
 use quorun_api::cluster::{Cluster, ClusterNode};
 use quorun_api::job::Job;
 use quorun_api::words::JobState;
-use quorun_client::Client;
-use serde_json::json;
+use quorun_client::{Client, IDEMPOTENCY_KEY, parse};
+use serde_json::{Value, json};
 
-use super::super::table::cell;
+use crate::outcome::{SIGNALLED, narrow};
+use crate::retry::{ask, finished};
+use crate::system::Signals;
+use crate::table::cell;
 
 /// Time after which the user is told why a job is still queued.
 const EXPLAIN_AFTER: Duration = Duration::from_secs(3);
@@ -57,6 +60,40 @@ impl UnfinishedJobs {
         }
         std::future::pending().await
     }
+}
+
+/// Waits for the end of `work`, and cancels its jobs that are left. Returns an exit code as the error
+/// if a signal comes first.
+pub async fn until_interrupted<T>(
+    client: &Client,
+    unfinished: &UnfinishedJobs,
+    explains: bool,
+    work: impl Future<Output = T>,
+) -> anyhow::Result<Result<T, u8>> {
+    let mut signals = Signals::listen()?;
+    let ended = tokio::select! {
+        ended = work => Ok(ended),
+        signal = signals.next() => Err(narrow(SIGNALLED + signal.number())),
+        never = unfinished.explain_wait(client), if explains => match never {},
+    };
+    unfinished.cancel(client).await;
+    Ok(ended)
+}
+
+/// Submits a job and returns it once it has finished, also as it was received.
+pub async fn submit_and_wait(
+    client: &Client,
+    request: &Value,
+    unfinished: &UnfinishedJobs,
+) -> anyhow::Result<(Value, Job)> {
+    let key = uuid::Uuid::now_v7().to_string();
+    let key = [(IDEMPOTENCY_KEY, key.as_str())];
+    let body = ask(client, Method::POST, "/v1/jobs", Some(request), &key).await?;
+    let id = parse::<Job>(&body)?.id.to_string();
+    unfinished.ids().push(id.clone());
+    let (body, job) = finished(client, body).await?;
+    unfinished.ids().retain(|other| *other != id);
+    Ok((body, job))
 }
 
 fn reason(job: &Job, cluster: &Cluster) -> String {

@@ -84,7 +84,7 @@ pub fn read(paths: &[PathBuf], command: Option<&str>) -> anyhow::Result<Vec<(Str
 }
 
 /// Returns the hidden files beside the `files` of a directory, in which test tools keep their settings.
-fn settings(
+pub fn settings(
     directory: &Path,
     files: &[(String, Vec<u8>)],
     has_command: bool,

@@ -20,6 +20,7 @@ use super::layout::Project;
 use super::test_files::TestArgs;
 use super::visibility::list;
 use super::{RunArgs, UnfinishedJobs, cases, job, submit_and_wait};
+use crate::retry::{ask, while_busy};
 use crate::table::{cell, score, table};
 use crate::text_files::{TextArgs, family_of};
 use crate::{outcome, printable};
@@ -121,9 +122,7 @@ async fn store(
     }
 
     let mut notes = Vec::new();
-    let project = grader
-        .project(grader.read(&args.solution), &mut notes)
-        .context("--solution")?;
+    let project = grader.solution(&mut notes).context("--solution")?;
     if !args.target.json {
         for note in notes {
             eprintln!("quorun: solution: {}", printable::line(&note));
@@ -167,10 +166,44 @@ fn is_refused(result: &anyhow::Result<Value>, field: &str) -> bool {
         .is_some_and(|name| name.starts_with(field))
 }
 
+/// What the hand-ins of a class, or else its solution, say about the task.
+#[derive(Default)]
+pub struct Survey {
+    /// Number of hand-ins in each language.
+    languages: BTreeMap<String, usize>,
+    /// Paths that their files can have in their jobs. It stops growing once there are too many.
+    paths: BTreeSet<String>,
+}
+
+impl Survey {
+    pub fn add(&mut self, grader: &Grader<'_>, project: &Project) {
+        if let Some((path, _)) = project.files.first()
+            && let Ok(Some(language)) = job::find(grader.languages(), None, path)
+        {
+            *self.languages.entry(language.name.clone()).or_default() += 1;
+        }
+        if self.paths.len() > MAX_SUBMITTED {
+            return;
+        }
+        for root in project.other_roots.iter().chain([&project.root]) {
+            let paths = project.files.iter().map(|(path, _)| path);
+            let inside = paths.filter_map(|path| path.strip_prefix(root).ok());
+            self.paths.extend(inside.flat_map(job::name_of));
+        }
+    }
+
+    /// Returns the language of most hand-ins.
+    fn language<'a>(&'a self, grader: &'a Grader<'_>) -> Option<&'a str> {
+        let most = self.languages.iter().max_by_key(|(_, count)| **count);
+        let most = most.map(|(name, _)| name.as_str());
+        grader.args.lang.as_deref().or(most)
+    }
+}
+
 /// Tries the tests before a class is judged. Returns the job of the empty submission, if one ran.
 pub async fn before_class(
     grader: &Grader<'_>,
-    class: &[&Project],
+    class: &Survey,
     unfinished: &UnfinishedJobs,
 ) -> anyhow::Result<Option<Job>> {
     let Grader { client, args, .. } = grader;
@@ -200,7 +233,7 @@ pub async fn before_class(
     problem["included"]["default"] = included.into();
 
     if args.solution.is_empty() {
-        let Some(language) = language_of_class(grader, class) else {
+        let Some(language) = class.language(grader) else {
             return Ok(None);
         };
         if grader.judging["unit_tests"].is_null() {
@@ -217,14 +250,22 @@ pub async fn before_class(
     {
         return try_with_jobs(grader, class, unfinished).await;
     }
-    grader.uploads.replace_large(&mut problem).await?;
+    while_busy(async || grader.uploads.replace_large(&mut problem).await).await?;
 
     let path = format!("/v1/problems/temporary-{}", uuid::Uuid::now_v7());
     declare_files(&mut problem, args, class);
-    let stored: Problem = parse(&store(grader, &Destination::whole(&path), problem).await?)?;
+    let destination = Destination::whole(&path);
+    let stored = while_busy(async || store(grader, &destination, problem.clone()).await);
+    let stored: Problem = parse(&stored.await?)?;
 
-    let removed = client.send(Method::DELETE, &path, None).await?;
-    if !removed.status().is_success() {
+    let removed = while_busy(async || {
+        let answer = client.send(Method::DELETE, &path, None).await?;
+        if !answer.status().is_success() {
+            success_body::<Value>(answer).await?;
+        }
+        Ok(())
+    });
+    if removed.await.is_err() {
         eprintln!("quorun: the problem {} could not be removed", stored.name);
     }
     if let Some(yardstick) = stored.yardstick
@@ -237,8 +278,8 @@ pub async fn before_class(
 
 /// Names the files of the class as those that students submit, so that a validation without a solution
 /// can tell them from libraries.
-fn declare_files(request: &mut Value, args: &RunArgs, class: &[&Project]) {
-    let paths = paths_of_class(class);
+fn declare_files(request: &mut Value, args: &RunArgs, class: &Survey) {
+    let paths = &class.paths;
     if args.solution.is_empty()
         && args.is_library
         && request["unit_tests"]["submitted_files"].is_null()
@@ -251,7 +292,7 @@ fn declare_files(request: &mut Value, args: &RunArgs, class: &[&Project]) {
 /// Tries tests that a problem cannot have, such as those that need variables, arguments or hosts.
 async fn try_with_jobs(
     grader: &Grader<'_>,
-    class: &[&Project],
+    class: &Survey,
     unfinished: &UnfinishedJobs,
 ) -> anyhow::Result<Option<Job>> {
     let refusal = |mistake: &str, job: &Job| {
@@ -265,14 +306,13 @@ async fn try_with_jobs(
         }
         usage(&anyhow!("{mistake}: {failure}"))
     };
-    let language = language_of_class(grader, class);
+    let language = class.language(grader);
     let Ok(Some(language)) = job::find(grader.languages(), language, Path::new("")) else {
         return Ok(None);
     };
 
     if !grader.args.solution.is_empty() {
-        let project = grader.project(grader.read(&grader.args.solution), &mut Vec::new());
-        let project = project.context("--solution")?;
+        let project = grader.solution(&mut Vec::new()).context("--solution")?;
         let run = async || {
             let graded = grader.judge_solution(&project, unfinished).await?;
             if outcome::code(&graded.job) != 0 {
@@ -324,33 +364,6 @@ fn yardstick_of(first: Graded, second: Graded) -> Option<Yardstick> {
     Some(yardstick)
 }
 
-/// Returns the language of most hand-ins.
-fn language_of_class<'a>(grader: &'a Grader<'_>, class: &[&Project]) -> Option<&'a str> {
-    let mut counts = BTreeMap::<&str, usize>::new();
-    for (path, _) in class.iter().filter_map(|project| project.files.first()) {
-        if let Ok(Some(language)) = job::find(grader.languages(), None, path) {
-            *counts.entry(&language.name).or_default() += 1;
-        }
-    }
-    let most = counts.into_iter().max_by_key(|(_, count)| *count);
-    grader.args.lang.as_deref().or(most.map(|(name, _)| name))
-}
-
-/// Returns the paths that files of the hand-ins can have in their jobs.
-fn paths_of_class(class: &[&Project]) -> BTreeSet<String> {
-    let mut paths = BTreeSet::new();
-    for project in class {
-        for root in project.other_roots.iter().chain([&project.root]) {
-            let inside = project
-                .files
-                .iter()
-                .filter_map(|(path, _)| path.strip_prefix(root).ok());
-            paths.extend(inside.filter_map(|path| job::name_of(path).ok()));
-        }
-    }
-    paths
-}
-
 /// Prints the tests that a validation has found, and what an empty submission gets. Returns the job of
 /// that submission.
 pub async fn show(client: &Client, validation: Option<Validation>) -> anyhow::Result<Option<Job>> {
@@ -358,9 +371,8 @@ pub async fn show(client: &Client, validation: Option<Validation>) -> anyhow::Re
         return Ok(None);
     };
     let read = async |id: &str| {
-        client
-            .ask::<Job>(Method::GET, &format!("/v1/jobs/{id}?include=tests"), None)
-            .await
+        let path = format!("/v1/jobs/{id}?include=tests");
+        parse::<Job>(&ask(client, Method::GET, &path, None, &[]).await?)
     };
     let empty = read(&validation.empty).await?;
     match &validation.solution {

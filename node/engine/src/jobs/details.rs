@@ -45,6 +45,15 @@ impl Details {
             return missing_library(&self.output.stderr);
         }
         let mut cases = self.output.tests.iter();
+        if self.output.framework.is_some() {
+            // A framework reports the error as the failure of a test, or ends with it.
+            let mut failed = cases
+                .filter(|case| !case.hidden)
+                .flat_map(|case| &case.checker);
+            let of_test = failed.find_map(|message| missing_library(message.as_bytes()));
+            let outcome = self.job.outcome.as_ref().filter(|own| has_crashed(own));
+            return of_test.or_else(|| outcome.and_then(|_| missing_library(&self.output.stderr)));
+        }
         let crashed = cases.find(|case| !case.hidden && has_crashed(&case.outcome))?;
         missing_library(&crashed.stderr)
     }

@@ -278,6 +278,10 @@ pub struct DraftTest {
     pub files: Vec<DraftFile>,
     /// Arguments of the checker or interactor, in place of its own and those of the group.
     pub checker_args: Option<Vec<String>>,
+    /// File in which the program finds its input.
+    pub input_file: Option<String>,
+    /// File to which the program writes its output.
+    pub output_file: Option<String>,
 }
 
 /// A checker. Its type decides which options it may have.

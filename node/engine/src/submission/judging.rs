@@ -155,6 +155,7 @@ impl Rules<'_> {
                 test.expected = test.expected.map(Data::with_unix_lines);
             }
             let mut case = self.test(&format!("tests[{n}]"), test)?;
+            check_named_files(&format!("tests[{n}]"), &case, checker)?;
             if let (Some(cpu_ms), None) = (case.cpu_ms, case.wall_ms) {
                 let wall_ms = self.wall_for(cpu_ms, limits, runs);
                 case.wall_ms = Some(wall_ms).filter(|wall_ms| *wall_ms > limits.wall_ms);
@@ -235,6 +236,8 @@ impl Rules<'_> {
             files,
             checker_args: test.checker_args,
             is_shared: test.is_shared,
+            input_file: test.input_file,
+            output_file: test.output_file,
         })
     }
 
@@ -342,6 +345,31 @@ fn check_args(tests: &[TestCase], groups: &[TestGroup], checker: &Checker) -> Re
     };
     let detail = format!("{field} needs a checker that is a program, or an interactor");
     Err(Invalid::new(&field, detail))
+}
+
+/// Validates the files that take the place of a case's standard streams.
+fn check_named_files(field: &str, case: &TestCase, checker: &Checker) -> Result<(), Invalid> {
+    let named = [
+        ("input_file", &case.input_file),
+        ("output_file", &case.output_file),
+    ];
+    for (member, name) in named {
+        let Some(name) = name else { continue };
+        let field = format!("{field}.{member}");
+        file_name(&field, name)?;
+
+        let fault = if matches!(checker, Checker::Interactor(_) | Checker::Calls(_)) {
+            "cannot be combined with an interactor, function, signature or assertions"
+        } else if name.contains(['*', '?', '[']) {
+            "should be the name of one file, and no pattern"
+        } else if member == "input_file" && case.files.iter().any(|file| file.name == *name) {
+            "is among the files of the test case already"
+        } else {
+            continue;
+        };
+        return Err(Invalid::new(&field, format!("{field} {fault}")).with_value(name.as_str()));
+    }
+    Ok(())
 }
 
 fn check_outputs(names: &[String]) -> Result<(), Invalid> {

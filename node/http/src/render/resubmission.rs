@@ -176,6 +176,8 @@ fn test(case: &TestCase, groups: &[TestGroup]) -> TestRequest {
         args: BoundedVec(case.args.clone()),
         files: (!case.files.is_empty()).then(|| files(&case.files)),
         checker_args: case.checker_args.clone().map(BoundedVec),
+        input_file: case.input_file.clone(),
+        output_file: case.output_file.clone(),
         ..TestRequest::default()
     }
 }

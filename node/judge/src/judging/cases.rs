@@ -305,9 +305,11 @@ impl<'a> Cases<'a> {
                 weight: _,
                 group: _,
                 is_shared,
+                input_file,
+                output_file,
             } = case;
             let start = (cpu_ms, wall_ms, args, files, is_shared);
-            (stdin, expected, hidden, start)
+            (stdin, expected, hidden, start, input_file, output_file)
         };
         key(case) == key(other) && self.groups.checker_args(case) == self.groups.checker_args(other)
     }

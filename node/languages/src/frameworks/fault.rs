@@ -34,6 +34,9 @@ pub enum Fault {
          files so that the framework finds them"
     )]
     EmptyDirectory(String),
+    /// This file marks a test as the only one to run.
+    #[error("{0} marks a test as `only`, so the others would not run; remove that mark")]
+    Only(String),
     /// The files show none of these frameworks of their language.
     #[error("the test files show no known framework ({}); if they use one, name the `framework` (--framework); otherwise {OWN_COMMAND}", .0.join(" or "))]
     NoFramework(Vec<&'static str>),
@@ -119,6 +122,7 @@ impl Fault {
             Self::NoFramework(_)
             | Self::NoTest(_)
             | Self::EmptyDirectory(_)
+            | Self::Only(_)
             | Self::NoneCounts
             | Self::NoReport
             | Self::NoMaximum => Reason::InvalidResult,

@@ -2,13 +2,15 @@
 
 use std::path::Path;
 
-use quorun_model::Language;
+use quorun_model::{Language, SourceFile};
+use quorun_text::pattern::fixed;
 
 use super::control::Control;
 use super::declared::Syntax;
-use super::{FailedBuild, Framework, Sources, base_name, script};
+use super::{FailedBuild, Framework, Sources, base_name, script, shadows};
 use crate::harness::harness;
-use crate::{Family, Plan};
+use crate::plan::{file, text};
+use crate::{Family, Plan, TooLarge};
 
 const SYNTAX: Syntax = Syntax {
     declaration: r"(?m)^func (Test\w*)\(\w+ \*testing\.T\)(?:\s*\{(?:\s*//.*\n)*\s*\w+\.Skip)?",
@@ -55,6 +57,16 @@ impl Framework for Go {
         submitted.ends_with("_test.go") || base_name(submitted) == "quorun.test"
     }
 
+    fn join(&self, plan: &mut Plan, sources: &Sources<'_>) -> Result<Vec<SourceFile>, TooLarge> {
+        if let (Some(own), Some(of_tests)) = (module(&plan.spec.files), module(sources.files))
+            && own != of_tests
+        {
+            rename_module(&mut plan.spec.files, &own, &of_tests);
+        }
+        shadows::remove(plan, sources);
+        Ok(sources.files.to_vec())
+    }
+
     fn prepare(&self, Plan { language, spec }: &mut Plan, sources: &Sources<'_>) {
         spec.files.push(harness!("unit_go.py").file());
         language.compile = Some(script(&["build_go"]));
@@ -84,4 +96,31 @@ fn test_paths(sources: &Sources<'_>) -> Vec<String> {
     let mut paths = sources.paths();
     paths.retain(|path| path.ends_with("_test.go"));
     paths
+}
+
+/// Returns the path of the module that the `go.mod` among these files declares.
+fn module(files: &[SourceFile]) -> Option<String> {
+    let text = text(files.iter().find(|file| file.name == "go.mod")?).ok()?;
+    let found = fixed(r#"(?m)^\s*module\s+"?([^"\s]+)"#).captures(&text)?;
+    Some(found[1].to_owned())
+}
+
+/// Lets the sources import their own packages from the module of the tests, whose `go.mod` replaces
+/// theirs.
+fn rename_module(files: &mut [SourceFile], own: &str, of_tests: &str) {
+    let imports = fixed(r#"(?m)^import\s*(?:\([^)]*\)|[\w.]*\s*"[^"\n]*")"#);
+    for source in files.iter_mut().filter(|file| Go.is_source(&file.name)) {
+        let Ok(text) = text(source) else { continue };
+        let renamed = imports.replace_all(&text, |found: &regex_lite::Captures<'_>| {
+            // A package of the library, such as `time`, can have the module's name.
+            let whole = found[0].replace(&format!("\"{own}/"), &format!("\"{of_tests}/"));
+            match own.contains('.') {
+                true => whole.replace(&format!("\"{own}\""), &format!("\"{of_tests}\"")),
+                false => whole,
+            }
+        });
+        if renamed != text {
+            *source = file(&source.name, renamed.into_owned());
+        }
+    }
 }

@@ -25,6 +25,18 @@ pub(super) const SYNTAX: Syntax = Syntax {
 /// Directory in which `build_objects` leaves the object of each source.
 const OBJECTS: &str = "__quorun__/objects";
 
+/// Lines around a submitted source. Under another name, `main` would need a `return` and an earlier
+/// declaration, and two sources could not both have one.
+const BEFORE_SOURCE: &str = r#"#pragma GCC diagnostic push
+#define QUORUN_PRAGMA(words) _Pragma(#words)
+#define QUORUN_ALLOW(warning) QUORUN_PRAGMA(GCC diagnostic ignored warning)
+#define QUORUN_MAIN QUORUN_ALLOW("-Wpragmas") QUORUN_ALLOW("-Wreturn-type") \
+    QUORUN_ALLOW("-Wmissing-declarations") QUORUN_ALLOW("-Wmissing-prototypes") __attribute__((weak))
+#define main submitted_main
+#line 1
+"#;
+const AFTER_SOURCE: &str = "\n#undef main\n#pragma GCC diagnostic pop\n";
+
 pub(super) fn is_header(name: &str) -> bool {
     let extensions = [".h", ".hh", ".hpp", ".hxx"];
     extensions.iter().any(|end| name.ends_with(end))
@@ -69,7 +81,9 @@ pub(super) fn may_have_tests(sources: &Sources<'_>, macros: &[&str]) -> bool {
 pub(super) fn would_use(submitted: &str, sources: &Sources<'_>) -> bool {
     let name = base_name(submitted);
     let stem = name.split('.').next().unwrap_or(name);
-    sources.has_file(name) || stem.starts_with("test_") || stem.ends_with("_test")
+    // A header adds no test by itself, and what the solution has is a part of the work.
+    let is_work = is_header(name) || sources.tests.layout().iter().any(|own| own == submitted);
+    sources.has_file(name) || !is_work && (stem.starts_with("test_") || stem.ends_with("_test"))
 }
 
 /// Compiles all sources, and runs the program with this function of `unit.sh`.
@@ -183,10 +197,7 @@ pub(super) fn reusable(builds: &Builds<'_>) -> Option<&'static str> {
 fn rename_main(source: &mut SourceFile) -> Option<SourceFile> {
     let mut moved = None;
     let body = if let Some(bytes) = source.content.inline() {
-        bytes
-            .strip_prefix("\u{feff}".as_bytes())
-            .unwrap_or(bytes)
-            .to_vec()
+        mark_main(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes))
     } else {
         let name = format!("{}.stored", source.name);
         let directive = format!("#include \"{}\"", base_name(&name));
@@ -198,11 +209,31 @@ fn rename_main(source: &mut SourceFile) -> Option<SourceFile> {
         directive.into_bytes()
     };
 
-    let parts: [&[u8]; 3] = [
-        b"#define main submitted_main\n#line 1\n",
-        &body,
-        b"\n#undef main\n",
-    ];
+    let parts = [BEFORE_SOURCE.as_bytes(), &body, AFTER_SOURCE.as_bytes()];
     *source = file(&source.name, parts.concat());
     moved
+}
+
+/// Puts `QUORUN_MAIN` before each declaration of `main`, in the same line.
+fn mark_main(source: &[u8]) -> Vec<u8> {
+    // Each byte becomes one character, so that the places are those of the source in any encoding.
+    let ascii = source.iter().map(|byte| char::from((*byte).min(0x7f)));
+    let ascii = String::from_iter(ascii);
+    let mut marked = Vec::new();
+    let mut copied = 0;
+    let declaration = fixed(r"(?m)^[ \t]*(?:auto|int|int32_t|signed)\s+main\s*\(");
+    let literals = Vec::from_iter(
+        fixed(r#"R"\w*\((?s:.*?)\)\w*""#)
+            .find_iter(&ascii)
+            .map(|found| found.range()),
+    );
+    for start in declaration.find_iter(&ascii).map(|found| found.start()) {
+        if !literals.iter().any(|literal| literal.contains(&start)) {
+            marked.extend_from_slice(&source[copied..start]);
+            marked.extend_from_slice(b"QUORUN_MAIN ");
+            copied = start;
+        }
+    }
+    marked.extend_from_slice(&source[copied..]);
+    marked
 }

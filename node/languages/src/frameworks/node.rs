@@ -1,11 +1,13 @@
 //! `node:test`, for JavaScript and TypeScript.
 
 use quorun_model::Language;
+use quorun_text::pattern::fixed;
 
 use super::control::Control;
 use super::declared::Syntax;
-use super::{Framework, Sources, script};
+use super::{Fault, Framework, Sources, script};
 use crate::harness::{Harness, harness};
+use crate::plan::text;
 use crate::{Family, Plan};
 
 /// Reader of the tests' configuration, for the harnesses of Mocha and Jest.
@@ -68,4 +70,23 @@ impl Framework for Node {
 pub(super) fn may_have_tests(sources: &Sources<'_>) -> bool {
     sources.call(&["it", "test", "specify"])
         || sources.mention(&[".it(", "it.", "test(", "test.", "test as "])
+}
+
+/// Rejects a file that marks a test as the only one to run. A run cannot show that, because the
+/// submission could set such a mark too.
+pub(super) fn reject_only(sources: &Sources<'_>) -> Result<(), Fault> {
+    let comments = fixed(r#"(?s:/\*.*?\*/)|//.*|'(?:[^'\\\n]|\\.)*'|"(?:[^"\\\n]|\\.)*"|`[^`]*`"#);
+    let mark = fixed(concat!(
+        r"(?:^|[^\w.$])(?:(?:context|describe|it|specify|suite|test)\s*(?:\.concurrent)?\.only\b",
+        r"|(?:fdescribe|fit)\s*\(\s*''\s*,\s*(?:async\b|function\b|\()",
+        r"|(?:describe|it|suite|test)\s*\(\s*''\s*,\s*\{[^{}]*\bonly\s*:\s*true)",
+    ));
+    for file in sources.scripts().code {
+        let Ok(text) = text(file) else { continue };
+        // Each text and each comment becomes an empty text.
+        if mark.is_match(&comments.replace_all(&text, "''")) {
+            return Err(Fault::Only(file.name.clone()));
+        }
+    }
+    Ok(())
 }

@@ -1,5 +1,6 @@
 //! Shared code of pytest and unittest.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use quorun_model::Language;
@@ -40,6 +41,15 @@ pub(super) fn use_pytest(sources: &Sources<'_>) -> bool {
         || sources.file_mentions("tox.ini", "[pytest]")
         || sources.file_mentions("setup.cfg", "[tool:pytest]")
         || sources.scripts().has_line(is_import)
+}
+
+/// Returns the directories that have a file of tests.
+pub(super) fn test_directories<'a>(sources: &Sources<'a>) -> BTreeSet<&'a Path> {
+    let scripts = sources.scripts().code.into_iter();
+    let tests = scripts.filter(|file| !matches!(base_name(&file.name), CONFTEST | "__init__.py"));
+    tests
+        .flat_map(|file| Path::new(&file.name).parent())
+        .collect()
 }
 
 /// Returns whether a submitted file would change how the tests are loaded.

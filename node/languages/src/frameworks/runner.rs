@@ -8,7 +8,7 @@ use quorun_model::{JobSpec, Language, SourceFile, UnitTests};
 
 use super::command::Command;
 use super::jest::{Jest, has_jest};
-use super::{Declared, FRAMEWORKS, Fault, Framework, SCRIPT, Sources, cargo, python, script};
+use super::{Declared, FRAMEWORKS, Fault, Framework, SCRIPT, Sources, cargo, node, python, script};
 use crate::harness::{HARNESSES, harness};
 use crate::plan::{file, text};
 use crate::{Family, Plan, TooLarge};
@@ -93,6 +93,9 @@ impl<'a> Runner<'a> {
         if !tests.start_in.is_empty() && framework.families() != [Family::Python] {
             return Err(Fault::StartIn(framework.name()));
         }
+        if framework.families().contains(&Family::JavaScript) {
+            node::reject_only(sources)?;
+        }
         cargo::check_readable(sources)?;
         Ok(Self {
             framework: *framework,
@@ -137,36 +140,46 @@ impl<'a> Runner<'a> {
         Ok(Prepared { plan, left_out })
     }
 
-    /// Divides a prepared plan into one for each directory in which sources of the tests start, each
-    /// with that directory. Returns none if the tests name no such directories.
+    /// Divides a prepared plan of Python's tests, so that no directory gets the modules of another.
+    /// Each part comes with the directory in which it starts. Returns none if the plan runs as it is.
     #[must_use]
     pub fn by_directory(self, plan: &Plan) -> Vec<(String, Plan)> {
-        let named = &self.tests.start_in;
-        if named.is_empty() {
+        if !self.is_python() {
             return Vec::new();
         }
         let is_in_plan = |name: &str| plan.spec.files.iter().any(|file| file.name == name);
-        let sources = Sources::new(self.framework, self.tests, &self.tests.files);
-        let mut directories = BTreeMap::<&str, String>::new();
-        for file in sources.code.iter().filter(|file| is_in_plan(&file.name)) {
-            let around = named
-                .iter()
-                .filter(|directory| Path::new(&file.name).starts_with(directory));
-            let innermost = around.max_by_key(|directory| directory.len());
-            let names = directories
-                .entry(innermost.map_or(".", String::as_str))
-                .or_default();
-            names.extend([&file.name, "\n"]);
+        let mut sources = Sources::new(self.framework, self.tests, &self.tests.files);
+        sources.code.retain(|file| is_in_plan(&file.name));
+        let with_tests = python::test_directories(&sources);
+
+        // A part is a directory of `start_in` with all that is in it, or else one with tests.
+        let mut parts = BTreeMap::<(&str, &Path), String>::new();
+        for file in &sources.code {
+            let path = Path::new(&file.name);
+            let named = self.tests.start_in.iter();
+            let around = named.filter(|directory| path.starts_with(directory));
+            let part = match around.max_by_key(|directory| directory.len()) {
+                Some(directory) => (directory.as_str(), Path::new(directory)),
+                None => {
+                    let own = path.parent().filter(|own| with_tests.contains(own));
+                    let first = with_tests.first().copied();
+                    (".", own.or(first).unwrap_or(path))
+                }
+            };
+            parts.entry(part).or_default().extend([&file.name, "\n"]);
+        }
+        if self.tests.start_in.is_empty() && with_tests.len() < 2 {
+            return Vec::new();
         }
 
-        let in_directory = |(directory, names): (&str, String)| {
+        let in_directory = |((directory, _), names): ((&str, &Path), String)| {
             let mut plan = plan.clone();
             plan.spec
                 .files
                 .push(file(START, format!("{directory}\n{names}")));
             (directory.to_owned(), plan)
         };
-        directories.into_iter().map(in_directory).collect()
+        parts.into_iter().map(in_directory).collect()
     }
 
     /// Adds the harnesses and the commands to a plan that has all other files.

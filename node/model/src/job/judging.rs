@@ -101,6 +101,12 @@ pub struct TestCase {
     /// True if its assertion needs the program's process.
     #[serde(default, skip_serializing_if = "is_false")]
     pub is_shared: bool,
+    /// Name of the file in which the program finds `stdin`. Its standard input is then empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub input_file: Option<String>,
+    /// Name of the file that takes the place of the program's standard output.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub output_file: Option<String>,
 }
 
 impl TestCase {
@@ -138,6 +144,8 @@ impl Default for TestCase {
             files: Vec::new(),
             checker_args: None,
             is_shared: false,
+            input_file: None,
+            output_file: None,
         }
     }
 }

@@ -1,28 +1,33 @@
 //! Homework as teachers get it: files, directories and archives, and the exports of learning platforms.
 //!
-//! What one student has handed in cannot keep the others from being read.
+//! A class is only listed. Each hand-in is read when its turn comes, within limits of its own, so
+//! what one student has handed in cannot keep the others from being read.
 
+mod attempts;
 mod export;
+mod listing;
 mod tree;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use quorun_text::Encoding;
+
 pub use self::export::Export;
 use self::export::{Origin, first_upload, is_of_student};
-pub use self::tree::{Content, NoContent, Tree, tree};
+use self::listing::{Listed, Listing};
+pub use self::tree::{Content, NoContent, Tree, directory};
 
-/// What a student has handed in.
-#[derive(Debug, Default)]
+/// What a student has handed in. [`Reader::files`] reads it.
 pub struct HandIn {
     /// The student in an export, or else the path.
     pub name: String,
     /// The student's number in an export. Names need not be unique.
     pub number: Option<String>,
-    /// The files.
-    pub files: Tree,
-    /// Notes on files that were renamed or left out.
-    pub notes: Vec<String>,
+    /// The platform that it comes from.
+    pub export: Export,
+    files: Listing,
+    notes: Vec<String>,
 }
 
 /// Reader of hand-ins.
@@ -32,10 +37,12 @@ pub struct Reader<'a> {
     pub export: Option<Export>,
     /// The teacher's tests and other texts, which can name files of the students.
     pub task: &'a str,
+    /// Encoding of the names in archives that are not UTF-8.
+    pub encoding: Option<&'static Encoding>,
 }
 
 /// The hand-ins of a class.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Class {
     /// The hand-ins.
     pub handins: Vec<HandIn>,
@@ -47,7 +54,7 @@ pub struct Class {
 struct Entry {
     label: String,
     name: String,
-    files: Tree,
+    files: Listing,
 }
 
 impl Reader<'_> {
@@ -65,7 +72,7 @@ impl Reader<'_> {
                 .unwrap_or_default()
                 .to_string_lossy()
                 .into_owned();
-            let files = tree::read(path);
+            let files = listing::of_path(path, self.encoding);
             if !is_of_student(&name) && !files.contains_key("") && !files.is_empty() {
                 let inside = entries(files.clone());
                 let is_export = Export::of(&names(&inside)).is_ok_and(|own| own != Export::None);
@@ -101,8 +108,10 @@ impl Reader<'_> {
                 None if export == Export::Brightspace && entry.name == "index.html" => {}
                 None => others.push(HandIn {
                     name: entry.label,
-                    files: tree::unpack_all(named(entry.files, &entry.name).collect()),
-                    ..HandIn::default()
+                    number: None,
+                    export: Export::None,
+                    files: named(entry.files, &entry.name).collect(),
+                    notes: Vec::new(),
                 }),
             }
         }
@@ -115,70 +124,45 @@ impl Reader<'_> {
         class
             .exports
             .extend((!students.is_empty()).then_some((export, students.len())));
-        class
-            .handins
-            .extend(students.into_iter().map(|((name, number), parts)| HandIn {
+        for ((name, number), parts) in students {
+            let mut notes = Vec::new();
+            class.handins.push(HandIn {
                 name: name[task..].to_owned(),
                 number,
-                ..self.work(export, parts)
-            }));
+                export,
+                files: joined(export, parts, &mut notes),
+                notes,
+            });
+        }
         class.handins.append(&mut others);
         Ok(())
     }
 
-    /// Puts the entries of a student together.
-    fn work(&self, export: Export, mut parts: Vec<(Origin, Tree)>) -> HandIn {
-        let mut own = HandIn::default();
-        if matches!(export, Export::Blackboard | Export::Brightspace) {
-            let attempts =
-                BTreeSet::from_iter(parts.iter().map(|(origin, _)| origin.attempt.as_str()));
-            let Some(last) = export.last_attempt(&attempts).map(str::to_owned) else {
-                let reason = format!(
-                    "it is unknown which attempt is the last: {}",
-                    Vec::from_iter(attempts).join("; ")
-                );
-                own.files
-                    .insert(String::new(), Err(NoContent::Other(reason)));
-                return own;
-            };
-            if attempts.len() > 1 {
-                own.notes.push(format!(
-                    "the last of {} attempts is judged: {last}",
-                    attempts.len()
-                ));
-            }
-            parts.retain(|(origin, _)| origin.attempt == last);
+    /// Reads the files of a hand-in. Adds notes on those that are renamed or left out.
+    pub fn files(&self, handin: &HandIn, notes: &mut Vec<String>) -> Tree {
+        let mut listing = handin.files.clone();
+        notes.extend_from_slice(&handin.notes);
+        notes.extend(attempts::keep_latest(&mut listing));
+
+        let mut files = tree::read(&listing, self.encoding);
+        if handin.export == Export::Canvas {
+            self.restore_names(&mut files, &listing, notes);
         }
-        for (origin, files) in parts {
-            // A receipt has no name.
-            for (path, content) in named(files, &origin.file).filter(|(path, _)| !path.is_empty()) {
-                if own.files.insert(path.clone(), content).is_some() {
-                    own.notes.push(format!("another {path} is left out"));
-                }
-            }
-        }
-        if export == Export::Canvas {
-            self.restore_names(&mut own);
-        }
-        own.files = tree::unpack_all(own.files);
-        own
+        files
     }
 
     /// Removes the numbers of second uploads. A number is part of the name if a text names the file
     /// with it, or if it tells two files apart.
-    fn restore_names(&self, own: &mut HandIn) {
-        let texts = own
-            .files
-            .values()
-            .flatten()
-            .map(|bytes| quorun_text::encoding::searchable(bytes));
+    fn restore_names(&self, files: &mut Tree, uploads: &Listing, notes: &mut Vec<String>) {
+        let texts = files.values().flatten();
+        let texts = texts.map(|bytes| quorun_text::encoding::searchable(bytes));
         let texts = Vec::from_iter(texts.chain([self.task.into()])).concat();
         let is_named = |name: &str| {
             let stem = name.rsplit_once('.').map_or(name, |(stem, _)| stem);
             let quoted = ["'", "\"", "\\\""].map(|end| format!("{stem}{end}"));
             texts.contains(name) || quoted.iter().any(|text| texts.contains(text))
         };
-        let names = own.files.keys().map(|name| {
+        let names = uploads.keys().map(|name| {
             (
                 name.clone(),
                 first_upload(name).unwrap_or_else(|| name.clone()),
@@ -192,19 +176,63 @@ impl Reader<'_> {
             if name != first
                 && is_alone
                 && !is_named(name)
-                && let Some(content) = own.files.remove(name)
+                && !files.contains_key(first)
+                && let Some(content) = files.remove(name)
             {
-                own.notes.push(format!("{name} is read as {first}"));
-                own.files.insert(first.clone(), content);
+                notes.push(format!("{name} is read as {first}"));
+                files.insert(first.clone(), content);
             }
         }
     }
 }
 
+/// Puts the entries of a student together.
+fn joined(export: Export, parts: Vec<(Origin, Listing)>, notes: &mut Vec<String>) -> Listing {
+    let mut last = None;
+    if matches!(export, Export::Blackboard | Export::Brightspace) {
+        let attempts = BTreeSet::from_iter(parts.iter().map(|(origin, _)| origin.attempt.as_str()));
+        let Some(found) = export.last_attempt(&attempts) else {
+            let all = Vec::from_iter(attempts).join("; ");
+            let reason =
+                NoContent::Other(format!("it is unknown which attempt is the last: {all}"));
+            return Listing::from([(String::new(), Err(reason))]);
+        };
+        if attempts.len() > 1 {
+            let count = attempts.len();
+            notes.push(format!("the last of {count} attempts is judged: {found}"));
+        }
+        last = Some(found.to_owned());
+    }
+
+    let mut files = Listing::new();
+    let mut earlier = Vec::new();
+    for (origin, part) in parts {
+        // A receipt has no name.
+        for (path, listed) in named(part, &origin.file).filter(|(path, _)| !path.is_empty()) {
+            if last.as_ref().is_some_and(|last| *last != origin.attempt) {
+                earlier.push(path);
+            } else if files.contains_key(&path) {
+                let reason = NoContent::VersionOf(path.clone());
+                files.insert(format!("another {path}"), Err(reason));
+            } else {
+                files.insert(path, listed);
+            }
+        }
+    }
+    // Each file that a student uploads by itself is an attempt, so the last one can be incomplete.
+    for path in earlier {
+        if listing::archive_kind(&path).is_none() {
+            let reason = NoContent::because("only an earlier attempt has it");
+            files.entry(path).or_insert(Err(reason));
+        }
+    }
+    files
+}
+
 /// Returns the files of the one hand-in at a path. A file that is no archive gets the path `name`.
 #[must_use]
 pub fn read_one(path: &Path, name: &str) -> Tree {
-    tree::unpack_all(named(tree::read(path), name).collect())
+    tree::read(&named(listing::of_path(path, None), name).collect(), None)
 }
 
 fn names(entries: &[Entry]) -> Vec<&str> {
@@ -212,7 +240,7 @@ fn names(entries: &[Entry]) -> Vec<&str> {
 }
 
 /// Gives the file with the empty path this name.
-fn named(files: Tree, name: &str) -> impl Iterator<Item = (String, Content)> {
+fn named(files: Listing, name: &str) -> impl Iterator<Item = (String, Listed)> {
     files.into_iter().map(move |(path, content)| {
         (
             if path.is_empty() {
@@ -234,8 +262,8 @@ fn shared_words(names: &[&str]) -> usize {
 }
 
 /// Groups files by the entries at the top, below the directories that have everything.
-fn entries(files: Tree) -> Vec<Entry> {
-    let mut parts = BTreeMap::<_, Tree>::new();
+fn entries(files: Listing) -> Vec<Entry> {
+    let mut parts = BTreeMap::<_, Listing>::new();
     for (path, content) in files {
         let (top, rest) = path.split_once('/').unwrap_or((&path, ""));
         parts
@@ -245,7 +273,7 @@ fn entries(files: Tree) -> Vec<Entry> {
     }
     let is_alone = parts.len() == 1;
     // A file is a hand-in, and so is a directory with a project's sources.
-    let is_handin = |files: &Tree| {
+    let is_handin = |files: &Listing| {
         let mut paths = files.keys();
         paths.any(|path| path.is_empty() || path.starts_with("src/") || path.starts_with("lib/"))
     };
@@ -278,14 +306,13 @@ mod tests {
             std::fs::write(path, text).unwrap();
         }
         let class = reader.read(&[directory.path().to_owned()])?;
-        let describe = |own: HandIn| {
-            format!(
-                "{}: {}",
-                own.name,
-                Vec::from_iter(own.files.into_keys()).join(" ")
-            )
+        let describe = |own: &HandIn| {
+            let mut files = reader.files(own, &mut Vec::new());
+            files.retain(|_, content| content.is_ok());
+            let paths = Vec::from_iter(files.into_keys());
+            format!("{}: {}", own.name, paths.join(" "))
         };
-        Ok(class.handins.into_iter().map(describe).collect())
+        Ok(class.handins.iter().map(describe).collect())
     }
 
     #[test]
@@ -321,7 +348,7 @@ mod tests {
         for (export, rows) in [(Export::Canvas, 1), (Export::None, 2)] {
             let reader = Reader {
                 export: Some(export),
-                task: "",
+                ..Reader::default()
             };
             assert_eq!(read(&reader, &files).unwrap().len(), rows);
         }
@@ -340,8 +367,8 @@ mod tests {
             "d_104_text.html",
         ];
         let reader = Reader {
-            export: None,
             task: "task-1.py",
+            ..Reader::default()
         };
         assert_eq!(
             read(&reader, &files).unwrap(),
@@ -350,6 +377,28 @@ mod tests {
                 "b: data-1.txt main.py",
                 "c LATE: b-1.py calc.test.js task-1.py",
                 "d: "
+            ]
+        );
+    }
+
+    #[test]
+    fn latest_dated_attempt_counts() {
+        let files = [
+            "a/2026-10-01-10-00-00/old.py",
+            "a/2026-10-02-09-00-00/new.py",
+            "a/2026-10-02-09-00-00.ceg/grade.txt",
+            "b/work/hw_20261101.py",
+            "b/work/hw_20260930.py",
+            "c/2026-10-01/data.csv",
+            "c/2026-10-02/data.csv",
+            "c/main.py",
+        ];
+        assert_eq!(
+            read(&Reader::default(), &files).unwrap(),
+            [
+                "a: 2026-10-02-09-00-00/new.py",
+                "b: work/hw_20261101.py",
+                "c: 2026-10-01/data.csv 2026-10-02/data.csv main.py"
             ]
         );
     }

@@ -1,30 +1,23 @@
-//! Files of a directory or an archive, in memory. Nothing is unpacked to disk, and no link is followed there.
+//! The files of one hand-in, in memory.
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::fs::{self, File};
-use std::io::{BufReader, Cursor, Read, Seek};
-use std::path::{Path, PathBuf};
+use std::io::Cursor;
+use std::path::Path;
 
-use anyhow::{Context, bail, ensure};
-use flate2::read::GzDecoder;
-use zip::ZipArchive;
+use quorun_text::Encoding;
 
-use super::export::is_of_student;
-use crate::files::{is_litter, join};
+use super::listing::{self, Listing, archive_kind};
+use crate::files::join;
 
-/// Maximum size of a file, and of the unpacked archives of one student, in bytes.
-const MAX_FILE: u64 = 32 << 20;
-/// Maximum size of all that one path has, in bytes. Each file counts with at least 4 KiB.
-const MAX_TOTAL: u64 = 2 << 30;
+/// Maximum size of the files of a hand-in, and again of what its archives contain, in bytes.
+pub(super) const MAX_HANDIN: u64 = 32 << 20;
+/// Maximum size of the files of a directory that is no hand-in, in bytes.
+const MAX_DIRECTORY: u64 = 2 << 30;
+/// Size with which a file counts beyond its content, in bytes.
+const OVERHEAD: u64 = 256;
 /// Maximum number of archives around a file of a student.
 const MAX_DEPTH: usize = 4;
-/// Directories that tools fill with libraries.
-const LIBRARIES: [&str; 3] = ["node_modules", "site-packages", "venv"];
-/// Extensions of archives. Only the first four can be unpacked.
-const ARCHIVES: [&str; 8] = [
-    "zip", "tar", "tar.gz", "tgz", "7z", "rar", "tar.bz2", "tar.xz",
-];
 
 /// Files by their paths, each with its content or the reason why it has none.
 pub type Tree = BTreeMap<String, Content>;
@@ -36,6 +29,10 @@ pub type Content = Result<Vec<u8>, NoContent>;
 pub enum NoContent {
     /// It is a symbolic link with this target.
     Link(String),
+    /// It is another version of the file with this path.
+    VersionOf(String),
+    /// It is an archive that cannot be unpacked, for this reason.
+    Archive(String),
     /// Any other reason, in words.
     Other(String),
 }
@@ -44,81 +41,102 @@ impl NoContent {
     pub(super) fn because(reason: impl fmt::Display) -> Self {
         Self::Other(format!("{reason:#}"))
     }
+
+    pub(super) fn too_large() -> Self {
+        Self::Other(format!("the files have more than {} MiB", MAX_HANDIN >> 20))
+    }
 }
 
 impl fmt::Display for NoContent {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {
             Self::Link(_) => "it is a link",
-            Self::Other(reason) => reason,
+            Self::VersionOf(_) => "another file has its name",
+            Self::Archive(reason) | Self::Other(reason) => reason,
         })
     }
 }
 
-/// A directory that is still to be listed.
-struct Unread {
-    directory: PathBuf,
-    /// Beginning of the paths of its files in the tree.
-    prefix: String,
-}
-
-/// Returns the extension of an archive, and nothing for another file.
-fn archive_kind(name: &str) -> Option<&'static str> {
-    let name = name.to_lowercase();
-    ARCHIVES
-        .into_iter()
-        .find(|kind| name.ends_with(&format!(".{kind}")))
-}
-
-/// Returns the files at a path. A file that is no archive, or what cannot be read, has the empty path.
-pub(super) fn read(path: &Path) -> Tree {
-    match tree(path) {
-        Ok(Some(files)) => files,
-        Ok(None) => Tree::from([(String::new(), file(path, &mut { MAX_TOTAL }))]),
-        Err(error) => Tree::from([(String::new(), Err(NoContent::because(error)))]),
-    }
-}
-
-/// Replaces the archives among a student's files by their content. Of two files with the same name,
-/// the one in fewer archives stays. Links to the student's own files become copies.
-pub(super) fn unpack_all(mut files: Tree) -> Tree {
-    let mut room = MAX_FILE;
+/// Reads the files of a hand-in, with those in its archives.
+pub(super) fn read(listing: &Listing, encoding: Option<&'static Encoding>) -> Tree {
+    let mut files = read_within(listing, &mut { MAX_HANDIN });
+    let mut room = MAX_HANDIN;
     for depth in 0..=MAX_DEPTH {
-        let is_archive = |path: &String, content: &mut Result<_, _>| {
-            content.is_ok() && archive_kind(path).is_some()
-        };
-        for (path, content) in Vec::from_iter(files.extract_if(.., is_archive)) {
-            let bytes = Cursor::new(content.unwrap_or_default());
-            let inside = match archive_kind(&path).filter(|_| depth < MAX_DEPTH) {
-                Some(kind) => unpack(kind, bytes, &mut room).map_err(|error| format!("{error:#}")),
-                None => Err(format!("it is within {MAX_DEPTH} other archives")),
-            };
-            let inside = match inside {
-                Ok(inside) if !inside.is_empty() => inside,
-                other => {
-                    let reason = other
-                        .err()
-                        .unwrap_or_else(|| "the archive is empty".to_owned());
-                    files.insert(path, Err(NoContent::Other(reason)));
-                    continue;
-                }
-            };
-            let directory = &path[..path.rfind('/').map_or(0, |at| at + 1)];
-            for (name, content) in inside {
-                let place = format!("{directory}{name}");
-                match files.get(&place) {
-                    None => drop(files.insert(place, content)),
-                    Some(known) if *known == content => {}
-                    Some(_) => {
-                        let reason = NoContent::because("another file has its name");
-                        files.insert(format!("{name} of {path}"), Err(reason));
-                    }
-                }
+        let archives = files.extract_if(.., |path, _| archive_kind(path).is_some());
+        for (path, content) in Vec::from_iter(archives) {
+            match unpack(&path, content, depth, &mut room, encoding) {
+                Ok(inside) => merge(&mut files, &path, inside),
+                Err(reason) => drop(files.insert(path, Err(reason))),
             }
         }
     }
     copy_linked(&mut files, room);
     files
+}
+
+/// Reads the smallest files first, while there is room. A damaged file takes its room too.
+fn read_within(listing: &Listing, room: &mut u64) -> Tree {
+    let mut by_size = Vec::from_iter(listing);
+    by_size.sort_by_key(|(_, listed)| listed.as_ref().map_or(0, |member| member.size));
+    let mut files = Tree::new();
+    for (path, listed) in by_size {
+        let content = listed.as_ref().map_err(Clone::clone).and_then(|member| {
+            let left = room.checked_sub(member.size.saturating_add(OVERHEAD));
+            *room = left.ok_or_else(NoContent::too_large)?;
+            member.read()
+        });
+        files.insert(path.clone(), content);
+    }
+    files
+}
+
+/// Returns the files of an archive that lies within `depth` others.
+fn unpack(
+    path: &str,
+    content: Content,
+    depth: usize,
+    room: &mut u64,
+    encoding: Option<&'static Encoding>,
+) -> Result<Tree, NoContent> {
+    let bytes = content.map_err(|reason| match reason {
+        NoContent::Other(reason) => NoContent::Archive(reason),
+        reason => reason,
+    })?;
+    let Some(kind) = archive_kind(path).filter(|_| depth < MAX_DEPTH) else {
+        let reason = format!("it is within {MAX_DEPTH} other archives");
+        return Err(NoContent::Archive(reason));
+    };
+
+    // Members that are passed over must be decompressed too.
+    let listed = listing::of_archive(kind, Box::new(Cursor::new(bytes)), 8 * *room, encoding);
+    match listed {
+        Ok(listing) if listing.is_empty() => Err(NoContent::because("the archive is empty")),
+        Ok(listing) if listing.len() as u64 * OVERHEAD > *room => {
+            Err(NoContent::Archive("it has too many files".to_owned()))
+        }
+        Ok(listing) => Ok(read_within(&listing, room)),
+        Err(error) => {
+            // Many such archives must not each take that long.
+            *room -= *room / 8;
+            Err(NoContent::Archive(format!("{error:#}")))
+        }
+    }
+}
+
+/// Puts the files of an archive in its place. Of two files with the same name, the earlier one stays.
+fn merge(files: &mut Tree, archive: &str, inside: Tree) {
+    let directory = &archive[..archive.rfind('/').map_or(0, |at| at + 1)];
+    for (name, content) in inside {
+        let place = format!("{directory}{name}");
+        match files.get(&place) {
+            None => drop(files.insert(place, content)),
+            Some(known) if *known == content => {}
+            Some(_) => {
+                let reason = NoContent::VersionOf(place);
+                files.insert(format!("{name} of {archive}"), Err(reason));
+            }
+        }
+    }
 }
 
 /// Gives each link the content of its target, if that is among the files and there is room.
@@ -139,173 +157,23 @@ fn copy_linked(files: &mut Tree, mut room: u64) {
     files.extend(copies);
 }
 
-/// Returns the files of a directory or an archive, and nothing for another file.
+/// Returns the files of a directory. Its archives stay as they are.
 ///
 /// # Errors
 /// Returns an error if it cannot be listed, or is too large.
-pub fn tree(path: &Path) -> anyhow::Result<Option<Tree>> {
-    let mut room = MAX_TOTAL;
-    if !path.is_dir() {
-        return archive_kind(&path.to_string_lossy())
-            .map(|kind| unpack(kind, BufReader::new(File::open(path)?), &mut room))
-            .transpose();
-    }
-    let mut files = Tree::new();
-    let mut pending = vec![Unread {
-        directory: path.to_owned(),
-        prefix: String::new(),
-    }];
-    while let Some(Unread { directory, prefix }) = pending.pop() {
-        let before = files.len() + pending.len();
-        for entry in fs::read_dir(&directory).with_context(|| directory.display().to_string())? {
-            let entry = entry?;
-            let name = entry.file_name().to_string_lossy().into_owned();
-            let kind = entry.file_type()?;
-            match is_passed_over(&name) {
-                true if is_of_student(&name) => {
-                    drop(files.insert(format!("{prefix}{name}"), Err(NoContent::because(LITTER))));
-                }
-                true => {}
-                false if kind.is_dir() => pending.push(Unread {
-                    directory: entry.path(),
-                    prefix: format!("{prefix}{name}/"),
-                }),
-                false if kind.is_file() => {
-                    drop(files.insert(format!("{prefix}{name}"), file(&entry.path(), &mut room)));
-                }
-                false => {
-                    let reason = match fs::read_link(entry.path()) {
-                        Ok(target) => NoContent::Link(target.to_string_lossy().into_owned()),
-                        Err(_) => NoContent::because(SPECIAL),
-                    };
-                    files.insert(format!("{prefix}{name}"), Err(reason));
-                }
-            }
-            ensure!(room > 0, "the directory is too large");
-        }
-        if before == files.len() + pending.len() && !prefix.is_empty() {
-            files.insert(prefix, Err(NoContent::because(EMPTY)));
+pub fn directory(path: &Path) -> anyhow::Result<Tree> {
+    let mut listing = listing::of_directory(path)?;
+    for listed in listing.values_mut() {
+        if listed.as_ref().is_ok_and(|file| file.size > MAX_HANDIN) {
+            let reason = format!("it has more than {} MiB", MAX_HANDIN >> 20);
+            *listed = Err(NoContent::Other(reason));
         }
     }
-    Ok(Some(files))
-}
-
-/// Reason of a directory without files. It is listed, because it can stand for a student.
-const EMPTY: &str = "the directory is empty";
-const SPECIAL: &str = "it is a link or a special file";
-const LITTER: &str = "there is only a backup or a hidden file";
-
-fn is_passed_over(name: &str) -> bool {
-    is_litter(name) || LIBRARIES.contains(&name)
-}
-
-fn unpack(kind: &str, from: impl Read + Seek, room: &mut u64) -> anyhow::Result<Tree> {
-    let mut files = match kind {
-        "zip" => zip_members(from, room)?,
-        "tar" => tar_members(from, room)?,
-        "tar.gz" | "tgz" => tar_members(GzDecoder::new(from), room)?,
-        _ => bail!("a .{kind} archive cannot be unpacked; ZIP, .tar and .tar.gz can"),
-    };
-    let paths = Vec::from_iter(files.keys().cloned());
-    for pair in paths
-        .windows(2)
-        .filter(|pair| pair[0].ends_with('/') && pair[1].starts_with(&pair[0]))
-    {
-        files.remove(&pair[0]);
-    }
-    Ok(files)
-}
-
-fn zip_members(from: impl Read + Seek, room: &mut u64) -> anyhow::Result<Tree> {
-    let mut archive = ZipArchive::new(from)?;
-    let mut files = Tree::new();
-    for index in 0..archive.len() {
-        let member = archive.by_index_data(index)?;
-        let name = member.name()?.replace('\\', "/");
-        let is_link = member.is_symlink();
-        add_member(&mut files, &name, room, |room| {
-            let bytes = content(archive.by_index(index).map_err(NoContent::because)?, room)?;
-            if is_link {
-                return Err(NoContent::Link(
-                    String::from_utf8_lossy(&bytes).into_owned(),
-                ));
-            }
-            Ok(bytes)
-        })?;
-    }
-    Ok(files)
-}
-
-fn tar_members(from: impl Read, room: &mut u64) -> anyhow::Result<Tree> {
-    // Members that are passed over must be decompressed too.
-    let mut archive = tar::Archive::new(from.take(room.saturating_mul(8)));
-    let mut files = Tree::new();
-    for member in archive.entries()? {
-        let member = member?;
-        let kind = member.header().entry_type();
-        if kind.is_pax_global_extensions() {
-            continue;
-        }
-        let name = String::from_utf8_lossy(&member.path_bytes()).into_owned();
-        let name = if kind.is_dir() { name + "/" } else { name };
-        add_member(&mut files, &name, room, |room| {
-            if let Some(target) = member.link_name_bytes().filter(|_| kind.is_symlink()) {
-                *room = room.saturating_sub(target.len() as u64);
-                return Err(NoContent::Link(
-                    String::from_utf8_lossy(&target).into_owned(),
-                ));
-            }
-            if !kind.is_file() {
-                return Err(NoContent::because(SPECIAL));
-            }
-            content(member, room)
-        })?;
-    }
-    ensure!(archive.into_inner().limit() > 0, "the archive is too large");
-    Ok(files)
-}
-
-/// Adds a member of an archive, unless it is passed over. The name of a directory ends with a slash.
-fn add_member(
-    files: &mut Tree,
-    name: &str,
-    room: &mut u64,
-    read: impl FnOnce(&mut u64) -> Content,
-) -> anyhow::Result<()> {
-    let path = join("", name).with_context(|| format!("{name} leaves the archive"))?;
-    ensure!(
-        path.len() <= 1024 && *room > 0,
-        "the archive is too large, or has too long a path"
+    let sizes = listing.values().flatten().map(|file| file.size + OVERHEAD);
+    anyhow::ensure!(
+        sizes.sum::<u64>() <= MAX_DIRECTORY,
+        "{} is too large",
+        path.display()
     );
-    if path.is_empty() || path.split('/').any(is_passed_over) {
-        // The student must get a row, even with nothing else.
-        let student = path.split('/').position(is_of_student);
-        if let Some(at) = student.filter(|_| !path.starts_with("__MACOSX")) {
-            let entry = Vec::from_iter(path.split('/').take(at + 1)).join("/");
-            files
-                .entry(entry + "/")
-                .or_insert_with(|| Err(NoContent::because(LITTER)));
-        }
-    } else if name.ends_with('/') {
-        files.insert(path + "/", Err(NoContent::because(EMPTY)));
-    } else {
-        files.insert(path, read(room));
-    }
-    Ok(())
-}
-
-fn file(path: &Path, room: &mut u64) -> Content {
-    content(File::open(path).map_err(NoContent::because)?, room)
-}
-
-fn content(from: impl Read, room: &mut u64) -> Content {
-    let mut bytes = Vec::new();
-    let size = from
-        .take(MAX_FILE + 1)
-        .read_to_end(&mut bytes)
-        .map_err(NoContent::because)? as u64;
-    *room = room.saturating_sub(size.max(4096));
-    (size <= MAX_FILE)
-        .then_some(bytes)
-        .ok_or_else(|| NoContent::Other(format!("it has more than {} MiB", MAX_FILE >> 20)))
+    Ok(read_within(&listing, &mut { MAX_DIRECTORY }))
 }

@@ -7,9 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
 use quorun_cli::print;
+use quorun_cli::roster::{Person, Roster};
 use quorun_http::access::secret::hash_of;
-
-use crate::roster::{Person, Roster};
 
 /// Beginning of a mark.
 pub const MARK: &str = "roster:";

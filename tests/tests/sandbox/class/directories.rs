@@ -68,3 +68,20 @@ async fn directories_without_effect_are_refused() {
         assert!(answer.text().contains(words), "{}", answer.text());
     }
 }
+
+#[test]
+async fn directories_of_tests_share_no_modules() {
+    let script = r#"for task in one two; do
+            put tests/$task/test_$task.py "import unittest, $task\nclass T(unittest.TestCase):\n  def test(self): assert $task.NAME == '$task'"
+            put solution/$task/$task.py "NAME = '$task'"
+            put x/both/$task/$task.py 'from util import NAME'; put x/both/$task/util.py "NAME = '$task'"
+        done
+        put x/lacking/one/one.py 'from util import NAME'; put x/lacking/one/util.py 'NAME = "one"'
+        put x/lacking/two/two.py 'import util; NAME = "two"'; put tests/conftest.py ''; cd tests
+        for name in unittest pytest; do
+            "$0" run --each --csv --framework $name --unit-tests . --solution ../solution ../x | tail -n +2 | cut -d , -f 1,4
+        done"#;
+    let cluster = SharedCluster::with_containers().await;
+    let scores = graded_by(cluster, script).await;
+    assert_eq!(scores, "both,1\nlacking,0.5\n".repeat(2));
+}

@@ -5,7 +5,7 @@ use quorun_tests::SharedCluster;
 use super::exports::{graded, graded_by};
 
 /// Runs a script with tests in Python. Its `scores` grades the directory `x`.
-async fn scored(script: &str) -> String {
+pub(super) async fn scored(script: &str) -> String {
     let setup = r#"put test_calc.py 'import unittest, calc\nclass T(unittest.TestCase):\n  def test(self): assert calc.two() == 2'
         right='def two(): return 2' wrong='def two(): return 3'; put solution/calc.py "$right"; large=$(seq 500)
         scores() { "$0" run --each --csv --unit-tests test_calc.py "$@" x | tail -n +2 | cut -d , -f 1,4; }"#;
@@ -81,5 +81,5 @@ async fn link_reaches_only_the_students_own_files() {
     let script = r#"put x/a/old/first.txt "$right"; ln -s old/first.txt x/a/calc.py; tar czf x/b.tgz -C x a
         put x/c/other.py pass; ln -s ../a/old/first.txt x/c/calc.py; put x/d/other.py pass; ln -s "$PWD/solution/calc.py" x/d/calc.py
         scores --solution solution"#;
-    assert_eq!(scored(script).await, "a,1\nb.tgz,1\nc,0\nd,0\n");
+    assert_eq!(scored(script).await, "a,1\nb.tgz,1\nc,\nd,\n");
 }

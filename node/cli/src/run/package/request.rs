@@ -52,6 +52,13 @@ pub fn request(
         if visible.hides(test.is_public, package.files.is_secret(&test.name)) {
             case.insert("hidden".to_owned(), true.into());
         }
+        let named = [
+            ("input_file", &own.input_file),
+            ("output_file", &own.output_file),
+        ];
+        for (member, name) in named {
+            case.extend(name.iter().map(|name| (member.to_owned(), json!(name))));
+        }
         if own.submit_answer {
             // Tells which of the answers is for this case.
             let name = test.name.rsplit('/').next();

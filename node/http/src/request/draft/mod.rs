@@ -275,6 +275,8 @@ fn convert_test(prefix: &str, test: TestRequest) -> Result<DraftTest, Invalid> {
         args: test.args.0,
         files: convert_files(&format!("{prefix}files"), test.files.unwrap_or_default())?,
         checker_args: test.checker_args.map(|args| args.0),
+        input_file: test.input_file,
+        output_file: test.output_file,
     })
 }
 

@@ -323,7 +323,7 @@ pub async fn remove(
         ("consistency" = Option<schemas::Consistency>, Query, description = "Consistency of the read"),
     ),
     responses((status = 200, description = "A page", body = FileList,
-        example = json!({ "files": [example()], "next_cursor": null, "quota_bytes": 10_u64 << 30, "used_bytes": 6 }))),
+        example = json!({ "files": [example()], "next_cursor": null, "max_file_bytes": 1 << 30, "quota_bytes": 10_u64 << 30, "used_bytes": 6 }))),
     extensions(("x-problems" = json!(["no-quorum", "node-failing"]))),
 )]
 pub async fn list(
@@ -342,10 +342,12 @@ pub async fn list(
     };
     let page = files.list(filter.clone(), behind, limit, stale).await?;
     let used_bytes = files.used_bytes(caller.principal().owner_name()).await?;
+    let max_file_bytes = files.limits().file_bytes;
     let quota_bytes = files.limits().owner_bytes;
     let date_of = |at| files.date_of(at);
     let files = page.files.into_iter();
     Ok(Json(FileList {
+        max_file_bytes,
         quota_bytes,
         used_bytes,
         files: files

@@ -9,7 +9,7 @@ use quorun_sandbox::failure::reason_to_retry;
 use quorun_sandbox::warden_client::{Link, Transcript};
 use quorun_warden::protocol::End;
 
-use super::{CaseRunner, Obstacle};
+use super::{CaseRunner, Obstacle, named_files};
 use crate::judging::calls::{Batch, SHARED_PROCESS_ENDED, reuse};
 use crate::judging::checker::{CheckResult, CheckedRun, Pass, can_judge};
 use crate::judging::summary::as_syntax_error;
@@ -65,16 +65,20 @@ impl<'a> CaseRunner<'a> {
         run: &CaseRun<'_>,
         link: &mut Link,
     ) -> Result<Decided, Obstacle> {
-        let transcript = self.run_program(run, self.build_params(run), link).await?;
+        let mut params = self.build_params(run);
+        named_files::add_to_run(run.pass.case, &mut params);
+        let transcript = self.run_program(run, params, link).await?;
         let repetition = self.timing.reason_to_repeat(&transcript.end, &run.limits);
-        let result = self.read_result(run, transcript, link).await?;
+        let mut result = self.read_result(run, transcript, link).await?;
         if let Some(reason) = repetition {
             self.cases.note_repetition(run.index, reason);
             return Ok(Vec::new());
         }
 
         // A program that has failed or exceeded a limit has its verdict, whatever it has printed.
+        let lacking = named_files::take_output(run.pass.case, &mut result.output);
         let check = match result.outcome.verdict {
+            Verdict::Accepted if lacking.is_some() => lacking,
             Verdict::Accepted => self.check_output(&run.pass, &result).await?,
             _ => None,
         };

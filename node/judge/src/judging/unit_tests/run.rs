@@ -9,6 +9,7 @@ use std::borrow::Cow;
 use quorun_languages::frameworks::Declared;
 use quorun_languages::frameworks::report::{End, Report, ReportedTest};
 use quorun_model::job::{Outcome, Output, Verdict};
+use quorun_text::report::error_line;
 
 use crate::judging::cases::is_unjudged;
 use crate::running::task::Task;
@@ -163,12 +164,8 @@ impl Run {
         let printed = self
             .compiler_errors()
             .unwrap_or_else(|| String::from_utf8_lossy(&self.output.stderr));
-        let line = printed.lines().find(|line| {
-            ["rror", "undefined", "Cannot"]
-                .iter()
-                .any(|word| line.contains(word))
-        });
-        line.map(|line| format!(": {}", line.trim()))
+        error_line(&printed)
+            .map(|line| format!(": {line}"))
             .unwrap_or_default()
     }
 }

@@ -74,7 +74,9 @@ const MAX_TITLE: usize = 8;
 
 /// A list with one person in each row. The head and all rows have the same length.
 pub struct Roster {
+    /// Heads of the columns. They are empty if the list has none.
     pub head: Vec<String>,
+    /// The people.
     pub rows: Vec<Vec<String>>,
     /// Column with the people's own addresses.
     addresses: Option<usize>,
@@ -106,7 +108,7 @@ fn addresses_in(rows: &[Vec<String>], column: usize) -> Vec<String> {
 }
 
 /// Returns whether a row is one that the gradebook of Canvas adds to the students.
-fn is_of_canvas(row: &[String]) -> bool {
+pub(crate) fn is_of_canvas(row: &[String]) -> bool {
     let is_setting = |cell: &String| matches!(cell.trim(), "" | "Manual Posting" | "Muted");
     matches!(row[0].trim(), "Points Possible" | "Student, Test") || row.iter().all(is_setting)
 }
@@ -131,6 +133,9 @@ fn has_unknown_heads(rows: &[Vec<String>]) -> bool {
 
 impl Roster {
     /// Reads a list. In doubt, its first row is a person.
+    ///
+    /// # Errors
+    /// Returns an error if the list is empty, or is no table.
     pub fn parse(text: &str) -> anyhow::Result<Self> {
         let names_columns = |line: &str| {
             let cells = line.split([',', ';', '\t', '|']).map(key);
@@ -150,7 +155,7 @@ impl Roster {
         });
         let title = title.unwrap_or_default();
         for line in title.lines().filter(|line| !key(line).is_empty()) {
-            eprintln!("quorun: {line:?} is above the heads of the columns, and gets no token");
+            eprintln!("quorun: {line:?} is above the heads of the columns, and is left out");
         }
         let mut rows = quorun_text::sheet::rows(&text[title.len()..])?;
         rows.retain(|row| !is_of_canvas(row));
@@ -173,7 +178,7 @@ impl Roster {
         let has_head = (is_known || has_unknown_heads(&rows)) && addresses(&rows[0]) == 0;
         if has_head && !is_known {
             eprintln!(
-                "quorun: {:?} has the heads of the columns, and gets no token",
+                "quorun: {:?} is read as the heads of the columns",
                 rows[0].join(", ")
             );
         }
@@ -214,7 +219,7 @@ impl Roster {
             let is_new = addresses(row) == 0 || seen.insert(row.clone());
             if !is_new {
                 eprintln!(
-                    "quorun: {:?} is listed twice, and gets one token",
+                    "quorun: {:?} is listed twice, and counts once",
                     row.join(", ")
                 );
             }
@@ -236,6 +241,9 @@ impl Roster {
 
     /// Names the owners by the column with this head. By default that is a column of teams, if the list has
     /// a row for each team.
+    ///
+    /// # Errors
+    /// Returns an error if there is no such column, or if the choice is open.
     pub fn group_by(&mut self, asked: Option<&str>) -> anyhow::Result<()> {
         let find = |heads: &[&str]| {
             self.head
@@ -262,6 +270,18 @@ impl Roster {
     /// Returns what a row has in common with those that share its token.
     pub fn team<'a>(&self, row: &'a [String]) -> Option<&'a str> {
         Some(row[self.teams?].trim()).filter(|name| !name.is_empty())
+    }
+
+    /// Returns the name in a row, or else its first text.
+    pub(crate) fn name(&self, row: &[String]) -> String {
+        let cells = self.head.iter().zip(row);
+        let names = cells.filter(|(head, _)| HEADS[2].contains(&&*key(head)));
+        let name = Vec::from_iter(names.map(|(_, cell)| cell.trim())).join(" ");
+        if !name.trim().is_empty() {
+            return name;
+        }
+        let text = row.iter().find(|cell| cell.contains(char::is_alphabetic));
+        text.unwrap_or(&row[0]).trim().to_owned()
     }
 
     /// Returns the person or team of a row.
