@@ -269,7 +269,12 @@ one_of_doctest() { [[ $nl$marked$nl == *"$nl$2$nl"* ]] || with_subtests doctest 
 list_doctest() { ./main "$@" --list-test-cases | sed -n '/^=====/,/^=====/{//!p}'; }
 
 run_doctest() {
-    announce ./main < <(list_doctest --no-skip)
+    listed=$(list_doctest --no-skip)
+    if [[ $listed == *'[doctest] test cases:'* ]]; then
+        echo 'quorun: error: the main of the tests must pass its arguments to doctest::Context' >&2
+        stop
+    fi
+    announce ./main < <(grep . <<< "$listed")
     marked=$(list_doctest --no-skip | grep -vxFf <(list_doctest))
     each one_of_doctest "$nl(# passed$nl|\\[doctest\\] Status: SUCCESS)" '^(\[doctest\]|=====)'
 }

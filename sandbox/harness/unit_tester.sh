@@ -44,7 +44,7 @@ has_main() { nm "$object" | grep -q ' T main$'; }
 
 run_native() { # TESTER
     local directories=() linked=() optional=() linker=gcc ended
-    for directory in ./**/; do directories+=("-iquote$directory"); done
+    for directory in ./**/; do directories+=("-iquote$directory" "-idirafter$directory"); done
     [[ $1 == *.c ]] || linker=g++
     compile "$1" || return
     has_main || broken "$1 has no main"

@@ -6,16 +6,18 @@
 use std::path::{Path, PathBuf};
 
 use quorun_api::job::Job;
+use quorun_api::submission::MAX_FILES;
 use quorun_languages::Family;
 use quorun_problems::handins::{NoContent, Tree};
 use quorun_text::encoding::searchable;
 use quorun_text::pattern::fixed;
-use quorun_text::report::{is_copy_of, is_named, is_test_file};
+use quorun_text::report::{is_copy_of, is_named};
 
 use super::RunArgs;
 use super::grader::earns_nothing;
 use super::handin_language::Task;
 use super::layout::{Project, is_header};
+use super::unit_files::is_named_as_test;
 use crate::outcome;
 
 /// Names that several sources of one project can have.
@@ -91,7 +93,8 @@ pub fn of_unread_files(files: &Tree, task: &Task, is_code: impl Fn(&Path) -> boo
     let is_needed = |path: &Path| {
         let mut wanted = task.layout.iter().map(Path::new);
         let stem = stem(path);
-        let mut sources = files.iter().filter(|(other, _)| is_code(Path::new(other)));
+        let sources = files.iter().filter(|(other, _)| is_code(Path::new(other)));
+        let mut sources = sources.take(MAX_FILES);
         wanted.any(|wanted| wanted.file_name() == path.file_name())
             || is_named(&task.texts, &stem)
             || sources.any(|(_, own)| own.iter().any(|own| is_named(&searchable(own), &stem)))
@@ -99,10 +102,15 @@ pub fn of_unread_files(files: &Tree, task: &Task, is_code: impl Fn(&Path) -> boo
 
     let mut versions = None;
     let mut unread = None;
-    for (path, content) in files {
+    for (path, content) in files
+        .iter()
+        .filter(|(_, own)| own.is_err())
+        .take(10 * MAX_FILES)
+    {
         match content {
             Err(NoContent::VersionOf(kept)) => {
-                let is_work = is_code(Path::new(kept)) && !is_test_file(kept);
+                let is_work = is_code(Path::new(kept))
+                    && (!is_named_as_test(kept) || task.layout.contains(kept));
                 if is_work && backup_marks(path) <= backup_marks(kept) {
                     versions = Some(choice(kept, path, "remove one of them", Extent::Any));
                 }
@@ -129,6 +137,10 @@ pub fn of_versions(
     task: &Task,
     args: &RunArgs,
 ) -> Option<Doubt> {
+    // A job with more files is refused anyway.
+    if project.files.len() > MAX_FILES {
+        return None;
+    }
     let (root, directory) = match layout {
         [] => (project.root.clone(), PathBuf::new()),
         _ => project.fit(layout),
@@ -147,7 +159,9 @@ pub fn of_versions(
     };
     let is_code = |path: &Path| {
         let is_code = project.sources.iter().any(|own| own == path) || is_header(path);
-        is_code && !is_test_file(&stem(path))
+        let name = path.file_name().unwrap_or_default();
+        let is_of_solution = layout.iter().any(|own| Path::new(own).ends_with(name));
+        is_code && (is_of_solution || !is_named_as_test(&name.to_string_lossy()))
     };
     let code = Vec::from_iter(project.files.iter().filter(|(path, _)| is_code(path)));
     let work = Vec::from_iter(code.iter().filter(|(path, _)| is_judged(path)));
@@ -167,7 +181,7 @@ pub fn of_versions(
             .flat_map(|name| Path::new(name).parent());
         let own = path.parent().unwrap_or(path);
         let inside = own.strip_prefix(&root).unwrap_or(own);
-        is_test_file(&inside.to_string_lossy())
+        is_named_as_test(&format!("{}/", inside.display()))
             || directories.any(|tests| tests != Path::new("") && own.ends_with(tests))
     };
     let is_rival = |other: &Path, judged: &Path| {
@@ -183,9 +197,19 @@ pub fn of_versions(
         if other.parent() == judged.parent() {
             return !is_used(other);
         }
-        let is_common = COMMON_STEMS.contains(&&*stem(judged)) && work.len() > 1;
         let inside = judged.strip_prefix(&root).unwrap_or(judged);
-        other.ends_with(inside) && !is_common && !has_tests(other)
+        let Some(copy) = other.ancestors().nth(inside.iter().count()) else {
+            return false;
+        };
+        // Such a name is a sign only if its directory repeats more of the work.
+        let is_repeated = |path: &Path| {
+            let repeated = copy.join(path.strip_prefix(&root).unwrap_or(path));
+            path != judged && code.iter().any(|(own, _)| *own == repeated)
+        };
+        let is_chance = COMMON_STEMS.contains(&&*stem(judged))
+            && work.len() > 1
+            && !work.iter().any(|(path, _)| is_repeated(path));
+        other.ends_with(inside) && !is_chance && !has_tests(other)
     };
 
     for (judged, content) in &work {
@@ -219,7 +243,15 @@ pub fn of_missing_files(paths: &[String], layout: &[String], task: &Task) -> Opt
     let is_code = |path: &&String| Family::of_file(path).is_some() || is_header(Path::new(path));
     let sources = Vec::from_iter(layout.iter().filter(is_code));
     let mut missing = sources.clone();
-    missing.retain(|path| !paths.contains(path));
+    // In Go, only the directory of a source matters.
+    let is_in_go = |path: &str| Family::of_file(path) == Some(Family::Go);
+    let stands_for = |own: &String, path: &String| {
+        own == path
+            || is_in_go(own)
+                && is_in_go(path)
+                && Path::new(own).parent() == Path::new(path).parent()
+    };
+    missing.retain(|path| !paths.iter().any(|own| stands_for(own, path)));
     // The tests of a stored problem are unknown here.
     if missing.len() < sources.len() && !task.texts.is_empty() {
         missing.retain(|path| is_named(&task.texts, &stem(Path::new(path))));
@@ -233,4 +265,30 @@ pub fn of_missing_files(paths: &[String], layout: &[String], task: &Task) -> Opt
     Some(Doubt::of_zero(format!(
         "it earns nothing, and lacks {first}{more} of the solution's files; one may have another name"
     )))
+}
+
+/// Returns a doubt if a job in Python has failed to import a module that the hand-in has elsewhere.
+pub fn of_start(project: &Project, job: &Job, task: &Task, args: &RunArgs) -> Option<Doubt> {
+    let module = job
+        .notices
+        .iter()
+        .find_map(|notice| notice.library.as_ref())?;
+    let has_exercises = task.test_names.iter().any(|name| name.contains('/'));
+    if !args.tests.start_in.is_empty() || args.problem.is_some() || !has_exercises {
+        return None;
+    }
+    let file = format!("{module}.py");
+    let has_it =
+        |path: &&PathBuf| path.ends_with(&file) || path.iter().any(|part| part == module.as_str());
+    let path = project.sources.iter().find(has_it)?;
+    // Only a program that looks for its modules itself depends on where it starts.
+    let mut contents = project.files.iter().map(|(_, content)| searchable(content));
+    contents.find(|text| text.contains("sys.path"))?;
+
+    let reason = format!(
+        "it cannot import {module}, although it has {}; say with --start-in where your course starts the tests, or with --start-in . that it starts them at the top",
+        path.display()
+    );
+    let extent = Extent::Failure;
+    Some(Doubt { reason, extent })
 }

@@ -185,19 +185,22 @@ impl<'a> Grader<'a> {
     /// Builds the submission with these files.
     pub async fn request(
         &self,
-        files: ProgramFiles,
+        mut files: ProgramFiles,
         notes: &mut Vec<String>,
     ) -> anyhow::Result<Value> {
         for (name, text) in self.test_files() {
             let is_merged = text.is_some_and(|text| inline_tests(name, text.as_bytes()).is_some());
-            let differs = |(path, content): &(PathBuf, FileContent)| {
-                let is_same = match (content, text) {
-                    (FileContent::Read(own), Some(text)) => is_same_text(own, text.as_bytes()),
-                    _ => false,
-                };
-                path.as_os_str() == name && !is_same
+            let Some(at) = files.iter().position(|(path, _)| path.as_os_str() == name) else {
+                continue;
             };
-            if !is_test_file(name) && !is_merged && files.iter().any(differs) {
+            let is_same = match (&files[at].1, text) {
+                (FileContent::Read(own), Some(text)) => is_same_text(own, text.as_bytes()),
+                _ => false,
+            };
+            // A copy of the tests' file need not be sent. The first file shows the language.
+            if is_same && at > 0 && !is_merged && self.args.course.is_some() {
+                files.remove(at);
+            } else if !is_same && !is_test_file(name) && !is_merged {
                 notes.push(format!("{name} is replaced by that of the tests"));
             }
         }
@@ -225,7 +228,22 @@ impl<'a> Grader<'a> {
         unfinished: &UnfinishedJobs,
     ) -> anyhow::Result<Graded> {
         if let Some(course) = &self.args.course {
+            let own = files.len();
             course.supply(&mut files);
+            // The program can begin in a given file.
+            let is_start = |(path, _): &(PathBuf, _)| {
+                self.task
+                    .layout
+                    .first()
+                    .is_some_and(|first| path == Path::new(first))
+            };
+            if let Some(at) = files
+                .iter()
+                .position(is_start)
+                .filter(|at| *at >= own && !self.args.is_library)
+            {
+                files[..=at].rotate_right(1);
+            }
         }
         let paths = Vec::from_iter(files.iter().flat_map(|(path, _)| job::name_of(path)));
         let mut request = self.request(files, &mut notes).await?;
@@ -286,6 +304,7 @@ impl<'a> Grader<'a> {
             graded => graded?,
         };
         doubts.extend(doubt::of_missing_files(&graded.paths, &layout, &self.task));
+        doubts.extend(doubt::of_start(project, &graded.job, &self.task, self.args));
         match doubts.iter().find(|doubt| doubt.voids(&graded.job, empty)) {
             Some(doubt) if self.args.each => return refusal(doubt),
             Some(doubt) => graded.notes.push(doubt.reason.clone()),

@@ -134,7 +134,9 @@ pub fn program(
         litter::trim(&mut files, is_code, task, most, notes);
     }
     for (path, _) in &files {
-        if language_of(path).is_some_and(|name| Some(name) != language) && !args.tests.has_command()
+        if language_of(path).is_some_and(|name| Some(name) != language)
+            && !args.tests.has_command()
+            && !args.tests.found.iter().any(|own| path.ends_with(&own.name))
         {
             notes.push(format!(
                 "{} is in another language, and is not run",

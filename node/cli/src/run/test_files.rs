@@ -117,7 +117,7 @@ pub struct TestArgs {
     /// Directory in which the Python tests within it start, as after a cd; repeatable [default: the
     /// top]
     #[arg(long, value_name = "DIR", conflicts_with = "command")]
-    start_in: Vec<String>,
+    pub start_in: Vec<String>,
     /// Framework of the unit tests, such as pytest for a program in C. Without this option, it is
     /// detected from the test files, and tests of no known framework are refused
     #[arg(long, value_name = "NAME")]
@@ -156,6 +156,9 @@ pub struct TestArgs {
     /// Files of unit tests that no option names.
     #[arg(skip)]
     pub found: Vec<FoundFile>,
+    /// Directories in which they start, unless `start_in` is given.
+    #[arg(skip)]
+    pub exercises: Vec<String>,
 }
 
 /// A file of the unit tests in a course's repository.
@@ -336,8 +339,11 @@ impl TestArgs {
         if let Some(line) = &self.command {
             members["unit_tests"]["command"] = json!(["bash", "-c", line]);
         }
-        if !self.start_in.is_empty() {
-            members["unit_tests"]["start_in"] = json!(self.start_in);
+        // The top needs no mention.
+        let start_in = self.start_in.iter().chain(&self.exercises);
+        let start_in = Vec::from_iter(start_in.filter(|directory| *directory != "."));
+        if !start_in.is_empty() {
+            members["unit_tests"]["start_in"] = json!(start_in);
         }
         if !self.submitted_file.is_empty() {
             members["unit_tests"]["submitted_files"] = json!(self.submitted_file);

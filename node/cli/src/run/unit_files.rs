@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 use quorun_languages::frameworks::inline_tests;
 use quorun_text::encoding::searchable;
 use quorun_text::pattern::fixed;
 use quorun_text::report::is_test_file;
+use regex_lite::Regex;
 
 use super::job;
 
@@ -46,6 +48,18 @@ const MARKS: [(&[&str], &str); 8] = [
     ),
     (&["rs"], r"(?m)^([ \t]*)#\[ignore\b.*\](\r?)$"),
 ];
+
+/// Returns whether a path is that of a test or of its data. The word for a test must stand by itself.
+pub fn is_named_as_test(path: &str) -> bool {
+    static TESTS: LazyLock<Regex> = LazyLock::new(|| {
+        fixed(concat!(
+            r"(?i:(?:^|/)(?:(?:unit_?)?tests?|specs?|testdata|__tests__|__mocks__|__snapshots__)/)",
+            r"|(?:^|[/_.\- ])(?i:(?:unit)?test(?:s|er)?|specs?)(?:[\d_.\- ][^/]*)$",
+            r"|(?:^|/)[tT]est[A-Z][^/]*$|[a-zA-Z\d](?:Test|Tests|Tester|Spec)\d*\.\w+$",
+        ))
+    });
+    TESTS.is_match(path)
+}
 
 /// Returns the files at these paths, with their names in the job's directory. `command` is the line
 /// that runs them, if no framework does.
@@ -218,6 +232,24 @@ mod tests {
                 expected,
                 "{name}"
             );
+        }
+    }
+
+    #[test]
+    fn tests_are_known_by_whole_words() {
+        let tests = "test_a.py a/a_test.go a.test.js a_spec.rb tests.cpp test1.c src/test/java/A.java \
+                     CalcTest.java TestCalc.java testCalc.py tests/data.txt";
+        for name in tests.split_whitespace() {
+            assert!(is_named_as_test(name), "{name}");
+        }
+        for name in [
+            "contest.py",
+            "latest/a.py",
+            "inspector.c",
+            "Testament.java",
+            "species.rb",
+        ] {
+            assert!(!is_named_as_test(name), "{name}");
         }
     }
 

@@ -414,12 +414,16 @@ impl Tried {
             .chain(failed.map(|test| &test.stderr));
         let printed =
             Vec::from_iter(printed.map(|bytes| String::from_utf8_lossy(bytes))).join("\n");
-        let error = printed.lines().find(|line| line.contains("rror"));
-        let error = error.filter(|_| outcome.verdict != Verdict::Accepted);
+        let error = quorun_text::report::error_line(&printed)
+            .filter(|_| outcome.verdict != Verdict::Accepted);
+        let message = failed.and_then(|test| test.checker.as_deref());
+        // The report of a command can have no more than an exit code.
+        let has_command = output.framework.as_deref() == Some("command");
         let parts = [
             outcome.message.as_deref(),
             failed.and_then(|test| test.name.as_deref()),
-            failed.and_then(|test| test.checker.as_deref()).or(error),
+            message,
+            error.filter(|_| message.is_none() || has_command),
         ];
         let mut text = format!("{} (job {job})", outcome.verdict.as_str());
         for line in parts

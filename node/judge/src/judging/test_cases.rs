@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::calls::bytecode::Bytecode;
-use super::case_runner::{CaseRunner, Role};
+use super::case_runner::{CaseRunner, Role, named_files};
 use super::cases::{Cases, is_unjudged};
 use super::checker::{JobChecker, checker_task};
 use super::grader;
@@ -75,6 +75,7 @@ async fn test_program(
     if let Err(refusal) = task.rewrite(|plan| plan.prepare(assertion.as_deref())) {
         return Ok(verdict::refused(&refusal));
     }
+    named_files::remove_submitted(&mut task.spec);
     if let Some(compiler) = bytecode.compiler(task) {
         bytecode.keep(task, runner.run_unwatched(&compiler, &io.cancel).await?);
     }

@@ -1,11 +1,19 @@
 //! doctest, for C++.
 
-use quorun_model::Language;
+use quorun_model::{Language, SourceFile};
+use quorun_text::pattern::fixed;
 
 use super::control::Control;
 use super::declared::Syntax;
-use super::{Builds, FailedBuild, Framework, Sources, native};
-use crate::{Family, Plan};
+use super::{Builds, FailedBuild, Framework, Sources, native, shadows};
+use crate::plan::{file, text};
+use crate::{Family, Plan, TooLarge};
+
+/// Lines that keep the program's arguments for a `main` that does not pass them on.
+const ARGUMENTS: &str = "static int quorun_argc; static char** quorun_argv;
+__attribute__((constructor)) static void quorun_keep(int argc, char** argv) { quorun_argc = argc; quorun_argv = argv; }
+#line 1
+";
 
 pub(super) struct Doctest;
 
@@ -34,6 +42,18 @@ impl Framework for Doctest {
         native::would_use(submitted, sources)
     }
 
+    fn join(&self, plan: &mut Plan, sources: &Sources<'_>) -> Result<Vec<SourceFile>, TooLarge> {
+        shadows::remove(plan, sources);
+        let files = sources.files.iter();
+        let with_arguments = |own: &SourceFile| {
+            let text = text(own).ok().filter(|_| self.is_source(&own.name))?;
+            Some(file(&own.name, pass_arguments(&text)?))
+        };
+        Ok(files
+            .map(|own| with_arguments(own).unwrap_or_else(|| own.clone()))
+            .collect())
+    }
+
     fn prepare(&self, plan: &mut Plan, sources: &Sources<'_>) {
         native::prepare(self, plan, sources, "run_doctest");
     }
@@ -49,4 +69,17 @@ impl Framework for Doctest {
     fn control(&self, _language: &Language, sources: &Sources<'_>) -> Control {
         Control::Compile("check_c", sources.paths())
     }
+}
+
+/// Gives the arguments to a `Context` that a course's own `main` creates without them. They list the
+/// tests, and choose one.
+fn pass_arguments(source: &str) -> Option<String> {
+    let context = fixed(r"\bContext\s+(\w+)\s*;");
+    let ignores_them = source.contains("DOCTEST_CONFIG_IMPLEMENT")
+        && !source.contains("WITH_MAIN")
+        && !source.contains("applyCommandLine")
+        && context.is_match(source);
+    let source = source.trim_start_matches('\u{feff}');
+    let replaced = || context.replace(source, "Context $1(quorun_argc, quorun_argv);");
+    ignores_them.then(|| format!("{ARGUMENTS}{}", replaced()))
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use quorun_model::SourceFile;
 use quorun_model::language::{COMPILE_ARGS_PLACEHOLDER, SOURCES_PLACEHOLDER};
 use quorun_text::pattern::fixed;
+use quorun_text::report::is_test_file;
 
 use super::declared::Syntax;
 use super::sources::argument;
@@ -27,15 +28,16 @@ const OBJECTS: &str = "__quorun__/objects";
 
 /// Lines around a submitted source. Under another name, `main` would need a `return` and an earlier
 /// declaration, and two sources could not both have one.
-const BEFORE_SOURCE: &str = r#"#pragma GCC diagnostic push
+const BEFORE_SOURCE: &str = r#"#define main submitted_main
 #define QUORUN_PRAGMA(words) _Pragma(#words)
 #define QUORUN_ALLOW(warning) QUORUN_PRAGMA(GCC diagnostic ignored warning)
-#define QUORUN_MAIN QUORUN_ALLOW("-Wpragmas") QUORUN_ALLOW("-Wreturn-type") \
-    QUORUN_ALLOW("-Wmissing-declarations") QUORUN_ALLOW("-Wmissing-prototypes") __attribute__((weak))
-#define main submitted_main
+#define QUORUN_MAIN QUORUN_PRAGMA(GCC diagnostic push) QUORUN_ALLOW("-Wpragmas") \
+    QUORUN_ALLOW("-Wreturn-type") QUORUN_ALLOW("-Wmissing-declarations") \
+    QUORUN_ALLOW("-Wmissing-prototypes") __attribute__((weak))
+#define QUORUN_END QUORUN_PRAGMA(GCC diagnostic pop)
 #line 1
 "#;
-const AFTER_SOURCE: &str = "\n#undef main\n#pragma GCC diagnostic pop\n";
+const AFTER_SOURCE: &str = "\n#undef main\n";
 
 pub(super) fn is_header(name: &str) -> bool {
     let extensions = [".h", ".hh", ".hpp", ".hxx"];
@@ -86,6 +88,16 @@ pub(super) fn would_use(submitted: &str, sources: &Sources<'_>) -> bool {
     sources.has_file(name) || !is_work && (stem.starts_with("test_") || stem.ends_with("_test"))
 }
 
+/// Returns whether a submitted source has a student's own tests, and is no part of the solution.
+fn is_own_test(source: &SourceFile, sources: &Sources<'_>) -> bool {
+    let layout = sources.tests.layout();
+    let header = fixed(r#"(?m)^\s*#\s*include\s*["<].*\b(?:doctest\.h|catch\w*\.hpp|gtest\.h)"#);
+    !layout.is_empty()
+        && !layout.contains(&source.name)
+        && is_test_file(&source.name)
+        && text(source).is_ok_and(|text| header.is_match(&text))
+}
+
 /// Compiles all sources, and runs the program with this function of `unit.sh`.
 pub(super) fn prepare(
     framework: &dyn Framework,
@@ -121,6 +133,9 @@ pub(super) fn prepare(
             {
                 continue;
             }
+            if is_own_test(source, sources) {
+                continue;
+            }
         }
         if is_c && has_c_linkage {
             arguments.extend(words(&["-xc", &argument(source), "-xnone"]));
@@ -141,6 +156,9 @@ pub(super) fn prepare(
             .iter()
             .map(|directory| format!("-iquote./{directory}")),
     );
+    for directory in bracketed_directories(&spec.files) {
+        arguments.push(format!("-idirafter./{directory}"));
+    }
     // Optimizing the macros of these frameworks takes far longer than running them.
     arguments.push("-O0".to_owned());
 
@@ -159,6 +177,26 @@ pub(super) fn prepare(
     }
     spec.compile_args.splice(..0, arguments);
     language.run = script(&[function]);
+}
+
+/// Returns the directories with a header that a file includes as `<name>`, as if a build file had
+/// named them. The system's headers come first.
+fn bracketed_directories(files: &[SourceFile]) -> BTreeSet<&str> {
+    let directive = fixed(r"^\s*#\s*include\s*<([^>]+)>");
+    let mut names = BTreeSet::new();
+    for text in files.iter().flat_map(text) {
+        let lines = text.lines().filter(|line| line.contains("include"));
+        names.extend(lines.filter_map(|line| Some(directive.captures(line)?[1].to_owned())));
+    }
+
+    let mut directories = BTreeSet::new();
+    for header in files.iter().filter(|file| is_header(&file.name)) {
+        let found = names
+            .iter()
+            .filter_map(|name| header.name.strip_suffix(name));
+        directories.extend(found.filter(|own| own.is_empty() || own.ends_with('/')));
+    }
+    directories
 }
 
 /// Returns whether a command without sources gives the same program if it gets them one by one.
@@ -197,6 +235,10 @@ pub(super) fn reusable(builds: &Builds<'_>) -> Option<&'static str> {
 fn rename_main(source: &mut SourceFile) -> Option<SourceFile> {
     let mut moved = None;
     let body = if let Some(bytes) = source.content.inline() {
+        // The compiler quotes the lines of a source correctly only if none is added.
+        if !bytes.windows(4).any(|word| word == b"main") {
+            return None;
+        }
         mark_main(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes))
     } else {
         let name = format!("{}.stored", source.name);
@@ -214,26 +256,39 @@ fn rename_main(source: &mut SourceFile) -> Option<SourceFile> {
     moved
 }
 
-/// Puts `QUORUN_MAIN` before each declaration of `main`, in the same line.
+/// Puts each declaration of `main` between `QUORUN_MAIN` and `QUORUN_END`, in the same lines.
 fn mark_main(source: &[u8]) -> Vec<u8> {
     // Each byte becomes one character, so that the places are those of the source in any encoding.
-    let ascii = source.iter().map(|byte| char::from((*byte).min(0x7f)));
-    let ascii = String::from_iter(ascii);
+    let ascii = String::from_iter(source.iter().map(|byte| char::from((*byte).min(0x7f))));
+    let tokens = fixed(concat!(
+        r#"//.*|/\*(?s:.*?)\*/|R"\w*\((?s:.*?)\)\w*"|"(?:[^"\\\n]|\\(?s:.))*"|'(?:[^'\\\n]|\\.){1,4}'"#,
+        r"|[{};]|(?m:^)[ \t]*(?:auto|int|int32_t|signed)\s+main\s*\(",
+    ));
+
     let mut marked = Vec::new();
     let mut copied = 0;
-    let declaration = fixed(r"(?m)^[ \t]*(?:auto|int|int32_t|signed)\s+main\s*\(");
-    let literals = Vec::from_iter(
-        fixed(r#"R"\w*\((?s:.*?)\)\w*""#)
-            .find_iter(&ascii)
-            .map(|found| found.range()),
-    );
-    for start in declaration.find_iter(&ascii).map(|found| found.start()) {
-        if !literals.iter().any(|literal| literal.contains(&start)) {
-            marked.extend_from_slice(&source[copied..start]);
-            marked.extend_from_slice(b"QUORUN_MAIN ");
-            copied = start;
+    let mut insert = |place: usize, mark: &[u8]| {
+        marked.extend_from_slice(&source[copied..place]);
+        marked.extend_from_slice(mark);
+        copied = place;
+    };
+    // Number of the open braces of `main`, while it is being read.
+    let mut depth = None;
+    for token in tokens.find_iter(&ascii) {
+        match (token.as_str(), depth) {
+            (text, None) if text.ends_with('(') && !text.starts_with("//") => {
+                insert(token.start(), b"QUORUN_MAIN ");
+                depth = Some(0);
+            }
+            (";", Some(0)) | ("}", Some(0 | 1)) => {
+                insert(token.end(), b" QUORUN_END ");
+                depth = None;
+            }
+            ("{", Some(open)) => depth = Some(open + 1),
+            ("}", Some(open)) => depth = Some(open - 1),
+            _ => {}
         }
     }
-    marked.extend_from_slice(&source[copied..]);
+    insert(source.len(), b"");
     marked
 }

@@ -151,7 +151,9 @@ fn time(text: &str) -> Option<[usize; 5]> {
 /// Returns whether a name alone shows that it stands for a student.
 pub(super) fn is_of_student(name: &str) -> bool {
     let patterns = [&MOODLE, &BLACKBOARD, &BRIGHTSPACE, &CANVAS];
-    !name.starts_with('.') && patterns.iter().any(|pattern| pattern.is_match(name))
+    // A dot and a blank stand for a missing first name.
+    (!name.starts_with('.') || name.starts_with(". "))
+        && patterns.iter().any(|pattern| pattern.is_match(name))
 }
 
 /// Returns a name without the number that Canvas gives a second upload, as in `a-1.py`.

@@ -276,7 +276,7 @@ fn append(content: &mut impl Read, file: &mut File) -> io::Result<u64> {
 }
 
 fn is_passed_over(name: &str) -> bool {
-    is_litter(name) || LIBRARIES.contains(&name)
+    is_litter(name.strip_prefix(". ").unwrap_or(name)) || LIBRARIES.contains(&name)
 }
 
 /// Adds a file, unless it is passed over. The name of a directory ends with a slash.

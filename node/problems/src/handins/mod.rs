@@ -12,11 +12,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use quorun_text::Encoding;
+use quorun_text::report::is_copy_of;
 
 pub use self::export::Export;
 use self::export::{Origin, first_upload, is_of_student};
 use self::listing::{Listed, Listing};
 pub use self::tree::{Content, NoContent, Tree, directory};
+
+/// Maximum number of files of earlier attempts that are looked for in the last one.
+const MAX_EARLIER: usize = 20;
 
 /// What a student has handed in. [`Reader::files`] reads it.
 pub struct HandIn {
@@ -27,6 +31,8 @@ pub struct HandIn {
     /// The platform that it comes from.
     pub export: Export,
     files: Listing,
+    /// Paths of the files of its earlier attempts.
+    earlier: Vec<String>,
     notes: Vec<String>,
 }
 
@@ -111,6 +117,7 @@ impl Reader<'_> {
                     number: None,
                     export: Export::None,
                     files: named(entry.files, &entry.name).collect(),
+                    earlier: Vec::new(),
                     notes: Vec::new(),
                 }),
             }
@@ -126,11 +133,13 @@ impl Reader<'_> {
             .extend((!students.is_empty()).then_some((export, students.len())));
         for ((name, number), parts) in students {
             let mut notes = Vec::new();
+            let mut earlier = Vec::new();
             class.handins.push(HandIn {
                 name: name[task..].to_owned(),
                 number,
                 export,
-                files: joined(export, parts, &mut notes),
+                files: joined(export, parts, &mut earlier, &mut notes),
+                earlier,
                 notes,
             });
         }
@@ -147,6 +156,20 @@ impl Reader<'_> {
         let mut files = tree::read(&listing, self.encoding);
         if handin.export == Export::Canvas {
             self.restore_names(&mut files, &listing, notes);
+        }
+
+        // Each file that a student uploads by itself is an attempt, so the last one can be incomplete.
+        for path in handin
+            .earlier
+            .iter()
+            .take(MAX_EARLIER)
+            .filter(|path| listing::archive_kind(path).is_none())
+        {
+            let name = path.rsplit('/').next().unwrap_or(path);
+            let is_replaced = |own: &String| own == name || is_copy_of(own, name);
+            if !files.keys().any(is_replaced) {
+                files.insert(path.clone(), Err(NoContent::Superseded));
+            }
         }
         files
     }
@@ -186,8 +209,13 @@ impl Reader<'_> {
     }
 }
 
-/// Puts the entries of a student together.
-fn joined(export: Export, parts: Vec<(Origin, Listing)>, notes: &mut Vec<String>) -> Listing {
+/// Puts the entries of a student's last attempt together, and adds the other files to `earlier`.
+fn joined(
+    export: Export,
+    parts: Vec<(Origin, Listing)>,
+    earlier: &mut Vec<String>,
+    notes: &mut Vec<String>,
+) -> Listing {
     let mut last = None;
     if matches!(export, Export::Blackboard | Export::Brightspace) {
         let attempts = BTreeSet::from_iter(parts.iter().map(|(origin, _)| origin.attempt.as_str()));
@@ -205,7 +233,6 @@ fn joined(export: Export, parts: Vec<(Origin, Listing)>, notes: &mut Vec<String>
     }
 
     let mut files = Listing::new();
-    let mut earlier = Vec::new();
     for (origin, part) in parts {
         // A receipt has no name.
         for (path, listed) in named(part, &origin.file).filter(|(path, _)| !path.is_empty()) {
@@ -217,13 +244,6 @@ fn joined(export: Export, parts: Vec<(Origin, Listing)>, notes: &mut Vec<String>
             } else {
                 files.insert(path, listed);
             }
-        }
-    }
-    // Each file that a student uploads by itself is an attempt, so the last one can be incomplete.
-    for path in earlier {
-        if listing::archive_kind(&path).is_none() {
-            let reason = NoContent::because("only an earlier attempt has it");
-            files.entry(path).or_insert(Err(reason));
         }
     }
     files

@@ -31,6 +31,8 @@ pub enum NoContent {
     Link(String),
     /// It is another version of the file with this path.
     VersionOf(String),
+    /// Only an earlier attempt has it.
+    Superseded,
     /// It is an archive that cannot be unpacked, for this reason.
     Archive(String),
     /// Any other reason, in words.
@@ -52,6 +54,7 @@ impl fmt::Display for NoContent {
         formatter.write_str(match self {
             Self::Link(_) => "it is a link",
             Self::VersionOf(_) => "another file has its name",
+            Self::Superseded => "only an earlier attempt has it",
             Self::Archive(reason) | Self::Other(reason) => reason,
         })
     }

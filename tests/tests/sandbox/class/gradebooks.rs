@@ -50,11 +50,11 @@ Failed: test 2 (test_calc.py::T::test_two), wrong answer
 
 #[test]
 async fn roster_is_matched_by_names_unless_they_are_ambiguous() {
-    let script = r#"for name in 'Ng, Zoë' bo 'Al Li'; do put "x/lab-$name/a.py" "$right"; done
-        put list.csv 'First name,Last name,E-mail\nZoe,Ng,z@x\nBob,Oh,bo@x\nAl,Li,a@x\nAl,Li,b@x\nCy,Wu,c@x'
-        grade --roster list.csv --gradebook out.csv --points 5 x | tail -n 1; tail -n +2 out.csv
+    let script = r#"for name in 'Ng, Zoë' bo 'Al Li' cy.other 张薇; do put "x/lab-$name/a.py" "$right"; done
+        put list.csv 'First name,Last name,E-mail\nZoe,Ng,z@x\nBob,Oh,bo@x\nAl,Li,a@x\nAl,Li,b@x\nCy,Wu,c@x\n张伟,,d@x'
+        grade --roster list.csv --gradebook out.csv --points 5 x | grep Cy; tail -n +2 out.csv
         put other.csv 'Name\nDan'; "$0" run --each --tests cases --roster other.csv x 2>&1 | grep -o 'no hand-in is of a student'"#;
-    let sheet = "Zoe,Ng,z@x,5\nBob,Oh,bo@x,5\nAl,Li,a@x,\nAl,Li,b@x,\nCy,Wu,c@x,\n";
+    let sheet = "Zoe,Ng,z@x,5\nBob,Oh,bo@x,5\nAl,Li,a@x,\nAl,Li,b@x,\nCy,Wu,c@x,\n张伟,,d@x,\n";
     assert_eq!(
         graded(script).await,
         format!("Cy Wu,missing\n{sheet}no hand-in is of a student\n")

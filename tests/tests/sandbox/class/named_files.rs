@@ -19,7 +19,8 @@ async fn check_files(cluster: SharedCluster) {
         case("4", ""),
         case("5", "10"),
     ];
-    let request = json!({ "language": "bash", "source": source, "tests": tests });
+    let files = json!([{ "name": "main.sh", "content": source }, { "name": "out/a.out", "content": "printed" }]);
+    let request = json!({ "language": "bash", "files": files, "tests": tests });
     let job = cluster.any().run(&request).await;
 
     let results = job["tests"].as_array().unwrap();

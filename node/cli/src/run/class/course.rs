@@ -1,6 +1,6 @@
 //! The repository of a course: its starter and its solution show the tests, and what students write.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::{anyhow, ensure};
@@ -10,21 +10,17 @@ use quorun_problems::handins::{self, Tree};
 use quorun_problems::naming::is_secret;
 use quorun_text::encoding::searchable;
 use quorun_text::pattern::fixed;
+use quorun_text::report::is_named;
 
 use crate::printable;
 use crate::run::doubt::is_same_text;
 use crate::run::job::{FileContent, ProgramFiles};
 use crate::run::layout::is_header;
 use crate::run::test_files::{FoundFile, TestArgs};
+use crate::run::unit_files::is_named_as_test;
 use crate::run::visibility::Visible;
 use crate::run::{litter, unit_files};
 
-/// Paths of tests and of their data. In a name, the word for a test stands by itself.
-const TESTS: &str = concat!(
-    r"(?i:(?:^|/)(?:(?:unit_?)?tests?|specs?|testdata|__tests__|__mocks__|__snapshots__)/)",
-    r"|(?:^|[/_.\- ])(?i:(?:unit)?test(?:s|er)?|specs?)(?:[\d_.\- ][^/]*)$",
-    r"|(?:^|/)[tT]est[A-Z][^/]*$|[a-zA-Z\d](?:Test|Tests|Tester|Spec)\d*\.\w+$",
-);
 /// Paths of the files that configure a framework, or are one.
 const CONFIGURATIONS: &str = concat!(
     r"(?:^|/)(?:conftest\.py|\.?pytest\.ini|pyproject\.toml|tox\.ini|setup\.cfg|requirements\.txt",
@@ -34,9 +30,11 @@ const CONFIGURATIONS: &str = concat!(
 );
 /// Paths of the files that a teacher's own command may read too.
 const BUILD_FILES: &str =
-    r"(?:^|/)(?:(?:GNUm|[Mm])akefile|CMakeLists\.txt|Rakefile|\.[^/]+|[^/]+\.sh)$";
+    r"(?:^|/)(?:(?:GNUm|[Mm])akefile|CMakeLists\.txt|Rakefile|\.[^/]+|[^/]+\.(?:cmake|mk|sh))$";
 /// Paths of documents, and of copies of a framework that the cluster has.
 const UNUSED: &str = r"(?i)\.(?:md|pdf|docx?|rst)$|(?:^|/)(?:googletest|googlemock)[^/]*/";
+/// Maximum number of directories in which tests can start.
+const MAX_STARTS: usize = 32;
 /// Maximum number of files that a line names.
 const MAX_NAMED: usize = 20;
 
@@ -66,13 +64,16 @@ impl Course {
         }
         let mut solution = placed_as(&starter, own);
 
-        let [is_test, configurations, build_files] =
-            [TESTS, CONFIGURATIONS, BUILD_FILES].map(fixed);
-        let configures =
-            |name: &str| configurations.is_match(name) || has_command && build_files.is_match(name);
+        let [configurations, build_files] = [CONFIGURATIONS, BUILD_FILES].map(fixed);
+        let configures = |name: &str| {
+            configurations.is_match(name)
+                || has_command && build_files.is_match(name) && !is_named_as_test(name)
+        };
+        let work = work_named_as_tests(&starter, &solution);
+        let is_test = |name: &String| is_named_as_test(name) && !work.contains(name);
         // A solution without any of the starter's tests has only the files that it changes.
-        let is_whole = solution.keys().any(|name| is_test.is_match(name));
-        let is_taken = |name: &String, _: &mut _| is_test.is_match(name) || configures(name);
+        let is_whole = solution.keys().any(is_test);
+        let is_taken = |name: &String, _: &mut _| is_test(name) || configures(name);
         let handed_out = Files::from_iter(starter.extract_if(.., is_taken));
         let mut taken = handed_out.clone();
         taken.extend(solution.extract_if(.., is_taken));
@@ -87,7 +88,7 @@ impl Course {
             for (name, content) in taken.into_iter().chain(inline.clone()) {
                 let known = handed_out.get(&name).or_else(|| inline.get(&name));
                 let is_new = known.is_none_or(|known| !is_same_text(known, &content));
-                let is_hidden = may_hide && !configures(&name) && (is_new || is_secret(&name));
+                let is_hidden = may_hide && (is_secret(&name) || is_new && !configures(&name));
                 tests.found.push(FoundFile {
                     name,
                     content,
@@ -95,6 +96,7 @@ impl Course {
                 });
             }
             describe_tests(tests, configures)?;
+            start_in_exercises(tests, &solution);
         }
 
         let is_unchanged = |name: &str, content: &[u8]| match solution.get(name) {
@@ -104,7 +106,7 @@ impl Course {
         let mut given = starter;
         given.retain(|name, content| is_unchanged(name, content));
         solution.retain(|name, _| !given.contains_key(name));
-        keep_used(&mut given, &solution, tests);
+        keep_used(&mut given, &solution, tests, configures);
         print_names(
             "students write",
             solution.keys().filter(|name| is_code(name)),
@@ -190,11 +192,82 @@ fn placed_as(starter: &Files, solution: Files) -> Files {
     names.into_iter().zip(solution.into_values()).collect()
 }
 
+/// Returns the sources that students write although they are named like tests, such as
+/// `primality_test.py`: the solution changes them, and other tests use them.
+fn work_named_as_tests(starter: &Files, solution: &Files) -> BTreeSet<String> {
+    let is_used = |name: &str| {
+        let stem = Path::new(name).file_stem().unwrap_or_default();
+        let mut tests = solution.iter().chain(starter);
+        tests.any(|(other, content)| {
+            Path::new(other).file_stem() != Some(stem)
+                && is_code(other)
+                && is_named_as_test(other)
+                && is_named(&searchable(content), &stem.to_string_lossy())
+        })
+    };
+    let mut work = BTreeSet::new();
+    for (name, content) in solution {
+        let (directory, file) = name.rsplit_once('/').unwrap_or(("", name));
+        let is_changed = starter
+            .get(name)
+            .is_some_and(|own| !is_same_text(own, content));
+        let is_among_tests = is_named_as_test(&format!("{directory}/"));
+        // A module that is called `test` is named by many tests.
+        let has_name = file
+            .split('.')
+            .next()
+            .is_some_and(|stem| stem.len() > "tests".len());
+        if is_changed && has_name && !is_among_tests && is_named_as_test(name) && is_used(name) {
+            work.insert(name.clone());
+        }
+    }
+    work
+}
+
+/// Lets Python's tests start in their directories, if each is an exercise that needs nothing of the top.
+fn start_in_exercises(tests: &mut TestArgs, solution: &Files) {
+    let is_python = |name: &str| Family::of_file(name) == Some(Family::Python);
+    let directory = |name: &str| name.rsplit_once('/').unwrap_or_default().0.to_owned();
+    let scripts = Vec::from_iter(tests.found.iter().filter(|file| is_python(&file.name)));
+    let exercises = BTreeSet::from_iter(scripts.iter().map(|file| directory(&file.name)));
+    let sources = Vec::from_iter(solution.keys().filter(|name| is_python(name)));
+
+    let texts = String::from_iter(scripts.iter().map(|file| searchable(&file.content)));
+    let stands_alone = |exercise: &String| {
+        let module = exercise.replace('/', ".");
+        let paths = [
+            format!("from {module}."),
+            format!("import {module}."),
+            format!("{exercise}/"),
+        ];
+        sources.iter().any(|name| directory(name) == *exercise)
+            && !solution.contains_key(&format!("{exercise}/__init__.py"))
+            && !paths.iter().any(|path| texts.contains(path))
+    };
+    if tests.start_in.is_empty()
+        && !tests.has_command()
+        && (2..=MAX_STARTS).contains(&exercises.len())
+        && sources.iter().all(|name| name.contains('/'))
+        && exercises.iter().all(stands_alone)
+    {
+        print_names(
+            "tests start in these directories, unless you add --start-in .",
+            exercises.iter(),
+        );
+        tests.exercises = Vec::from_iter(exercises);
+    }
+}
+
 /// Keeps the sources among the given files, and the data that any source names.
-fn keep_used(given: &mut Files, solution: &Files, tests: &TestArgs) {
+fn keep_used(
+    given: &mut Files,
+    solution: &Files,
+    tests: &TestArgs,
+    configures: impl Fn(&str) -> bool,
+) {
     let of_tests = tests.found.iter().map(|file| (&file.name, &file.content));
     let files = given.iter().chain(solution).chain(of_tests);
-    let sources = files.filter(|(name, _)| is_code(name));
+    let sources = files.filter(|(name, _)| is_code(name) && !configures(name));
     let texts = String::from_iter(sources.map(|(_, content)| searchable(content)));
     given.retain(|name, _| {
         let mut parts = name.rsplit('/');
@@ -240,29 +313,5 @@ fn print_names<'a>(label: &str, names: impl Iterator<Item = &'a String>) {
     }
     if !names.is_empty() {
         eprintln!("quorun: {label}: {}", names.join(", "));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn tests_are_known_by_whole_words() {
-        let is_test = fixed(TESTS);
-        let tests = "test_a.py a/a_test.go a.test.js a_spec.rb tests.cpp test1.c src/test/java/A.java \
-                     CalcTest.java TestCalc.java testCalc.py tests/data.txt";
-        for name in tests.split_whitespace() {
-            assert!(is_test.is_match(name), "{name}");
-        }
-        for name in [
-            "contest.py",
-            "latest/a.py",
-            "inspector.c",
-            "Testament.java",
-            "species.rb",
-        ] {
-            assert!(!is_test.is_match(name), "{name}");
-        }
     }
 }

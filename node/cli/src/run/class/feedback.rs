@@ -31,11 +31,8 @@ pub fn write(
         let mut text = format!("{}\n", printable::line(&row.name));
         match results.scored_job(index)? {
             Some(job) => text += &describe(row, &job, judging, scale),
-            None if row.state == State::NotJudged => {
-                text += &format!("Not judged: {}\n", row.failure);
-            }
-            // The cause is a matter of the tests or the cluster, and can quote a hidden file.
-            None => text += "Not judged.\n",
+            // The cause is for the teacher, and can quote a hidden file.
+            None => text += "This hand-in was not judged automatically.\n",
         }
         text += &section("Notes", &row.notes.join("\n"));
 
@@ -107,15 +104,20 @@ fn describe(row: &Row, job: &Job, judging: &Value, scale: Option<f64>) -> String
     {
         text += &section("Output of the compiler", printed);
     }
+    // One error in a source can fail all tests, and then stands once.
+    let mut failures = Vec::<(String, String)>::new();
     for (index, test) in visible {
         let title = cases::title(index + 1, test.name.as_deref());
         let verdict = crate::table::cell(test.verdict).replace('_', " ");
-        let _ = write!(text, "\nFailed: {title}, {verdict}\n");
-        text += &indented(&details(
-            test,
-            &judging["tests"][index],
-            &judging["checker"],
-        ));
+        let line = format!("Failed: {title}, {verdict}\n");
+        let details = details(test, &judging["tests"][index], &judging["checker"]);
+        match failures.last_mut() {
+            Some((lines, same)) if *same == details => *lines += &line,
+            _ => failures.push((line, details)),
+        }
+    }
+    for (lines, details) in failures {
+        let _ = write!(text, "\n{lines}{}", indented(&details));
     }
     if job.framework.is_some() && outcome::code(job) != 0 {
         for printed in [&job.stdout, &job.stderr].into_iter().flatten() {
@@ -153,9 +155,8 @@ fn section(title: &str, text: &str) -> String {
 }
 
 fn indented(text: &str) -> String {
-    let lines = text
-        .trim_end()
-        .lines()
-        .filter(|line| !line.trim().is_empty());
+    let mut lines = Vec::from_iter(text.lines().filter(|line| !line.trim().is_empty()));
+    lines.dedup();
+    let lines = lines.into_iter();
     String::from_iter(lines.map(|line| format!("    {line}\n")))
 }

@@ -1,5 +1,7 @@
 //! The list of a class, in which the points are filled in: a roster, or the grading sheet of a platform.
 
+use std::collections::BTreeSet;
+
 use anyhow::{Context as _, bail, ensure};
 use quorun_text::pattern::fixed;
 use quorun_text::sheet;
@@ -45,7 +47,8 @@ pub struct Form {
 }
 
 impl Gradebook {
-    pub fn parse(text: &str) -> anyhow::Result<Self> {
+    /// Reads a list. `is_of_moodle` says whether the hand-ins come from that platform.
+    pub fn parse(text: &str, is_of_moodle: bool) -> anyhow::Result<Self> {
         let mut rows = sheet::rows(text)?;
         ensure!(!rows.is_empty(), "the list is empty");
         let head = Vec::from_iter(rows.remove(0).iter().map(|name| name.trim().to_owned()));
@@ -53,16 +56,17 @@ impl Gradebook {
 
         // In any language, Moodle's first column has one word and a number for each student.
         let participant = fixed(r"^(\D{4,}?) ?(\d+)$");
-        let words = rows
-            .iter()
-            .map(|row| Some(participant.captures(row[0].trim())?[1].to_owned()));
-        let words = words.collect::<Option<Vec<_>>>().unwrap_or_default();
-        let has_participants = words
-            .first()
-            .is_some_and(|first| words.iter().all(|own| own == first));
+        let found = Vec::from_iter(
+            rows.iter()
+                .filter_map(|row| participant.captures(row[0].trim())),
+        );
+        let distinct =
+            |group: usize| BTreeSet::from_iter(found.iter().map(|own| &own[group])).len();
+        let has_participants =
+            found.len() == rows.len() && distinct(1) == 1 && distinct(2) == rows.len();
         let kind = if matches!(&*head[0], "Student" | "LastName") && has("ID") && has("Section") {
             Kind::Canvas
-        } else if has_participants && head.len() >= 6 || head[0] == "Identifier" && has("Grade") {
+        } else if has_participants && is_of_moodle || head[0] == "Identifier" && has("Grade") {
             Kind::Moodle
         } else {
             return Self::of_roster(Roster::parse(text)?);
@@ -82,7 +86,7 @@ impl Gradebook {
                 Kind::Canvas if is_of_canvas(row) => continue,
                 Kind::Canvas => (row[..id].join(", "), row[id].trim()),
                 _ => (
-                    row[1].clone(),
+                    row.get(1).cloned().unwrap_or_default(),
                     row[0]
                         .trim()
                         .trim_start_matches(|sign: char| !sign.is_ascii_digit()),
@@ -153,7 +157,13 @@ impl Gradebook {
             let all = self.head.join(", ");
             format!("name the column of the grades with --column; it has {all}")
         })?;
-        let maximum = self.rows.first().and_then(|row| row.get(column + 1));
+        // The maximum follows the grade, and is the same in each row.
+        let maxima = BTreeSet::from_iter(self.rows.iter().map(|row| row.get(column + 1)));
+        let maximum = maxima
+            .first()
+            .copied()
+            .flatten()
+            .filter(|_| maxima.len() == 1);
         let mut kept = Vec::from_iter(0..self.head.len());
         kept.retain(|index| !MOODLE_TEXTS.contains(&&*self.head[*index]));
         Ok(Form {
@@ -171,7 +181,9 @@ impl Gradebook {
         let assignments = Vec::from_iter(titles);
         let is_asked = |(index, title): &&(usize, String)| {
             asked.is_none_or(|asked| {
-                *title == asked.to_lowercase() || self.position(asked) == Some(*index)
+                *title == asked.to_lowercase()
+                    || self.position(asked) == Some(*index)
+                    || self.head[*index].ends_with(&format!("({asked})"))
             })
         };
         let [(column, _)] = Vec::from_iter(assignments.iter().filter(is_asked))[..] else {
@@ -196,6 +208,13 @@ impl Gradebook {
         })
     }
 
+    /// Returns whether a row has Canvas's mark for a student who need not do the assignment.
+    pub fn is_excused(&self, form: &Form, row: usize) -> bool {
+        self.rows[row][form.column]
+            .trim()
+            .eq_ignore_ascii_case("EX")
+    }
+
     /// Returns the sheet with the points of these rows. The other rows keep what they have.
     pub fn filled(&self, form: &Form, points: &[(usize, f64)]) -> String {
         let mut rows = self.rows.clone();
@@ -215,7 +234,7 @@ mod tests {
 
     /// Returns the students, the maximum, and the sheet in which the first student has 7.5 points.
     fn filled(text: &str, column: Option<&str>) -> anyhow::Result<String> {
-        let mut book = Gradebook::parse(text)?;
+        let mut book = Gradebook::parse(text, text.contains("Teilnehmer"))?;
         let form = book.form(column)?;
         let students = book.students.iter();
         let students =

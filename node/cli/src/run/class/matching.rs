@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use quorun_languages::Family;
 use quorun_problems::handins::{Export, HandIn};
 
 use super::gradebook::{Gradebook, Kind};
@@ -17,11 +18,21 @@ pub enum Match {
     None,
 }
 
-/// Returns the words of a name, without case and accents.
+/// Returns the words of a name, without case and accents. Other scripts than Latin stay as they are,
+/// because different names can have one transcription.
 fn words(text: &str) -> Vec<String> {
-    let text = deunicode::deunicode(text).to_lowercase().replace('\'', "");
-    let words = text.split(|sign: char| !sign.is_ascii_alphanumeric());
-    Vec::from_iter(words.filter(|word| !word.is_empty()).map(str::to_owned))
+    let mut plain = String::new();
+    for sign in text.to_lowercase().chars() {
+        match sign {
+            '\'' | '’' => {}
+            '\u{80}'..='\u{36f}' | '\u{1e00}'..='\u{1eff}' => {
+                plain += deunicode::deunicode_char(sign).unwrap_or_default();
+            }
+            _ => plain.push(sign),
+        }
+    }
+    let words = plain.split(|sign: char| !sign.is_alphanumeric());
+    Vec::from_iter(words.filter(|word| !word.is_empty()).map(str::to_lowercase))
 }
 
 /// Returns the forms in which two spellings of a name agree: with sorted words, and without blanks.
@@ -55,9 +66,21 @@ fn names_of(handin: &HandIn, shared: usize) -> Vec<&str> {
     }
     let file = Path::new(name).file_name().and_then(|own| own.to_str());
     let mut names = Vec::new();
-    for name in [file.unwrap_or(name), &name[shared..]] {
-        let stem = name.rsplit_once('.').map_or(name, |(stem, _)| stem);
-        names.extend([name, stem.trim_end_matches(".tar")]);
+    for (name, is_cut) in [(file.unwrap_or(name), false), (&name[shared..], shared > 0)] {
+        // The end of `anna.schmidt` is no extension.
+        let lower = name.to_ascii_lowercase();
+        let archive = [".tar.gz", ".tar", ".tgz", ".zip"]
+            .iter()
+            .find(|end| lower.ends_with(*end));
+        let stem = match (archive, name.rsplit_once('.')) {
+            (Some(end), _) => &name[..name.len() - end.len()],
+            (None, Some((stem, _))) if Family::of_file(name).is_some() => stem,
+            _ => name,
+        };
+        // A short number also stands in other cells, such as those of grades.
+        if stem.contains(char::is_alphabetic) || stem.len() > 3 && !is_cut || stem.len() > 5 {
+            names.extend([name, stem]);
+        }
     }
     names
 }
@@ -93,7 +116,7 @@ pub fn students(book: &Gradebook, handins: &[HandIn]) -> Vec<Match> {
                 let own = words(&handin.name);
                 found.retain(|index| {
                     let row = &book.rows[book.students[*index].row];
-                    words(&row[..2].join(" "))
+                    words(&row[..row.len().min(2)].join(" "))
                         .iter()
                         .any(|word| own.contains(word))
                 });

@@ -233,9 +233,9 @@ impl<'a> Class<'a> {
             if let Some(job) = &job {
                 tally.add(&row.name, job);
             }
-            let index = results.rows.len();
-            row.notes
-                .extend(self.list.as_ref().and_then(|list| list.note(index)));
+            if let Some(list) = &self.list {
+                list.complete(results.rows.len(), &mut row);
+            }
             results.push(row, &document)?;
 
             if json && tally.are_scores_certain() {

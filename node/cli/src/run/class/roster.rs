@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
-use quorun_problems::handins::HandIn;
+use quorun_problems::handins::{Export, HandIn};
 
 use super::gradebook::{Form, Gradebook};
 use super::matching::{self, Match};
@@ -29,7 +29,8 @@ impl ClassList {
         handins: &[HandIn],
     ) -> anyhow::Result<Self> {
         let label = || path.display().to_string();
-        let mut book = Gradebook::parse(&text.read(path)?).with_context(label)?;
+        let is_of_moodle = handins.iter().any(|own| own.export == Export::Moodle);
+        let mut book = Gradebook::parse(&text.read(path)?, is_of_moodle).with_context(label)?;
         let form = match book.form(args.column.as_deref()) {
             Err(_) if args.gradebook.is_none() && args.column.is_none() => None,
             form => Some(form.with_context(label)?),
@@ -78,9 +79,35 @@ impl ClassList {
         self.form.as_ref()?.maximum
     }
 
-    /// Returns a note if the hand-in with this index belongs to no single student.
-    pub fn note(&self, index: usize) -> Option<String> {
+    /// Adds what the list says about the hand-in with this index to its row.
+    pub fn complete(&self, index: usize, row: &mut Row) {
+        if let Match::Student(student) = self.matches[index]
+            && row.export == Export::Canvas
+        {
+            // The export has names without blanks and capitals.
+            let late = if row.name.ends_with(" LATE") {
+                " LATE"
+            } else {
+                ""
+            };
+            row.name = format!("{}{late}", self.book.students[student].name);
+        }
+        row.notes.extend(self.note(index));
+    }
+
+    fn is_excused(&self, student: usize) -> bool {
+        let row = self.book.students[student].row;
+        self.form
+            .as_ref()
+            .is_some_and(|form| self.book.is_excused(form, row))
+    }
+
+    /// Returns a note if no points are filled in for the hand-in with this index.
+    fn note(&self, index: usize) -> Option<String> {
         let cause = match &self.matches[index] {
+            Match::Student(student) if self.is_excused(*student) => {
+                "the student is excused".to_owned()
+            }
             Match::Student(_) => return None,
             Match::None => "it is of no student in the roster".to_owned(),
             Match::Ambiguous(found) => match found[..] {
@@ -115,7 +142,9 @@ impl ClassList {
         };
         let mut points = Vec::new();
         for (found, row) in self.matches.iter().zip(rows) {
-            if let (Match::Student(index), Some(own)) = (found, row.points(scale)) {
+            if let (Match::Student(index), Some(own)) = (found, row.points(scale))
+                && !self.is_excused(*index)
+            {
                 points.push((self.book.students[*index].row, own));
             }
         }

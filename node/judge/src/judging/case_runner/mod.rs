@@ -5,7 +5,7 @@
 //! new one. This file has what all cases share, and [`kinds`] has the path of each [`CaseKind`].
 
 mod kinds;
-mod named_files;
+pub(super) mod named_files;
 
 use quorun_model::job::{JobResult, TestCase};
 use quorun_sandbox::pool::Lease;

@@ -1,13 +1,22 @@
 //! Files that take the place of a test case's standard input and output, as with `freopen`.
 
+use std::collections::BTreeSet;
 use std::mem::take;
 
 use quorun_model::SourceFile;
-use quorun_model::job::{Output, Party, Reason, TestCase};
+use quorun_model::job::{JobSpec, Output, Party, Reason, TestCase};
 use quorun_warden::protocol::Collect;
 
 use crate::judging::checker::CheckResult;
 use crate::running::program::RunParams;
+
+/// Removes the submitted files that have these names, such as those of a student's own runs.
+pub(crate) fn remove_submitted(spec: &mut JobSpec) {
+    let cases = spec.tests.iter();
+    let names = cases.flat_map(|case| case.input_file.iter().chain(&case.output_file));
+    let names = BTreeSet::from_iter(names.filter(|name| **name != spec.entrypoint));
+    spec.files.retain(|file| !names.contains(&file.name));
+}
 
 /// Moves the input of a run into the case's input file, and asks for its output file.
 pub(super) fn add_to_run(case: &TestCase, params: &mut RunParams) {

@@ -169,10 +169,14 @@ impl Sheet {
             (None, None) if cause.is_empty() => String::new(),
             (None, None) => format!("it has not run{cause}"),
         };
+        let mut outcome = parent.map_or(absent, |parent| &parent.outcome).clone();
+        outcome
+            .message
+            .take_if(|own| !expected.hidden && message.starts_with(&*own));
         Entry {
             name: expected.name.clone(),
             message,
-            outcome: parent.map_or(absent, |parent| &parent.outcome).clone(),
+            outcome,
             score: None,
             points: 0.0,
             is_skipped: false,
