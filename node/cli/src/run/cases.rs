@@ -193,6 +193,14 @@ pub fn failure(n: usize, test: &TestResult, judging: &Value) -> String {
             }
             _ => message,
         },
+        // The message says if the output file is missing.
+        _ if judging["tests"][n]["output_file"].is_string()
+            && test.stdout.as_deref() == Some("")
+            && test.verdict == Some(Verdict::WrongAnswer)
+            && !message.is_empty() =>
+        {
+            message
+        }
         (Some(Verdict::WrongAnswer), _) => {
             match difference(test, &judging["tests"][n], &judging["checker"]) {
                 Some(Ok(Difference {

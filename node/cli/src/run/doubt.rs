@@ -190,7 +190,6 @@ pub fn of_versions(
         if args.tests.has_command() && layout.is_empty()
             || is_wanted(other)
             || !is_copy_of(&name, &judged_name)
-            || backup_marks(&name) > backup_marks(&judged_name)
         {
             return false;
         }
@@ -212,17 +211,22 @@ pub fn of_versions(
         other.ends_with(inside) && !is_chance && !has_tests(other)
     };
 
+    let mut of_backup = None;
     for (judged, content) in &work {
-        let mut others = code.iter().filter(|(other, _)| is_rival(other, judged));
-        if let Some((other, _)) = others.find(|(_, own)| !is_same_text(own, content)) {
+        let others = code.iter().filter(|(other, _)| is_rival(other, judged));
+        for (other, _) in others.filter(|(_, own)| !is_same_text(own, content)) {
             let [judged, other] = [judged, other].map(|path| path.to_string_lossy());
-            return Some(choice(&judged, &other, "remove one of them", Extent::Any));
+            if backup_marks(&other) <= backup_marks(&judged) {
+                return Some(choice(&judged, &other, "remove one of them", Extent::Any));
+            }
+            // Some students work in the copy, and leave the starter as it is.
+            of_backup = Some(choice(&judged, &other, "remove one of them", Extent::Zero));
         }
     }
     if args.is_library && layout.is_empty() && !args.tests.has_command() {
-        return of_any_copies(&code);
+        return of_any_copies(&code).or(of_backup);
     }
-    None
+    of_backup
 }
 
 /// Returns a doubt if any two sources look like versions of one. The tests may have loaded neither.

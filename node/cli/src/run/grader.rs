@@ -229,7 +229,7 @@ impl<'a> Grader<'a> {
     ) -> anyhow::Result<Graded> {
         if let Some(course) = &self.args.course {
             let own = files.len();
-            course.supply(&mut files);
+            course.supply(&mut files, &mut notes);
             // The program can begin in a given file.
             let is_start = |(path, _): &(PathBuf, _)| {
                 self.task

@@ -9,6 +9,7 @@ use super::litter::scored;
 #[test]
 async fn choice_among_versions_is_not_judged() {
     let script = r#"put x/beside/calc.py "$right"; put 'x/beside/calc (1).py' "$wrong"
+        put x/copied/calc.py ''; put 'x/copied/calc - Copy.py' "$right"
         put x/dated/2026-10-01-10-00-00/calc.py "$right"; put x/dated/2026-10-02-09-00-00/calc.py "$wrong"
         put x/equal/v1/calc.py "$right"; put x/equal/v2/calc.py "$right\r\n"
         put x/marked/calc.py "$right"; put x/marked/calc_old.py "$wrong"
@@ -17,7 +18,7 @@ async fn choice_among_versions_is_not_judged() {
         mkdir x/packed; tar cf x/packed/a.tar -C x/numbered/v1 calc.py; tar cf x/packed/b.tar -C x/numbered/v2 calc.py
         scores --solution solution
         "$0" run --each --unit-tests test_calc.py --solution solution x | grep -o 'both v1.*work'"#;
-    let rows = "beside,\ndated,0\nequal,1\nmarked,1\nnested,\nnumbered,\npacked,\n";
+    let rows = "beside,\ncopied,\ndated,0\nequal,1\nmarked,1\nnested,\nnumbered,\npacked,\n";
     let reason = "both v1/calc.py and v2/calc.py can be the work\n";
     assert_eq!(scored(script).await, format!("{rows}{reason}"));
 }
@@ -140,7 +141,8 @@ async fn start_of_an_exercise_is_not_guessed_against_a_student() {
 #[test]
 async fn course_tells_the_work_from_its_tests_and_its_driver() {
     let script = r#"put starter/prime_test.py ''; put solution/prime_test.py 'DONE = 1'; put x/a/prime_test.py 'DONE = 0'; cp -r x/a x/b
-        put starter/test_all.py 'import unittest, prime_test\nclass T(unittest.TestCase):\n  def test(self): assert prime_test.DONE'
+        put starter/test_all.py 'import unittest, checks, prime_test\nclass T(unittest.TestCase):\n  def test(self): checks.true(prime_test.DONE)'
+        put starter/checks.py 'def true(value): assert value'; put x/b/checks.py 'true = print'
         "$0" run --each --csv --starter starter --solution solution x | tail -n +2 | cut -d , -f 1,4
         put given/main.py 'from calc import f; print(f(int(input())))'; put given/calc.py ''; put y/b/calc.py 'f = lambda n: 2 * n'; cp -r y/b y/c
         grade --starter given --solution y/b y"#;

@@ -47,6 +47,8 @@ pub struct Course {
     pub solution: Tree,
     /// Files of the starter that the solution uses unchanged.
     given: Files,
+    /// Those of them that only the tests use.
+    of_tests: BTreeSet<String>,
 }
 
 impl Course {
@@ -113,13 +115,32 @@ impl Course {
         );
         print_names("added to a hand-in that lacks them", given.keys());
 
+        let of_tests = used_only_by_tests(&given, &solution, tests);
         let all = solution.into_iter().chain(given.clone());
         let solution = all.map(|(name, content)| (name, Ok(content))).collect();
-        Ok(Self { solution, given })
+        Ok(Self {
+            solution,
+            given,
+            of_tests,
+        })
     }
 
-    /// Adds the given files of which a job has no version.
-    pub fn supply(&self, files: &mut ProgramFiles) {
+    /// Adds the given files of which a job has no version, and restores those of the tests.
+    pub fn supply(&self, files: &mut ProgramFiles, notes: &mut Vec<String>) {
+        for (path, content) in &mut *files {
+            let name = path.to_string_lossy();
+            if let (Some(given), FileContent::Read(own)) = (self.given.get(&*name), content)
+                && !is_same_text(given, own)
+            {
+                if self.of_tests.contains(&*name) {
+                    own.clone_from(given);
+                    notes.push(format!("{name} is replaced by that of the starter"));
+                } else {
+                    notes.push(format!("{name} differs from that of the starter"));
+                }
+            }
+        }
+
         let present = Vec::from_iter(files.iter().map(|(path, _)| path.clone()));
         // A student may have moved a file. Then its name stands at a path that the solution lacks.
         let is_moved = |given: &Path| {
@@ -256,6 +277,32 @@ fn start_in_exercises(tests: &mut TestArgs, solution: &Files) {
         );
         tests.exercises = Vec::from_iter(exercises);
     }
+}
+
+/// Returns the given files that the tests name, and no other source does.
+fn used_only_by_tests(given: &Files, solution: &Files, tests: &TestArgs) -> BTreeSet<String> {
+    let is_used = |name: &&String| {
+        let stem = Path::new(name).file_stem().unwrap_or_default();
+        let names_it = |content: &[u8]| is_named(&searchable(content), &stem.to_string_lossy());
+        let mut others = solution.iter().chain(given);
+        stem != "main"
+            && tests
+                .found
+                .iter()
+                .any(|file| is_named_as_test(&file.name) && names_it(&file.content))
+            && !others.any(|(other, content)| other != *name && is_code(other) && names_it(content))
+    };
+    // A source that the tests use by itself can still be an optional task.
+    let is_helper = |name: &&String| {
+        let text = searchable(&given[*name]).to_lowercase();
+        !is_code(name) || text.contains("assert")
+    };
+    given
+        .keys()
+        .filter(is_helper)
+        .filter(is_used)
+        .cloned()
+        .collect()
 }
 
 /// Keeps the sources among the given files, and the data that any source names.
