@@ -6,7 +6,7 @@ import uuid
 from collections.abc import Callable
 from pathlib import Path
 
-from .cluster import Cluster, accepted, running
+from .cluster import Cluster, running
 from .context import Context, docker
 from .data import Failure, Results
 from .sessions import in_turns

@@ -19,7 +19,7 @@ const COURSE: &str = r#"head='import unittest, calc\nclass T(unittest.TestCase):
 async fn repository_and_export_give_feedback_and_grades() {
     let script = r#"put sheet.csv 'Identifier;Full name;Grade;Maximum grade;Last modified (grade)\r\n'
         printf 'Participant %s;;20,00;-\r\n' '17;Ada Ng' '18;Bob Oh' '19;Cy' >> sheet.csv
-        each --csv --roster sheet.csv --gradebook grades.csv --feedback notes 2> said | cut -d , -f 1,3,9-
+        each --csv --roster sheet.csv --gradebook grades.csv --feedback notes 2> said | sed 's/,"[^"]*"/,/' | cut -d , -f 1,3,9-
         grep -E 'quorun: (tests|students|added)|^Eve' said; tail -n +2 grades.csv | cut -d , -f 1,3
         ls notes; grep -E 'Points|Hidden|^Failed|^    AssertionError' notes/Bob* | uniq; ! grep -r -e 7654 -e unseen notes"#;
     let cluster = SharedCluster::with_containers().await;
