@@ -105,6 +105,7 @@ test("saving shows and drops nothing unasked", async ({ ui }) => {
   await ui.click("Save as a problem");
   await page.getByLabel("Name", { exact: true }).fill("echo");
   await ui.click("Save");
+  await expect(page.getByRole("dialog").last()).toContainText("as does its checker");
   await ui.expectAccessible();
   await ui.click("Replace");
   await expect(page.getByRole("main")).toContainText("version 2");
@@ -114,6 +115,19 @@ test("saving shows and drops nothing unasked", async ({ ui }) => {
     tests: [{ hidden: true }, { hidden: true }],
     limits: { cpu_ms: 1234 },
   });
+
+  await ui.click("Edit");
+  await page.getByRole("dialog").getByText("Tests", { exact: true }).click();
+  await ui.click("Add a hidden test");
+  await ui.click("Save");
+  await expect(page.getByRole("alert")).toContainText("Test 3 has neither");
+  await ui.click("Remove Test 3");
+  await ui.click("Remove Test 1");
+  await page.getByLabel("Hidden").uncheck();
+  await ui.click("Save");
+  await ui.confirm("Replace");
+  await expect(page.getByRole("main")).toContainText("version 3");
+  await expect(ui.region("Tests").locator("tbody tr")).toHaveText(["Test 188"]);
   await send("DELETE", "problems/echo");
 });
 
@@ -200,33 +214,49 @@ test("a task is read, begun, corrected and rejudged", async ({ ui, request }) =>
   await dialog.getByLabel("Title").fill("Mine");
   await edit({ title: "Double" });
   await ui.click("Save");
-  await expect(dialog).toContainText("Somebody else has changed title");
-  await ui.click("Cancel");
+  await expect(dialog.last()).toContainText(/Somebody else has changed.*Title/);
+  await ui.confirm("Cancel");
+  await ui.confirm("Cancel");
   await expect(statement.locator("img")).toHaveJSProperty("naturalWidth", 50);
   await page.getByRole("link", { name: "Results" }).click();
   await expect(page.locator("tbody tr")).toHaveText([/submiter0.550 %Older version.*1 submission/]);
   await page.goBack();
   await ui.click("Rejudge");
   await ui.click("Start");
-  await expect(dialog.getByRole("status")).toBeVisible();
-  await page.keyboard.press("Escape");
-  await expect(dialog).toContainText("Discard the new results?");
-  await ui.click("Cancel");
+  await expect(main).toContainText("1 of 1 submission judged, 1 with a different result");
+  await edit({ limits: { cpu_ms: 3000 } });
+  await expect(main).toContainText("The problem has changed");
+  await expect(page.getByRole("button", { name: "Apply" })).toHaveCount(0);
+  await ui.click("Rejudge again");
+  await ui.click("Start");
+  await expect(main).toContainText("Not applied");
+  await page.getByRole("link", { name: "All rejudgings" }).click();
+  await expect(page.locator("tbody tr")).toHaveText([/Not applied/, /Out of date/]);
+  await page.getByRole("link", { name: "double" }).first().click();
+  await page.reload();
+  await expect(page.locator("tbody tr")).toHaveText([/submiterWrong answer50 %Accepted100 %/]);
+  await ui.expectAccessible();
+  await ui.click("Program");
+  await expect(dialog).toContainText("begin here");
+  await ui.click("Close");
   await ui.click("Apply");
-  await expect(dialog).toContainText(
-    "1 of 1 submission judged, 1 with a different result. The new",
-  );
-  await ui.click("Done");
+  await ui.confirm("Apply");
+  await expect(main.getByRole("status")).toContainText("Applied");
+  await ui.open(url, "#/jobs?owner=submiter&problem=double&verdict=wrong_answer");
+  await expect(page.locator("tbody tr")).toHaveText([/Acceptedrejudged: 100 %/]);
+  await ui.open(url, "#/problems/double");
   await page.getByRole("link", { name: "Results" }).click();
   const list = "Name,owner,token\nAl,submiter,quorun_1\nBo,absent,quorun_2";
   const roster = (name: string, buffer: Buffer): Promise<void> =>
-    page.getByLabel("Class roster").setInputFiles({ name, mimeType: "", buffer });
+    page.getByLabel("Add names").setInputFiles({ name, mimeType: "", buffer });
   await roster("ansi.csv", Buffer.from(list.replace("Bo", "Zoë"), "latin1"));
-  await expect(page.getByRole("main")).toContainText("in UTF-8");
+  await expect(page.getByRole("alert")).toContainText("in UTF-8");
   await roster("unicode.txt", Buffer.from(`\ufeff${list.replace("Bo", "Zoë")}`, "utf16le"));
   await expect(page.locator("tbody tr")).toHaveText([/submiterAl1100 %/, "absentZoë0–"]);
   await roster("list.csv", Buffer.from(list));
   await expect(page.locator("tbody tr")).toHaveText([/submiterAl1100 %/, "absentBo0–"]);
+  await page.getByRole("link", { name: "100 %" }).click();
+  await page.goBack();
   const saved = page.waitForEvent("download");
   await ui.click("Download CSV");
   expect(await readFile(await (await saved).path(), "utf8")).toMatch(

@@ -91,8 +91,15 @@ test("a directory is built, and sessions, jobs and problems use it", async ({ ui
 
   // A step shows its output while it runs.
   await ui.click("New build");
-  await page.getByLabel("Dockerfile").fill(`${from}\nRUN echo $((6 * 7))x; sleep 600`);
+  await expect(page.getByRole("dialog")).toContainText("app, 4 files");
+  const mended = `${from}\nRUN echo $((6 * 7))x; sleep 600`;
+  await page.getByLabel("Dockerfile").fill(mended);
+  await ui.click("Build without this directory");
+  await page.getByLabel("Choose a directory").setInputFiles(folder);
+  await expect(page.getByRole("dialog")).toContainText("app, 4 files");
+  await expect(page.getByLabel("Dockerfile")).toHaveValue(mended);
   await ui.click("Build");
+  await ui.confirm("Replace");
   await expect(build.getByLabel("Log")).toContainText("42x");
   const builds = page.getByRole("region", { name: "Builds" }).locator("tbody tr");
   await expect(builds).toHaveText([/Building/, /Ready.*default/]);

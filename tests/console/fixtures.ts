@@ -80,9 +80,9 @@ export class Console {
     await this.page.getByRole("button", { name: button, exact: true }).click();
   }
 
-  /** Clicks a button of the open dialog. */
+  /** Clicks a button of the dialog on top. */
   async confirm(button: string): Promise<void> {
-    await this.page.getByRole("dialog").getByRole("button", { name: button, exact: true }).click();
+    await this.page.getByRole("dialog").last().getByRole("button", { name: button, exact: true }).click();
   }
 
   async expectAccessible(): Promise<void> {

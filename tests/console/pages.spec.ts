@@ -14,6 +14,9 @@ test("jobs are listed, filtered, cancelled and run again", async ({ ui, cluster 
     await expect(page.getByText("Cancelled", { exact: true })).toBeVisible();
   };
   await cancel();
+  await page.reload();
+  await expect(page.getByLabel("Output", { exact: true })).toHaveText("begun\n");
+  await expect(page.locator(".measures")).toContainText(/Time[1-9]/);
   await expect(page.getByText("Attempt 1")).toBeVisible();
   await ui.expectAccessible();
   const first = page.url();
@@ -32,6 +35,8 @@ test("jobs are listed, filtered, cancelled and run again", async ({ ui, cluster 
   await page.getByLabel("Cancelled").check();
   await page.keyboard.press("Escape");
   await expect(rows).toHaveText([/Cancelled/, /Cancelled/]);
+  await rows.getByRole("link").first().click();
+  await page.getByRole("link", { name: "All jobs" }).click();
   await expect(page).toHaveURL(/verdict=cancelled/);
   await page.getByRole("button", { name: "Submitted" }).click();
   await page.getByLabel("Submitted after").fill("2020-02-20T12:00");

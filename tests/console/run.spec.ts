@@ -69,6 +69,15 @@ test("a program reads what is typed into its terminal", async ({ ui, cluster }) 
   await ui.page.keyboard.type("Ada\n");
   await expect(terminal).toContainText("Hello, Ada");
   await expect(ui.result).toContainText("Succeeded");
+
+  await ui.page.getByRole("link", { name: "Details" }).click();
+  await ui.click("Run again");
+  await expect(terminal).toContainText("Name?");
+  await ui.click("Stop");
+  await ui.page.getByLabel("Language").selectOption("c");
+  await ui.edit("int main() { return missing; }");
+  await ui.run();
+  await expect(ui.page.getByLabel("Compiler", { exact: true })).toContainText("undeclared");
 });
 
 test("missing input is marked and explained", async ({ ui, cluster }) => {
@@ -111,6 +120,15 @@ test("test cases show what differs", async ({ ui, cluster }) => {
   await ui.expectAccessible();
 });
 
+test("lines that the checker tolerates are not marked", async ({ ui, cluster }) => {
+  const tests = [{ stdin: "", expected: "1 2\n0.5\n7" }];
+  const source = "print('1   2', '0.5000000001', 8, sep='\\n')";
+  await ui.write(cluster.url(1), { ...python(source), mode: "tests", tests });
+  await ui.page.getByLabel("Compare").selectOption("floats");
+  await ui.run();
+  await expect(ui.page.locator("tr.different")).toHaveText(["78"]);
+});
+
 test("a difference far behind is shown", async ({ ui, cluster }) => {
   const expected = Array.from({ length: 1000 }, (_, n) => (n === 700 ? "other" : `${n}`));
   await ui.write(cluster.url(1), {
@@ -147,8 +165,6 @@ test("files of the computer are part of the program", async ({ ui, cluster }) =>
   await page.getByRole("button", { name: "Add a file" }).click();
   await choose("main.py", "");
   await expect(dialog.getByRole("alert")).toHaveText("A file named main.py already exists.");
-  await choose("picture.png", "\x89PNG");
-  await expect(dialog.getByRole("alert")).toHaveText("Only text files can be part of a program.");
   await ui.expectAccessible();
   await choose("data.txt", "from the computer");
   await expect(dialog).toHaveCount(0);
@@ -156,10 +172,44 @@ test("files of the computer are part of the program", async ({ ui, cluster }) =>
   await expect(ui.output).toHaveText("from the computer\n");
 });
 
+test("large, binary and stored files are a program's files and its input", async ({ ui, cluster }) => {
+  const { page } = ui;
+  const source = "import sys\nprint(len(sys.stdin.buffer.read()), open('a.png', 'rb').read())";
+  const file = (name: string, buffer: Buffer) => ({ name, mimeType: "", buffer });
+  await ui.write(cluster.url(1), python(source));
+  await page.getByLabel("Choose a file").setInputFiles(file("big.txt", Buffer.alloc(5e6, "x")));
+  await expect(ui.region("Input")).toContainText("The stored file big.txt");
+  await ui.click("Add a file");
+  await page.getByLabel("Choose files").setInputFiles(file("a.png", Buffer.of(0x89, 13, 10)));
+  await expect(page.getByRole("dialog")).toHaveCount(0);
+  await page.reload();
+  await ui.run();
+  await expect(ui.output).toHaveText("5000000 b'\\x89\\r\\n'\n");
+
+  await page.getByRole("link", { name: "Details" }).click();
+  await expect(page.getByRole("main")).toContainText("The stored file big.txt");
+  await ui.click("Open in the editor");
+  await ui.click("Type instead");
+  await ui.click("Stored file");
+  await ui.expectAccessible();
+  await ui.click("a.png 3 bytes");
+  await ui.run();
+  await expect(ui.output).toHaveText(/^3 b/);
+
+  const { jobs } = await cluster.send<{ jobs: { id: string }[] }>("", "GET", "jobs?limit=2");
+  for (const { id } of jobs) {
+    await cluster.send("", "DELETE", `jobs/${id}?purge=true`);
+  }
+});
+
 test("a limit that is too high is named like its option", async ({ ui, cluster }) => {
   await ui.write(cluster.url(1), { ...python("print(1)"), options: { wall: "99999" } });
   await ui.run();
   await expect(ui.page.getByRole("alert")).toHaveText(/^Wall time, s: at most \d+$/);
+  await ui.page.getByText("Options").click();
+  await ui.page.getByLabel("Wall time").fill("0");
+  await ui.run();
+  await expect(ui.page.getByRole("alert")).toHaveText("Wall time, s: at least 0.001");
 });
 
 test("on a phone, the output comes into view", async ({ ui, cluster }) => {

@@ -73,16 +73,22 @@ test("code runs in a session, with results and files", async ({ ui, cluster }) =
   expect((await readFile(await (await archive).path())).length % 512).toBe(0);
   await actions.click();
   await page.getByRole("button", { name: "Delete", exact: true }).last().click();
+  await ui.confirm("Delete");
   await expect(files).toHaveCount(1);
   await ui.expectAccessible();
 
   await page.getByRole("button", { name: "Actions for run 1" }).click();
   await page.getByRole("button", { name: "Rewind to this run" }).click();
+  await ui.confirm("Rewind");
+  await expect(ui.region("Run 4")).toContainText("Files were changed.");
+  await expect(ui.region("Run 6")).toContainText("was rewound");
+  await ui.click("Show files");
   await expect(main).toContainText("No files.");
   const original = page.url();
   await page.getByRole("button", { name: "Actions for run 3" }).click();
   await page.getByRole("button", { name: "Fork from this run" }).click();
   await expect(page).not.toHaveURL(original);
+  await ui.click("Show files");
   await expect(files).toContainText("made.txt");
 
   await page.getByRole("button", { name: "Delete", exact: true }).first().click();
@@ -179,4 +185,34 @@ test("a link is added, followed and removed", async ({ ui, cluster }) => {
   await links.getByRole("button", { name: "Remove link db" }).click();
   await dialog.getByRole("button", { name: "Remove", exact: true }).click();
   await expect(links).toContainText("No links.");
+});
+
+test("a rewind saves a terminal's work, and a look wakes no session", async ({ ui, cluster }) => {
+  const { page } = ui;
+  const id = await create(cluster.url(1), { language: "bash" });
+  const send = (method: string, path = "", body?: object) =>
+    cluster.send<object>("", method, `sessions/${id}${path}`, body);
+  await ui.open(cluster.url(1), `#/sessions/${id}`);
+  await ui.click("Open terminal");
+  await expect(ui.region("Terminal")).toContainText("$");
+  // As with dictation, no key is pressed.
+  await page.keyboard.insertText("echo > typed.txt");
+  await page.keyboard.press("Enter");
+  await expect(ui.region("Files")).toContainText("typed.txt");
+
+  await ui.click("Actions for run 0");
+  await ui.click("Rewind to this run");
+  await ui.confirm("Rewind");
+  await expect(ui.region("Run 2")).toContainText("saved before a rewind");
+  await expect(ui.region("Run 1")).toHaveText(/Closed.*A shell was opened.$/);
+  expect(JSON.stringify(await send("GET", "/diff?from=0&to=2"))).toContain("typed.txt");
+
+  await expect.poll(() => send("GET")).toMatchObject({ state: "parked" });
+  await page.reload();
+  await expect(ui.region("Processes")).toContainText("No processes.");
+  await expect(ui.region("Files")).toContainText("The session is parked.");
+  expect(await send("GET")).toMatchObject({ state: "parked" });
+
+  await send("DELETE");
+  await expect(page.getByRole("button", { name: "Open terminal" })).toHaveCount(0);
 });

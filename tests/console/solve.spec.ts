@@ -105,7 +105,7 @@ test("a function is tried, corrected and submitted", async ({ ui }) => {
   await expect(editor).toHaveText("// later");
   await ui.click("Reset to starter code");
   await expect(editor).toContainText("long pick(");
-  await ui.click("Undo");
+  await ui.click("Restore it");
   await expect(editor).toHaveText("// later");
   await ui.click("Case 1");
   await expect(nums).toHaveValue("[1, 9007199254740993]");

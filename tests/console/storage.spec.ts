@@ -72,7 +72,7 @@ test("an upload that fails says why", async ({ ui, cluster }) => {
   await page.route("**/v1/files", (route) => route.fulfill({ status: 413, json: problem }));
   const file = { name: "large.bin", mimeType: "", buffer: Buffer.from("x") };
   await page.getByLabel("Upload files…").setInputFiles(file);
-  await expect(page.getByRole("alert")).toHaveText("The file is too large");
+  await expect(page.getByRole("alert")).toHaveText("large.bin: The file is too large");
   await page.getByRole("button", { name: "Close" }).click();
   await expect(page.getByRole("alert")).toHaveCount(0);
 });

@@ -7,6 +7,8 @@ import { firstPage, pages } from "./pages";
 import { route } from "./route";
 import { SignIn } from "./SignIn";
 import { texts } from "./texts";
+import { WriteDialogs } from "./ui/dialog";
+import { FullStorage } from "./ui/DraftBar";
 import { Empty, Loading } from "./ui/status";
 import { Transfers } from "./ui/Transfers";
 
@@ -26,6 +28,7 @@ export function App() {
   return (
     <>
       <Header current={name} />
+      <FullStorage />
       {page?.isAllowed() ? (
         page.show(path)
       ) : (
@@ -34,6 +37,7 @@ export function App() {
         </main>
       )}
       <Transfers />
+      <WriteDialogs />
     </>
   );
 }

@@ -1,4 +1,4 @@
-import { offline } from "./api/connection";
+import { offline, reload } from "./api/connection";
 import { rights, setToken } from "./api/session";
 import { pages } from "./pages";
 import { claimStorage } from "./storage";
@@ -87,5 +87,5 @@ function Account() {
 function signOut(): void {
   setToken("");
   claimStorage(null);
-  location.reload();
+  reload();
 }

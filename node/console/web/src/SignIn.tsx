@@ -1,34 +1,30 @@
 import { useState } from "preact/hooks";
 
-import { messageOf } from "./api/client";
-import { rights, setToken } from "./api/session";
+import { ApiError, UserError } from "./api/errors";
+import { setToken } from "./api/session";
 import { readRights } from "./start";
 import { texts } from "./texts";
 import { Button, Field } from "./ui/controls";
 import { Mark } from "./ui/icons";
+import { useWrite } from "./ui/write";
 
 export function SignIn() {
   const [token, setText] = useState("");
-  const [error, setError] = useState<string>();
-  const [isBusy, setBusy] = useState(false);
+  const [error, setError] = useState("");
+  const { isBusy, start } = useWrite(setError);
   const signIn = async (): Promise<void> => {
     // Other characters cannot be sent in a header.
     if (!/^[\w.-]+$/.test(token)) {
-      setError(texts.signIn.malformed);
-      return;
+      throw new UserError(texts.signIn.malformed);
     }
-    setBusy(true);
     setToken(token);
     try {
       await readRights();
-      if (!rights.value) {
-        setToken("");
-        setError(texts.signIn.rejected);
-      }
     } catch (failure) {
-      setError(messageOf(failure));
+      setToken("");
+      const isRejected = failure instanceof ApiError && failure.problem?.status === 401;
+      throw isRejected ? new UserError(texts.signIn.rejected) : failure;
     }
-    setBusy(false);
   };
   return (
     <main class="sign-in">
@@ -36,13 +32,13 @@ export function SignIn() {
         class="panel"
         onSubmit={(event) => {
           event.preventDefault();
-          void signIn();
+          start(signIn);
         }}
       >
         <Mark />
         <h1>{texts.signIn.title}</h1>
         <p>{texts.signIn.about}</p>
-        <Field label={texts.signIn.token} hint={texts.signIn.kept} error={error}>
+        <Field label={texts.signIn.token} hint={texts.signIn.kept} error={error || undefined}>
           {(attributes) => (
             <input
               {...attributes}
@@ -55,7 +51,7 @@ export function SignIn() {
             />
           )}
         </Field>
-        <Button kind="primary" type="submit" label={texts.signIn.action} disabled={isBusy} />
+        <Button kind="primary" type="submit" label={texts.signIn.action} isBusy={isBusy} />
       </form>
     </main>
   );

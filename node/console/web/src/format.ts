@@ -1,4 +1,5 @@
 /** Numbers, times and sizes as text. */
+import { count } from "./texts";
 
 const number = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
 const clock = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
@@ -16,9 +17,14 @@ export function amount(value: number): string {
   return number.format(value);
 }
 
-/** "66.6 %", from a score. It is rounded down, so that only a full score is 100 %. */
+/** Cuts a score or a total to three decimals, so that only a full one looks full. */
+export function roundedDown(score: number): number {
+  return Math.floor(Math.round(score * 1e6) / 1000) / 1000;
+}
+
+/** "66.6 %", from a score. */
 export function percent(score: number): string {
-  return `${Math.floor(Math.round(score * 1e6) / 1000) / 10} %`;
+  return `${number.format(roundedDown(score) * 100)} %`;
 }
 
 /** "14 ms", "1.2 s", "3 min", "2.5 h". */
@@ -38,7 +44,7 @@ export function duration(ms: number): string {
 /** "80 bytes", "900 KB", "12 MB", from KiB. */
 export function size(kib: number): string {
   if (kib > 0 && kib < 1) {
-    return `${Math.round(kib * 1024)} bytes`;
+    return count(Math.round(kib * 1024), "byte");
   }
   const units = ["KB", "MB", "GB", "TB"];
   let value = kib;

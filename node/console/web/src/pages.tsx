@@ -19,8 +19,11 @@ import { SessionsPage } from "./sessions/SessionsPage";
 import { SolvePage } from "./solve/SolvePage";
 import { texts } from "./texts";
 import { SCOPES } from "./tokens/token";
-import { TokensPage } from "./tokens/TokensPage";
+import { lazy } from "./ui/lazy";
 import { UsagePage } from "./usage/UsagePage";
+
+const RejudgingsPage = lazy(() => import("./rejudgings/RejudgingsPage"));
+const TokensPage = lazy(() => import("./tokens/TokensPage"));
 
 /** A page, and whether the user may see it. */
 interface Page {
@@ -88,6 +91,15 @@ export const pages = new Map<string, Page>([
       isAllowed: always,
       place: () => "none",
       show: () => <ResultsPage />,
+    },
+  ],
+  [
+    "rejudgings",
+    {
+      title: texts.rejudgings.title,
+      isAllowed: () => isPermanent() && hasScope("problems"),
+      place: () => "none",
+      show: (path) => <RejudgingsPage path={path} />,
     },
   ],
   [

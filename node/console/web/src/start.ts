@@ -1,8 +1,8 @@
 /** What the console has to know before it shows a page. */
 import { effect } from "@preact/signals";
 
-import { api, type Cluster } from "./api/client";
-import { currentNode, isHome, leaveNode, setOtherNodes, sleep } from "./api/connection";
+import { api, data, type Cluster } from "./api/client";
+import { currentNode, isHome, leaveNode, reload, setOtherNodes, sleep } from "./api/connection";
 import { readLanguages } from "./api/languages";
 import { isEndUser, rights } from "./api/session";
 import { preloadParts } from "./preload";
@@ -14,15 +14,13 @@ const RETRY = 500;
 
 /** Reads the rights of the user. A cluster with tokens may answer that it needs one. */
 export async function readRights(): Promise<void> {
-  const { data: found } = await api.GET("/v1/token");
-  if (found) {
-    if (claimStorage(found)) {
-      location.reload();
-      // Nothing is shown until then.
-      await new Promise(() => undefined);
-    }
-    rights.value = found;
+  const found = await data(api.GET("/v1/token"));
+  if (claimStorage(found)) {
+    reload();
+    // Nothing is shown until then.
+    await new Promise(() => undefined);
   }
+  rights.value = found;
 }
 
 /**

@@ -34,6 +34,21 @@ export const texts = {
     noAnswer: "Cannot reach any node of the cluster.",
     status: (status: number) => `The request failed with HTTP status ${status}.`,
   },
+  drafts: {
+    replaced: "Your previous text is saved.",
+    restore: "Restore it",
+    kept: "This is your unsaved draft.",
+    discard: "Discard it",
+    earlier: "Earlier versions",
+    full: "The browser has no room for your drafts. What you type is lost when you leave this page.",
+    clear: {
+      open: "Make room",
+      title: "Delete the earlier versions of all drafts?",
+      about: "The current text of each editor and dialog stays.",
+      action: "Delete",
+    },
+  },
+  writes: { owner: (name: string) => `Owner: ${name}` },
   api: {
     gone: "The node that served this page is unreachable.",
     elsewhere: "Open the API reference at another node",
@@ -82,8 +97,6 @@ export const texts = {
       "The link contains the program and its tests, including hidden ones. It is not sent to the cluster until somebody runs it.",
     shareLink: "Link",
     badLink: "The link is damaged, and its program cannot be read.",
-    foreign: "Your previous program is saved.",
-    showOwn: "Restore it",
     editor: "Program",
     files: "Files",
     addFile: "Add a file",
@@ -93,13 +106,13 @@ export const texts = {
     rename: "Rename",
     renameFile: (name: string) => `Rename ${name}`,
     removeFile: (name: string) => `Remove ${name}`,
-    remove: "Remove",
-    removeTitle: (name: string) => `Remove ${name}?`,
-    removeAbout: "Its content will be lost.",
     upload: "Choose files…",
     nameTaken: (name: string) => `A file named ${name} already exists.`,
-    notText: "Only text files can be part of a program.",
-    notEditable: "This file is binary or stored in the cluster. It is submitted unchanged.",
+    uploadOne: "Choose a file…",
+    stored: "Stored file",
+    isStored: (name: string) => `The stored file ${name}. It is used unchanged.`,
+    typeInput: "Type instead",
+    notEditable: "This file is binary. It is submitted unchanged.",
     modes: "Input mode",
     input: "Input",
     terminal: "Terminal",
@@ -148,14 +161,16 @@ export const texts = {
       unitHint:
         "Submitters cannot see the test files, so state the file name that the tests expect.",
       sharedHint: "Comma-separated token owners, or * for everybody",
-      taken:
-        "A problem with this name already exists. Its tests will be replaced. What you have left empty stays as it is.",
       shows: (count: number) =>
         `Show submitters the ${count === 1 ? "test that is" : `${count} tests that are`} not marked as hidden`,
       resets: "Replace its checker too, and compare lines",
       showsFiles: (names: string) => `Stop hiding ${names}`,
       save: "Save",
-      replace: "Replace",
+      replace: (name: string, title: string, keepsChecker: boolean) => ({
+        title: `Replace the tests of ${name}?`,
+        about: `The problem “${title}” has this name. Its tests will be replaced, and what you have left empty stays${keepsChecker ? ", as does its checker" : ""}.`,
+        action: "Replace",
+      }),
     },
     options: {
       title: "Options",
@@ -179,6 +194,7 @@ export const texts = {
       framework: "Framework",
       frameworkHint: "Leave empty for the language's default",
       quote: "A quotation mark is not closed.",
+      least: (option: string, least: number) => `${option}: at least ${number.format(least)}`,
       most: (option: string, most: number) => `${option}: at most ${number.format(most)}`,
     },
     further: {
@@ -228,8 +244,6 @@ export const texts = {
     about: "About",
     divider: "Width of the left column",
     reset: "Reset to starter code",
-    replaced: "Your draft was replaced.",
-    undo: "Undo",
     submit: "Submit",
     runHint: "Run the examples and your test cases (Ctrl+Enter)",
     submitHint: "Run all tests and record the score (Ctrl+Shift+Enter)",
@@ -314,6 +328,7 @@ export const texts = {
     search: "Search by title or name",
     problem: "Problem",
     namesHint: "One or more names, comma-separated",
+    acceptedOrSucceeded: "Accepted or succeeded",
     rejudged: (score: string) => `rejudged: ${score}`,
     labelHint: "Comma-separated labels; a job must have all of them",
     submitted_after: (time: string) => `after ${time}`,
@@ -347,7 +362,13 @@ export const texts = {
     samples: "Run for",
     back: "All jobs",
     cancel: "Cancel job",
-    cancelQuestion: "Cancel this job? Its program will be stopped.",
+    cancelling: {
+      title: "Cancel this job?",
+      about: "Its program will be stopped. What it has printed stays.",
+      action: "Cancel job",
+      decline: "Keep it running",
+    },
+    replaced: "Rejudged: another result counts",
     edit: "Open in the editor",
     again: "Run again",
     timeline: "Timeline",
@@ -401,7 +422,15 @@ export const texts = {
     stop: "Stop",
     name: (run: number) => `Run ${run}`,
     created: "The session was created.",
-    noCode: "Files were changed, or an earlier state restored.",
+    noCode: "Files were changed.",
+    saved: "The files were saved before a rewind.",
+    rewound: "The session was rewound to an earlier run.",
+    rewinding: (run: number) => ({
+      title: `Rewind to run ${run}?`,
+      about:
+        "Files and variables return to their state after that run, and all terminals and processes end. What these have written is first saved as a run, to which you can rewind.",
+      action: "Rewind",
+    }),
     actions: (run: number) => `Actions for run ${run}`,
     copyFrom: "Fork from this run",
     rewind: "Rewind to this run",
@@ -424,6 +453,7 @@ export const texts = {
       open: "Open terminal",
       close: "Close terminal",
       opened: "A shell was opened.",
+      closed: "Closed",
       ended: (reason?: string | null) =>
         reason ? `The shell has ended: ${reason}` : "The shell has ended.",
     },
@@ -475,6 +505,14 @@ export const texts = {
       all: "Download all files",
       top: "Root directory",
       home: "Home",
+      parked: "The session is parked. Showing its files restores it.",
+      show: "Show files",
+      replace: (names: string[]) => ({
+        title: `Replace ${count(names.length, "file")}?`,
+        about: `The session already has ${names.join(", ")}.`,
+        action: "Replace",
+      }),
+      removeFile: "Delete this file?",
       removeFolder: "Delete this directory and its contents?",
       actions: (name: string) => `Actions for ${name}`,
       download: "Download",
@@ -529,35 +567,21 @@ export const texts = {
       add: "Add a hidden test",
       labels: "Labels, one per line",
       addPictures: "Add pictures",
+      blank: (place: number) =>
+        `Test ${place} has neither an input nor an expected output. Fill it in, or remove it.`,
+      saveTitle: (name: string) => `Save ${name}?`,
       conflict: (fields: string[]) =>
-        `Somebody else has changed ${fields.join(", ")} meanwhile, so nothing was saved. Copy your text, and reload the page.`,
+        `Somebody else has changed this meanwhile, and your version replaces theirs: ${fields.join(", ")}.`,
+      removed: (tests: number) => `${count(tests, "test")} will be deleted.`,
+      replace: "Replace",
     },
-    rejudge: {
-      action: "Rejudge",
-      title: (name: string) => `Rejudge ${name}`,
-      about:
-        "Submissions whose programs are kept are judged again with the current version. Scores change only when you apply the results.",
-      start: "Start",
-      progress: (finished: number, jobs: number, changed: number) =>
-        `${finished} of ${count(jobs, "submission")} judged, ${changed} with a different result.`,
-      withoutProgram: (all: number) =>
-        `Not judged, because the program is gone: ${count(all, "submission")}.`,
-      apply: "Apply",
-      applied: "The new results have been applied.",
-      done: "Done",
-      nothing: (reason: string) => `Nothing to judge: ${reason}.`,
-      discard: {
-        title: "Discard the new results?",
-        about: "They have not been applied, so all scores stay as they are.",
-        action: "Discard",
-      },
-    },
+    rejudge: { action: "Rejudge" },
     shared: "Shared with",
     sharedWith: (owners: string[] = []) => (owners.includes("*") ? "Everybody" : owners.join(", ")),
     results: {
       title: "Results",
       about: "The best score of each submitter.",
-      list: "Class roster",
+      removeList: "Remove names",
       addList: "Add names…",
       listHint: "Choose the CSV output of quorun token import. It stays in your browser.",
       badList: "Choose the CSV of quorun token import, in UTF-8 and with its “owner” column.",
@@ -634,6 +658,60 @@ export const texts = {
       content: "Content",
     },
   },
+  rejudgings: {
+    title: "Rejudgings",
+    one: "Rejudging",
+    of: (problems: string) => `Rejudging of ${problems}`,
+    back: "All rejudgings",
+    empty: "No rejudgings. Start one with Rejudge on a problem's page.",
+    begin: {
+      title: (name: string) => `Rejudge ${name}?`,
+      about:
+        "Submissions whose programs are kept are judged again with the current version. Scores change only when you apply the results.",
+      start: "Start",
+    },
+    states: {
+      selecting: "Selecting",
+      judging: "Judging",
+      ready: "Not applied",
+      applying: "Applying",
+      applied: "Applied",
+    },
+    isOutdated: "Out of date",
+    outdated: "The problem has changed since this rejudging began, so it cannot be applied.",
+    again: "Rejudge again",
+    progress: (finished: number, jobs: number, changed: number) =>
+      `${finished} of ${count(jobs, "submission")} judged, ${changed} with a different result.`,
+    withoutProgram: (all: number) =>
+      `Not judged, because the program is gone: ${count(all, "submission")}.`,
+    superseded: (all: number) =>
+      `Not applied, because a later rejudging counts: ${count(all, "result")}.`,
+    nothing: (reason: string) => `Nothing to judge: ${reason}.`,
+    results: "Old and new results",
+    changed: "Changed",
+    showAll: "Also show the results that stay the same",
+    noChanges: "No result differs.",
+    submitter: "Submitter",
+    before: "Old result",
+    after: "New result",
+    program: (submitter: string) => `Submission of ${submitter}`,
+    apply: {
+      action: "Apply",
+      title: "Apply the new results?",
+      about: (changed: number, all: number) =>
+        `They replace those of ${count(all, "submission")}, and ${changed} of them will differ. This cannot be undone.`,
+    },
+    discard: {
+      title: "Discard the new results?",
+      about: "They have not been applied, so all scores stay as they are.",
+      action: "Discard",
+    },
+    remove: {
+      title: "Delete this rejudging?",
+      about: "Its results still count. Only this comparison is deleted.",
+      action: "Delete",
+    },
+  },
   storage: {
     title: "Files",
     upload: "Upload files…",
@@ -660,6 +738,9 @@ export const texts = {
       actions: "Actions",
     },
     needed: "in use",
+    usedBy: (users: string) => `It is used by ${users}.`,
+    none: "You have no stored files.",
+    cancelled: "The transfer was cancelled.",
     remove: {
       action: "Delete",
       title: (name: string) => `Delete ${name}?`,
@@ -770,7 +851,7 @@ export const texts = {
     again: "New build",
     remove: {
       action: "Delete",
-      title: "Delete this environment?",
+      title: (name: string) => `Delete the environment ${name}?`,
       about:
         "Its tags and builds will be deleted, including running builds. Existing sessions and queued jobs are not affected.",
     },
@@ -795,7 +876,13 @@ export const texts = {
       network: "Allowed hosts",
       networkHint: "Network access of the build; defaults to that of sessions",
       cache: "Use cached steps",
-      notStored: "The directory could not be uploaded. See Transfers for the reason.",
+      removeFolder: "Build without this directory",
+      replace: (name: string) => ({
+        title: `Replace ${name}?`,
+        about:
+          "When the new build is ready, new jobs and sessions use it in place of the one that has this name.",
+        action: "Replace",
+      }),
       action: "Build",
     },
   },
@@ -815,6 +902,7 @@ export const texts = {
       environments: "Environments",
     } satisfies Record<Scope, string>,
     allScopes: "All",
+    noScope: "Choose at least one of the scopes.",
     id: "ID",
     status: "Status",
     active: "Active",
@@ -863,6 +951,7 @@ export const texts = {
         "This creates a new token with the same permissions. Keep the old one valid until your applications use the new one.",
       grace: "Old token expires",
       now: "Immediately",
+      earlier: (time: string) => `The old token expires before that, on ${time}.`,
       inAnHour: "In 1 hour",
     },
     revoke: {
@@ -895,7 +984,10 @@ export const texts = {
       title: (name: string) => `Delete end user ${name}?`,
       about:
         "All jobs, scores and sessions of this end user are deleted, including those that the filters hide. Usage figures are kept. This cannot be undone.",
-      ownerHint: "End users of other owners are not affected, even if they have the same name",
+      ownerHint: (listed: string[]) =>
+        `Only this owner's end user is deleted.${listed.length > 0 ? ` In this list: ${listed.join(", ")}` : ""}`,
+      nothing: (name: string, owner?: string | null) =>
+        `Nothing is left to delete of an end user ${name}${owner ? ` of ${owner}` : ""}.`,
       action: "Delete",
       done: (jobs: number, grades: number, sessions: number) =>
         `Deleted ${count(jobs, "job")}, ${count(grades, "archived score")} and ${count(sessions, "session")}.`,

@@ -1,9 +1,8 @@
 /** Typed client of the API, generated from its OpenAPI document. */
 import createClient from "openapi-fetch";
 
-import { sentence } from "../format";
-import { texts } from "../texts";
-import { call } from "./connection";
+import { call, isTemporary } from "./connection";
+import { ApiError } from "./errors";
 import type { components, paths } from "./schema";
 import { authorization, signedOut } from "./session";
 
@@ -20,6 +19,8 @@ export type Priority = Schemas["Priority"];
 export type Problem = Schemas["Problem"];
 export type ProblemContent = Schemas["ProblemContent"];
 export type Processes = Schemas["SessionProcesses"];
+export type RejudgedJob = Schemas["RejudgedJob"];
+export type Rejudging = Schemas["Rejudging"];
 export type Results = Schemas["Results"];
 export type Scope = Schemas["Scope"];
 export type Session = Schemas["Session"];
@@ -49,27 +50,47 @@ export async function ask(path: string, init: RequestInit = {}): Promise<Respons
   return response;
 }
 
+/** Returns a random text. `crypto.randomUUID` does not exist in pages without TLS. */
+function randomKey(): string {
+  const bytes = crypto.getRandomValues(new Uint8Array(16));
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
+/** The idempotency keys of the writes whose outcome is not known, by their requests. */
+const unanswered = new Map<string, string>();
+
+async function isLost(response: Response): Promise<boolean> {
+  return (await response.clone().text()).includes(":attempts-lost");
+}
+
+/** Sends a write. Until it has a final response, the same write gets the same idempotency key. */
+async function askOnce(path: string, init: RequestInit & { body: string }): Promise<Response> {
+  const request = `${init.method} ${path} ${init.body}`;
+  const key = unanswered.get(request) ?? randomKey();
+  unanswered.set(request, key);
+  const headers = new Headers(init.headers);
+  headers.set("idempotency-key", key);
+
+  const response = await ask(path, { ...init, headers, body: init.body || null });
+  // After lost attempts, only a new key begins again.
+  const isFinal = !isTemporary(response.status) || (await isLost(response));
+  if (isFinal) {
+    unanswered.delete(request);
+  }
+  return response;
+}
+
 const BASE = "http://node";
 
 export const api = createClient<paths>({
   baseUrl: BASE,
   fetch: async (request) => {
-    // A body that can be sent again has to be read first.
-    const body = request.body ? await request.arrayBuffer() : null;
     const { method, headers, signal, keepalive } = request;
-    return ask(request.url.slice(BASE.length + 1), { method, headers, signal, keepalive, body });
+    const path = request.url.slice(BASE.length + 1);
+    const init = { method, headers, signal, keepalive };
+    return method === "GET" ? ask(path, init) : askOnce(path, { ...init, body: await request.text() });
   },
 });
-
-/** An error that the API has explained. */
-export class ApiError extends Error {
-  readonly problem: Problem | undefined;
-
-  constructor(problem: Problem | undefined, status: number) {
-    super(problem ? sentence(problem.detail) : texts.errors.status(status));
-    this.problem = problem;
-  }
-}
 
 /** Returns the data of an answer, or throws its error. */
 export async function data<T>(
@@ -81,9 +102,4 @@ export async function data<T>(
   }
   const isProblem = typeof error === "object" && error !== null && "detail" in error;
   throw new ApiError(isProblem ? (error as Problem) : undefined, response.status);
-}
-
-/** Returns the message of an error for the user. */
-export function messageOf(error: unknown): string {
-  return error instanceof ApiError ? error.message : texts.errors.noAnswer;
 }

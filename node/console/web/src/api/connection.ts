@@ -1,6 +1,6 @@
 /**
  * Connection to the cluster. Every node answers every request, so a request that one node does not
- * answer is sent to the next one. All requests of the console can be repeated without harm.
+ * answer is sent to the next one. Writes have an idempotency key, so a repetition does no harm.
  */
 import { signal } from "@preact/signals";
 
@@ -8,6 +8,8 @@ import { signal } from "@preact/signals";
 const PATIENCE = 30_000;
 /** Time within which a node has to begin its answer, in milliseconds. */
 const SILENCE = 10_000;
+/** The same for a write, which can wait for other nodes or a sandbox. */
+const WRITE_SILENCE = 25_000;
 /** Time without an answer from any node after which the user learns about it, in milliseconds. */
 const NOTICE = 2_500;
 const SHORTEST_PAUSE = 100;
@@ -45,6 +47,15 @@ export function leaveHome(): void {
   const other = nodes.find(({ href }) => href !== home.href);
   if (other) {
     location.assign(new URL(location.hash, other));
+  }
+}
+
+/** Loads the page again, from a node that answers. */
+export function reload(): void {
+  if (currentNode().href === home.href) {
+    location.reload();
+  } else {
+    location.assign(new URL(location.hash, currentNode()));
   }
 }
 
@@ -122,7 +133,8 @@ export async function load<T>(part: () => Promise<T>): Promise<T> {
 /** Sends a request once. Fails if the node does not begin its answer in time. */
 async function once(url: URL, init: RequestInit): Promise<Response> {
   const silence = new AbortController();
-  const timer = setTimeout(() => silence.abort(new Error("The node does not answer")), SILENCE);
+  const limit = (init.method ?? "GET") === "GET" ? SILENCE : WRITE_SILENCE;
+  const timer = setTimeout(() => silence.abort(new Error("The node does not answer")), limit);
   const signals = init.signal ? [init.signal, silence.signal] : [silence.signal];
   try {
     return await fetch(url, { ...init, signal: AbortSignal.any(signals) });
@@ -156,7 +168,9 @@ export async function call(path: string, options: CallOptions = {}): Promise<Res
     const failed = outcome instanceof Error;
     if (outcome instanceof Response && !isTemporary(outcome.status)) {
       offline.value = false;
-      return outcome;
+      // The response to an earlier try may have been lost after the deletion.
+      const isDeleted = init.method === "DELETE" && outcome.status === 404 && tries > 1;
+      return isDeleted ? new Response(null, { status: 204 }) : outcome;
     }
     const waited = Date.now() - began;
     if (failed && waited > NOTICE) {

@@ -1,8 +1,11 @@
 /** Uploads and downloads of stored files. They go on while other pages are shown. */
 import { signal } from "@preact/signals";
 
-import { ApiError, ask, messageOf, type Problem, type StoredFile } from "./client";
+import { setName } from "../files/names";
+import { texts } from "../texts";
+import { ask, type Problem, type StoredFile } from "./client";
 import { currentNode, isTemporary, leaveNode, sleep } from "./connection";
+import { ApiError, messageOf, UserError } from "./errors";
 import { authorization, signedOut } from "./session";
 
 /** Number of nodes that are asked to store a file before its upload fails. */
@@ -17,13 +20,11 @@ export interface Transfer {
   /** Size of the file, and the part that was sent or received, in bytes. */
   size: number;
   done: number;
-  /** Why it has failed. */
-  error: string;
   /** Ends the transfer, and removes it from the list. */
   cancel: () => void;
 }
 
-/** Transfers under way, and those that have failed. */
+/** Transfers under way. */
 export const transfers = signal<readonly Transfer[]>([]);
 let last = 0;
 
@@ -37,26 +38,22 @@ function remove(id: number): void {
 
 type Progress = (done: number) => void;
 
-/** Shows a transfer while it runs. Returns nothing if it fails. */
+/** Shows a transfer while it runs. Its error names the file. */
 async function track<T>(
   { name, size }: { name: string; size: number },
   run: (progress: Progress, signal: AbortSignal) => Promise<T>,
-): Promise<T | undefined> {
+): Promise<T> {
   last += 1;
   const id = last;
   const stopping = new AbortController();
-  const cancel = (): void => {
-    stopping.abort();
-    remove(id);
-  };
-  transfers.value = [...transfers.value, { id, name, size, done: 0, error: "", cancel }];
+  const cancel = (): void => stopping.abort(new UserError(texts.storage.cancelled));
+  transfers.value = [...transfers.value, { id, name, size, done: 0, cancel }];
   try {
-    const result = await run((done) => change(id, { done }), stopping.signal);
-    remove(id);
-    return result;
+    return await run((done) => change(id, { done }), stopping.signal);
   } catch (error) {
-    change(id, { error: messageOf(error) });
-    return undefined;
+    throw new UserError(`${name}: ${messageOf(error)}`);
+  } finally {
+    remove(id);
   }
 }
 
@@ -87,8 +84,8 @@ function send(
   });
 }
 
-/** Stores a file in the cluster. The nodes compute its hash. */
-export function upload(file: File): Promise<StoredFile | undefined> {
+/** Stores a file in the cluster. Its hash names it, so a repetition needs no idempotency key. */
+export function upload(file: File): Promise<StoredFile> {
   return track(file, async (progress, signal) => {
     for (let tries = 1; ; tries += 1) {
       const node = currentNode();
@@ -96,7 +93,9 @@ export function upload(file: File): Promise<StoredFile | undefined> {
       const { status, response } = await send(node, file, progress, signal);
       signal.throwIfAborted();
       if (status === 200 || status === 201) {
-        return response as StoredFile;
+        const stored = response as StoredFile;
+        setName(stored.sha256, file.name);
+        return stored;
       }
       if (status === 401) {
         signedOut(bearer);
@@ -137,9 +136,7 @@ export async function save(path: string, file: { name: string; size: number }): 
     });
     return new Response(response.body.pipeThrough(counter)).blob();
   });
-  if (content) {
-    saveBlob(content, file.name);
-  }
+  saveBlob(content, file.name);
 }
 
 /** Saves data of this page on this computer. */

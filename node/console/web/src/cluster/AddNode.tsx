@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import type { ClusterNode } from "../api/client";
 import { currentNode, isLoopback } from "../api/connection";
 import { hasTokens } from "../api/session";
+import { bind, formDraft } from "../drafts";
 import { texts } from "../texts";
 import { CopyButton, Field } from "../ui/controls";
 import { Dialog } from "../ui/dialog";
@@ -57,7 +58,8 @@ export function AddNode({ nodes, onClose }: AddNodeProps) {
   const [known] = useState(() => nodes.map(({ id }) => id));
   // At such addresses, the nodes do not reach another host.
   const isLocal = nodes.every(({ peer }) => isLoopback(split(peer)[0]));
-  const [host, setHost] = useState("");
+  const draft = formDraft("new-node", { host: "" });
+  const host = draft.value.host.replace(/[^\w.:[\]-]/g, "");
   const names = texts.cluster.add;
   const command = joinCommand(nodes, isLocal ? "127.0.0.1" : host || names.placeholder);
   const joined = nodes.filter(({ id, alive }) => alive && !known.includes(id));
@@ -69,11 +71,10 @@ export function AddNode({ nodes, onClose }: AddNodeProps) {
           {(attributes) => (
             <input
               {...attributes}
-              value={host}
+              {...bind(draft, "host")}
               placeholder={names.placeholder}
               autocomplete="off"
               spellcheck={false}
-              onInput={(event) => setHost(event.currentTarget.value.replace(/[^\w.:[\]-]/g, ""))}
             />
           )}
         </Field>

@@ -12,7 +12,7 @@ import { Loading } from "../ui/status";
 import { Table } from "../ui/Table";
 import { AddNode } from "./AddNode";
 import { Chart } from "./Chart";
-import { NodeTable } from "./NodeTable";
+import { leaderOf, NodeTable } from "./NodeTable";
 
 const REFRESH = 2_000;
 const HISTORY_REFRESH = 10_000;
@@ -71,7 +71,7 @@ function Summary({ cluster, queue }: { cluster: Cluster; queue: Queue | undefine
   ];
   return (
     <>
-      {cluster.leader === null && <p class="warning">{names.noLeader}</p>}
+      {leaderOf(cluster) === null && <p class="warning">{names.noLeader}</p>}
       <dl class="summary">
         {facts.map(([name, value, more]) => (
           <div class="panel" key={name}>

@@ -1,15 +1,12 @@
-import { useState } from "preact/hooks";
-
 import { api, data, type Cluster, type ClusterNode } from "../api/client";
 import { isHome, leaveHome } from "../api/connection";
 import { isAdmin } from "../api/session";
 import { size } from "../format";
 import { texts } from "../texts";
-import { Question } from "../ui/dialog";
-import { Icon } from "../ui/icons";
-import { Popup } from "../ui/menu";
+import { Menu } from "../ui/menu";
 import { Badge } from "../ui/status";
 import { Table } from "../ui/Table";
+import { confirm } from "../ui/write";
 
 type Action = "drain" | "lead" | "remove";
 
@@ -34,13 +31,17 @@ const actions: Record<Action, (node: ClusterNode) => Promise<unknown>> = {
   },
 };
 
+/** Returns the leader, unless it lacks a majority. It keeps its role until another one is elected. */
+export function leaderOf({ leader, nodes }: Cluster): number | null {
+  const voters = nodes.filter(({ role }) => role === "voter");
+  return 2 * voters.filter(({ alive }) => alive).length > voters.length ? leader : null;
+}
+
 /** The nodes with their load, and the actions of admins. */
 export function NodeTable({ cluster, onChange }: NodeTableProps) {
   const names = texts.cluster.columns;
-  const [asked, ask] = useState<{ action: Action; node: ClusterNode }>();
-  const isLeader = ({ id }: ClusterNode): boolean => id === cluster.leader;
+  const isLeader = ({ id }: ClusterNode): boolean => id === leaderOf(cluster);
   return (
-    <>
       <Table
         label={texts.cluster.nodes}
         class="nodes"
@@ -71,27 +72,12 @@ export function NodeTable({ cluster, onChange }: NodeTableProps) {
               <Actions
                 node={node}
                 isLeader={isLeader(node)}
-                onAsk={(action) => ask({ action, node })}
                 onChange={onChange}
               />
             ),
           },
         ]}
       />
-      {asked && (
-        <Question
-          title={texts.cluster[asked.action].title(asked.node.id)}
-          about={texts.cluster[asked.action].about}
-          action={texts.cluster[asked.action].action}
-          isDangerous={asked.action === "remove"}
-          onConfirm={async () => {
-            await actions[asked.action](asked.node);
-            onChange();
-          }}
-          onClose={() => ask(undefined)}
-        />
-      )}
-    </>
   );
 }
 
@@ -140,51 +126,26 @@ function Sandboxes({ node: { sandboxes } }: { node: ClusterNode }) {
   return <span class="soft">{sandboxes ? parts.filter(Boolean).join(", ") : "–"}</span>;
 }
 
-interface ActionsProps {
-  node: ClusterNode;
-  isLeader: boolean;
-  onAsk: (action: Action) => void;
-  onChange: () => void;
-}
-
-function Actions({ node, isLeader, onAsk, onChange }: ActionsProps) {
-  const choose = (close: () => void, action: Action) => (
-    <button
-      type="button"
-      class={action}
-      onClick={() => {
-        close();
-        onAsk(action);
-      }}
-    >
-      {texts.cluster[action].action}
-    </button>
-  );
+function Actions({ node, isLeader, onChange }: { node: ClusterNode; isLeader: boolean; onChange: () => void }) {
+  const names = texts.cluster;
+  const item = (action: Action) => ({
+    label: names[action].action,
+    class: action,
+    action: () => {
+      const question = { ...names[action], title: names[action].title(node.id) };
+      const write = () => actions[action](node).then(onChange);
+      return confirm({ ...question, isDangerous: action === "remove" }, write);
+    },
+  });
+  const resume = { label: names.resume, action: () => setDraining(node.id, false).then(onChange) };
   return (
-    <Popup
-      class="button quiet short"
-      label={texts.cluster.actions(node.id)}
-      button={<Icon name="more" />}
-    >
-      {(close) => (
-        <div class="menu">
-          {node.draining ? (
-            <button
-              type="button"
-              onClick={() => {
-                close();
-                void setDraining(node.id, false).finally(onChange);
-              }}
-            >
-              {texts.cluster.resume}
-            </button>
-          ) : (
-            choose(close, "drain")
-          )}
-          {!isLeader && node.role === "voter" && node.alive && choose(close, "lead")}
-          {choose(close, "remove")}
-        </div>
-      )}
-    </Popup>
+    <Menu
+      label={names.actions(node.id)}
+      items={[
+        node.draining ? resume : item("drain"),
+        !isLeader && node.role === "voter" && node.alive && item("lead"),
+        item("remove"),
+      ]}
+    />
   );
 }

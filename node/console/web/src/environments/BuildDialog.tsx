@@ -1,50 +1,45 @@
 /** Begins a build from a Dockerfile, with or without a directory. */
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 
-import { api, ApiError, data, messageOf } from "../api/client";
+import { api, data } from "../api/client";
+import { ApiError, UserError } from "../api/errors";
+import { rights } from "../api/session";
 import { upload } from "../api/transfers";
+import { bind, formDraft } from "../drafts";
 import { go } from "../route";
 import { texts } from "../texts";
-import { Button, Field } from "../ui/controls";
-import { Dialog } from "../ui/dialog";
+import { Button, Checkbox, Field, FileButton } from "../ui/controls";
+import { FormDialog } from "../ui/dialog";
+import { confirmLoss } from "../ui/write";
 import { linkOf } from "./builds";
 import { folderOf, pack } from "./folder";
 
 const DOCKERFILE = "Dockerfile";
-const EMPTY = { dockerfile: "", args: "", target: "", network: "", cache: true };
+/** The chosen directory: its description, and the hash of its stored archive. */
+const NO_FOLDER = { folder: "", context: "" };
+const OPTIONS = { args: "", target: "", network: "", cache: true };
+/** `original` is the Dockerfile as the directory has it. */
+const EMPTY = { dockerfile: "", original: "", ...OPTIONS, ...NO_FOLDER };
+type Form = typeof EMPTY & { name: string };
 
-/** The last build that was begun, so that its Dockerfile can be corrected. Nodes do not keep it. */
-let last = { name: "", ...EMPTY };
-
-const environmentOf = (reference: string): string => reference.replace(/:.*/, "");
+const names = texts.environments.build;
+/** The draft of an environment stays after its build, because nodes do not keep the Dockerfile. */
+const draftOf = (name: string) => formDraft<Form>(`build.${name}`, { name, ...EMPTY });
 
 function argumentsOf(text: string): Record<string, string> {
   const lines = text.split("\n").filter((line) => line.trim());
   const pairs = lines.map((line) => {
     const at = line.indexOf("=");
     if (at < 1) {
-      throw new RangeError(texts.environments.build.notArgument(line));
+      throw new UserError(names.notArgument(line));
     }
     return [line.slice(0, at).trim(), line.slice(at + 1)];
   });
   return Object.fromEntries(pairs);
 }
 
-/** Stores the archive of a directory, and returns its hash. */
-async function store(files: readonly File[]): Promise<string> {
-  const stored = await upload(new File([await pack(folderOf(files), DOCKERFILE)], nameOf(files)));
-  if (!stored) {
-    throw new RangeError(texts.environments.build.notStored);
-  }
-  return stored.sha256;
-}
-
-function nameOf(files: readonly File[]): string {
-  return files[0]?.webkitRelativePath.split("/")[0] ?? "";
-}
-
-/** Begins a build, and returns its id. */
-async function begin(form: typeof last, files: readonly File[], signal: AbortSignal) {
+/** Begins a build, and returns its id. Asks first if it takes the tag of another build. */
+async function begin(form: Form): Promise<string> {
   const hosts = form.network.split(/[\s,]+/).filter(Boolean);
   const body = {
     dockerfile: form.dockerfile,
@@ -52,11 +47,18 @@ async function begin(form: typeof last, files: readonly File[], signal: AbortSig
     cache: form.cache,
     ...(form.target.trim() && { target: form.target.trim() }),
     ...(hosts.length > 0 && { network: hosts }),
-    ...(files.length > 0 && { context: await store(files) }),
+    ...(form.context && { context: form.context }),
   };
+
+  const [name = "", tag = "default"] = form.name.split(":");
+  const { data: known } = await api.GET("/v1/environments/{name}", { params: { path: { name } } });
+  if (known && Object.hasOwn(known.tags, tag)) {
+    await confirmLoss({ ...names.replace(form.name), owner: rights.value?.name });
+  }
+
   const params = { path: { name: form.name }, query: { wait: 0 } };
   try {
-    return (await data(api.PUT("/v1/environments/{name}", { params, body, signal }))).id;
+    return (await data(api.PUT("/v1/environments/{name}", { params, body }))).id;
   } catch (error) {
     // A build that has failed at once is the newest one, and has a log like any other.
     if (error instanceof ApiError && error.problem?.type.endsWith(":build-failed")) {
@@ -66,107 +68,103 @@ async function begin(form: typeof last, files: readonly File[], signal: AbortSig
   }
 }
 
-export function BuildDialog({ name, onClose }: { name: string; onClose: () => void }) {
-  const names = texts.environments.build;
-  const [form, setForm] = useState(
-    name && environmentOf(last.name) === name ? last : { name, ...EMPTY },
-  );
-  const [files, setFiles] = useState<readonly File[]>([]);
-  const [isBusy, setBusy] = useState(false);
+export default function BuildDialog({ name, onClose }: { name: string; onClose: () => void }) {
+  const draft = draftOf(name);
+  const { folder, cache } = draft.value;
   const [problem, setProblem] = useState("");
-  const closing = useRef(new AbortController());
-  useEffect(() => () => closing.current.abort(), []);
-  const change = (part: Partial<typeof form>): void =>
-    setForm((before) => ({ ...before, ...part }));
-  const bind = (field: Exclude<keyof typeof form, "cache">) => ({
-    value: form[field],
+  const uploading = useRef<Promise<void>>(undefined);
+  const text = (field: "name" | "dockerfile" | "args" | "target" | "network") => ({
+    ...bind(draft, field),
     spellcheck: false,
-    onInput: (event: { currentTarget: { value: string } }) =>
-      change({ [field]: event.currentTarget.value }),
   });
-  const choose = async (chosen: File[]): Promise<void> => {
-    setFiles(chosen);
-    const dockerfile = await folderOf(chosen).text(DOCKERFILE);
-    setForm((before) => ({
-      ...before,
-      name: before.name || nameOf(chosen),
-      dockerfile: dockerfile ?? before.dockerfile,
-    }));
-  };
-  const submit = async (event: Event): Promise<void> => {
-    event.preventDefault();
-    setProblem("");
-    setBusy(true);
-    try {
-      const id = await begin(form, files, closing.current.signal);
-      last = form;
-      go(linkOf(environmentOf(form.name), id));
-      onClose();
-    } catch (error) {
-      setProblem(error instanceof RangeError ? error.message : messageOf(error));
-      setBusy(false);
+
+  const choose = async (files: File[]): Promise<void> => {
+    const root = files[0]?.webkitRelativePath.split("/")[0] ?? "";
+    const chosen = folderOf(files);
+    const original = (await chosen.text(DOCKERFILE)) ?? "";
+    // The same directory does not undo the corrections of its Dockerfile.
+    const before = draft.value;
+    if (original && original !== before.original) {
+      draft.replace({ ...before, name: before.name || root, dockerfile: original, original });
     }
+
+    const { sha256 } = await upload(new File([await pack(chosen, DOCKERFILE)], root));
+    const described = names.chosen(root, files.length);
+    draft.change({ name: draft.value.name || root, folder: described, context: sha256 });
   };
+  const submit = async (): Promise<void> => {
+    await uploading.current;
+    const form = draft.value;
+    const id = await begin(form);
+
+    const [environment = ""] = form.name.split(":");
+    if (environment !== name) {
+      draftOf(environment).replace(form);
+    }
+    go(linkOf(environment, id));
+  };
+
   return (
-    <Dialog title={names.title} onClose={onClose}>
-      <form class="build-form" onSubmit={(event) => void submit(event)}>
-        <Field label={names.name} hint={names.nameHint}>
-          {(attributes) => <input {...attributes} {...bind("name")} required />}
-        </Field>
-        <div class="field">
-          <div class="row">
-            <label class="button">
-              {names.choose}
-              <input
-                type="file"
-                class="unseen"
-                ref={(input) => input?.setAttribute("webkitdirectory", "")}
-                onChange={({ currentTarget: input }) => void choose([...(input.files ?? [])])}
-              />
-            </label>
-            <span class="soft clip">
-              {files.length > 0 && names.chosen(nameOf(files), files.length)}
-            </span>
-          </div>
-          <p class="hint">{names.folderHint}</p>
-        </div>
-        <Field label={DOCKERFILE}>
-          {(attributes) => (
-            <textarea {...attributes} {...bind("dockerfile")} class="code" rows={7} required />
+    <FormDialog
+      title={names.title}
+      action={names.action}
+      class="build-form"
+      draft={draft}
+      describe={({ dockerfile }) => dockerfile}
+      keepsDraft={name !== ""}
+      onConfirm={submit}
+      onClose={onClose}
+    >
+      <Field label={names.name} hint={names.nameHint}>
+        {(attributes) => <input {...attributes} {...text("name")} required />}
+      </Field>
+      <div class="field">
+        <div class="row">
+          <FileButton
+            label={names.choose}
+            isDirectory
+            onChoose={(files) => (uploading.current = choose(files))}
+            onError={setProblem}
+          />
+          <span class="soft clip">{folder}</span>
+          {folder && (
+            <Button
+              kind="quiet"
+              icon="close"
+              label={names.removeFolder}
+              short
+              onClick={() => draft.change(NO_FOLDER)}
+            />
           )}
-        </Field>
-        <details>
-          <summary>{names.options}</summary>
-          <div class="fields">
-            <Field label={names.args} hint={names.argsHint}>
-              {(attributes) => <textarea {...attributes} {...bind("args")} class="code" rows={2} />}
-            </Field>
-            <Field label={names.target} hint={names.targetHint}>
-              {(attributes) => <input {...attributes} {...bind("target")} />}
-            </Field>
-            <Field label={names.network} hint={names.networkHint}>
-              {(attributes) => <input {...attributes} {...bind("network")} />}
-            </Field>
-            <label class="row">
-              <input
-                type="checkbox"
-                checked={form.cache}
-                onChange={(event) => change({ cache: event.currentTarget.checked })}
-              />
-              {names.cache}
-            </label>
-          </div>
-        </details>
-        {problem && (
-          <p class="error" role="alert">
-            {problem}
-          </p>
+        </div>
+        <p class={problem ? "error" : "hint"} role={problem ? "alert" : undefined}>
+          {problem || names.folderHint}
+        </p>
+      </div>
+      <Field label={DOCKERFILE}>
+        {(attributes) => (
+          <textarea {...attributes} {...text("dockerfile")} class="code" rows={7} required />
         )}
-        <footer>
-          <Button label={texts.cancel} onClick={onClose} />
-          <Button kind="primary" type="submit" label={names.action} disabled={isBusy} />
-        </footer>
-      </form>
-    </Dialog>
+      </Field>
+      <details>
+        <summary>{names.options}</summary>
+        <div class="fields">
+          <Field label={names.args} hint={names.argsHint}>
+            {(attributes) => <textarea {...attributes} {...text("args")} class="code" rows={2} />}
+          </Field>
+          <Field label={names.target} hint={names.targetHint}>
+            {(attributes) => <input {...attributes} {...text("target")} />}
+          </Field>
+          <Field label={names.network} hint={names.networkHint}>
+            {(attributes) => <input {...attributes} {...text("network")} />}
+          </Field>
+          <Checkbox
+            label={names.cache}
+            isChecked={cache}
+            onChange={(is) => draft.change({ cache: is })}
+          />
+        </div>
+      </details>
+    </FormDialog>
   );
 }

@@ -1,20 +1,19 @@
 /** One environment: its builds, and the log of one of them. */
 import { useState } from "preact/hooks";
 
-import { api, data, messageOf } from "../api/client";
-import { maySubmit } from "../api/session";
+import { api, data } from "../api/client";
+import { maySubmit, rights } from "../api/session";
 import { ago, fullTime } from "../format";
-import { go, href } from "../route";
+import { go } from "../route";
 import { create } from "../sessions/actions";
 import { texts } from "../texts";
 import { Button } from "../ui/controls";
-import { Question } from "../ui/dialog";
 import { usePoll, useRefresh } from "../ui/poll";
 import { Empty, Loading } from "../ui/status";
 import { Table } from "../ui/Table";
-import { BuildDialog } from "./BuildDialog";
+import { confirmLoss } from "../ui/write";
 import { BuildLog } from "./BuildLog";
-import { type Build, BuildBadge, type Environment, linkOf, Tags, tagsOf } from "./builds";
+import { type Build, BuildBadge, BuildDialog, type Environment, linkOf, Tags, tagsOf } from "./builds";
 
 const REFRESH = 3_000;
 
@@ -24,16 +23,14 @@ export function EnvironmentPage({ name, build }: { name: string; build: string |
     REFRESH,
   );
   useRefresh(refresh, build);
-  // What was removed elsewhere does not stay on the page.
-  const isGone = error && (!value || error.problem?.status === 404);
   return (
     <main class="page" id="content">
       <a class="back" href="#/environments">
         {texts.environments.back}
       </a>
-      {isGone && <Empty>{error.message}</Empty>}
+      {!value && error && <Empty>{error.message}</Empty>}
       {!value && !error && <Loading />}
-      {value && !isGone && (
+      {value && (
         <Details environment={value} id={build ?? value.builds[0]?.id ?? ""} onChange={refresh} />
       )}
     </main>
@@ -50,26 +47,16 @@ interface DetailsProps {
 function Details({ environment, id, onChange }: DetailsProps) {
   const { name, builds } = environment;
   const names = texts.environments;
-  const [dialog, setDialog] = useState<"build" | "remove">();
-  const [isStarting, setStarting] = useState(false);
-  const [problem, setProblem] = useState("");
-  const start = async (): Promise<void> => {
-    setProblem("");
-    setStarting(true);
-    try {
-      // Unlike Python, a shell is in every image that can be built on.
-      const session = await create({ language: "bash", environment: `${name}:${id}` });
-      go(href(`sessions/${session.id}`));
-    } catch (error) {
-      setProblem(messageOf(error));
-      setStarting(false);
-    }
-  };
+  const [isBuilding, setBuilding] = useState(false);
+  // Unlike Python, a shell is in every image that can be built on.
+  const start = () => create({ language: "bash", environment: `${name}:${id}` });
   const remove = async (): Promise<void> => {
-    await data(api.DELETE("/v1/environments/{name}", { params: { path: { name } } }));
+    const owner = name.includes("/") ? name.split("/")[0] : rights.value?.name;
+    await confirmLoss({ ...names.remove, title: names.remove.title(name), owner }, () =>
+      data(api.DELETE("/v1/environments/{name}", { params: { path: { name } } })),
+    );
     go("#/environments");
   };
-  const close = (): void => setDialog(undefined);
   return (
     <>
       <header class="page-head environment-head">
@@ -80,30 +67,22 @@ function Details({ environment, id, onChange }: DetailsProps) {
               kind="primary"
               icon="play"
               label={names.start}
-              disabled={isStarting || builds.find((build) => build.id === id)?.state !== "ready"}
-              onClick={() => void start()}
+              disabled={builds.find((build) => build.id === id)?.state !== "ready"}
+              onClick={start}
             />
             {/* Only its owner builds an environment. */}
             {!name.includes("/") && (
-              <Button label={names.again} onClick={() => setDialog("build")} />
+              <Button label={names.again} onClick={() => setBuilding(true)} />
             )}
-            <Button kind="danger" label={names.remove.action} onClick={() => setDialog("remove")} />
+            <Button kind="danger" label={names.remove.action} onClick={remove} />
           </div>
         )}
       </header>
-      {problem && (
-        <p class="error" role="alert">
-          {problem}
-        </p>
-      )}
       <div class="columns environment">
         <BuildLog name={name} id={id} key={id} onEnd={onChange} />
         <BuildTable environment={environment} shown={id} />
       </div>
-      {dialog === "build" && <BuildDialog name={name} onClose={close} />}
-      {dialog === "remove" && (
-        <Question {...names.remove} isDangerous onConfirm={remove} onClose={close} />
-      )}
+      {isBuilding && <BuildDialog name={name} onClose={() => setBuilding(false)} />}
     </>
   );
 }

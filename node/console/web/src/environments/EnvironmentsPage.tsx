@@ -11,8 +11,7 @@ import { Pagination } from "../ui/filters";
 import { usePoll } from "../ui/poll";
 import { Empty, Loading } from "../ui/status";
 import { Table } from "../ui/Table";
-import { BuildDialog } from "./BuildDialog";
-import { BuildBadge, type Environment, linkOf, Tags } from "./builds";
+import { BuildBadge, BuildDialog, type Environment, linkOf, Tags } from "./builds";
 import { EnvironmentPage } from "./EnvironmentPage";
 
 const REFRESH = 5_000;

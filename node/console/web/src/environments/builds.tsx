@@ -2,10 +2,13 @@
 import type { components } from "../api/schema";
 import { href } from "../route";
 import { texts } from "../texts";
+import { lazy } from "../ui/lazy";
 import { Badge } from "../ui/status";
 
 export type Build = components["schemas"]["Build"];
 export type Environment = components["schemas"]["Environment"];
+
+export const BuildDialog = lazy(() => import("./BuildDialog"));
 
 const TONES = { building: "busy", ready: "good", failed: "bad" } as const;
 

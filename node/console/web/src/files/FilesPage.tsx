@@ -6,64 +6,40 @@ import { isAdmin, maySubmit } from "../api/session";
 import { download, upload } from "../api/transfers";
 import { ago, ahead, fullTime, size } from "../format";
 import { texts } from "../texts";
-import { Button, copyText } from "../ui/controls";
-import { Question } from "../ui/dialog";
-import { Icon } from "../ui/icons";
-import { Popup } from "../ui/menu";
+import { Button, copyText, FileButton } from "../ui/controls";
+import { Menu } from "../ui/menu";
 import { usePoll } from "../ui/poll";
 import { Empty, Loading } from "../ui/status";
 import { Table } from "../ui/Table";
-import { names, setName } from "./names";
+import { confirmLoss } from "../ui/write";
+import { MOST, readFiles } from "./list";
+import { nameOf, names, shortHash } from "./names";
 
 const REFRESH = 20_000;
-/** Number of files in one answer of the API. */
-const PAGE = 500;
-/** Number of files that are read. */
-const MOST = 5_000;
 /** Number of rows that are added at a time. */
 const ROWS = 100;
 
-interface Files {
-  /** The files, the latest first. */
-  files: StoredFile[];
-  /** True if there are more than were read. */
-  isPart: boolean;
-}
-
-async function readFiles(signal: AbortSignal): Promise<Files> {
-  const files: StoredFile[] = [];
-  let cursor: string | null = null;
-  do {
-    const query = { limit: PAGE, ...(cursor !== null && { cursor }) };
-    const page: { files: StoredFile[]; next_cursor: string | null } = await data(
-      api.GET("/v1/files", { params: { query }, signal }),
-    );
-    files.push(...page.files);
-    cursor = page.next_cursor;
-  } while (cursor !== null && files.length < MOST);
-  files.sort((one, other) => other.created_at.localeCompare(one.created_at));
-  return { files, isPart: cursor !== null };
-}
-
-const shortHash = (sha256: string): string => sha256.slice(0, 12);
-const nameOf = ({ sha256 }: StoredFile): string => names.value.get(sha256) ?? shortHash(sha256);
+const usersOf = (users: StoredFile["needed_by"]): string =>
+  [...new Set(users.map(({ kind, id }) => `${kind} ${id}`))].join(", ");
 
 export function FilesPage() {
   const { value, error, refresh } = usePoll(readFiles, REFRESH);
   const [search, setSearch] = useState("");
-  const [removing, remove] = useState<StoredFile>();
   const words = search.trim().toLowerCase();
   const found = value?.files.filter(
-    (file) => nameOf(file).toLowerCase().includes(words) || file.sha256.startsWith(words),
+    (file) => nameOf(file.sha256).toLowerCase().includes(words) || file.sha256.startsWith(words),
   );
   const store = async (chosen: File[]): Promise<void> => {
-    for (const file of chosen) {
-      const stored = await upload(file);
-      if (stored) {
-        setName(stored.sha256, file.name);
-        refresh();
-      }
-    }
+    await Promise.all(chosen.map((file) => upload(file).then(refresh)));
+  };
+  const remove = async ({ sha256, owner, needed_by: users }: StoredFile): Promise<void> => {
+    const { title, about, aboutAll, action } = texts.storage.remove;
+    const use = users.length > 0 ? `${texts.storage.usedBy(usersOf(users))} ` : "";
+    const question = { title: title(nameOf(sha256)), about: use + (isAdmin.value ? aboutAll : about) };
+    await confirmLoss({ ...question, action, owner }, () =>
+      data(api.DELETE("/v1/files/{sha256}", { params: { path: { sha256 } } })),
+    );
+    refresh();
   };
   return (
     <main class="page" id="content">
@@ -71,19 +47,7 @@ export function FilesPage() {
         <h1>{texts.storage.title}</h1>
         <span class="grow" />
         {maySubmit.value && (
-          <label class="button primary">
-            {texts.storage.upload}
-            <input
-              type="file"
-              class="unseen"
-              multiple
-              onChange={({ currentTarget: input }) => {
-                void store([...(input.files ?? [])]);
-                // The same file can be chosen again.
-                input.value = "";
-              }}
-            />
-          </label>
+          <FileButton kind="primary" label={texts.storage.upload} multiple onChoose={store} />
         )}
       </header>
       {error && (
@@ -109,27 +73,13 @@ export function FilesPage() {
       {found?.length === 0 && (
         <Empty>{words ? texts.storage.emptySearch : <p>{texts.storage.empty}</p>}</Empty>
       )}
-      {removing && (
-        <Question
-          title={texts.storage.remove.title(nameOf(removing))}
-          about={isAdmin.value ? texts.storage.remove.aboutAll : texts.storage.remove.about}
-          action={texts.storage.remove.action}
-          isDangerous
-          onConfirm={async () => {
-            const params = { path: { sha256: removing.sha256 } };
-            await data(api.DELETE("/v1/files/{sha256}", { params }));
-            refresh();
-          }}
-          onClose={() => remove(undefined)}
-        />
-      )}
     </main>
   );
 }
 
 interface FileTableProps {
   files: StoredFile[];
-  onRemove: (file: StoredFile) => void;
+  onRemove: (file: StoredFile) => unknown;
 }
 
 function FileTable({ files, onRemove }: FileTableProps) {
@@ -150,7 +100,7 @@ function FileTable({ files, onRemove }: FileTableProps) {
             class: "clip",
             show: (file) =>
               names.value.has(file.sha256) ? (
-                <span title={nameOf(file)}>{nameOf(file)}</span>
+                <span title={nameOf(file.sha256)}>{nameOf(file.sha256)}</span>
               ) : (
                 <span class="code">{shortHash(file.sha256)}</span>
               ),
@@ -180,7 +130,7 @@ function FileTable({ files, onRemove }: FileTableProps) {
             class: "number wide",
             show: ({ expires_at: at, needed_by: users }) =>
               users.length > 0 ? (
-                <span title={[...new Set(users.map(({ kind, id }) => `${kind} ${id}`))].join("\n")}>
+                <span title={usersOf(users)}>
                   {texts.storage.needed}
                 </span>
               ) : (
@@ -204,38 +154,17 @@ function FileTable({ files, onRemove }: FileTableProps) {
   );
 }
 
-function Actions({ file, onRemove }: { file: StoredFile; onRemove: () => void }) {
-  const name = nameOf(file);
-  const actions: [string, string, () => void][] = [
-    ["download", texts.storage.download, () => void download(file, name)],
-    ["copy", texts.storage.copy, () => void copyText(file.sha256)],
-  ];
-  if (maySubmit.value) {
-    actions.push(["remove", texts.storage.remove.action, onRemove]);
-  }
+function Actions({ file, onRemove }: { file: StoredFile; onRemove: () => unknown }) {
+  const name = nameOf(file.sha256);
+  const labels = texts.storage;
   return (
-    <Popup
-      class="button quiet short"
-      label={texts.storage.actions(name)}
-      button={<Icon name="more" />}
-    >
-      {(close) => (
-        <div class="menu">
-          {actions.map(([key, label, act]) => (
-            <button
-              type="button"
-              class={key}
-              key={key}
-              onClick={() => {
-                close();
-                act();
-              }}
-            >
-              {label}
-            </button>
-          ))}
-        </div>
-      )}
-    </Popup>
+    <Menu
+      label={labels.actions(name)}
+      items={[
+        { label: labels.download, action: () => download(file, name) },
+        { label: labels.copy, action: () => copyText(file.sha256) },
+        maySubmit.value && { label: labels.remove.action, class: "remove", action: onRemove },
+      ]}
+    />
   );
 }

@@ -1,30 +1,32 @@
 /** One job: its timeline, output, tests, files and program. */
 import { useEffect, useState } from "preact/hooks";
 
-import { api, ApiError, data, messageOf, type Job } from "../api/client";
+import { api, data, type Job } from "../api/client";
 import { readJob } from "../api/jobs";
 import { titleOf } from "../api/languages";
 import { maySubmit } from "../api/session";
+import { StoredNote } from "../files/StoredNote";
 import { fullTime, sentence, visible } from "../format";
 import { patched } from "../json";
 import { callsOf } from "../problems/signature";
 import { go, href } from "../route";
-import { execution } from "../run/current";
+import { forget, run } from "../run/current";
 import { Execution, submit } from "../run/execution";
-import { programOf } from "../run/files";
+import { filesOf, programOf, type SourceFile } from "../run/files";
 import { open } from "../run/opening";
 import { CompilerOutput } from "../run/OutputPanel";
 import { OutputView } from "../run/OutputView";
 import { quoted } from "../run/words";
 import { texts } from "../texts";
 import { Button, CopyButton } from "../ui/controls";
-import { Question } from "../ui/dialog";
 import { FileList } from "../ui/FileList";
 import { Measures } from "../ui/Measures";
 import { Notices } from "../ui/Notices";
 import { usePoll } from "../ui/poll";
 import { Empty, JobBadge, Loading } from "../ui/status";
 import { TestResults } from "../ui/TestResults";
+import { confirmLoss } from "../ui/write";
+import { jobsLink } from "./JobsPage";
 import { Timeline } from "./Timeline";
 
 const REFRESH = 1_000;
@@ -38,10 +40,10 @@ export function JobPage({ id }: { id: string }) {
   useEffect(() => setOver(job?.state === "finished"), [job?.state]);
   return (
     <main class="page" id="content">
-      <a class="back" href="#/jobs">
+      <a class="back" href={jobsLink()}>
         {texts.job.back}
       </a>
-      {error instanceof ApiError && <Empty>{error.message}</Empty>}
+      {error && <Empty>{error.message}</Empty>}
       {!job && !error && <Loading />}
       {job && <Details job={job} onChange={refresh} />}
     </main>
@@ -49,27 +51,30 @@ export function JobPage({ id }: { id: string }) {
 }
 
 function Details({ job, onChange }: { job: Job; onChange: () => void }) {
-  const [isCancelling, setCancelling] = useState(false);
-  const [problem, setProblem] = useState("");
   // A run from the console must not change the scores or the usage of an end user.
   const submission = job.submission && patched(job.submission, { end_user: null });
   // The verdict and the test cases say the same.
   const isNews = job.verdict !== "cancelled" && job.tests.length === 0;
   const message = isNews && job.message && sentence(job.message);
-  const again = async (): Promise<void> => {
-    if (!submission) {
-      return;
-    }
-    try {
-      go(href(`jobs/${await submit(submission)}`));
-    } catch (error) {
-      setProblem(messageOf(error));
-    }
-  };
   const edit = (): void => {
     open(submission ?? programOf(job));
-    execution.value = undefined;
+    forget();
     go("#/run");
+  };
+  const again = async (): Promise<void> => {
+    if (submission?.interactive) {
+      // Only the Run page has a terminal.
+      edit();
+      run();
+    } else if (submission) {
+      go(href(`jobs/${await submit(submission)}`));
+    }
+  };
+  const cancel = async (): Promise<void> => {
+    await confirmLoss({ ...texts.job.cancelling, owner: job.owner, endUser: job.end_user }, () =>
+      data(api.DELETE("/v1/jobs/{id}", { params: { path: { id: job.id } } })),
+    );
+    onChange();
   };
   return (
     <>
@@ -79,26 +84,24 @@ function Details({ job, onChange }: { job: Job; onChange: () => void }) {
           <div class="result">
             <JobBadge {...job} />
             <Measures job={job} showsSlowest />
+            {job.replaced_by && (
+              <a href={href(`jobs/${job.replaced_by.id}`)}>{texts.job.replaced}</a>
+            )}
           </div>
         </div>
         {maySubmit.value && (
           <div class="row">
             {job.state === "finished" ? (
               submission && (
-                <Button icon="again" label={texts.job.again} onClick={() => void again()} />
+                <Button icon="again" label={texts.job.again} onClick={again} />
               )
             ) : (
-              <Button icon="stop" label={texts.job.cancel} onClick={() => setCancelling(true)} />
+              <Button icon="stop" label={texts.job.cancel} onClick={cancel} />
             )}
             <Button icon="edit" label={texts.job.edit} onClick={edit} />
           </div>
         )}
       </header>
-      {problem && (
-        <p class="error" role="alert">
-          {problem}
-        </p>
-      )}
       {message && <p class="message">{message}</p>}
       {isNews && <Notices job={job} />}
       <Timeline job={job} />
@@ -109,19 +112,6 @@ function Details({ job, onChange }: { job: Job; onChange: () => void }) {
         </div>
         <Facts job={job} />
       </div>
-      {isCancelling && (
-        <Question
-          title={texts.job.cancel}
-          about={texts.job.cancelQuestion}
-          action={texts.job.cancel}
-          isDangerous
-          onConfirm={async () => {
-            await data(api.DELETE("/v1/jobs/{id}", { params: { path: { id: job.id } } }));
-            onChange();
-          }}
-          onClose={() => setCancelling(false)}
-        />
-      )}
     </>
   );
 }
@@ -180,32 +170,36 @@ function Result({ job }: { job: Job }) {
 }
 
 function Program({ job }: { job: Job }) {
-  const { files, stdin } = job.submission ?? programOf(job);
+  const request = job.submission ?? programOf(job);
+  const { stdin, stdin_base64: binary, stdin_sha256: stored } = request;
+  const name = texts.job.stdin;
+  const input = filesOf([{ name, content: stdin, content_base64: binary, sha256: stored }]);
   return (
     <>
-      {files?.map(({ name, content }) => (
-        <section class="panel" key={name}>
-          <header>
-            <h2 class="code">{name}</h2>
-            <span class="grow" />
-            <CopyButton text={content ?? ""} />
-          </header>
-          <pre class="output" tabIndex={0} aria-label={name}>
-            {visible(content ?? "")}
-          </pre>
-        </section>
+      {filesOf(request.files).map((file) => (
+        <FilePanel key={file.name} file={file} />
       ))}
-      {stdin && (
-        <section class="panel">
-          <header>
-            <h2>{texts.job.stdin}</h2>
-          </header>
-          <pre class="output" tabIndex={0} aria-label={texts.job.stdin}>
-            {visible(stdin)}
-          </pre>
-        </section>
-      )}
+      {(stdin || binary || stored) && input[0] && <FilePanel file={input[0]} isInput />}
     </>
+  );
+}
+
+function FilePanel({ file, isInput = false }: { file: SourceFile; isInput?: boolean }) {
+  const { name, content, content_base64: binary, sha256 } = file;
+  return (
+    <section class="panel">
+      <header>
+        <h2 class={isInput ? "grow" : "code grow"}>{name}</h2>
+        {content && <CopyButton text={content} />}
+      </header>
+      {sha256 && <StoredNote sha256={sha256} {...(!isInput && { name })} />}
+      {binary && <p class="note">{texts.problems.tests.binary}</p>}
+      {!sha256 && !binary && (
+        <pre class="output" tabIndex={0} aria-label={name}>
+          {visible(content ?? "")}
+        </pre>
+      )}
+    </section>
   );
 }
 

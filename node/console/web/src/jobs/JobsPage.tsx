@@ -20,7 +20,13 @@ const PAGE = 50;
 const filters = ["state", "verdict", "language", "node", "priority"] as const;
 type Filter = (typeof filters)[number];
 
+let lastFilters: Record<string, string> = {};
+
+/** Returns the link to the list, with the filters that it had last. */
+export const jobsLink = (): string => href("jobs", lastFilters);
+
 export function JobsPage() {
+  lastFilters = parameters();
   const { order, cursor, label, ...given } = parameters();
   const key = route.value.query.toString();
   const { value, error, refresh } = usePoll(
@@ -87,7 +93,7 @@ function Filters({ isFiltered }: { isFiltered: boolean }) {
   const known = Object.entries;
   const options: Record<Filter, [string, string][]> = {
     state: known(texts.states),
-    verdict: known(texts.verdicts),
+    verdict: known({ ...texts.verdicts, accepted: texts.jobs.acceptedOrSucceeded }),
     language: (languages.value ?? []).map(({ name, title }) => [name, title ?? name]),
     node: (nodes ?? []).map(({ id }) => [String(id), String(id)]),
     priority: known(texts.priorities),
@@ -150,17 +156,17 @@ function JobTable({ jobs }: { jobs: JobSummary[] }) {
           show: ({ id, ...job }) => (
             <a class="cover" href={href(`jobs/${id}`)}>
               <span class="unseen">{texts.jobs.open(shortId(id))}</span>
-              <JobBadge {...job} />
+              <JobBadge {...job} {...(job.replaced_by && { verdict: job.replaced_by.verdict })} />
             </a>
           ),
         },
         jobs.some(({ score }) => score !== null) && {
           title: names.score,
           class: "number",
-          show: ({ score, replaced_by: rejudged }) =>
+          show: ({ score, checked, replaced_by: rejudged }) =>
             typeof rejudged?.score === "number"
               ? texts.jobs.rejudged(percent(rejudged.score))
-              : score !== null && percent(score),
+              : score !== null && checked !== false && percent(score),
         },
         hasOwners && {
           title: names.owner,

@@ -1,6 +1,4 @@
 /** The languages with their state on each node. */
-import { useState } from "preact/hooks";
-
 import { api, data, type Language } from "../api/client";
 import { readLanguages } from "../api/languages";
 import { isAdmin, maySubmit } from "../api/session";
@@ -9,9 +7,9 @@ import { go } from "../route";
 import { chooseLanguage } from "../run/program";
 import { texts } from "../texts";
 import { Button } from "../ui/controls";
-import { Question } from "../ui/dialog";
 import { usePoll } from "../ui/poll";
 import { Badge, Loading } from "../ui/status";
+import { confirm } from "../ui/write";
 
 const REFRESH = 5_000;
 
@@ -22,7 +20,12 @@ function setDisabled(name: string, disabled: boolean): Promise<unknown> {
 
 export function LanguagesPage() {
   const { value, error, refresh } = usePoll(readLanguages, REFRESH);
-  const [disabling, disable] = useState<Language>();
+  const toggle = async ({ name, title, disabled }: Language): Promise<void> => {
+    const { disable } = texts.languages;
+    const write = () => setDisabled(name, !disabled);
+    await (disabled ? write() : confirm({ ...disable, title: disable.title(title ?? name) }, write));
+    refresh();
+  };
   return (
     <main class="page" id="content">
       <header class="page-head">
@@ -36,37 +39,14 @@ export function LanguagesPage() {
       {!value && !error && <Loading />}
       <div class="panel languages">
         {value?.map((language) => (
-          <Entry
-            key={language.name}
-            language={language}
-            onDisable={() => disable(language)}
-            onEnable={() => void setDisabled(language.name, false).finally(refresh)}
-          />
+          <Entry key={language.name} language={language} onToggle={() => toggle(language)} />
         ))}
       </div>
-      {disabling && (
-        <Question
-          title={texts.languages.disable.title(disabling.title ?? disabling.name)}
-          about={texts.languages.disable.about}
-          action={texts.languages.disable.action}
-          onConfirm={async () => {
-            await setDisabled(disabling.name, true);
-            refresh();
-          }}
-          onClose={() => disable(undefined)}
-        />
-      )}
     </main>
   );
 }
 
-interface EntryProps {
-  language: Language;
-  onDisable: () => void;
-  onEnable: () => void;
-}
-
-function Entry({ language, onDisable, onEnable }: EntryProps) {
+function Entry({ language, onToggle }: { language: Language; onToggle: () => unknown }) {
   const { name, title, nodes, disabled, limits, aliases } = language;
   return (
     <details>
@@ -116,7 +96,7 @@ function Entry({ language, onDisable, onEnable }: EntryProps) {
           {isAdmin.value && (
             <Button
               label={disabled ? texts.languages.enable : texts.languages.disable.action}
-              onClick={disabled ? onEnable : onDisable}
+              onClick={onToggle}
             />
           )}
         </div>

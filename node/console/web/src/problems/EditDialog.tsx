@@ -1,180 +1,122 @@
-/** Changes the texts, labels, tests and the environment of a problem. It sends only what was edited. */
+/** Changes the texts, labels, tests and the environment of a problem. */
 import { useState } from "preact/hooks";
 
-import { api, data, messageOf, type ProblemContent } from "../api/client";
+import type { ProblemContent, StoredProblem } from "../api/client";
 import { hasTokens } from "../api/session";
 import { EnvironmentField } from "../environments/EnvironmentField";
 import { texts } from "../texts";
-import { Button, Field, Select } from "../ui/controls";
-import { Dialog } from "../ui/dialog";
+import { Button, Checkbox, Field, FileButton, Select } from "../ui/controls";
+import { FormDialog } from "../ui/dialog";
+import { editsOf, saveEdits, withChange, type Tests } from "./edits";
 import { withFiles, type Pictures } from "./pictures";
 
 type Files = NonNullable<ProblemContent["starter"]>;
-type Tests = NonNullable<ProblemContent["tests"]>;
+type UnitTests = NonNullable<ProblemContent["unit_tests"]>;
 
 interface EditProps {
-  name: string;
-  content: ProblemContent;
+  problem: StoredProblem;
   onSaved: () => void;
   onClose: () => void;
 }
 
-export function EditDialog({ name, content, onSaved, onClose }: EditProps) {
+export default function EditDialog({ problem, onSaved, onClose }: EditProps) {
   const names = texts.problems;
+  const draft = editsOf(problem.name);
   // The page goes on reading the problem, and the edits refer to it as it was.
-  const [base] = useState(content);
-  const [draft, setDraft] = useState(content);
-  const [shared, setShared] = useState(content.shared_with?.join(", ") ?? "");
-  const [labels, setLabels] = useState(content.labels?.join("\n") ?? "");
-  const [error, setError] = useState("");
-  const [isBusy, setBusy] = useState(false);
-  const change = (part: Partial<ProblemContent>): void => setDraft({ ...draft, ...part });
-  const unit = draft.unit_tests;
+  const [opened] = useState(problem.content ?? {});
+  const content = { ...opened, ...draft.value.changed };
+  const change = (part: ProblemContent): void => draft.set(withChange(draft.value, opened, part));
+  const drop = (part: ProblemContent): void => draft.replace(withChange(draft.value, opened, part));
   const save = async (): Promise<void> => {
-    const edited = {
-      ...draft,
-      shared_with: shared.split(/[\s,;]+/).filter(Boolean),
-      labels: labels
-        .split("\n")
-        .map((label) => label.trim())
-        .filter(Boolean),
-    };
-    await saveEdits(name, base, edited);
+    await saveEdits(problem, draft.value);
     onSaved();
-    onClose();
   };
+
   return (
-    <Dialog title={names.edit.title(name)} onClose={onClose}>
-      <form
-        class="problem-form"
-        onSubmit={(event) => {
-          event.preventDefault();
-          setBusy(true);
-          save()
-            .catch((failure) =>
-              setError(failure instanceof Conflict ? failure.message : messageOf(failure)),
-            )
-            .finally(() => setBusy(false));
-        }}
-      >
-        <Field label={texts.run.save.title}>
-          {(attributes) => (
-            <input
-              {...attributes}
-              value={draft.title ?? ""}
-              onInput={(event) => change({ title: event.currentTarget.value })}
-            />
-          )}
-        </Field>
-        <Text label={names.edit.labels} text={labels} onChange={setLabels} />
-        <Text
-          label={names.statement}
-          text={draft.statement ?? ""}
-          onChange={(statement) => change({ statement })}
+    <FormDialog
+      title={names.edit.title(problem.name)}
+      action={texts.run.save.save}
+      class="problem-form"
+      draft={draft}
+      describe={({ changed }) => changed}
+      onConfirm={save}
+      onClose={onClose}
+    >
+      <Line
+        label={texts.run.save.title}
+        text={content.title ?? ""}
+        onChange={(title) => change({ title })}
+      />
+      <Text
+        label={names.edit.labels}
+        text={content.labels?.join("\n") ?? ""}
+        onChange={(text) => change({ labels: [text] })}
+      />
+      <Text
+        label={names.statement}
+        text={content.statement ?? ""}
+        onChange={(statement) => change({ statement })}
+      />
+      <Select
+        label={names.edit.format}
+        value={content.statement_format ?? "text"}
+        options={names.edit.formats}
+        onChange={(format) => change({ statement_format: format })}
+      />
+      {(content.statement_format ?? "text") !== "text" && (
+        <PictureList pictures={content.pictures ?? []} onChange={(pictures) => change({ pictures })} />
+      )}
+      {hasTokens.value && (
+        <Line
+          label={names.shared}
+          hint={texts.run.save.sharedHint}
+          text={content.shared_with?.join(", ") ?? ""}
+          onChange={(text) => change({ shared_with: [text] })}
         />
-        <Select
-          label={names.edit.format}
-          value={draft.statement_format ?? "text"}
-          options={names.edit.formats}
-          onChange={(format) => change({ statement_format: format })}
+      )}
+      <EnvironmentField
+        value={content.environment ?? ""}
+        onChange={(environment) => change({ environment: environment.trim() || null })}
+      />
+      {content.starter && content.starter.length > 0 && (
+        <StarterTexts files={content.starter} onChange={(starter) => change({ starter })} />
+      )}
+      {content.unit_tests && (
+        <UnitTexts
+          unit={content.unit_tests}
+          onChange={(unit) => change({ unit_tests: unit })}
+          onRemove={(unit) => drop({ unit_tests: unit })}
         />
-        {(draft.statement_format ?? "text") !== "text" && (
-          <PictureList
-            pictures={draft.pictures ?? []}
-            onChange={(pictures) => change({ pictures })}
-            onError={setError}
-          />
-        )}
-        {hasTokens.value && (
-          <Field label={names.shared} hint={texts.run.save.sharedHint}>
-            {(attributes) => (
-              <input
-                {...attributes}
-                value={shared}
-                onInput={(event) => setShared(event.currentTarget.value)}
-              />
-            )}
-          </Field>
-        )}
-        <EnvironmentField
-          value={draft.environment ?? ""}
-          onChange={(environment) => change({ environment: environment.trim() || null })}
+      )}
+      {content.tests && content.tests.length > 0 && (
+        <CaseTexts
+          tests={content.tests}
+          onChange={(tests) => change({ tests })}
+          onRemove={(tests) => drop({ tests })}
         />
-        <FileTexts
-          title={names.starter}
-          files={draft.starter}
-          onChange={(starter) => change({ starter })}
-        />
-        <FileTexts
-          title={texts.run.unit.title}
-          files={unit?.files}
-          onChange={(files) => change({ unit_tests: { ...unit, files } })}
-        />
-        <FileTexts
-          title={names.tests.hiddenFiles}
-          files={unit?.hidden_files}
-          onChange={(files) => change({ unit_tests: { ...unit, hidden_files: files } })}
-        />
-        {draft.tests && <CaseTexts tests={draft.tests} onChange={(tests) => change({ tests })} />}
-        {error && (
-          <p class="error" role="alert">
-            {error}
-          </p>
-        )}
-        <footer>
-          <Button label={texts.cancel} onClick={onClose} />
-          <Button kind="primary" type="submit" label={texts.run.save.save} disabled={isBusy} />
-        </footer>
-      </form>
-    </Dialog>
+      )}
+    </FormDialog>
   );
 }
 
-/** Stores the fields that differ from `base`, unless somebody else has changed one of them too. */
-async function saveEdits(
-  name: string,
-  base: ProblemContent,
-  edited: ProblemContent,
-): Promise<void> {
-  const differs = (other: ProblemContent, field: keyof ProblemContent): boolean =>
-    JSON.stringify(base[field] ?? []) !== JSON.stringify(other[field] ?? []);
-  const all = Object.keys(edited) as (keyof ProblemContent)[];
-  const fields = all.filter((field) => differs(edited, field));
-
-  const path = { name };
-  const query = { include: "content" } as const;
-  const current = await data(api.GET("/v1/problems/{name}", { params: { path, query } }));
-  const conflicts = fields.filter((field) => differs(current.content ?? base, field));
-  if (conflicts.length > 0) {
-    throw new Conflict(texts.problems.edit.conflict(conflicts));
-  }
-
-  const whole = { ...edited, tests: edited.tests?.map(preserveLineEnds) };
-  const body = Object.fromEntries(fields.map((field) => [field, whole[field]])) as never;
-  const header = { "If-Match": current.etag ?? "*" };
-  await data(api.PATCH("/v1/problems/{name}", { params: { path, header }, body }));
+interface TextProps {
+  label: string;
+  hint?: string;
+  text: string;
+  onChange: (text: string) => void;
 }
 
-class Conflict extends Error {}
-
-/** A node changes CR and a byte order mark in text, but not in base64. An edited text has no CR. */
-function preserveLineEnds(test: Tests[number]): Tests[number] {
-  const kept = { ...test };
-  for (const field of ["stdin", "expected"] as const) {
-    const text = test[field];
-    if (text && /^\uFEFF|\r/.test(text)) {
-      const bytes = new TextEncoder().encode(text);
-      kept[`${field}_base64`] = btoa(
-        Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""),
-      );
-      kept[field] = null;
-    }
-  }
-  return kept;
+function Line({ text, onChange, ...field }: TextProps) {
+  return (
+    <Field {...field}>
+      {(attributes) => (
+        <input {...attributes} value={text} onInput={(event) => onChange(event.currentTarget.value)} />
+      )}
+    </Field>
+  );
 }
 
-function Text(props: { label: string; text: string; onChange: (text: string) => void }) {
-  const { label, text, onChange } = props;
+function Text({ label, text, onChange }: TextProps) {
   return (
     <Field label={label}>
       {(attributes) => (
@@ -191,32 +133,16 @@ function Text(props: { label: string; text: string; onChange: (text: string) => 
   );
 }
 
-interface PictureProps {
-  pictures: Pictures;
-  onChange: (pictures: Pictures) => void;
-  onError: (message: string) => void;
-}
-
-function PictureList({ pictures, onChange, onError }: PictureProps) {
-  const names = texts.problems.edit;
+function PictureList(props: { pictures: Pictures; onChange: (pictures: Pictures) => void }) {
+  const { pictures, onChange } = props;
   return (
     <div class="row pictures">
-      <label class="button">
-        {names.addPictures}
-        <input
-          type="file"
-          class="unseen"
-          accept=".png,.jpg,.jpeg,.gif,.webp,.svg"
-          multiple
-          onChange={({ currentTarget: input }) => {
-            withFiles(pictures, [...(input.files ?? [])])
-              .then(onChange)
-              .catch((failure) => onError(messageOf(failure)));
-            // The same file can be chosen again.
-            input.value = "";
-          }}
-        />
-      </label>
+      <FileButton
+        label={texts.problems.edit.addPictures}
+        accept=".png,.jpg,.jpeg,.gif,.webp,.svg"
+        multiple
+        onChoose={async (chosen) => onChange(await withFiles(pictures, chosen))}
+      />
       {pictures.map((picture) => (
         <Button
           key={picture.name}
@@ -233,17 +159,11 @@ function replaced<T>(all: T[], place: number, part: Partial<T>): T[] {
   return all.map((own, n) => (n === place ? { ...own, ...part } : own));
 }
 
-interface FileProps {
-  title: string;
-  files: Files | undefined;
-  onChange: (files: Files) => void;
-}
-
 /** Binary and stored files cannot be edited. */
-function FileTexts({ title, files = [], onChange }: FileProps) {
-  return files.length > 0 ? (
+function StarterTexts({ files, onChange }: { files: Files; onChange: (files: Files) => void }) {
+  return (
     <details>
-      <summary>{title}</summary>
+      <summary>{texts.problems.starter}</summary>
       {files.map(
         ({ name, content }, place) =>
           typeof content === "string" && (
@@ -256,26 +176,110 @@ function FileTexts({ title, files = [], onChange }: FileProps) {
           ),
       )}
     </details>
-  ) : null;
+  );
 }
 
-function CaseTexts({ tests, onChange }: { tests: Tests; onChange: (tests: Tests) => void }) {
+interface TestHeadProps {
+  name: string;
+  isHidden: boolean;
+  /** False for the last test of a problem. */
+  mayRemove: boolean;
+  onHide: (isHidden: boolean) => void;
+  onRemove: () => void;
+}
+
+function TestHead({ name, isHidden, mayRemove, onHide, onRemove }: TestHeadProps) {
+  return (
+    <>
+      <legend>{name}</legend>
+      <div class="row test-head">
+        <Checkbox label={texts.results.hidden} isChecked={isHidden} onChange={onHide} />
+        {mayRemove && (
+          <Button
+            kind="quiet"
+            icon="close"
+            label={texts.run.test.remove(name)}
+            short
+            onClick={onRemove}
+          />
+        )}
+      </div>
+    </>
+  );
+}
+
+interface UnitProps {
+  unit: UnitTests;
+  onChange: (unit: UnitTests) => void;
+  onRemove: (unit: UnitTests) => void;
+}
+
+function UnitTexts({ unit, onChange, onRemove }: UnitProps) {
+  const all = [
+    ...(unit.files ?? []).map((file) => ({ file, isHidden: false })),
+    ...(unit.hidden_files ?? []).map((file) => ({ file, isHidden: true })),
+  ];
+  const unitOf = (files: typeof all): UnitTests => ({
+    ...unit,
+    files: files.flatMap(({ file, isHidden }) => (isHidden ? [] : file)),
+    hidden_files: files.flatMap(({ file, isHidden }) => (isHidden ? file : [])),
+  });
+  return (
+    <details>
+      <summary>{texts.run.unit.title}</summary>
+      {all.map(({ file, isHidden }, place) => (
+        <fieldset key={file.name}>
+          <TestHead
+            name={file.name}
+            isHidden={isHidden}
+            mayRemove={all.length > 1}
+            onHide={(is) => onChange(unitOf(replaced(all, place, { isHidden: is })))}
+            onRemove={() => onRemove(unitOf(all.toSpliced(place, 1)))}
+          />
+          {typeof file.content === "string" && (
+            <Text
+              label={texts.problems.tests.content}
+              text={file.content}
+              onChange={(content) =>
+                onChange(unitOf(replaced(all, place, { file: { ...file, content } })))
+              }
+            />
+          )}
+        </fieldset>
+      ))}
+    </details>
+  );
+}
+
+interface CaseProps {
+  tests: Tests;
+  onChange: (tests: Tests) => void;
+  onRemove: (tests: Tests) => void;
+}
+
+function CaseTexts({ tests, onChange, onRemove }: CaseProps) {
   const names = texts.run.test;
-  const last = tests.at(-1);
-  const isPlain = (test: Tests[number]): boolean => !test.arguments && !test.assertion;
+  const isPlain = tests.every((test) => !test.arguments && !test.assertion);
   const fields = (test: Tests[number]) =>
     (
       [
         ["stdin", names.input, test.stdin_base64 ?? test.stdin_sha256],
         ["expected", names.expected, test.expected_base64 ?? test.expected_sha256],
       ] as const
-    ).filter(([, , other]) => !other);
-  return last && isPlain(last) ? (
+    ).filter(([, , other]) => isPlain && !other);
+  const added = { stdin: "", expected: "", hidden: true, group: tests.at(-1)?.group ?? null };
+  return (
     <details>
       <summary>{texts.problems.tests.title}</summary>
       {tests.map((test, place) => (
         <fieldset class="fields" key={place}>
-          <legend>{test.name ?? names.name(place + 1)}</legend>
+          <TestHead
+            name={test.name ?? names.name(place + 1)}
+            isHidden={test.hidden ?? false}
+            mayRemove={tests.length > 1}
+            onHide={(hidden) => onChange(replaced(tests, place, { hidden }))}
+            onRemove={() => onRemove(tests.toSpliced(place, 1))}
+          />
           {fields(test).map(([field, label]) => (
             <Text
               key={field}
@@ -286,13 +290,13 @@ function CaseTexts({ tests, onChange }: { tests: Tests; onChange: (tests: Tests)
           ))}
         </fieldset>
       ))}
-      <Button
-        icon="plus"
-        label={texts.problems.edit.add}
-        onClick={() =>
-          onChange([...tests, { stdin: "", expected: "", hidden: true, group: last.group ?? null }])
-        }
-      />
+      {isPlain && (
+        <Button
+          icon="plus"
+          label={texts.problems.edit.add}
+          onClick={() => onChange([...tests, added])}
+        />
+      )}
     </details>
-  ) : null;
+  );
 }

@@ -1,21 +1,23 @@
 /** One problem: its statement, limits, test groups and test cases. */
 import { useState } from "preact/hooks";
 
-import { api, ApiError, data, type ProblemContent, type StoredProblem } from "../api/client";
+import { api, data, type ProblemContent, type StoredProblem } from "../api/client";
 import { titleOf } from "../api/languages";
 import { isAdmin, isEndUser, isOwner, mayEditProblems, maySubmit } from "../api/session";
 import { amount, duration, fullTime, size, visible } from "../format";
+import { rejudge } from "../rejudgings/start";
 import { go, href, route } from "../route";
 import { texts } from "../texts";
 import { Button } from "../ui/controls";
-import { Question } from "../ui/dialog";
+import { lazy } from "../ui/lazy";
 import { usePoll } from "../ui/poll";
 import { Badge, Empty, Loading } from "../ui/status";
 import { Table } from "../ui/Table";
-import { EditDialog } from "./EditDialog";
+import { confirmLoss } from "../ui/write";
 import { readProblem, referenceOf, solveLink } from "./reference";
-import { RejudgeDialog } from "./RejudgeDialog";
 import { Statement } from "./Statement";
+
+const EditDialog = lazy(() => import("./EditDialog"));
 
 const REFRESH = 60_000;
 /** Part of a text that is shown in the table, in characters. */
@@ -33,7 +35,7 @@ export function ProblemPage({ name }: { name: string }) {
       <a class="back" href="#/problems">
         {texts.problems.back}
       </a>
-      {!problem && error instanceof ApiError && <Empty>{error.message}</Empty>}
+      {!problem && error && <Empty>{error.message}</Empty>}
       {!problem && !error && <Loading />}
       {problem && <Details problem={problem} onSaved={refresh} />}
     </main>
@@ -41,12 +43,18 @@ export function ProblemPage({ name }: { name: string }) {
 }
 
 function Details({ problem, onSaved }: { problem: StoredProblem; onSaved: () => void }) {
-  const { name, title, content } = problem;
-  const [dialog, open] = useState<"edit" | "rejudge" | "remove">();
-  const close = (): void => open(undefined);
+  const { name, title, owner, content } = problem;
+  const [isEditing, setEditing] = useState(false);
   const names = texts.problems;
   const reference = referenceOf(problem);
   const isManaged = (isOwner(problem.owner) && !isEndUser.value) || isAdmin.value;
+  const remove = async (): Promise<void> => {
+    const params = { path: { name }, query: isOwner(owner) ? {} : { owner: owner ?? "" } };
+    await confirmLoss({ ...names.remove, title: names.remove.title(name), owner }, () =>
+      data(api.DELETE("/v1/problems/{name}", { params })),
+    );
+    go("#/problems");
+  };
   return (
     <>
       <header class="page-head job-head">
@@ -75,12 +83,12 @@ function Details({ problem, onSaved }: { problem: StoredProblem; onSaved: () => 
           )}
           {mayEditProblems.value && isOwner(problem.owner) && (
             <>
-              <Button label={names.edit.action} onClick={() => open("edit")} />
-              <Button label={names.rejudge.action} onClick={() => open("rejudge")} />
+              <Button label={names.edit.action} onClick={() => setEditing(true)} />
+              <Button label={names.rejudge.action} onClick={() => rejudge([isOwner(null) ? name : `${owner}/${name}`])} />
             </>
           )}
           {mayEditProblems.value && isManaged && (
-            <Button kind="danger" label={names.remove.action} onClick={() => open("remove")} />
+            <Button kind="danger" label={names.remove.action} onClick={remove} />
           )}
         </div>
       </header>
@@ -102,25 +110,8 @@ function Details({ problem, onSaved }: { problem: StoredProblem; onSaved: () => 
           <Facts problem={problem} content={content} />
         </div>
       )}
-      {dialog === "edit" && content && (
-        <EditDialog name={name} content={content} onSaved={onSaved} onClose={close} />
-      )}
-      {dialog === "rejudge" && (
-        <RejudgeDialog name={isOwner(null) ? name : `${problem.owner}/${name}`} onClose={close} />
-      )}
-      {dialog === "remove" && (
-        <Question
-          title={names.remove.title(name)}
-          about={names.remove.about}
-          action={names.remove.action}
-          isDangerous
-          onConfirm={async () => {
-            const query = isOwner(problem.owner) ? {} : { owner: problem.owner ?? "" };
-            await data(api.DELETE("/v1/problems/{name}", { params: { path: { name }, query } }));
-            go("#/problems");
-          }}
-          onClose={close}
-        />
+      {isEditing && content && (
+        <EditDialog problem={problem} onSaved={onSaved} onClose={() => setEditing(false)} />
       )}
     </>
   );

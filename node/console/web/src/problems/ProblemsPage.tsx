@@ -42,11 +42,16 @@ export function ProblemsPage() {
   const [isAdding, setAdding] = useState(false);
   return (
     <main class="page" id="content">
-      <header class="page-head">
+      <header class="page-head wraps">
         <h1 class="grow">{texts.problems.title}</h1>
         <a class="button" href="#/results">
           {texts.problems.results.title}
         </a>
+        {mayEditProblems.value && (
+          <a class="button" href="#/rejudgings">
+            {texts.rejudgings.title}
+          </a>
+        )}
         {mayEditProblems.value && (
           <Button
             kind="primary"
@@ -106,10 +111,11 @@ function ProblemTable({ problems }: { problems: StoredProblem[] }) {
   const hasOwners = problems.some(({ owner }) => !isOwner(owner));
   const isAuthor =
     isAdmin.value || (mayEditProblems.value && problems.some(({ owner }) => isOwner(owner)));
+  const isLearner = !isAuthor || (hasOwners && !isAdmin.value);
   const { value: scores = {} } = usePoll<Scores>(
-    async (signal) => (isAuthor ? {} : ownScores(signal)),
+    async (signal) => (isLearner ? ownScores(signal) : {}),
     REFRESH,
-    String(isAuthor),
+    String(isLearner),
   );
   return (
     <Table
@@ -132,7 +138,7 @@ function ProblemTable({ problems }: { problems: StoredProblem[] }) {
           class: "clip wide",
           show: ({ title }) => <span title={title ?? ""}>{title}</span>,
         },
-        !isAuthor && {
+        isLearner && {
           title: names.progress,
           show: (problem) => <Progress scores={scores} problem={problem} />,
         },

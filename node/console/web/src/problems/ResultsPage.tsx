@@ -1,13 +1,14 @@
 /** Table of the best scores, by owner, end user and problem. */
-import { useRef, useState } from "preact/hooks";
-
-import { api, data, messageOf, type Results } from "../api/client";
+import { api, data, type Results } from "../api/client";
 import { load } from "../api/connection";
+import { UserError } from "../api/errors";
 import { saveBlob } from "../api/transfers";
-import { percent, zonedTime } from "../format";
+import { Draft } from "../drafts";
+import { percent, roundedDown, zonedTime } from "../format";
+import { isObject } from "../json";
 import { href } from "../route";
 import { texts } from "../texts";
-import { Button } from "../ui/controls";
+import { Button, FileButton } from "../ui/controls";
 import { Pagination, parameters, TextFilter, TimeFilter } from "../ui/filters";
 import { usePoll } from "../ui/poll";
 import { Badge, Empty, Loading } from "../ui/status";
@@ -32,7 +33,7 @@ function scoreOf({ best: { score, verdict } }: Best): number | null {
 function totalOf({ problems }: Row): string {
   const scores = Object.values(problems).map(scoreOf);
   const total = scores.reduce<number>((sum, score) => sum + (score ?? NaN), 0);
-  return Number.isNaN(total) ? texts.problems.results.notJudged : String(Number(total.toFixed(3)));
+  return Number.isNaN(total) ? texts.problems.results.notJudged : String(roundedDown(total));
 }
 
 /** Returns a row for everybody in a list, and then those of the other owners. */
@@ -47,10 +48,16 @@ function rowsOf({ owners }: Results, { people }: ClassList): Row[] {
   return [...listed, ...owners.filter((row) => !people.some(({ owner }) => owner === row.owner))];
 }
 
+function listOf(kept: unknown): ClassList | undefined {
+  const isList = isObject(kept) && Array.isArray(kept["head"]) && Array.isArray(kept["people"]);
+  return isList ? (kept as unknown as ClassList) : undefined;
+}
+
 export function ResultsPage() {
   const names = texts.problems.results;
   const { cursor, ...filter } = parameters();
-  const [list, setList] = useState<ClassList>();
+  const roster = Draft.of("roster", listOf);
+  const list = roster.value;
   // Only all rows show who in a list has submitted nothing.
   const params = { query: list ? filter : { ...filter, limit: PAGE, ...(cursor && { cursor }) } };
   const { value, error, refresh } = usePoll(
@@ -58,13 +65,13 @@ export function ResultsPage() {
     REFRESH,
     JSON.stringify(params),
   );
-  const [failure, setFailure] = useState("");
-  const picker = useRef<HTMLInputElement>(null);
-  const choose = async (file: File | undefined): Promise<void> => {
+  const choose = async ([file]: File[]): Promise<void> => {
     const { readList } = await load(() => import("./list"));
     const found = file && (await readList(file));
-    setList(found);
-    setFailure(file && !found ? names.badList : "");
+    if (!found) {
+      throw new UserError(names.badList);
+    }
+    roster.set(found);
   };
   const download = async (): Promise<void> => {
     const query = { ...filter, format: "csv" };
@@ -85,23 +92,9 @@ export function ResultsPage() {
         </div>
         <div class="row">
           {value && <DeleteEndUser rows={value.owners} onDeleted={refresh} />}
-          <input
-            ref={picker}
-            type="file"
-            hidden
-            aria-label={names.list}
-            onChange={(event) => void choose(event.currentTarget.files?.[0])}
-          />
-          <Button
-            label={names.addList}
-            hint={names.listHint}
-            onClick={() => picker.current?.click()}
-          />
-          <Button
-            icon="download"
-            label={names.download}
-            onClick={() => void download().catch((own) => setFailure(messageOf(own)))}
-          />
+          <FileButton label={names.addList} hint={names.listHint} onChoose={choose} />
+          {list && <Button label={names.removeList} onClick={() => roster.clear()} />}
+          <Button icon="download" label={names.download} onClick={download} />
         </div>
       </header>
       <search class="filters" aria-label={texts.jobs.filters}>
@@ -109,9 +102,9 @@ export function ResultsPage() {
         <TextFilter name="problem" hint={texts.jobs.namesHint} />
         <TextFilter name="end_user" />
       </search>
-      {(error || failure) && (
+      {error && (
         <p class="error" role="alert">
-          {error?.message ?? failure}
+          {error.message}
         </p>
       )}
       {!value && !error && <Loading />}

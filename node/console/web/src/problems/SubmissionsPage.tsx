@@ -19,7 +19,7 @@ export function SubmissionsPage() {
         </a>
       </header>
       <div class="panel">
-        <Submissions filter={filter} />
+        <Submissions filter={owner ? { end_user: "", ...filter } : filter} />
       </div>
     </main>
   );

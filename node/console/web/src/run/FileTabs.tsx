@@ -1,9 +1,12 @@
-import { useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 
-import { saveBlob } from "../api/transfers";
+import { UserError } from "../api/errors";
+import { download, saveBlob } from "../api/transfers";
+import { bind, formDraft } from "../drafts";
+import { FileChooser } from "../files/FileChooser";
 import { texts } from "../texts";
 import { Button, Field } from "../ui/controls";
-import { Dialog, Question } from "../ui/dialog";
+import { FormDialog } from "../ui/dialog";
 import { Icon } from "../ui/icons";
 import type { SourceFile } from "./files";
 
@@ -12,22 +15,26 @@ interface FileTabsProps {
   /** True if an added file can be one of the tests. */
   hasUnitTests: boolean;
   onChange: (files: SourceFile[]) => void;
+  /** Gets the files that remain. */
+  onRemove: (files: SourceFile[]) => void;
   selected: string;
   onSelect: (name: string) => void;
 }
 
 /** Files of the program. The first one is run. */
 export function FileTabs(props: FileTabsProps) {
-  const { files, selected, onSelect, onChange } = props;
+  const { files, selected, onSelect, onRemove } = props;
+  const latest = useRef(props);
+  latest.current = props;
   const [dialog, setDialog] = useState<"add" | "rename">();
   const file = files.find(({ name }) => name === selected);
-  const download = (): void =>
-    saveBlob(new Blob([file?.content ?? ""], { type: "application/octet-stream" }), selected);
-  const [removing, setRemoving] = useState("");
-  const remove = (removed: string): void => onChange(files.filter(({ name }) => name !== removed));
+  const save = (): unknown =>
+    file?.sha256
+      ? download({ sha256: file.sha256, size: 0 }, selected)
+      : saveBlob(new Blob([file?.content ?? ""], { type: "application/octet-stream" }), selected);
   return (
     <nav class="file-tabs" aria-label={texts.run.files}>
-      {files.map(({ name, content }, place) => (
+      {files.map(({ name }, place) => (
         <span class="file-tab" key={name}>
           <button type="button" aria-current={name === selected} onClick={() => onSelect(name)}>
             {name}
@@ -37,7 +44,7 @@ export function FileTabs(props: FileTabsProps) {
               type="button"
               class="remove"
               aria-label={texts.run.removeFile(name)}
-              onClick={() => (content === "" ? remove(name) : setRemoving(name))}
+              onClick={() => onRemove(files.filter((own) => own.name !== name))}
             >
               <Icon name="close" />
             </button>
@@ -65,23 +72,13 @@ export function FileTabs(props: FileTabsProps) {
           icon="download"
           label={texts.files.download(selected)}
           short
-          disabled={file?.content === undefined}
-          onClick={download}
+          disabled={file?.content_base64 !== undefined}
+          onClick={save}
         />
       </span>
-      {removing && (
-        <Question
-          title={texts.run.removeTitle(removing)}
-          about={texts.run.removeAbout}
-          action={texts.run.remove}
-          isDangerous
-          onConfirm={() => Promise.resolve(remove(removing))}
-          onClose={() => setRemoving("")}
-        />
-      )}
       {dialog && (
         <FileDialog
-          {...props}
+          latest={latest}
           renamed={dialog === "rename" ? file : undefined}
           onClose={() => setDialog(undefined)}
         />
@@ -90,98 +87,70 @@ export function FileTabs(props: FileTabsProps) {
   );
 }
 
-interface FileDialogProps extends FileTabsProps {
+interface FileDialogProps {
+  /** An upload can outlast the dialog, and the user edits the files meanwhile. */
+  latest: { current: FileTabsProps };
   renamed: SourceFile | undefined;
   onClose: () => void;
 }
 
-/** Renames a file, or adds an empty one or texts of this computer. */
+/** Renames a file, or adds an empty one, files of this computer or a stored one. */
 function FileDialog(props: FileDialogProps) {
-  const { files, hasUnitTests, renamed, onChange, onClose, onSelect } = props;
-  const [name, setName] = useState(renamed?.name ?? "");
-  const guessRole = (file: SourceFile): SourceFile =>
-    hasUnitTests && /test|spec/i.test(file.name) ? { ...file, role: "tests" } : file;
+  const { latest, renamed, onClose } = props;
+  const draft = formDraft(`file.${renamed?.name ?? ""}`, { name: renamed?.name ?? "" });
   const [problem, setProblem] = useState("");
+  const guessRole = (file: SourceFile): SourceFile =>
+    latest.current.hasUnitTests && /test|spec/i.test(file.name) ? { ...file, role: "tests" } : file;
+
   const add = (added: SourceFile[]): void => {
+    const { files, onChange, onSelect } = latest.current;
     const taken = added.find((one) =>
       files.some((file) => file !== renamed && file.name === one.name),
     );
-    const [first] = added;
     if (taken) {
-      setProblem(texts.run.nameTaken(taken.name));
-    } else if (first) {
-      onChange(
-        renamed
-          ? files.map((file) => (file === renamed ? first : file))
-          : [...files, ...added.map(guessRole)],
-      );
-      onSelect(first.name);
-      onClose();
+      throw new UserError(texts.run.nameTaken(taken.name));
     }
+    onChange(
+      renamed
+        ? files.flatMap((file) => (file === renamed ? added : file))
+        : [...files, ...added.map(guessRole)],
+    );
+    onSelect(added[0]?.name ?? "");
   };
-  const upload = async (chosen: File[]): Promise<void> => {
-    try {
-      add(await Promise.all(chosen.map(readText)));
-    } catch {
-      setProblem(texts.run.notText);
-    }
+  const choose = (chosen: SourceFile[]): void => {
+    const name = draft.value.name.trim();
+    add(name && chosen.length === 1 ? [{ ...chosen[0], name }] : chosen);
+    draft.clear();
+    onClose();
   };
+
   return (
-    <Dialog
+    <FormDialog
       title={renamed ? texts.run.renameFile(renamed.name) : texts.run.newFile}
+      action={renamed ? texts.run.rename : texts.run.create}
+      draft={draft}
+      onConfirm={() => add([{ ...(renamed ?? { content: "" }), name: draft.value.name.trim() }])}
       onClose={onClose}
     >
-      <form
-        onSubmit={(event) => {
-          event.preventDefault();
-          add([{ ...(renamed ?? { content: "" }), name: name.trim() }]);
-        }}
-      >
-        <Field label={texts.run.fileName} error={problem || undefined}>
-          {(attributes) => (
-            <input
-              {...attributes}
-              value={name}
-              maxLength={255}
-              pattern=".*\S.*"
-              required
-              autofocus
-              autocomplete="off"
-              spellcheck={false}
-              onInput={(event) => {
-                setName(event.currentTarget.value);
-                setProblem("");
-              }}
-            />
-          )}
-        </Field>
-        <footer>
-          {!renamed && (
-            <label class="button">
-              {texts.run.upload}
-              <input
-                type="file"
-                class="unseen"
-                multiple
-                onChange={(event) => void upload([...(event.currentTarget.files ?? [])])}
-              />
-            </label>
-          )}
-          <span class="grow" />
-          <Button label={texts.cancel} onClick={onClose} />
-          <Button
-            kind="primary"
-            type="submit"
-            label={renamed ? texts.run.rename : texts.run.create}
+      <Field label={texts.run.fileName} error={problem || undefined}>
+        {(attributes) => (
+          <input
+            {...attributes}
+            {...bind(draft, "name")}
+            maxLength={255}
+            pattern=".*\S.*"
+            required
+            autofocus
+            autocomplete="off"
+            spellcheck={false}
           />
-        </footer>
-      </form>
-    </Dialog>
+        )}
+      </Field>
+      {!renamed && (
+        <div class="row">
+          <FileChooser multiple onChoose={choose} onError={setProblem} />
+        </div>
+      )}
+    </FormDialog>
   );
-}
-
-/** Reads a file of this computer. Fails if it is not text. */
-async function readText(file: File): Promise<SourceFile> {
-  const decoder = new TextDecoder("utf-8", { fatal: true });
-  return { name: file.name, content: decoder.decode(await file.arrayBuffer()) };
 }

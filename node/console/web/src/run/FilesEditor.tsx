@@ -17,6 +17,7 @@ interface FilesEditorProps {
   ranFiles: SourceFile[];
   hasUnitTests?: boolean;
   onChange: (files: SourceFile[]) => void;
+  onRemove: (files: SourceFile[]) => void;
   onRun: () => void;
 }
 
@@ -41,9 +42,10 @@ export function FilesEditor(props: FilesEditorProps) {
         selected={name}
         onSelect={select}
         onChange={onChange}
+        onRemove={props.onRemove}
       />
       {file?.content === undefined ? (
-        <p class="note">{texts.run.notEditable}</p>
+        <p class="note">{file?.sha256 ? texts.run.isStored(name) : texts.run.notEditable}</p>
       ) : (
         <EditorView
           label={texts.run.editor}

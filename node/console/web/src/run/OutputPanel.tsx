@@ -53,7 +53,12 @@ export function OutputPanel() {
             }}
           />
           {current?.isInteractive && <Problem execution={current} />}
-          {current?.isInteractive && current.job.value && <Notices job={current.job.value} />}
+          {current?.isInteractive && current.job.value && (
+            <div class="terminal-notes">
+              <CompilerOutput job={current.job.value} />
+              <JobNotes job={current.job.value} hasOutput />
+            </div>
+          )}
         </>
       ) : (
         <div class="scroll">

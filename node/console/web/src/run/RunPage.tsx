@@ -7,23 +7,16 @@ import { findProblem } from "../problems/reference";
 import { replace, route } from "../route";
 import { texts } from "../texts";
 import { Button, Select, Tabs } from "../ui/controls";
+import { DraftBar } from "../ui/DraftBar";
 import { Loading } from "../ui/status";
-import { clear, execution, ranFiles, refuse, run, stop } from "./current";
+import { clear, execution, forget, ranFiles, refuse, run, stop } from "./current";
+import { describeFiles } from "./files";
 import { FilesEditor } from "./FilesEditor";
 import { FurtherFields } from "./FurtherFields";
+import { InputField } from "./InputField";
 import { OptionFields } from "./OptionFields";
 import { OutputPanel } from "./OutputPanel";
-import {
-  change,
-  chooseLanguage,
-  opened,
-  own,
-  program,
-  showForeign,
-  showOwn,
-  unpack,
-  type Mode,
-} from "./program";
+import { change, chooseLanguage, program, showForeign, unpack, type Mode, type Program } from "./program";
 import { hasOptions } from "./request";
 import { SaveDialog } from "./SaveDialog";
 import { ShareDialog } from "./ShareDialog";
@@ -34,7 +27,7 @@ export function RunPage() {
   useEffect(() => {
     if (shared) {
       void unpack(shared)
-        .then(showForeign, () => refuse(texts.run.badLink))
+        .then(openLink, () => refuse(texts.run.badLink))
         .finally(() => replace("#/run"));
     }
   }, [shared]);
@@ -57,6 +50,11 @@ export function RunPage() {
       <OutputPanel />
     </main>
   );
+}
+
+function openLink(shared: Program): void {
+  showForeign(shared);
+  forget();
 }
 
 /** Runs the program from all fields. The editor and the terminal handle the keys themselves. */
@@ -106,20 +104,16 @@ function EditorPanel() {
           />
         )}
       </header>
-      {own.value && (
-        <p class="own">
-          <span>{texts.run.foreign}</span>
-          <Button kind="quiet" icon="left" label={texts.run.showOwn} onClick={showOwn} />
-        </p>
-      )}
+      <DraftBar draft={program} describe={({ files }) => describeFiles(files)} />
       <FilesEditor
         language={language}
         files={files}
-        version={opened.value}
+        version={program.replacements.value}
         job={execution.value?.job.value}
         ranFiles={ranFiles.value}
         hasUnitTests={mode === "unit"}
         onChange={(edited) => change({ files: edited })}
+        onRemove={(others) => program.replace({ ...program.value, files: others })}
         onRun={run}
       />
       {isSharing && <ShareDialog onClose={() => setSharing(false)} />}
@@ -135,7 +129,7 @@ const modes: readonly (readonly [Mode, string])[] = [
 ];
 
 function InputPanel() {
-  const { mode, stdin, problem } = program.value;
+  const { mode, problem } = program.value;
   const [isSaving, setSaving] = useState(false);
   return (
     <section class="panel input-panel" aria-label={texts.run.input}>
@@ -155,17 +149,7 @@ function InputPanel() {
       {isSaving && <SaveDialog onClose={() => setSaving(false)} />}
       <div class="scroll" id="input" role="tabpanel">
         <FurtherFields />
-        {mode === "input" && (
-          <textarea
-            class="code"
-            aria-label={texts.run.input}
-            placeholder={texts.run.inputHint}
-            spellcheck={false}
-            rows={Math.min(stdin.split("\n").length + 1, 10)}
-            value={stdin}
-            onInput={(event) => change({ stdin: event.currentTarget.value })}
-          />
-        )}
+        {mode === "input" && <InputField />}
         {mode === "terminal" && <p class="note">{texts.run.terminalHint}</p>}
         {mode === "tests" && <TestEditor />}
         {mode === "unit" && <UnitTestEditor />}

@@ -5,7 +5,7 @@ import { api, data, type TestCase } from "../api/client";
 import { isUnset, patched, type JsonObject } from "../json";
 import { findProblem, referenceOf, solveLink } from "../problems/reference";
 import { go } from "../route";
-import { Drafts } from "../solve/drafts";
+import { withFiles, workOn } from "../solve/drafts";
 import { texts } from "../texts";
 import { Button, Select } from "../ui/controls";
 import { usePoll, useRefresh } from "../ui/poll";
@@ -91,7 +91,8 @@ async function select(reference: string): Promise<void> {
 /** Takes the program to the page for solving. */
 function solve(): void {
   const { problem, language, files } = program.value;
-  Drafts.of(problem).replace(language, withRole(files, ""));
+  const work = workOn(problem);
+  work.replace(withFiles(work, language, withRole(files, "")));
   go(solveLink(problem));
 }
 
@@ -136,6 +137,8 @@ function OwnTests() {
     change({ tests: tests.map((test, n) => (n === place ? patched(test, patch) : test)) });
   const type = (place: number, field: "stdin" | "expected", text: string): void =>
     edit(place, { [field]: text, [`${field}_base64`]: null, [`${field}_sha256`]: null });
+  const remove = (place: number): void =>
+    program.replace({ ...program.value, tests: tests.toSpliced(place, 1) });
   return (
     <>
       <p class="note">{labels.empty}</p>
@@ -159,7 +162,7 @@ function OwnTests() {
                 icon="close"
                 label={texts.run.test.remove(name)}
                 short
-                onClick={() => change({ tests: tests.filter((_, n) => n !== place) })}
+                onClick={() => remove(place)}
               />
             )}
             <label>

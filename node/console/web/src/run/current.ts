@@ -3,12 +3,13 @@ import { effect, signal } from "@preact/signals";
 
 import type { Size } from "../api/attach";
 import { maySubmit } from "../api/session";
+import { storeInTab, tabText } from "../storage";
 import { Execution } from "./execution";
 import type { SourceFile } from "./files";
 import { program } from "./program";
 import { submission } from "./request";
 
-const KEY = "quorun.job";
+const KEY = "job";
 
 export const execution = signal<Execution | undefined>(undefined);
 /** Files as they were at the start of that run. */
@@ -47,18 +48,24 @@ export function refuse(problem: string): void {
 /** Removes the result from the page. A program that still runs stays, so that it can be stopped. */
 export function clear(): void {
   if (execution.value?.isOver) {
-    execution.value = undefined;
-    sessionStorage.removeItem(KEY);
+    forget();
   }
 }
 
-export function stop(): void {
-  void execution.value?.cancel().catch(() => undefined);
+/** Removes the run of another program from the page. Its job goes on. */
+export function forget(): void {
+  execution.value?.leave();
+  execution.value = undefined;
+  storeInTab(KEY, null);
+}
+
+export async function stop(): Promise<void> {
+  await execution.value?.cancel();
 }
 
 /** Continues with the job that was shown before a reload. */
 export function resume(): void {
-  const [id, isInteractive] = (sessionStorage.getItem(KEY) ?? "").split(" ");
+  const [id, isInteractive] = (tabText(KEY) ?? "").split(" ");
   if (id) {
     execution.value = Execution.resume(id, isInteractive === "true");
   }
@@ -67,6 +74,6 @@ export function resume(): void {
 effect(() => {
   const { id, isInteractive } = execution.value ?? {};
   if (id?.value) {
-    sessionStorage.setItem(KEY, `${id.value} ${isInteractive}`);
+    storeInTab(KEY, `${id.value} ${isInteractive}`);
   }
 });

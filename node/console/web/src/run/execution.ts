@@ -1,33 +1,18 @@
 /** A run of a program: submits a job and follows it to its end. */
 import { batch, signal } from "@preact/signals";
 
-import {
-  api,
-  ApiError,
-  data,
-  messageOf,
-  type Job,
-  type JobState,
-  type Submission,
-} from "../api/client";
+import { api, data, type Job, type JobState, type Submission } from "../api/client";
+import { ApiError, messageOf } from "../api/errors";
 import { follow, type JobEvent } from "../api/events";
 import { readJob } from "../api/jobs";
 import { Output, type Stream } from "./output";
-import { explainLimit } from "./request";
 
 /** Time for an interactive program, in milliseconds. */
 const TYPING = 600_000;
 
-/** Returns a random text. `crypto.randomUUID` does not exist in pages without TLS. */
-export function randomKey(): string {
-  const bytes = crypto.getRandomValues(new Uint8Array(16));
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
-}
-
 /** Submits a job and returns its id. A repeated request joins the first one. */
 export async function submit(submission: Submission, signal?: AbortSignal): Promise<string> {
-  const params = { header: { "Idempotency-Key": randomKey() } };
-  const request = { params, body: submission, ...(signal && { signal }) };
+  const request = { body: submission, ...(signal && { signal }) };
   const { id } = await data(api.POST("/v1/jobs", request));
   return id;
 }
@@ -39,9 +24,9 @@ async function submitPatiently(submission: Submission, signal: AbortSignal): Pro
   try {
     return await within(TYPING);
   } catch (error) {
-    const most = error instanceof ApiError ? error.problem?.limit : undefined;
-    if (most) {
-      return within(most);
+    const problem = error instanceof ApiError ? error.problem : undefined;
+    if (problem?.field === "limits.wall_ms" && problem.limit) {
+      return within(problem.limit);
     }
     throw error;
   }
@@ -63,7 +48,7 @@ export class Execution {
 
   /** The request, which an end user cannot read back. */
   private sent: Pick<Job, "submission"> = {};
-  private explain = explainLimit;
+  private explain = messageOf;
   private isCancelled = false;
   private readonly stopping = new AbortController();
   private decoders = { stdout: new TextDecoder(), stderr: new TextDecoder() };
@@ -73,7 +58,7 @@ export class Execution {
   }
 
   /** Submits a job. `explain` can put a refusal into the words of the page. */
-  static start(submission: Submission, explain = explainLimit): Execution {
+  static start(submission: Submission, explain = messageOf): Execution {
     const execution = new Execution(submission.interactive ?? false);
     execution.sent = { submission };
     execution.explain = explain;
@@ -107,7 +92,7 @@ export class Execution {
     this.isCancelled = true;
     const id = this.id.value;
     if (id) {
-      await api.DELETE("/v1/jobs/{id}", { params: { path: { id } } });
+      await data(api.DELETE("/v1/jobs/{id}", { params: { path: { id } } }));
     }
   }
 
@@ -135,8 +120,7 @@ export class Execution {
     } catch (error) {
       if (!this.stopping.signal.aborted) {
         batch(() => {
-          const problem = error instanceof ApiError ? error.problem : undefined;
-          this.problem.value = (problem && this.explain(problem)) ?? messageOf(error);
+          this.problem.value = this.explain(error);
           this.state.value = "failed";
         });
       }

@@ -57,3 +57,8 @@ export function withRole(files: SourceFile[], wanted: SourceFile["role"]): Sourc
 export function exampleOf({ source, example }: Language): SourceFile {
   return { name: source ?? "main", content: example ?? "" };
 }
+
+/** Returns the text by which a user recognizes a program. */
+export function describeFiles(files: SourceFile[] = []): string {
+  return files.map(({ name, content = "" }) => `${name}: ${content}`).join("\n");
+}

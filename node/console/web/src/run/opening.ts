@@ -6,11 +6,12 @@
  * does not know.
  */
 import type { Submission } from "../api/client";
+import { limitFields } from "../api/errors";
 import { languages } from "../api/languages";
 import { patchBetween, patched, type JsonObject } from "../json";
 import { filesOf, programFiles } from "./files";
 import { complete, showForeign, type Mode, type Program } from "./program";
-import { limitFields, submission } from "./request";
+import { submission } from "./request";
 import { quoted } from "./words";
 
 /** Removes the fields that the editor holds whole. As further fields, they would undo each edit. */
@@ -80,6 +81,7 @@ function programOf(job: Submission): Program {
     mode: modeOf(job),
     problem: job.problem,
     stdin: job.stdin,
+    stdinFile: job.stdin_sha256,
     tests: job.tests,
     checker: job.checker,
     subtests: unit?.subtests,

@@ -1,7 +1,6 @@
 /** The program in the editor. It survives a reload, and can be part of a link. */
-import { batch, effect, signal } from "@preact/signals";
-
 import type { Language, StoredProblem, TestCase } from "../api/client";
+import { Draft, textsOf } from "../drafts";
 import { isObject, keepDigits, parseJson, type JsonObject } from "../json";
 import { firstLanguage, hasStarter, starterOf } from "../problems/starters";
 import { store, stored } from "../storage";
@@ -33,6 +32,8 @@ export interface Program {
   files: SourceFile[];
   mode: Mode;
   stdin: string;
+  /** Hash of the stored file that is used in place of `stdin`; empty for none. */
+  stdinFile: string;
   tests: TestCase[];
   checker: CheckerName;
   /** Problem whose test cases are used in place of `tests`; empty for none. */
@@ -42,19 +43,19 @@ export interface Program {
   subtests: boolean;
   /** Fields of the request that have no control, as a merge patch in JSON; empty for none. */
   further: string;
-  /** True for the program of a link or a job until the user edits it. */
+  /** True for the program of a link or a job, which is not the draft of its language. */
   isForeign: boolean;
 }
 
-const KEY = "quorun.program";
-const DRAFTS_KEY = "quorun.drafts";
-const OWN_KEY = "quorun.own";
+/** Key of the files that were edited before, by their language and problem. */
+const LANGUAGES_KEY = "drafts";
 
 const usual: Program = {
   language: "",
   files: [],
   mode: "input",
   stdin: "",
+  stdinFile: "",
   tests: [{ stdin: "", expected: "" }],
   checker: "lines",
   problem: "",
@@ -76,16 +77,6 @@ const usual: Program = {
   isForeign: false,
 };
 
-/** Returns the texts and flags of stored or shared data, and defaults for the other fields. */
-function textsOf<T extends object>(defaults: T, stored: unknown): T {
-  const given = Object(stored) as Record<string, unknown>;
-  const texts = Object.entries(defaults).map(([name, usual]: [string, unknown]) => {
-    const text = Object.hasOwn(given, name) ? given[name] : undefined;
-    return [name, typeof text === typeof usual && typeof text !== "object" ? text : usual];
-  });
-  return Object.fromEntries(texts) as T;
-}
-
 /** Returns whether the page can show a test case. The node checks its other fields. */
 function isTestCase(test: unknown): test is TestCase {
   return (
@@ -97,42 +88,20 @@ function isTestCase(test: unknown): test is TestCase {
 /** Returns a program from stored or shared data, which can be damaged. */
 export function complete(stored: unknown): Program {
   const given = Object(stored) as Partial<Record<keyof Program, unknown>>;
-  const { language, mode, stdin, checker, problem, subtests, further } = textsOf(usual, given);
+  const fields = textsOf(usual, given);
+  const { mode, checker } = fields;
   const tests = Array.isArray(given.tests) ? given.tests.filter(isTestCase) : [];
   return {
-    language,
+    ...fields,
     files: filesOf(given.files),
     mode: modes.includes(mode) ? mode : usual.mode,
-    stdin,
     tests: tests.length > 0 ? tests : usual.tests,
     checker: checkers.includes(checker) ? checker : usual.checker,
-    problem,
     options: textsOf(usual.options, given.options),
-    subtests,
-    further,
-    isForeign: given.isForeign === true,
   };
 }
 
-export const program = signal<Program>(complete(stored(KEY)));
-/** The program that the user wrote, while one of a link or a job is in the editor. */
-export const own = signal<Program | undefined>(ownOf(stored(OWN_KEY)));
-/** Counts the times at which another program has replaced the one in the editor. */
-export const opened = signal(0);
-/** Files that were edited before, by their language and problem. */
-const drafts = new Map(Object.entries((stored(DRAFTS_KEY) ?? {}) as Record<string, SourceFile[]>));
-
-function ownOf(kept: unknown): Program | undefined {
-  return kept ? complete(kept) : undefined;
-}
-
-let timer: ReturnType<typeof setTimeout> | undefined;
-effect(() => {
-  const latest = program.value;
-  clearTimeout(timer);
-  timer = setTimeout(() => store(KEY, latest), 300);
-});
-addEventListener("pagehide", () => store(KEY, program.value));
+export const program = Draft.of("program", complete);
 
 /** Returns the further fields of a program, or undefined while they are no JSON object. */
 export function furtherOf({ further }: Program): JsonObject | undefined {
@@ -141,49 +110,45 @@ export function furtherOf({ further }: Program): JsonObject | undefined {
 }
 
 export function change(part: Partial<Program>): void {
-  const isEdited = part.files !== undefined;
-  program.value = { ...program.value, ...(isEdited && { isForeign: false }), ...part };
+  program.change(part);
 }
 
-/** Replaces the program in the editor. */
-function replaceProgram(part: Partial<Program>): void {
-  batch(() => {
-    change(part);
-    opened.value += 1;
-  });
+function filesByLanguage(): JsonObject {
+  const kept = stored(LANGUAGES_KEY);
+  return isObject(kept) ? kept : {};
 }
 
-/** Shows a program of a link or a job. What the user wrote is kept. */
-export function showForeign(foreign: Program): void {
-  const { isForeign, files } = program.value;
-  if (!isForeign && files.some(({ content }) => content)) {
-    keepOwn(program.value);
+/** Keeps the user's files for the next time that their language is chosen. */
+function keepFiles(key: string): void {
+  const { files, isForeign } = program.value;
+  if (files.length > 0 && !isForeign) {
+    store(LANGUAGES_KEY, { ...filesByLanguage(), [key]: files });
   }
-  replaceProgram({ ...foreign, isForeign: true });
 }
 
-/** Shows again what the user wrote. */
-export function showOwn(): void {
-  replaceProgram(own.value ?? {});
-  keepOwn(undefined);
-}
-
-function keepOwn(kept: Program | undefined): void {
-  own.value = kept;
-  store(OWN_KEY, kept ?? null);
+/** Shows a program of a link or a job. What the user wrote can be restored. */
+export function showForeign(foreign: Program): void {
+  const { language, mode, problem } = program.value;
+  keepFiles(mode === "tests" && problem ? `${language} ${problem}` : language);
+  program.replace({ ...foreign, isForeign: true });
 }
 
 /** Shows the former program in another language, the starter of the problem, or an example. */
 export function chooseLanguage(language: Language, selected?: StoredProblem): void {
-  const { language: former, files, problem } = program.value;
+  const { language: former, problem, isForeign } = program.value;
   const keyOf = (name: string): string => (selected ? `${name} ${problem}` : name);
-  if (files.length > 0) {
-    drafts.set(keyOf(former), files);
-    store(DRAFTS_KEY, Object.fromEntries(drafts));
-  }
+  keepFiles(keyOf(former));
 
+  const kept = filesOf(filesByLanguage()[keyOf(language.name)]);
   const starter = selected ? starterOf(selected, language) : [exampleOf(language)];
-  replaceProgram({ language: language.name, files: drafts.get(keyOf(language.name)) ?? starter });
+  const files = kept.length > 0 ? kept : starter;
+  const chosen = { ...program.value, language: language.name, files, isForeign: false };
+  if (isForeign) {
+    program.replace(chosen);
+  } else {
+    program.set(chosen);
+    program.replacements.value += 1;
+  }
 }
 
 /** Selects a problem, and shows its starter in a language that it permits. The program is kept. */

@@ -1,28 +1,13 @@
 /** Turns the program in the editor into requests. */
 import type { Size } from "../api/attach";
-import type { Problem, ProblemContent, Submission } from "../api/client";
+import type { ProblemContent, Submission } from "../api/client";
+import { limitFields, UserError } from "../api/errors";
 import { isEndUser } from "../api/session";
 import { patched, type JsonObject } from "../json";
 import { texts } from "../texts";
 import { withRole } from "./files";
 import { furtherOf, type Options, type Program } from "./program";
-import { OptionError, splitPairs, splitWords } from "./words";
-
-/** Limits: the name of the option, that of the API, and what a unit of the option is there. */
-export const limitFields = [
-  ["cpu", "cpu_ms", 1000],
-  ["wall", "wall_ms", 1000],
-  ["memory", "memory_kb", 1024],
-  ["output", "output_kb", 1],
-] as const;
-
-/** Explains in the words of the options why a program was rejected, if it asks for too much. */
-export function explainLimit({ field: rejected, limit }: Problem): string | undefined {
-  const found = limitFields.find(([, field]) => rejected === `limits.${field}`);
-  return found && limit
-    ? texts.run.options.most(texts.run.options[found[0]], limit / found[2])
-    : undefined;
-}
+import { splitPairs, splitWords } from "./words";
 
 function limitsOf(options: Options): Record<string, number | null> {
   // Without a number, the limit is that of the language.
@@ -42,7 +27,7 @@ function sandboxOf(options: Options) {
 
 function unitTests({ files, options, subtests }: Program): NonNullable<Submission["unit_tests"]> {
   if (!files.some(({ role }) => role)) {
-    throw new OptionError(texts.run.unit.missing);
+    throw new UserError(texts.run.unit.missing);
   }
   const weights = splitPairs(options.weights, /^(.+)=(\d+)$/, texts.run.options.badWeight);
   return {
@@ -57,11 +42,11 @@ function unitTests({ files, options, subtests }: Program): NonNullable<Submissio
 function furtherFields(source: Program): JsonObject {
   const fields = furtherOf(source);
   if (!fields) {
-    throw new OptionError(texts.run.further.invalid);
+    throw new UserError(texts.run.further.invalid);
   }
   // The author of a link would get the results, with the user's hidden tests.
   if ("callback" in fields) {
-    throw new OptionError(texts.run.further.callback);
+    throw new UserError(texts.run.further.callback);
   }
   return fields;
 }
@@ -123,7 +108,7 @@ export function submission(source: Program, size: Size): Submission {
 }
 
 function requestOfControls(source: Program, size: Size): Submission {
-  const { language, mode, stdin, tests, checker, problem, options } = source;
+  const { language, mode, stdin, stdinFile, tests, checker, problem, options } = source;
   const files = withRole(source.files, "");
   if (!hasOptions(source)) {
     return { language, files, problem };
@@ -138,8 +123,10 @@ function requestOfControls(source: Program, size: Size): Submission {
     ...(compileArgs.length > 0 && { compile_args: compileArgs }),
   };
   switch (mode) {
-    case "input":
-      return { ...request, ...(stdin && { stdin }), outputs: splitWords(options.outputs) };
+    case "input": {
+      const input = stdinFile ? { stdin_sha256: stdinFile } : stdin && { stdin };
+      return { ...request, ...input, outputs: splitWords(options.outputs) };
+    }
     case "terminal":
       return { ...request, interactive: true, terminal: size };
     case "unit":

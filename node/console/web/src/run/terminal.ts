@@ -68,11 +68,26 @@ export class TerminalView {
     this.terminal.loadAddon(this.fit);
     this.terminal.open(parent);
     this.terminal.textarea?.setAttribute("aria-label", label);
+    this.acceptInsertedText();
     this.resized = new ResizeObserver(() => {
       this.fit.fit();
       onResize({ rows: this.terminal.rows, columns: this.terminal.cols });
     });
     this.resized.observe(parent);
+  }
+
+  /** In its mode for screen readers, xterm.js ignores dictation and the emoji picker. */
+  private acceptInsertedText(): void {
+    const { textarea } = this.terminal;
+    let isKeyDown = false;
+    textarea?.addEventListener("keydown", () => (isKeyDown = true), { capture: true });
+    textarea?.addEventListener("keyup", () => (isKeyDown = false), { capture: true });
+    textarea?.addEventListener("blur", () => (isKeyDown = false));
+    textarea?.addEventListener("beforeinput", ({ inputType, data }) => {
+      if (inputType === "insertText" && data && !isKeyDown) {
+        this.terminal.input(data);
+      }
+    });
   }
 
   /** Connects the terminal to a job. */

@@ -1,7 +1,5 @@
+import { UserError } from "../api/errors";
 import { texts } from "../texts";
-
-/** An option that cannot be read. The message is for the user. */
-export class OptionError extends Error {}
 
 /** Splits a line into words as a shell does, with quotation marks and backslashes. */
 export function splitWords(line: string): string[] {
@@ -9,7 +7,7 @@ export function splitWords(line: string): string[] {
   const pattern = /(?:[^\s'"\\]+|\\[\s\S]|'[^']*'|"(?:[^"\\]|\\[\s\S])*")+/g;
   const rest = line.replace(pattern, "").trim();
   if (rest) {
-    throw new OptionError(texts.run.options.quote);
+    throw new UserError(texts.run.options.quote);
   }
   for (const [word] of line.matchAll(pattern)) {
     const parts = word.matchAll(/'([^']*)'|"((?:[^"\\]|\\[\s\S])*)"|\\([\s\S])|([^\s'"\\]+)/g);
@@ -27,7 +25,7 @@ export function splitPairs(line: string, pattern: RegExp, help: string): [string
   return splitWords(line).map((word) => {
     const [, name, value = ""] = pattern.exec(word) ?? [];
     if (!name) {
-      throw new OptionError(`${word}: ${help}`);
+      throw new UserError(`${word}: ${help}`);
     }
     return [name, value];
   });

@@ -1,29 +1,28 @@
 /** A directory of a session. The directories in it are read when they are opened. */
 import { useState } from "preact/hooks";
 
-import { api, data, type PathEntry } from "../api/client";
+import { api, data, type PathEntry, type Session } from "../api/client";
 import { maySubmit } from "../api/session";
 import { save } from "../api/transfers";
 import { fullTime, size, visible } from "../format";
 import { texts } from "../texts";
 import { Button } from "../ui/controls";
-import { Question } from "../ui/dialog";
 import { Icon } from "../ui/icons";
 import { Menu } from "../ui/menu";
 import { NEVER, usePoll, useRefresh } from "../ui/poll";
-import type { Act } from "./actions";
+import { confirmIn } from "./actions";
 
 /** Number of entries that are added at a time. */
 const ENTRIES = 200;
 
 export interface TreeProps {
-  session: string;
+  session: Session;
   /** The open directories are read again when this changes. */
   version: number;
-  act: Act;
+  onChange: () => void;
 }
 
-async function list(id: string, folder: string, signal: AbortSignal): Promise<PathEntry[]> {
+export async function list(id: string, folder: string, signal: AbortSignal | null = null): Promise<PathEntry[]> {
   const request = { params: { path: { id, path: folder.slice(1) }, query: { depth: 1 } }, signal };
   const { entries } = (await (folder === "/"
     ? data(api.GET("/v1/sessions/{id}/root", request))
@@ -33,7 +32,7 @@ async function list(id: string, folder: string, signal: AbortSignal): Promise<Pa
 
 export function FileTree({ folder, ...tree }: TreeProps & { folder: string }) {
   const [shown, setShown] = useState(ENTRIES);
-  const { value, error, refresh } = usePoll((signal) => list(tree.session, folder, signal), NEVER);
+  const { value, error, refresh } = usePoll((signal) => list(tree.session.id, folder, signal), NEVER);
   useRefresh(refresh, tree.version);
   if (error || !value?.length) {
     const names = texts.sessions.files;
@@ -60,17 +59,20 @@ export function FileTree({ folder, ...tree }: TreeProps & { folder: string }) {
 function Entry({ entry, ...tree }: TreeProps & { entry: PathEntry }) {
   const names = texts.sessions.files;
   const [isOpen, setOpen] = useState(false);
-  const [isRemoving, setRemoving] = useState(false);
-  const { session: id, act } = tree;
+  const { session, onChange } = tree;
+  const { id } = session;
   const path = entry.path.slice(1);
   const name = visible(path.slice(path.lastIndexOf("/") + 1));
   const isFolder = entry.type === "folder";
   const download = (): Promise<void> =>
     save(`v1/sessions/${id}/root/${encodeURIComponent(path)}`, { name, size: entry.size });
-  const remove = (): Promise<void> =>
-    act(() =>
+  const remove = async (): Promise<void> => {
+    const title = isFolder ? names.removeFolder : names.removeFile;
+    await confirmIn(session, { title, about: visible(entry.path), action: names.remove }, () =>
       data(api.DELETE("/v1/sessions/{id}/root/{path}", { params: { path: { id, path } } })),
     );
+    onChange();
+  };
   const about = `${entry.path}\n${entry.mode} ${entry.owner}:${entry.group}, ${fullTime(entry.modified_at)}`;
   return (
     <li>
@@ -100,22 +102,12 @@ function Entry({ entry, ...tree }: TreeProps & { entry: PathEntry }) {
             maySubmit.value && {
               label: names.remove,
               class: "remove",
-              action: isFolder ? () => setRemoving(true) : remove,
+              action: remove,
             },
           ]}
         />
       </div>
       {isOpen && <FileTree folder={entry.path} {...tree} />}
-      {isRemoving && (
-        <Question
-          title={names.removeFolder}
-          about={visible(entry.path)}
-          action={names.remove}
-          isDangerous
-          onConfirm={remove}
-          onClose={() => setRemoving(false)}
-        />
-      )}
     </li>
   );
 }

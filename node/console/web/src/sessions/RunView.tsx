@@ -1,7 +1,7 @@
 /** One run of a session: its code, output and results. */
 import { useEffect, useRef, useState } from "preact/hooks";
 
-import { api, data, type SessionRun } from "../api/client";
+import { api, data, type Session, type SessionRun } from "../api/client";
 import { mayManage, maySubmit } from "../api/session";
 import { uncoloured } from "../format";
 import { href } from "../route";
@@ -13,8 +13,8 @@ import { Measures } from "../ui/Measures";
 import { Menu } from "../ui/menu";
 import { Notices } from "../ui/Notices";
 import { NEVER, usePoll } from "../ui/poll";
-import { JobBadge } from "../ui/status";
-import { copy, type Act } from "./actions";
+import { Badge, JobBadge } from "../ui/status";
+import { copy, rewind, SAVE } from "./actions";
 import { Changes } from "./Changes";
 import { SHELL } from "./SessionTerminal";
 
@@ -31,16 +31,18 @@ const PLAIN_TABLE =
 const ROW = 29;
 
 interface RunViewProps {
-  session: string;
+  session: Session;
   run: number;
   isLast: boolean;
   /** True while the editor waits for this run. */
   isAwaited: boolean;
-  act: Act;
+  onChange: () => void;
   onEnd: () => void;
 }
 
-export function RunView({ session: id, run: number, isLast, isAwaited, act, onEnd }: RunViewProps) {
+export function RunView(props: RunViewProps) {
+  const { session, run: number, isLast, isAwaited, onChange, onEnd } = props;
+  const { id } = session;
   const [isOver, setOver] = useState(false);
   const [isComparing, setComparing] = useState(false);
   const wasUnderWay = useRef(false);
@@ -64,17 +66,15 @@ export function RunView({ session: id, run: number, isLast, isAwaited, act, onEn
     }
   }, [isOver, isAwaited]);
   const names = texts.sessions;
-  const stop = (): Promise<unknown> =>
-    data(api.DELETE("/v1/jobs/{id}", { params: { path: { id: run?.id ?? "" } } }));
-  const rewind = (): Promise<unknown> => {
-    const request = { params: { path: { id } }, body: { to: number } };
-    return data(api.POST("/v1/sessions/{id}/rewind", request));
-  };
+  const stop = (): Promise<void> =>
+    data(api.DELETE("/v1/jobs/{id}", { params: { path: { id: run?.id ?? "" } } })).then(onChange);
+  const isClosedShell = run?.source === SHELL && run.verdict === "cancelled";
   return (
     <section class="panel" aria-label={names.name(number)}>
       <header>
         <h2>{names.name(number)}</h2>
-        {run && (
+        {isClosedShell && <Badge tone="plain">{names.terminal.closed}</Badge>}
+        {run && !isClosedShell && (
           <div class="result">
             <JobBadge {...run} />
             <Measures job={run} />
@@ -82,17 +82,17 @@ export function RunView({ session: id, run: number, isLast, isAwaited, act, onEn
         )}
         <span class="grow" />
         {run && !hasEnded && maySubmit.value && (
-          <Button icon="stop" label={names.stop} onClick={() => void act(stop)} />
+          <Button icon="stop" label={names.stop} onClick={stop} />
         )}
         {hasEnded && (
           <Menu
             label={names.actions(number)}
             items={[
               { label: names.changes.show, action: () => setComparing(true) },
-              mayManage.value && { label: names.rewind, action: () => act(rewind) },
+              mayManage.value && { label: names.rewind, action: () => rewind(session, number).then(onChange) },
               mayManage.value && {
                 label: names.copyFrom,
-                action: () => act(() => copy(id, number)),
+                action: () => copy(id, number),
               },
             ]}
           />
@@ -105,6 +105,19 @@ export function RunView({ session: id, run: number, isLast, isAwaited, act, onEn
   );
 }
 
+/** Says what a run has done, unless its code shows that. */
+function describe({ run, source, node, state }: SessionRun): string {
+  const names = texts.sessions;
+  if (source) {
+    return source === SHELL ? names.terminal.opened : source === SAVE ? names.saved : "";
+  }
+  if (run === 0) {
+    return names.created;
+  }
+  // A rewind needs no node.
+  return node === null && state === "finished" ? names.rewound : names.noCode;
+}
+
 interface ContentProps {
   run: SessionRun;
   /** True if output is shown as it arrives. That takes one of a browser's six connections. */
@@ -115,16 +128,12 @@ interface ContentProps {
 function Content({ run, follows, onEnd }: ContentProps) {
   const names = texts.sessions;
   const { error, restored, not_saved: notSaved, results, ...job } = run;
-  const about = run.run === 0 ? names.created : names.noCode;
   const isShell = job.source === SHELL;
+  const about = describe(run);
   const { lost = [], changed = [], processes = [] } = restored ?? {};
   return (
     <>
-      {job.source && !isShell ? (
-        <Text class="session-source" label={names.code} text={job.source} />
-      ) : (
-        <p class="note">{isShell ? names.terminal.opened : about}</p>
-      )}
+      {about ? <p class="note">{about}</p> : <Text class="session-source" label={names.code} text={job.source ?? ""} />}
       {!isShell &&
         (follows || job.state === "finished" ? (
           <Output job={job} onEnd={onEnd} />
@@ -140,7 +149,7 @@ function Content({ run, follows, onEnd }: ContentProps) {
       {lost.length > 0 && <p class="note">{names.lost(lost.join(", "))}</p>}
       {changed.length > 0 && <p class="note">{names.changed(changed.join(", "))}</p>}
       {processes.length > 0 && <p class="note">{names.ended(processes.join(", "))}</p>}
-      {notSaved && <p class="note">{names.notSaved(notSaved)}</p>}
+      {notSaved && !isShell && <p class="note">{names.notSaved(notSaved)}</p>}
       {run.limits_reached
         ?.filter(({ kind, host }) => kind !== "network" || host)
         .map(({ text }) => (

@@ -4,35 +4,42 @@ import { useState } from "preact/hooks";
 import { api, data } from "../api/client";
 import { maySubmit } from "../api/session";
 import { save, upload } from "../api/transfers";
-import { randomKey } from "../run/execution";
 import { texts } from "../texts";
-import { Button, Select } from "../ui/controls";
-import { FileTree, type TreeProps } from "./FileTree";
+import { Button, FileButton, Select } from "../ui/controls";
+import { useRefresh } from "../ui/poll";
+import { confirmIn } from "./actions";
+import { FileTree, list, type TreeProps } from "./FileTree";
 
 const HOME = "/home/user";
 
 export function SessionFiles(tree: TreeProps) {
-  const { session: id, act } = tree;
+  const { session, onChange } = tree;
+  const { id, state } = session;
+  const params = { path: { id } };
   const names = texts.sessions.files;
   const [top, setTop] = useState<string>(HOME);
+  // Listing the files restores a parked session, and its time is billed.
+  const [isWanted, setWanted] = useState(false);
+  useRefresh(() => setWanted(false), state);
+
   const add = async (chosen: File[]): Promise<void> => {
-    const stored = [];
-    for (const file of chosen) {
-      const found = await upload(file);
-      if (found) {
-        stored.push({ name: file.name, sha256: found.sha256 });
-      }
+    const present = (await list(id, HOME)).map(({ path }) => path);
+    const taken = chosen.map(({ name }) => name).filter((name) => present.includes(`${HOME}/${name}`));
+    if (taken.length > 0) {
+      await confirmIn(session, names.replace(taken));
     }
-    if (stored.length > 0) {
-      const params = { path: { id }, header: { "Idempotency-Key": randomKey() } };
-      await data(api.POST("/v1/sessions/{id}/runs", { params, body: { files: stored } }));
-    }
+
+    const store = async (file: File) => ({ name: file.name, sha256: (await upload(file)).sha256 });
+    const files = await Promise.all(chosen.map(store));
+    await data(api.POST("/v1/sessions/{id}/runs", { params, body: { files } }));
+    onChange();
   };
   const saveAll = async (): Promise<void> => {
-    const { files } = await data(api.GET("/v1/sessions/{id}/files", { params: { path: { id } } }));
-    const all = files.reduce((sum, file) => sum + file.size, 0);
-    void save(`v1/sessions/${id}/archive`, { name: `${id}.tar`, size: all });
+    const { files } = await data(api.GET("/v1/sessions/{id}/files", { params }));
+    const size = files.reduce((sum, file) => sum + file.size, 0);
+    await save(`v1/sessions/${id}/archive`, { name: `${id}.tar`, size });
   };
+
   return (
     <section class="panel session-files" aria-label={names.title}>
       <header>
@@ -43,24 +50,11 @@ export function SessionFiles(tree: TreeProps) {
             icon="download"
             label={names.all}
             short
-            onClick={() => void act(saveAll)}
+            onClick={saveAll}
           />
         )}
         {top === HOME && maySubmit.value && (
-          <label class="button">
-            {names.upload}
-            <input
-              type="file"
-              class="unseen"
-              multiple
-              onChange={({ currentTarget: input }) => {
-                const chosen = [...(input.files ?? [])];
-                void act(() => add(chosen));
-                // The same file can be chosen again.
-                input.value = "";
-              }}
-            />
-          </label>
+          <FileButton label={names.upload} multiple onChoose={add} />
         )}
         <Select
           label={names.top}
@@ -72,7 +66,14 @@ export function SessionFiles(tree: TreeProps) {
           onChange={setTop}
         />
       </header>
-      <FileTree key={top} folder={top} {...tree} />
+      {state === "live" || isWanted ? (
+        <FileTree key={top} folder={top} {...tree} />
+      ) : (
+        <p class="note row">
+          <span class="grow">{names.parked}</span>
+          <Button label={names.show} onClick={() => setWanted(true)} />
+        </p>
+      )}
     </section>
   );
 }

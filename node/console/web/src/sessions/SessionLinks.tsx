@@ -2,11 +2,14 @@
 import { useState } from "preact/hooks";
 
 import { api, data, type Session } from "../api/client";
+import { UserError } from "../api/errors";
 import { maySubmit } from "../api/session";
+import { bind, formDraft } from "../drafts";
 import { href } from "../route";
 import { texts } from "../texts";
 import { Button, Field } from "../ui/controls";
-import { Question } from "../ui/dialog";
+import { FormDialog } from "../ui/dialog";
+import { confirmIn } from "./actions";
 
 type Links = Session["links"];
 
@@ -23,24 +26,26 @@ async function changeLinks(id: string, edit: (links: Links) => Links): Promise<v
 export function SessionLinks({ session, onChange }: { session: Session; onChange: () => void }) {
   const names = texts.sessions.links;
   const [isAdding, setAdding] = useState(false);
-  const [removed, setRemoved] = useState<string>();
+  const draft = formDraft(`link.${session.id}`, { name: "", target: "" });
   // Nodes of the previous release send none.
   const links = Object.entries(session.links ?? {});
 
-  const add = async (fields: FormData): Promise<void> => {
-    const text = (field: string): string => (fields.get(field) as string).trim();
-    const name = text("name").toLowerCase();
+  const add = async (): Promise<void> => {
+    const name = draft.value.name.trim().toLowerCase();
+    const target = draft.value.target.trim();
     await changeLinks(session.id, (present) => {
       if (Object.hasOwn(present, name)) {
-        throw new Error(names.exists(name));
+        throw new UserError(names.exists(name));
       }
-      return { ...present, [name]: text("target") };
+      return { ...present, [name]: target };
     });
     onChange();
   };
-  const remove = async (): Promise<void> => {
-    await changeLinks(session.id, (present) =>
-      Object.fromEntries(Object.entries(present).filter(([name]) => name !== removed)),
+  const remove = async (removed: string): Promise<void> => {
+    await confirmIn(session, { ...names.remove, title: names.remove.title(removed) }, () =>
+      changeLinks(session.id, (present) =>
+        Object.fromEntries(Object.entries(present).filter(([name]) => name !== removed)),
+      ),
     );
     onChange();
   };
@@ -67,29 +72,19 @@ export function SessionLinks({ session, onChange }: { session: Session; onChange
                 icon="close"
                 short
                 label={names.remove.open(name)}
-                onClick={() => setRemoved(name)}
+                onClick={() => remove(name)}
               />
             )}
           </li>
         ))}
       </ul>
       {isAdding && (
-        <Question {...names.add} onConfirm={add} onClose={() => setAdding(false)}>
-          <Field label={names.name}>{(field) => <input {...field} name="name" required />}</Field>
+        <FormDialog {...names.add} draft={draft} onConfirm={add} onClose={() => setAdding(false)}>
+          <Field label={names.name}>{(field) => <input {...field} {...bind(draft, "name")} required />}</Field>
           <Field label={names.target}>
-            {(field) => <input {...field} name="target" required pattern={ID} />}
+            {(field) => <input {...field} {...bind(draft, "target")} required pattern={ID} />}
           </Field>
-        </Question>
-      )}
-      {removed !== undefined && (
-        <Question
-          title={names.remove.title(removed)}
-          about={names.remove.about}
-          action={names.remove.action}
-          isDangerous
-          onConfirm={remove}
-          onClose={() => setRemoved(undefined)}
-        />
+        </FormDialog>
       )}
     </section>
   );

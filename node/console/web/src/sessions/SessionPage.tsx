@@ -1,19 +1,20 @@
 /** One session: code, a terminal, files, processes and the history of its runs. */
 import { useState } from "preact/hooks";
 
-import { api, ApiError, data, messageOf, type Session } from "../api/client";
+import { api, data, type Session } from "../api/client";
 import { titleOf } from "../api/languages";
 import { mayManage, maySubmit } from "../api/session";
+import { formDraft } from "../drafts";
 import { fullTime } from "../format";
 import { go } from "../route";
 import { EditorView } from "../run/EditorView";
-import { randomKey } from "../run/execution";
 import { texts } from "../texts";
 import { Button } from "../ui/controls";
-import { Question } from "../ui/dialog";
+import { DraftBar } from "../ui/DraftBar";
 import { usePoll, useRefresh } from "../ui/poll";
 import { Empty, Loading } from "../ui/status";
-import { copy, type Act } from "./actions";
+import { useWrite } from "../ui/write";
+import { confirmIn, copy } from "./actions";
 import { RunView } from "./RunView";
 import { SessionFiles } from "./SessionFiles";
 import { SessionLinks } from "./SessionLinks";
@@ -31,6 +32,8 @@ const FILES: Record<string, string> = {
   bash: "a.sh",
 };
 
+const codeOf = (id: string) => formDraft(`session.${id}`, { code: "" });
+
 export function SessionPage({ id }: { id: string }) {
   const { value, error, refresh } = usePoll(
     (signal) => data(api.GET("/v1/sessions/{id}", { params: { path: { id } }, signal })),
@@ -42,7 +45,7 @@ export function SessionPage({ id }: { id: string }) {
       <a class="back" href="#/sessions">
         {texts.sessions.back}
       </a>
-      {!value && error instanceof ApiError && <Empty>{error.message}</Empty>}
+      {!value && error && <Empty>{error.message}</Empty>}
       {!value && !error && <Loading />}
       {value && <Details session={value} onChange={refresh} />}
     </main>
@@ -52,9 +55,7 @@ export function SessionPage({ id }: { id: string }) {
 function Details({ session, onChange }: { session: Session; onChange: () => void }) {
   const { id, language, run: last } = session;
   const names = texts.sessions;
-  const [isRemoving, setRemoving] = useState(false);
   const [shown, setShown] = useState(RUNS);
-  const [problem, setProblem] = useState("");
   const [hasTerminal, setTerminal] = useState(false);
   // The run of the editor's code, until it ends.
   const [awaited, setAwaited] = useState<number>();
@@ -75,14 +76,12 @@ function Details({ session, onChange }: { session: Session; onChange: () => void
     processes.refresh();
     readFiles();
   };
-  const act: Act = async (action) => {
-    setProblem("");
-    try {
-      await action();
-    } catch (error) {
-      setProblem(messageOf(error));
-    }
-    refresh();
+  const remove = async (): Promise<void> => {
+    await confirmIn(session, names.remove, () =>
+      data(api.DELETE("/v1/sessions/{id}", { params: { path: { id } } })),
+    );
+    codeOf(id).clear();
+    go("#/sessions");
   };
   const count = Math.min(Math.max(shown, last + 1 - (awaited ?? last)), last + 1);
   return (
@@ -109,18 +108,13 @@ function Details({ session, onChange }: { session: Session; onChange: () => void
               <Button
                 icon="copy"
                 label={names.copy}
-                onClick={() => void act(() => copy(id, null))}
+                onClick={() => copy(id, null)}
               />
             )}
-            <Button kind="danger" label={names.remove.action} onClick={() => setRemoving(true)} />
+            <Button kind="danger" label={names.remove.action} onClick={remove} />
           </div>
         )}
       </header>
-      {problem && (
-        <p class="error" role="alert">
-          {problem}
-        </p>
-      )}
       <div class="columns session">
         {maySubmit.value && (
           <div>
@@ -130,21 +124,23 @@ function Details({ session, onChange }: { session: Session; onChange: () => void
             <CodePanel
               session={session}
               isBusy={awaited !== undefined}
-              act={act}
-              onStart={setAwaited}
+              onStart={(run) => {
+ setAwaited(run);
+ refresh();
+ }}
             />
           </div>
         )}
         <div class="session-machine">
-          <SessionProcesses session={id} polled={processes} act={act} />
-          <SessionFiles session={id} version={version} act={act} />
+          <SessionProcesses session={id} polled={processes} onChange={refresh} />
+          <SessionFiles session={session} version={version} onChange={refresh} />
           <SessionLinks session={session} onChange={onChange} />
         </div>
         <div>
           {Array.from({ length: count }, (_, place) => last - place).map((run) => (
             <RunView
               key={run}
-              session={id}
+              session={session}
               run={run}
               isLast={run === last}
               isAwaited={run === awaited}
@@ -152,25 +148,12 @@ function Details({ session, onChange }: { session: Session; onChange: () => void
                 setAwaited((own) => (own === run ? undefined : own));
                 refresh();
               }}
-              act={act}
+              onChange={refresh}
             />
           ))}
           {count <= last && <Button label={names.earlier} onClick={() => setShown(shown + RUNS)} />}
         </div>
       </div>
-      {isRemoving && (
-        <Question
-          title={names.remove.title}
-          about={names.remove.about}
-          action={names.remove.action}
-          isDangerous
-          onConfirm={async () => {
-            await data(api.DELETE("/v1/sessions/{id}", { params: { path: { id } } }));
-            go("#/sessions");
-          }}
-          onClose={() => setRemoving(false)}
-        />
-      )}
     </>
   );
 }
@@ -178,26 +161,21 @@ function Details({ session, onChange }: { session: Session; onChange: () => void
 interface CodePanelProps {
   session: Session;
   isBusy: boolean;
-  act: Act;
   onStart: (run: number) => void;
 }
 
-function CodePanel({ session: { id, language }, isBusy, act, onStart }: CodePanelProps) {
-  const [code, setCode] = useState("");
+function CodePanel({ session: { id, language }, isBusy, onStart }: CodePanelProps) {
+  const draft = codeOf(id);
+  const { code } = draft.value;
   const names = texts.sessions;
+  const writing = useWrite();
   const run = (): void => {
-    if (isBusy || !code.trim()) {
-      return;
+    if (!isBusy && code.trim()) {
+      writing.start(async () => {
+        const params = { path: { id }, query: { wait: 0 } };
+        onStart((await data(api.POST("/v1/sessions/{id}/runs", { params, body: { code } }))).run);
+      });
     }
-    const params = {
-      path: { id },
-      query: { wait: 0 },
-      header: { "Idempotency-Key": randomKey() },
-    };
-    void act(async () => {
-      const begun = await data(api.POST("/v1/sessions/{id}/runs", { params, body: { code } }));
-      onStart(begun.run);
-    });
   };
   return (
     <section class="panel session-code" aria-label={names.code}>
@@ -209,17 +187,18 @@ function CodePanel({ session: { id, language }, isBusy, act, onStart }: CodePane
           icon="play"
           label={names.run}
           hint={texts.run.shortcut}
-          disabled={isBusy}
+          isBusy={isBusy || writing.isBusy}
           onClick={run}
         />
       </header>
+      <DraftBar draft={draft} />
       <EditorView
         label={names.code}
         name={FILES[language] ?? ""}
         language={language}
-        version={id}
+        version={`${id} ${draft.replacements.value}`}
         text={code}
-        onChange={setCode}
+        onChange={(edited) => draft.set({ code: edited })}
         onRun={run}
       />
     </section>

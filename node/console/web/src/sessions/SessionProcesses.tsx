@@ -7,26 +7,26 @@ import { duration, size, visible } from "../format";
 import { texts } from "../texts";
 import { Button } from "../ui/controls";
 import type { Polled } from "../ui/poll";
-import type { Act } from "./actions";
 
 interface SessionProcessesProps {
   session: string;
   polled: Polled<Processes>;
-  act: Act;
+  onChange: () => void;
 }
 
 export function SessionProcesses({
   session: id,
   polled: { value, error },
-  act,
+  onChange,
 }: SessionProcessesProps) {
   const names = texts.sessions.processes;
   // The process that was last asked to end. The next click kills it.
   const [asked, setAsked] = useState<number>();
-  const stop = (pid: number): void => {
+  const stop = async (pid: number): Promise<void> => {
     const params = { path: { id, pid }, query: { signal: pid === asked ? "KILL" : "TERM" } };
     setAsked(pid === asked ? undefined : pid);
-    void act(() => data(api.DELETE("/v1/sessions/{id}/processes/{pid}", { params })));
+    await data(api.DELETE("/v1/sessions/{id}/processes/{pid}", { params }));
+    onChange();
   };
   return (
     <section class="panel session-processes" aria-label={names.title}>

@@ -2,8 +2,8 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 
 import type { Size } from "../api/attach";
-import { api, data, messageOf, type SessionRun } from "../api/client";
-import { randomKey } from "../run/execution";
+import { api, data, type SessionRun } from "../api/client";
+import { messageOf } from "../api/errors";
 import { TerminalPane } from "../run/TerminalPane";
 import { texts } from "../texts";
 import { Button } from "../ui/controls";
@@ -29,7 +29,7 @@ export function SessionTerminal({ session: id, onChange, onClose }: SessionTermi
     if (started.current) {
       return;
     }
-    const params = { path: { id }, query: { wait: 0 }, header: { "Idempotency-Key": randomKey() } };
+    const params = { path: { id }, query: { wait: 0 } };
     const body = { command: SHELL, background: true, terminal };
     started.current = data(api.POST("/v1/sessions/{id}/runs", { params, body }));
     started.current

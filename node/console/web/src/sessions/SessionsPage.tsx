@@ -1,11 +1,11 @@
 /** List of sessions. */
 import { useState } from "preact/hooks";
 
-import { api, data, messageOf, type Session } from "../api/client";
+import { api, data, type Session } from "../api/client";
 import { titleOf } from "../api/languages";
-import { maySubmit } from "../api/session";
+import { isOwner, maySubmit } from "../api/session";
 import { ago, ahead, fullTime } from "../format";
-import { go, href, route } from "../route";
+import { href, route } from "../route";
 import { texts } from "../texts";
 import { Button, Select } from "../ui/controls";
 import { Pagination, parameters, TextFilter } from "../ui/filters";
@@ -28,16 +28,6 @@ export function SessionsPage() {
     route.value.query.toString(),
   );
   const [language, setLanguage] = useState("python");
-  const [problem, setProblem] = useState("");
-  const open = async (): Promise<void> => {
-    try {
-      const { id } = await create({ language });
-      go(href(`sessions/${id}`));
-    } catch (failure) {
-      setProblem(messageOf(failure));
-    }
-  };
-  const message = problem || error?.message;
   return (
     <main class="page" id="content">
       <header class="page-head">
@@ -56,7 +46,7 @@ export function SessionsPage() {
               kind="primary"
               icon="plus"
               label={texts.sessions.create}
-              onClick={() => void open()}
+              onClick={() => create({ language })}
             />
           </div>
         )}
@@ -64,9 +54,9 @@ export function SessionsPage() {
       <search class="filters" aria-label={texts.jobs.filters}>
         <TextFilter name="end_user" />
       </search>
-      {message && (
+      {error && (
         <p class="error" role="alert">
-          {message}
+          {error.message}
         </p>
       )}
       {!value && !error && <Loading />}
@@ -99,6 +89,8 @@ function SessionTable({ sessions }: { sessions: Session[] }) {
           ),
         },
         { title: names.id, class: "wide", show: ({ id }) => <span class="code soft">{id}</span> },
+        sessions.some(({ owner }) => !isOwner(owner)) && {
+ title: texts.jobs.owner, class: "owner", show: ({ owner }) => owner },
         endUserColumn(sessions),
         { title: names.runs, class: "number", show: ({ run }) => run },
         {

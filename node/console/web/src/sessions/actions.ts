@@ -1,30 +1,30 @@
 /** What users do with a session. */
-import { api, ApiError, data, type Session } from "../api/client";
+import { api, data, type Session } from "../api/client";
+import { ApiError } from "../api/errors";
 import { go, href } from "../route";
-import { randomKey } from "../run/execution";
+import { texts } from "../texts";
+import { confirmLoss, type Question } from "../ui/write";
 
 /** Time for each run, in milliseconds. Users can stop a run. */
 const TIME = 20_000;
+/** Command that does nothing. Its run saves the files as they are. */
+export const SAVE = ": save the files";
 
-/** Carries out an action, shows its error, and reads the session again. */
-export type Act = (action: () => Promise<unknown>) => Promise<void>;
-
-/** Creates a session with this time for each run, or the most that is allowed. */
+/** Creates a session with this time for each run, or the most that is allowed, and opens it. */
 export async function create(
   settings: { language: string; environment?: string },
-  time = TIME,
-): Promise<Session> {
-  const body = { ...settings, limits: { cpu_ms: time, wall_ms: time } };
-  // An environment can take so long to start that the request is repeated.
-  const params = { header: { "Idempotency-Key": randomKey() } };
+  limits: Record<string, number> = { cpu_ms: TIME, wall_ms: TIME },
+): Promise<void> {
   try {
-    return await data(api.POST("/v1/sessions", { params, body }));
+    const { id } = await data(api.POST("/v1/sessions", { body: { ...settings, limits } }));
+    go(href(`sessions/${id}`));
   } catch (error) {
-    const most = error instanceof ApiError ? error.problem?.limit : undefined;
-    if (most && most < time) {
-      return create(settings, most);
+    const name = error instanceof ApiError && error.problem?.field?.replace("limits.", "");
+    const most = error instanceof ApiError && error.problem?.limit;
+    if (!name || !most || most >= (limits[name] ?? 0)) {
+      throw error;
     }
-    throw error;
+    await create(settings, { ...limits, [name]: most });
   }
 }
 
@@ -33,4 +33,21 @@ export async function copy(id: string, run: number | null): Promise<void> {
   const request = { params: { path: { id } }, body: { run } };
   const made = await data(api.POST("/v1/sessions/{id}/fork", request));
   go(href(`sessions/${made.id}`));
+}
+
+/** Asks before a write that replaces or deletes something in a session. */
+export function confirmIn(session: Session, question: Question, write?: () => Promise<unknown>) {
+  return confirmLoss({ ...question, owner: session.owner, endUser: session.end_user }, write);
+}
+
+/** Returns to the state after a run. What processes have written since the last one is saved first. */
+export async function rewind(session: Session, to: number): Promise<void> {
+  const params = { path: { id: session.id } };
+  await confirmIn(session, texts.sessions.rewinding(to), async () => {
+    const { processes } = await data(api.GET("/v1/sessions/{id}/processes", { params }));
+    if (processes.length > 0) {
+      await data(api.POST("/v1/sessions/{id}/runs", { params, body: { command: SAVE } }));
+    }
+    await data(api.POST("/v1/sessions/{id}/rewind", { params, body: { to } }));
+  });
 }

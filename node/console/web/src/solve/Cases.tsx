@@ -2,14 +2,15 @@
 import { useState } from "preact/hooks";
 
 import type { StoredProblem, TestCase } from "../api/client";
+import type { Draft } from "../drafts";
 import { callsOf, fieldsOf, splitInput, type Calls, type Parameter } from "../problems/signature";
 import { texts } from "../texts";
 import { Button, Field } from "../ui/controls";
 import { Value } from "../ui/values";
 import { examplesOf } from "./attempt";
-import type { Drafts } from "./drafts";
+import type { Work } from "./drafts";
 
-export function Cases({ problem, drafts }: { problem: StoredProblem; drafts: Drafts }) {
+export function Cases({ problem, work }: { problem: StoredProblem; work: Draft<Work> }) {
   const [chosen, choose] = useState(0);
   if (problem.tests === 0) {
     return <p class="note">{texts.run.unit.judged}</p>;
@@ -18,7 +19,7 @@ export function Cases({ problem, drafts }: { problem: StoredProblem; drafts: Dra
   const names = texts.solve;
   const calls = callsOf(problem.content);
   const examples = examplesOf(problem);
-  const cases = drafts.cases.value;
+  const cases = work.value.cases;
   const titles = [
     ...examples.map(({ name }, place) => name ?? names.example(place + 1)),
     ...cases.map((_, place) => names.ownCase(place + 1)),
@@ -30,7 +31,7 @@ export function Cases({ problem, drafts }: { problem: StoredProblem; drafts: Dra
 
   // A copy shows the notation.
   const add = (): void => {
-    drafts.setCases([...cases, own ?? splitInput(calls, example?.stdin ?? "")]);
+    work.change({ cases: [...cases, own ?? splitInput(calls, example?.stdin ?? "")] });
     choose(titles.length);
   };
   return (
@@ -55,7 +56,7 @@ export function Cases({ problem, drafts }: { problem: StoredProblem; drafts: Dra
             icon="close"
             label={texts.run.test.remove(names.ownCase(ownPlace + 1))}
             short
-            onClick={() => drafts.setCases(cases.toSpliced(ownPlace, 1))}
+            onClick={() => work.replace({ ...work.value, cases: cases.toSpliced(ownPlace, 1) })}
           />
         )}
         <Button icon="plus" label={names.addCase} onClick={add} />
@@ -65,7 +66,7 @@ export function Cases({ problem, drafts }: { problem: StoredProblem; drafts: Dra
         <OwnCase
           fields={fieldsOf(calls)}
           values={own}
-          onChange={(values) => drafts.setCases(cases.with(ownPlace, values))}
+          onChange={(values) => work.change({ cases: cases.with(ownPlace, values) })}
         />
       )}
       {titles.length === 0 && <p class="soft">{names.noExamples}</p>}

@@ -3,7 +3,7 @@ import { signal } from "@preact/signals";
 import { store, stored } from "../storage";
 import { texts } from "../texts";
 
-const KEY = "quorun.share";
+const KEY = "share";
 const LEAST = 30;
 const MOST = 60;
 const STEPS: Partial<Record<string, number>> = { ArrowLeft: -2, ArrowRight: 2 };

@@ -3,24 +3,27 @@ import { useEffect, useMemo, useState } from "preact/hooks";
 
 import type { Language, StoredProblem } from "../api/client";
 import { languages } from "../api/languages";
+import type { Draft } from "../drafts";
 import { readProblem, referenceOf } from "../problems/reference";
 import { firstLanguage, languagesOf, starterOf } from "../problems/starters";
 import { route } from "../route";
+import { describeFiles } from "../run/files";
 import { FilesEditor } from "../run/FilesEditor";
 import { texts } from "../texts";
 import { Button, Select } from "../ui/controls";
+import { DraftBar } from "../ui/DraftBar";
 import { usePoll } from "../ui/poll";
 import { Empty, Loading } from "../ui/status";
 import { startRun, startSubmission, type Attempt } from "./attempt";
 import { Divider, share } from "./Divider";
-import { Drafts, preferredLanguage } from "./drafts";
+import { chooseLanguage, preferredLanguage, withFiles, workOn, type Work } from "./drafts";
 import { TaskPanel } from "./TaskPanel";
 import { TestPanel } from "./TestPanel";
 
 const REFRESH = 60_000;
 
 /** The latest attempt. It goes on while other pages are shown. */
-let latest: { drafts: Drafts; attempt: Attempt } | undefined;
+let latest: { work: Draft<Work>; attempt: Attempt } | undefined;
 
 export function SolvePage({ name }: { name: string }) {
   const owner = route.value.query.get("owner");
@@ -34,12 +37,12 @@ export function SolvePage({ name }: { name: string }) {
     return <main id="content">{error ? <Empty>{error.message}</Empty> : <Loading />}</main>;
   }
 
-  const drafts = Drafts.of(referenceOf(problem));
+  const work = workOn(referenceOf(problem));
   const language =
-    languages.value.find((known) => known.name === drafts.language.value) ??
+    languages.value.find((known) => known.name === work.value.language) ??
     firstLanguage(problem, preferredLanguage());
   return language ? (
-    <Workspace key={key} problem={problem} drafts={drafts} language={language} />
+    <Workspace key={key} problem={problem} work={work} language={language} />
   ) : (
     <main id="content">
       <Empty>{texts.solve.noLanguage}</Empty>
@@ -49,20 +52,19 @@ export function SolvePage({ name }: { name: string }) {
 
 interface WorkspaceProps {
   problem: StoredProblem;
-  drafts: Drafts;
+  work: Draft<Work>;
   language: Language;
 }
 
-function Workspace({ problem, drafts, language }: WorkspaceProps) {
+function Workspace({ problem, work, language }: WorkspaceProps) {
   const starter = useMemo(() => starterOf(problem, language), [problem.version, language.name]);
-  const files = drafts.files.value[language.name] ?? starter;
-  const replaced = drafts.replaced.value;
+  const files = work.value.files[language.name] ?? starter;
   // A draft can be in a language that the problem no longer permits.
   const choices = [...new Set([...languagesOf(problem), language])];
 
-  const [attempt, setAttempt] = useState(latest?.drafts === drafts ? latest.attempt : undefined);
+  const [attempt, setAttempt] = useState(latest?.work === work ? latest.attempt : undefined);
   useEffect(() => {
-    latest = attempt && { drafts, attempt };
+    latest = attempt && { work, attempt };
   }, [attempt]);
   const executions = attempt?.parts.map(({ execution }) => execution) ?? [];
   const isBusy = executions.some(({ isOver }) => !isOver);
@@ -71,7 +73,7 @@ function Workspace({ problem, drafts, language }: WorkspaceProps) {
   const request = { problem: referenceOf(problem), language: language.name, files };
   const run = (): void => {
     if (!isBusy) {
-      setAttempt({ files, parts: startRun(request, problem, drafts.cases.value) });
+      setAttempt({ files, parts: startRun(request, problem, work.value.cases) });
     }
   };
   const submit = (): void => {
@@ -94,7 +96,7 @@ function Workspace({ problem, drafts, language }: WorkspaceProps) {
       style={{ "--share": `${share.value}%` }}
       onKeyDown={startByKey}
     >
-      <TaskPanel problem={problem} drafts={drafts} isBusy={isBusy} />
+      <TaskPanel problem={problem} work={work} isBusy={isBusy} />
       <Divider />
       <section class="panel editor-panel" aria-label={texts.run.editor}>
         <header>
@@ -102,53 +104,44 @@ function Workspace({ problem, drafts, language }: WorkspaceProps) {
             label={texts.run.language}
             value={language.name}
             options={choices.map(({ name, title }) => [name, title ?? name] as const)}
-            onChange={(name) => drafts.chooseLanguage(name)}
+            onChange={(name) => chooseLanguage(work, name)}
           />
           <Button
             kind="quiet"
             icon="again"
             label={names.reset}
             short
-            onClick={() => drafts.replace(language.name, undefined)}
+            onClick={() => work.replace(withFiles(work, language.name))}
           />
           <span class="grow" />
           <Button
             icon="play"
             label={texts.run.run}
             hint={names.runHint}
-            disabled={isBusy}
+            isBusy={isBusy}
             onClick={run}
           />
           <Button
             kind="primary"
             label={names.submit}
             hint={names.submitHint}
-            disabled={isBusy}
+            isBusy={isBusy}
             onClick={submit}
           />
         </header>
-        {replaced?.language === language.name && (
-          <p class="own">
-            <span>{names.replaced}</span>
-            <Button
-              kind="quiet"
-              icon="left"
-              label={names.undo}
-              onClick={() => drafts.replace(language.name, replaced.files)}
-            />
-          </p>
-        )}
+        <DraftBar draft={work} describe={(own) => describeFiles(own.files[own.language])} />
         <FilesEditor
           language={language.name}
           files={files}
-          version={drafts.version.value + problem.version}
+          version={work.replacements.value + problem.version}
           job={jobs.find((job) => job && job.verdict !== "accepted")}
           ranFiles={attempt?.files ?? []}
-          onChange={(edited) => drafts.edit(language.name, edited)}
+          onChange={(edited) => work.set(withFiles(work, language.name, edited))}
+          onRemove={(others) => work.replace(withFiles(work, language.name, others))}
           onRun={run}
         />
       </section>
-      <TestPanel problem={problem} drafts={drafts} attempt={attempt} isBusy={isBusy} />
+      <TestPanel problem={problem} work={work} attempt={attempt} isBusy={isBusy} />
     </main>
   );
 }

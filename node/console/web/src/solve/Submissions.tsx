@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 
 import { api, data, type SubmissionRecord } from "../api/client";
 import { titleOf } from "../api/languages";
+import type { Draft } from "../drafts";
 import { ago, duration, fullTime, percent, sentence } from "../format";
 import type { Calls } from "../problems/signature";
 import { href } from "../route";
@@ -15,7 +16,7 @@ import { NEVER, usePoll, useRefresh } from "../ui/poll";
 import { Badge, JobBadge, Loading } from "../ui/status";
 import { TestCase } from "../ui/TestResults";
 import { Text } from "../ui/values";
-import type { Drafts } from "./drafts";
+import { withFiles, type Work } from "./drafts";
 
 const REFRESH = 5_000;
 const PAGE = 20;
@@ -38,7 +39,7 @@ async function readSubmissions(filter: object, wanted: number, signal: AbortSign
 /** What the page for solving knows in addition to the records. */
 interface WorkspaceProps {
   calls?: Calls | undefined;
-  drafts?: Drafts;
+  work?: Draft<Work>;
 }
 
 interface SubmissionsProps extends WorkspaceProps {
@@ -105,8 +106,11 @@ function Summary({ record }: { record: SubmissionRecord }) {
   );
 }
 
+/** What changes when a submission gets another result. */
+type Identity = Pick<SubmissionRecord, "id" | "job" | "verdict">;
+
 /** The program of a submission, and why it has failed. */
-function Submitted({ calls, drafts, summary }: WorkspaceProps & { summary: SubmissionRecord }) {
+export function Submitted({ calls, work, summary }: WorkspaceProps & { summary: Identity }) {
   const params = { path: { id: summary.id } };
   const read = (signal: AbortSignal) => data(api.GET("/v1/submissions/{id}", { params, signal }));
   const { value: record, error } = usePoll(read, NEVER, `${summary.job} ${summary.verdict}`);
@@ -122,11 +126,11 @@ function Submitted({ calls, drafts, summary }: WorkspaceProps & { summary: Submi
     <>
       <div class="test-details">
         <div class="row">
-          {drafts && isKept && (
+          {work && isKept && (
             <Button
               icon="edit"
               label={texts.job.edit}
-              onClick={() => drafts.replace(program.language, files)}
+              onClick={() => work.replace(withFiles(work, program.language, files))}
             />
           )}
           <JobLink id={record.job} />

@@ -2,13 +2,14 @@ import { useState } from "preact/hooks";
 
 import type { StoredProblem } from "../api/client";
 import { rights } from "../api/session";
+import type { Draft } from "../drafts";
 import { duration, size } from "../format";
 import { problemLink, referenceOf } from "../problems/reference";
 import { callsOf } from "../problems/signature";
 import { Statement } from "../problems/Statement";
 import { texts } from "../texts";
 import { Tabs } from "../ui/controls";
-import type { Drafts } from "./drafts";
+import type { Work } from "./drafts";
 import { Submissions } from "./Submissions";
 
 const tabs = [
@@ -18,16 +19,18 @@ const tabs = [
 
 interface TaskPanelProps {
   problem: StoredProblem;
-  drafts: Drafts;
+  work: Draft<Work>;
   isBusy: boolean;
 }
 
 /** The statement of a problem, and the user's earlier submissions. */
-export function TaskPanel({ problem, drafts, isBusy }: TaskPanelProps) {
+export function TaskPanel({ problem, work, isBusy }: TaskPanelProps) {
   const [tab, setTab] = useState<(typeof tabs)[number][0]>("statement");
   const { name, title, content } = problem;
   const { cpu_ms: cpu, memory_kb: memory } = content?.limits ?? {};
   const owner = rights.value?.name;
+  // An empty name leaves out the submissions of the owner's end users.
+  const endUser = rights.value?.end_user ?? "";
   const labels = texts.problems.limits;
   const facts = [
     problem.labels?.join(", "),
@@ -53,9 +56,9 @@ export function TaskPanel({ problem, drafts, isBusy }: TaskPanelProps) {
           </div>
         ) : (
           <Submissions
-            filter={{ problem: referenceOf(problem), ...(owner && { owner }) }}
+            filter={{ problem: referenceOf(problem), ...(owner && { owner }), end_user: endUser }}
             calls={callsOf(content)}
-            drafts={drafts}
+            work={work}
             isBusy={isBusy}
           />
         )}

@@ -1,12 +1,13 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 
 import type { StoredProblem } from "../api/client";
+import type { Draft } from "../drafts";
 import { callsOf } from "../problems/signature";
 import { texts } from "../texts";
 import { Button, Tabs } from "../ui/controls";
 import type { Attempt } from "./attempt";
 import { Cases } from "./Cases";
-import type { Drafts } from "./drafts";
+import type { Work } from "./drafts";
 import { Results } from "./Results";
 
 const tabs = [
@@ -17,13 +18,13 @@ type Tab = (typeof tabs)[number][0];
 
 interface TestPanelProps {
   problem: StoredProblem;
-  drafts: Drafts;
+  work: Draft<Work>;
   attempt: Attempt | undefined;
   isBusy: boolean;
 }
 
 /** The cases that Run tries, and the latest results. */
-export function TestPanel({ problem, drafts, attempt, isBusy }: TestPanelProps) {
+export function TestPanel({ problem, work, attempt, isBusy }: TestPanelProps) {
   const [tab, setTab] = useState<Tab>("cases");
   const [isOpen, setOpen] = useState(true);
   const show = (chosen: Tab): void => {
@@ -40,8 +41,8 @@ export function TestPanel({ problem, drafts, attempt, isBusy }: TestPanelProps) 
     }
   }, [attempt]);
 
-  const stop = (): void =>
-    attempt?.parts.forEach(({ execution }) => void execution.cancel().catch(() => undefined));
+  const stop = (): Promise<unknown> =>
+    Promise.all(attempt?.parts.map(({ execution }) => execution.cancel()) ?? []);
   const names = texts.solve;
   return (
     <section
@@ -64,7 +65,7 @@ export function TestPanel({ problem, drafts, attempt, isBusy }: TestPanelProps) 
       </header>
       <div class="scroll" id="tests" role="tabpanel" hidden={!isOpen}>
         <div hidden={tab !== "cases"}>
-          <Cases problem={problem} drafts={drafts} />
+          <Cases problem={problem} work={work} />
         </div>
         {tab === "result" && <Results attempt={attempt} calls={callsOf(problem.content)} />}
       </div>

@@ -1,5 +1,6 @@
 /** The jobs that Run and Submit start. */
 import type { StoredProblem, Submission } from "../api/client";
+import { ApiError, messageOf } from "../api/errors";
 import { parseJson } from "../json";
 import { callsOf, fieldsOf, joinInput, type Calls } from "../problems/signature";
 import { Execution } from "../run/execution";
@@ -60,8 +61,11 @@ function runCases(request: Submission, calls: Calls | undefined, cases: string[]
   }
 
   const path = /^custom_tests\[(\d+)\]\.(?:arguments|stdin)(?:\[(\d+)\])?/;
-  return Execution.start({ ...request, custom_tests: tests }, ({ detail }) => {
+  return Execution.start({ ...request, custom_tests: tests }, (error) => {
+    const detail = (error instanceof ApiError && error.problem?.detail) || "";
     const [found, place, field] = path.exec(detail) ?? [];
-    return found && label(Number(place), Number(field)) + detail.slice(found.length);
+    return found
+      ? label(Number(place), Number(field)) + detail.slice(found.length)
+      : messageOf(error);
   });
 }

@@ -1,89 +1,42 @@
-/** What the user has written for a problem. The browser keeps it. */
-import { batch, signal } from "@preact/signals";
-
+/** What the user has written for a problem. */
+import { Draft } from "../drafts";
 import { isObject } from "../json";
 import { filesOf, type SourceFile } from "../run/files";
 import { store, stored } from "../storage";
 
 /** Key of the language that was chosen last, for any problem. */
-const LANGUAGE_KEY = "quorun.language";
+const LANGUAGE_KEY = "language";
 
 export const preferredLanguage = (): unknown => stored(LANGUAGE_KEY);
 
-const all = new Map<string, Drafts>();
-
-export class Drafts {
-  readonly language = signal("");
+export interface Work {
+  language: string;
   /** Files by language. A language that is missing here shows its starter. */
-  readonly files = signal<Partial<Record<string, SourceFile[]>>>({});
+  files: Partial<Record<string, SourceFile[]>>;
   /** The user's cases, each with one text for each field. */
-  readonly cases = signal<string[][]>([]);
-  /** The draft that a starter or a submission has replaced, until the user types again. */
-  readonly replaced = signal<{ language: string; files: SourceFile[] } | undefined>(undefined);
-  /** Counts the replacements. */
-  readonly version = signal(0);
+  cases: string[][];
+}
 
-  private readonly key: string;
+function read(kept: unknown): Work {
+  const { language, files, cases } = isObject(kept) ? kept : ({} as Record<string, unknown>);
+  const lists = Object.entries(isObject(files) ? files : {})
+    .map(([name, list]) => [name, filesOf(list)] as const)
+    .filter(([, list]) => list.length > 0);
+  return {
+    language: typeof language === "string" ? language : "",
+    files: Object.fromEntries(lists),
+    cases: Array.isArray(cases) ? cases.filter(Array.isArray).map((one) => one.map(String)) : [],
+  };
+}
 
-  private constructor(reference: string) {
-    this.key = `quorun.solve.${reference}`;
-    const kept = stored(this.key);
-    if (!isObject(kept)) {
-      return;
-    }
+export const workOn = (reference: string): Draft<Work> => Draft.of(`solve.${reference}`, read);
 
-    const { language, files, cases } = kept;
-    const lists = Object.entries(isObject(files) ? files : {})
-      .map(([name, list]) => [name, filesOf(list)] as const)
-      .filter(([, list]) => list.length > 0);
-    this.language.value = String(language);
-    this.files.value = Object.fromEntries(lists);
-    if (Array.isArray(cases)) {
-      this.cases.value = cases.filter(Array.isArray).map((values) => values.map(String));
-    }
-  }
+export function chooseLanguage(work: Draft<Work>, language: string): void {
+  work.change({ language });
+  store(LANGUAGE_KEY, language);
+}
 
-  static of(reference: string): Drafts {
-    const drafts = all.get(reference) ?? new Drafts(reference);
-    all.set(reference, drafts);
-    return drafts;
-  }
-
-  chooseLanguage(language: string): void {
-    this.language.value = language;
-    store(LANGUAGE_KEY, language);
-    this.save();
-  }
-
-  edit(language: string, files: SourceFile[] | undefined): void {
-    batch(() => {
-      this.language.value = language;
-      this.files.value = { ...this.files.value, [language]: files };
-      this.replaced.value = undefined;
-    });
-    this.save();
-  }
-
-  /** Replaces a draft by other files or by the starter, in a way that can be undone. */
-  replace(language: string, files: SourceFile[] | undefined): void {
-    const earlier = this.replaced.value;
-    const draft = earlier?.language === language ? earlier.files : this.files.value[language];
-    batch(() => {
-      this.edit(language, files);
-      this.version.value += 1;
-      if (draft && JSON.stringify(draft) !== JSON.stringify(files)) {
-        this.replaced.value = { language, files: draft };
-      }
-    });
-  }
-
-  setCases(cases: string[][]): void {
-    this.cases.value = cases;
-    this.save();
-  }
-
-  private save(): void {
-    const { language, files, cases } = this;
-    store(this.key, { language: language.value, files: files.value, cases: cases.value });
-  }
+/** Returns the work with other files in one language, or with its starter. */
+export function withFiles({ value }: Draft<Work>, language: string, files?: SourceFile[]): Work {
+  return { ...value, language, files: { ...value.files, [language]: files } };
 }

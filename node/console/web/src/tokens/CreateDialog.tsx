@@ -1,9 +1,9 @@
-import { useState } from "preact/hooks";
-
 import { api, data, type Token } from "../api/client";
+import { UserError } from "../api/errors";
+import { bind, formDraft, type Draft } from "../drafts";
 import { texts } from "../texts";
-import { Field, SelectField } from "../ui/controls";
-import { Question } from "../ui/dialog";
+import { Checkbox, Field, SelectField } from "../ui/controls";
+import { FormDialog } from "../ui/dialog";
 import { inDays, LIMITS, SCOPES } from "./token";
 
 const ROLES = ["read", "submit", "admin"] as const;
@@ -11,84 +11,108 @@ const LIFETIMES = [["", texts.tokens.never], ...[1, 7, 30, 90, 365].map(inDays)]
 /** Prefix of the fields with the limits for each end user. */
 const END_USER = "end_user_limits.";
 
-function limitsOf(fields: FormData, prefix = ""): Token["end_user_limits"] {
-  const given = LIMITS.filter((limit) => fields.get(prefix + limit));
-  return Object.fromEntries(given.map((limit) => [limit, Number(fields.get(prefix + limit))]));
+/** The limits have further fields. `scopes` has spaces between them. */
+type Form = Record<"name" | "description" | "role" | "lifetime" | "scopes", string> &
+  Record<string, string>;
+
+const EMPTY: Form = {
+  name: "",
+  description: "",
+  role: "submit",
+  lifetime: "",
+  scopes: SCOPES.join(" "),
+  ...Object.fromEntries(LIMITS.flatMap((name) => [name, END_USER + name]).map((key) => [key, ""])),
+};
+
+function limitsOf(form: Form, prefix = ""): Token["end_user_limits"] {
+  const given = LIMITS.filter((limit) => form[prefix + limit]);
+  return Object.fromEntries(given.map((limit) => [limit, Number(form[prefix + limit])]));
 }
 
 export function CreateDialog(props: { onCreated: (token: Token) => void; onClose: () => void }) {
   const { onCreated, onClose } = props;
   const names = texts.tokens;
-  const [role, setRole] = useState<Token["role"]>("submit");
-  const [lifetime, setLifetime] = useState("");
+  const draft = formDraft("new-token", EMPTY);
+  const form = draft.value;
+  const scopes = SCOPES.filter((scope) => form.scopes.split(" ").includes(scope));
 
-  const create = async (fields: FormData): Promise<void> => {
-    const scopes = SCOPES.filter((scope) => fields.has(scope));
+  const create = async (): Promise<void> => {
+    if (scopes.length === 0) {
+      throw new UserError(names.noScope);
+    }
     const body = {
-      name: String(fields.get("name")).trim(),
-      description: String(fields.get("description")).trim() || null,
-      role,
+      name: form.name.trim(),
+      description: form.description.trim() || null,
+      role: form.role as Token["role"],
       ...(scopes.length < SCOPES.length && { scopes }),
-      ...(lifetime && { expires_in_s: Number(lifetime) }),
-      ...limitsOf(fields),
-      end_user_limits: limitsOf(fields, END_USER),
+      ...(form.lifetime && { expires_in_s: Number(form.lifetime) }),
+      ...limitsOf(form),
+      end_user_limits: limitsOf(form, END_USER),
     };
     onCreated(await data(api.POST("/v1/tokens", { body })));
   };
 
   return (
-    <Question {...names.create} onConfirm={create} onClose={onClose}>
+    <FormDialog {...names.create} draft={draft} onConfirm={create} onClose={onClose}>
       <div class="fields">
         <Field label={texts.jobs.owner}>
           {(attributes) => (
-            <input {...attributes} name="name" autocomplete="off" required autofocus />
+            <input {...attributes} {...bind(draft, "name")} autocomplete="off" required autofocus />
           )}
         </Field>
         <Field label={names.description}>
-          {(attributes) => <input {...attributes} name="description" autocomplete="off" />}
+          {(attributes) => (
+            <input {...attributes} {...bind(draft, "description")} autocomplete="off" />
+          )}
         </Field>
         <SelectField
           label={names.role}
-          value={role}
+          value={form.role}
           options={ROLES.map((name) => [name, names.roles[name]] as const)}
-          onChange={setRole}
+          onChange={(role) => draft.change({ role })}
         />
         <SelectField
           label={names.expires}
-          value={lifetime}
+          value={form.lifetime}
           options={LIFETIMES}
-          onChange={setLifetime}
+          onChange={(lifetime) => draft.change({ lifetime })}
         />
       </div>
       <fieldset class="token-scopes">
         <legend>{names.scopes}</legend>
         {SCOPES.map((scope) => (
-          <label class="row" key={scope}>
-            <input type="checkbox" name={scope} defaultChecked />
-            {names.scopeNames[scope]}
-          </label>
+          <Checkbox
+            key={scope}
+            label={names.scopeNames[scope]}
+            isChecked={scopes.includes(scope)}
+            onChange={(is) => {
+              const chosen = SCOPES.filter((own) => (own === scope ? is : scopes.includes(own)));
+              draft.change({ scopes: chosen.join(" ") });
+            }}
+          />
         ))}
       </fieldset>
       <details class="token-limits">
         <summary>{names.limits.title}</summary>
         {LIMITS.map((limit) => (
           <div class="fields" key={limit}>
-            <LimitField name={limit} label={names.limits[limit]} />
+            <LimitField draft={draft} name={limit} label={names.limits[limit]} />
             <LimitField
+              draft={draft}
               name={END_USER + limit}
               label={names.limits.perEndUser(names.limits[limit])}
             />
           </div>
         ))}
       </details>
-    </Question>
+    </FormDialog>
   );
 }
 
-function LimitField({ name, label }: { name: string; label: string }) {
+function LimitField({ draft, name, label }: { draft: Draft<Form>; name: string; label: string }) {
   return (
     <Field label={label}>
-      {(attributes) => <input {...attributes} name={name} type="number" min="1" />}
+      {(attributes) => <input {...attributes} {...bind(draft, name)} type="number" min="1" />}
     </Field>
   );
 }

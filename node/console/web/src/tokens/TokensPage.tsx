@@ -1,4 +1,5 @@
 /** List of API tokens. */
+import { signal } from "@preact/signals";
 import { useState } from "preact/hooks";
 
 import { api, data, type Token } from "../api/client";
@@ -12,15 +13,19 @@ import { usePoll } from "../ui/poll";
 import { Badge, Empty, Loading } from "../ui/status";
 import { Table } from "../ui/Table";
 import { CreateDialog } from "./CreateDialog";
-import { DetailsDialog, RevokeDialog, RotateDialog, SecretDialog } from "./dialogs";
+import { DetailsDialog, revoke, RotateDialog, SecretDialog } from "./dialogs";
 import { isCurrent, scopesOf } from "./token";
 
 const REFRESH = 15_000;
 const PAGE = 100;
 
-type Action = { kind: "create" } | { kind: "details" | "rotate" | "revoke"; token: Token };
+type Action = { kind: "create" } | { kind: "details" | "rotate"; token: Token };
 
-export function TokensPage() {
+/** A new token. It waits here if its response arrives while another page is shown. */
+const created = signal<Token | undefined>(undefined);
+const show = (token: Token | undefined): void => void (created.value = token);
+
+export default function TokensPage() {
   const names = texts.tokens;
   const { owner, cursor } = parameters();
   const query = { limit: PAGE, ...(owner && { name: owner }), ...(cursor && { cursor }) };
@@ -31,7 +36,6 @@ export function TokensPage() {
   );
 
   const [action, setAction] = useState<Action>();
-  const [created, setCreated] = useState<Token>();
   const close = (): void => {
     setAction(undefined);
     refresh();
@@ -62,22 +66,27 @@ export function TokensPage() {
       {!value && !error && <Loading />}
       {value?.tokens.length === 0 && <Empty>{names.empty}</Empty>}
       {value && value.tokens.length > 0 && (
-        <TokenTable tokens={value.tokens} onAction={setAction} />
+        <TokenTable tokens={value.tokens} onAction={setAction} onChange={refresh} />
       )}
       <Pagination label={names.title} next={value?.next_cursor} />
 
-      {action?.kind === "create" && <CreateDialog onCreated={setCreated} onClose={close} />}
+      {action?.kind === "create" && <CreateDialog onCreated={show} onClose={close} />}
       {action?.kind === "details" && <DetailsDialog token={action.token} onClose={close} />}
       {action?.kind === "rotate" && (
-        <RotateDialog token={action.token} onCreated={setCreated} onClose={close} />
+        <RotateDialog token={action.token} onCreated={show} onClose={close} />
       )}
-      {action?.kind === "revoke" && <RevokeDialog token={action.token} onClose={close} />}
-      {created && <SecretDialog token={created} onClose={() => setCreated(undefined)} />}
+      {created.value && <SecretDialog token={created.value} onClose={() => show(undefined)} />}
     </main>
   );
 }
 
-function TokenTable({ tokens, onAction }: { tokens: Token[]; onAction: (action: Action) => void }) {
+interface TokenTableProps {
+  tokens: Token[];
+  onAction: (action: Action) => void;
+  onChange: () => void;
+}
+
+function TokenTable({ tokens, onAction, onChange }: TokenTableProps) {
   const names = texts.tokens;
   const now = Date.now();
   return (
@@ -86,7 +95,7 @@ function TokenTable({ tokens, onAction }: { tokens: Token[]; onAction: (action: 
       rows={tokens}
       keyOf={({ id }) => id}
       columns={[
-        { title: texts.jobs.owner, class: "owner", show: ({ name }) => name },
+        { title: texts.jobs.owner, class: "owner", show: ({ name, id, description }) => (<>{name}<small class="soft narrow-only">{description || id}</small></>) },
         { title: names.id, class: "wide", show: ({ id }) => <span class="code">{id}</span> },
         { title: names.description, class: "clip wide", show: ({ description }) => description },
         { title: names.role, show: ({ role }) => names.roles[role] },
@@ -124,7 +133,7 @@ function TokenTable({ tokens, onAction }: { tokens: Token[]; onAction: (action: 
                 token.source === "cluster" && {
                   label: names.revoke.action,
                   class: "remove",
-                  action: () => onAction({ kind: "revoke", token }),
+                  action: () => revoke(token).then(onChange),
                 },
               ]}
             />

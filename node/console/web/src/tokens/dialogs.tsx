@@ -1,12 +1,12 @@
 /** Dialogs about one token. */
-import { useState } from "preact/hooks";
-
 import { api, data, type Token } from "../api/client";
 import { replaceToken } from "../api/session";
+import { formDraft } from "../drafts";
 import { fullTime } from "../format";
 import { texts } from "../texts";
 import { Button, CopyButton, SelectField } from "../ui/controls";
-import { Dialog, Question } from "../ui/dialog";
+import { Dialog, FormDialog } from "../ui/dialog";
+import { confirmLoss } from "../ui/write";
 import { inDays, isCurrent, LIMITS, scopesOf } from "./token";
 
 const HOUR = "3600";
@@ -35,7 +35,10 @@ export function SecretDialog({ token, onClose }: TokenProps) {
 export function RotateDialog(props: TokenProps & { onCreated: (token: Token) => void }) {
   const { token, onCreated, onClose } = props;
   const names = texts.tokens.rotate;
-  const [grace, setGrace] = useState(HOUR);
+  const draft = formDraft(`rotate.${token.id}`, { grace: HOUR });
+  const { grace } = draft.value;
+  const { expires_at: expiry } = token;
+  const endsEarlier = expiry && Date.parse(expiry) < Date.now() + Number(grace) * 1000;
 
   const request = { params: { path: { id: token.id } }, body: { grace_s: Number(grace) } };
   const rotate = async (): Promise<void> => {
@@ -47,10 +50,11 @@ export function RotateDialog(props: TokenProps & { onCreated: (token: Token) => 
   };
 
   return (
-    <Question
+    <FormDialog
       title={names.title(token.id, token.name)}
       about={names.about}
       action={names.action}
+      draft={draft}
       onConfirm={rotate}
       onClose={onClose}
     >
@@ -58,26 +62,22 @@ export function RotateDialog(props: TokenProps & { onCreated: (token: Token) => 
         label={names.grace}
         value={grace}
         options={[["0", names.now], [HOUR, names.inAnHour], inDays(1), inDays(7)]}
-        onChange={setGrace}
+        onChange={(chosen) => draft.change({ grace: chosen })}
       />
-    </Question>
+      {endsEarlier && <p class="warning">{names.earlier(fullTime(expiry))}</p>}
+    </FormDialog>
   );
 }
 
-export function RevokeDialog({ token, onClose }: TokenProps) {
-  const names = texts.tokens.revoke;
-  const params = { path: { id: token.id } };
-  return (
-    <Question
-      title={names.title(token.id, token.name)}
-      about={names.about}
-      action={names.action}
-      isDangerous
-      onConfirm={() => data(api.DELETE("/v1/tokens/{id}", { params }))}
-      onClose={onClose}
-    >
-      {isCurrent(token) && <strong>{names.current}</strong>}
-    </Question>
+export function revoke(token: Token): Promise<void> {
+  const { title, about, action, current } = texts.tokens.revoke;
+  const question = {
+    title: title(token.id, token.name),
+    about: isCurrent(token) ? `${about} ${current}` : about,
+    action,
+  };
+  return confirmLoss({ ...question, owner: token.name }, () =>
+    data(api.DELETE("/v1/tokens/{id}", { params: { path: { id: token.id } } })),
   );
 }
 

@@ -68,7 +68,7 @@ function SaveButton({ file }: { file: OutputFile }) {
   const label = texts.files.download(name);
   const ownName = name.split("/").pop() ?? name;
   if (sha256) {
-    const save = (): void => void download({ sha256, size: length ?? 0 }, ownName);
+    const save = (): Promise<void> => download({ sha256, size: length ?? 0 }, ownName);
     return <Button kind="quiet" icon="download" label={label} short onClick={save} />;
   }
   return (

@@ -6,7 +6,7 @@ import type { Calls } from "../problems/signature";
 import { texts } from "../texts";
 import { CallDetails } from "./CallDetails";
 import { Button } from "./controls";
-import { diff, diffOfBeginning, fold } from "./diff";
+import { culprits, diff, diffOfBeginning, fold } from "./diff";
 import { Notices } from "./Notices";
 import { Badge, JobBadge } from "./status";
 import { Text } from "./values";
@@ -181,6 +181,7 @@ interface DifferenceProps {
 /** Expected and printed lines side by side. */
 function Difference({ expected, printed, isCut, isAccepted, isWrong }: DifferenceProps) {
   const rows = isCut ? diffOfBeginning(expected, printed) : diff(expected, printed);
+  const marked = culprits(isAccepted ? [] : rows);
   const isUnseen = isWrong && rows.every((row) => row.expected === row.printed);
   return (
     <>
@@ -201,7 +202,7 @@ function Difference({ expected, printed, isCut, isAccepted, isWrong }: Differenc
                     <td colSpan={2}>{texts.results.equal(row)}</td>
                   </tr>
                 ) : (
-                  <tr key={n} class={isAccepted || row.expected === row.printed ? "" : "different"}>
+                  <tr key={n} class={marked.has(row) ? "different" : ""}>
                     <td>{row.expected ?? <i>{texts.results.extra}</i>}</td>
                     <td>{row.printed ?? <i>{texts.results.missing}</i>}</td>
                   </tr>

@@ -17,31 +17,17 @@ export function Transfers() {
 }
 
 function Row({ transfer }: { transfer: Transfer }) {
-  const { name, done, error, cancel } = transfer;
+  const { name, done, cancel } = transfer;
   return (
     <li>
       <span class="clip" title={name}>
         {name}
       </span>
-      {error ? (
-        <span class="error grow" role="alert">
-          {error}
-        </span>
-      ) : (
-        <>
-          <progress class="grow" max={transfer.size || 1} value={done} aria-label={name} />
-          <span class="soft wide">
-            {texts.storage.progress(size(done / 1024), size(transfer.size / 1024))}
-          </span>
-        </>
-      )}
-      <Button
-        kind="quiet"
-        icon="close"
-        label={error ? texts.close : texts.storage.cancel(name)}
-        short
-        onClick={cancel}
-      />
+      <progress class="grow" max={transfer.size || 1} value={done} aria-label={name} />
+      <span class="soft wide">
+        {texts.storage.progress(size(done / 1024), size(transfer.size / 1024))}
+      </span>
+      <Button kind="quiet" icon="close" label={texts.storage.cancel(name)} short onClick={cancel} />
     </li>
   );
 }

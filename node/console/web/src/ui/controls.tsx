@@ -4,6 +4,7 @@ import { useId, useRef, useState } from "preact/hooks";
 
 import { texts } from "../texts";
 import { Icon, type IconName } from "./icons";
+import { perform, useWrite } from "./write";
 
 interface ButtonProps {
   kind?: "primary" | "danger" | "quiet";
@@ -13,12 +14,15 @@ interface ButtonProps {
   short?: boolean;
   hint?: string;
   disabled?: boolean;
+  isBusy?: boolean;
   type?: "button" | "submit";
-  onClick?: () => void;
+  /** While its promise is pending, the button is busy. The page shows its failure. */
+  onClick?: () => unknown;
 }
 
 export function Button(props: ButtonProps) {
   const { kind = "", icon, label, short = false, hint, disabled, type = "button", onClick } = props;
+  const { isBusy, start } = useWrite();
   return (
     <button
       type={type}
@@ -26,11 +30,67 @@ export function Button(props: ButtonProps) {
       aria-label={short ? label : undefined}
       title={short ? label : hint}
       disabled={disabled}
-      onClick={onClick}
+      // Unlike a disabled button, a busy one keeps the focus.
+      aria-disabled={isBusy || props.isBusy || undefined}
+      onClick={onClick && (() => start(onClick))}
     >
       {icon && <Icon name={icon} />}
       {!short && <span>{label}</span>}
     </button>
+  );
+}
+
+interface FileButtonProps {
+  kind?: "primary";
+  label: string;
+  hint?: string;
+  multiple?: boolean;
+  isDirectory?: boolean;
+  accept?: string;
+  onChoose: (files: File[]) => unknown;
+  /** Shows a failure, in place of the page. */
+  onError?: ((message: string) => void) | undefined;
+}
+
+/** A button that opens the list of this computer's files. */
+export function FileButton(props: FileButtonProps) {
+  const { kind = "", label, hint, multiple, isDirectory = false, accept, onChoose, onError } = props;
+  return (
+    <label class={`button ${kind}`} title={hint}>
+      {label}
+      <input
+        type="file"
+        class="unseen"
+        multiple={multiple}
+        accept={accept}
+        ref={(input) => void input?.toggleAttribute("webkitdirectory", isDirectory)}
+        onChange={({ currentTarget: input }) => {
+          const chosen = [...(input.files ?? [])];
+          // The same file can be chosen again.
+          input.value = "";
+          void perform(() => chosen.length > 0 && onChoose(chosen), onError);
+        }}
+      />
+    </label>
+  );
+}
+
+interface CheckboxProps {
+  label: string;
+  isChecked: boolean;
+  onChange: (isChecked: boolean) => void;
+}
+
+export function Checkbox({ label, isChecked, onChange }: CheckboxProps) {
+  return (
+    <label class="row">
+      <input
+        type="checkbox"
+        checked={isChecked}
+        onChange={(event) => onChange(event.currentTarget.checked)}
+      />
+      {label}
+    </label>
   );
 }
 
@@ -146,7 +206,7 @@ export function CopyButton({ text, label = texts.copy }: { text: string; label?:
     <Button
       icon={done ? "check" : "copy"}
       label={done ? texts.copied : label}
-      onClick={() => void copy()}
+      onClick={copy}
     />
   );
 }

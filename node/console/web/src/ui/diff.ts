@@ -7,6 +7,8 @@ export interface Row {
 
 /** Equal lines that are shown before and after a difference. */
 const CONTEXT = 3;
+/** Relative difference up to which numbers may be equal for a checker. */
+const TOLERANCE = 1e-4;
 /** Largest number of line pairs that are compared. Beyond it, lines are compared by their place. */
 const MOST = 1_000_000;
 
@@ -57,6 +59,27 @@ export function diff(expected: string, printed: string): Row[] {
   }
   const rows: Row[] = left.slice(0, start).map((line) => ({ expected: line, printed: line }));
   return [...rows, ...compare(left.slice(start), right.slice(start))];
+}
+
+/** Returns whether a row differs in more than blanks and the last digits of numbers. */
+function differsPlainly({ expected = "", printed = "" }: Row): boolean {
+  const left = expected.trim().split(/\s+/);
+  const right = printed.trim().split(/\s+/);
+  const isNear = (one: string, other = ""): boolean =>
+    one === other ||
+    (/[.e]/i.test(one + other) &&
+      Math.abs(Number(one) - Number(other)) <= TOLERANCE * Math.max(1, Math.abs(Number(one))));
+  return left.length !== right.length || !left.every((word, place) => isNear(word, right[place]));
+}
+
+/**
+ * Returns the rows that explain a wrong answer. A submitter does not know the checker, so
+ * differences that one could tolerate count only if there are no others.
+ */
+export function culprits(rows: Row[]): Set<Row> {
+  const different = rows.filter(({ expected, printed }) => expected !== printed);
+  const plain = different.filter(differsPlainly);
+  return new Set(plain.length > 0 ? plain : different);
 }
 
 /** Compares a text of which only the beginning is known. */

@@ -3,6 +3,7 @@ import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 
 import { Icon } from "./icons";
+import { perform } from "./write";
 
 interface PopupProps {
   /** Content of the button. */
@@ -43,6 +44,8 @@ export function Popup({ button, label, class: name = "button", children }: Popup
       ref={root}
       onKeyDown={(event) => {
         if (event.key === "Escape" && isOpen) {
+          // A dialog around it stays open.
+          event.preventDefault();
           event.stopPropagation();
           close();
         }
@@ -85,7 +88,7 @@ export function Menu({ label, items }: { label: string; items: (MenuItem | false
               class={item.class}
               onClick={() => {
                 close();
-                item.action();
+                void perform(item.action);
               }}
             >
               {item.label}

@@ -1,14 +1,14 @@
 /** Data that is read again and again while a page is shown. */
 import { useCallback, useEffect, useRef, useState } from "preact/hooks";
 
-import { ApiError } from "../api/client";
 import { sleep } from "../api/connection";
+import { ApiError } from "../api/errors";
 
 /** Interval for data that does not change by itself. */
 export const NEVER = 86_400_000;
 
 export interface Polled<T> {
-  /** The latest data. It stays while the cluster does not answer. */
+  /** The latest data. It stays while the cluster does not answer, but not after its deletion. */
   value: T | undefined;
   /** Error that the API has explained. Others are hidden by the next attempt. */
   error: ApiError | undefined;
@@ -50,7 +50,8 @@ export function usePoll<T>(
           setState({ key, value });
         } catch (error) {
           if (error instanceof ApiError) {
-            setState((before) => ({ ...before, key, error }));
+            const isGone = error.problem?.status === 404;
+            setState((before) => ({ ...(before.key === key && !isGone && before), key, error }));
           }
         }
         await sleep(interval, AbortSignal.any([signal, pause.signal])).catch(() => undefined);

@@ -31,13 +31,15 @@ interface JobBadgeProps {
   cause?: Job["cause"];
   /** Null if nothing has checked the output. */
   tests_total?: number | null;
+  /** False if its cases had nothing to compare with. */
+  checked?: boolean | undefined;
 }
 
-export function JobBadge({ state, verdict, cause, tests_total: tests }: JobBadgeProps) {
+export function JobBadge({ state, verdict, cause, tests_total: tests, checked }: JobBadgeProps) {
   if (cause?.reason === "invalid_input") {
     return <Badge tone="warn">{texts.results.invalidInput}</Badge>;
   }
-  if (verdict === "accepted" && tests === null) {
+  if (verdict === "accepted" && (tests === null || checked === false)) {
     return <Badge tone="good">{texts.results.succeeded}</Badge>;
   }
   if (verdict) {

@@ -1,7 +1,5 @@
 /** Jobs, CPU time and session time by owner, end user and day. */
-import { useState } from "preact/hooks";
-
-import { api, data, messageOf, type Usage, type UsageList } from "../api/client";
+import { api, data, type Usage, type UsageList } from "../api/client";
 import { hasTokens, isAdmin } from "../api/session";
 import { saveBlob } from "../api/transfers";
 import { amount, duration } from "../format";
@@ -34,9 +32,7 @@ export function UsagePage() {
     route.value.query.toString(),
   );
 
-  const [failure, setFailure] = useState("");
   const download = async (): Promise<void> => {
-    setFailure("");
     const query: object = { ...filters, format: "csv" };
     saveBlob(await data(api.GET("/v1/usage", { params: { query }, parseAs: "blob" })), "usage.csv");
   };
@@ -51,7 +47,7 @@ export function UsagePage() {
         <Button
           icon="download"
           label={names.download}
-          onClick={() => void download().catch((cause) => setFailure(messageOf(cause)))}
+          onClick={download}
         />
       </header>
       <search class="filters" aria-label={texts.jobs.filters}>
@@ -66,9 +62,9 @@ export function UsagePage() {
         <DayFilter name="from" />
         <DayFilter name="to" />
       </search>
-      {(error || failure) && (
+      {error && (
         <p class="error" role="alert">
-          {error?.message ?? failure}
+          {error.message}
         </p>
       )}
       {!value && !error && <Loading />}

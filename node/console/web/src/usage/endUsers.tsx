@@ -1,12 +1,14 @@
 /** End users in lists: their column, and the deletion of their data. */
-import { useState } from "preact/hooks";
+import { useId, useState } from "preact/hooks";
 
 import { api, data } from "../api/client";
+import { UserError } from "../api/errors";
 import { hasTokens, isAdmin, mayManage, rights } from "../api/session";
+import { bind, formDraft } from "../drafts";
 import { href, route } from "../route";
 import { texts } from "../texts";
 import { Button, Field } from "../ui/controls";
-import { Question } from "../ui/dialog";
+import { FormDialog } from "../ui/dialog";
 import { parameters } from "../ui/filters";
 import type { Column } from "../ui/Table";
 
@@ -36,64 +38,64 @@ export function endUserColumn<T extends Row>(rows: T[]): Column<T> | false {
   );
 }
 
-/** Returns the owner of the listed rows. If they have several, an admin has to name one. */
-function suggestedOwner(rows: Row[]): string {
-  const [first, ...others] = new Set(rows.map(({ owner }) => owner));
-  if (others.length > 0) {
-    return "";
-  }
-  return first ?? parameters()["owner"] ?? rights.value?.name ?? "";
-}
-
 /** Offers to delete the end user by which the list is filtered. */
 export function DeleteEndUser({ rows, onDeleted }: { rows: Row[]; onDeleted: () => void }) {
   const names = texts.endUsers.remove;
   const name = parameters()["end_user"];
   const [isAsking, setAsking] = useState(false);
-  const [owner, setOwner] = useState("");
   const [report, setReport] = useState("");
+  const list = useId();
   if (!name || !mayManage.value) {
     return null;
   }
 
-  const ask = (): void => {
-    setOwner(isAdmin.value ? suggestedOwner(rows) : (rights.value?.name ?? ""));
-    setAsking(true);
-  };
+  // An admin names the owner, because each can have an end user of this name.
+  const choosesOwner = isAdmin.value && hasTokens.value;
+  const draft = formDraft(`end-user.${name}`, { owner: "" });
+  const owner = choosesOwner ? draft.value.owner.trim() : rights.value?.name;
   const remove = async (): Promise<void> => {
-    const params = { path: { name }, query: isAdmin.value && hasTokens.value ? { owner } : {} };
+    const params = { path: { name }, query: choosesOwner ? { owner: owner ?? "" } : {} };
     const { jobs, grades, sessions } = await data(api.DELETE("/v1/end-users/{name}", { params }));
-    setReport(names.done(jobs, grades, sessions));
     onDeleted();
+    if (jobs + grades + sessions === 0) {
+      throw new UserError(names.nothing(name, owner));
+    }
+    setReport(names.done(jobs, grades, sessions));
   };
+
   return (
     <>
       <span role="status">{report}</span>
-      <Button kind="danger" label={names.open} onClick={ask} />
+      <Button kind="danger" label={names.open} onClick={() => setAsking(true)} />
       {isAsking && (
-        <Question
+        <FormDialog
           title={names.title(name)}
           about={names.about}
           action={names.action}
           isDangerous
+          draft={draft}
           onConfirm={remove}
           onClose={() => setAsking(false)}
         >
-          {hasTokens.value && (
-            <Field label={texts.jobs.owner} hint={names.ownerHint}>
+          {!choosesOwner && owner && <strong>{texts.writes.owner(owner)}</strong>}
+          {choosesOwner && (
+            <Field label={texts.jobs.owner} hint={names.ownerHint(ownersOf(rows))}>
               {(attributes) => (
-                <input
-                  {...attributes}
-                  value={owner}
-                  required
-                  readOnly={!isAdmin.value}
-                  onInput={(event) => setOwner(event.currentTarget.value)}
-                />
+                <input {...attributes} {...bind(draft, "owner")} list={list} required autofocus />
               )}
             </Field>
           )}
-        </Question>
+          <datalist id={list}>
+            {ownersOf(rows).map((own) => (
+              <option key={own} value={own} />
+            ))}
+          </datalist>
+        </FormDialog>
       )}
     </>
   );
+}
+
+function ownersOf(rows: Row[]): string[] {
+  return [...new Set(rows.flatMap(({ owner }) => owner || []))];
 }
