@@ -1,4 +1,4 @@
-/** The practice site in `examples`, as two users see it. */
+/** The practice site in `examples`, as its users see it. */
 import { writeFile } from "node:fs/promises";
 
 import type { Page } from "@playwright/test";
@@ -45,6 +45,83 @@ class Solution:
             time.sleep(0.1)
         return n`;
 
+/** Starts the site, and opens one of its problems. */
+async function openProblem(page: Page): Promise<void> {
+  const site = await startSite(guarded.cluster, guarded.tokens.submit);
+  await page.goto(`${site}/?problem=longest-streak`);
+}
+
+test("an error is on the screen of a phone", async ({ page }) => {
+  await page.setViewportSize({ width: 360, height: 640 });
+  await openProblem(page);
+  await page.getByLabel("Custom test case").fill("[3, 4");
+  await click(page, "Run");
+
+  const error = page.getByRole("alert");
+  await expect(error).toContainText("Write the arguments as JSON values");
+  await expect(error).toBeInViewport({ ratio: 1 });
+  await expect(page.getByLabel("Custom test case")).toBeInViewport();
+  await expect(page.getByRole("navigation")).not.toBeInViewport();
+  await expectAccessible(page);
+});
+
+test("a verdict is shown only with its language", async ({ page }) => {
+  await openProblem(page);
+  const language = page.getByLabel("Language");
+  const result = page.getByRole("status");
+  await page.getByLabel("Solution").fill(ALMOST_RIGHT);
+  await click(page, "Run");
+  await expect(result).toContainText("Accepted");
+  await language.selectOption("java");
+  await expect(page.getByLabel("Solution")).toHaveValue(/int longestStreak/);
+  await expect(result).toBeEmpty();
+
+  // This verdict arrives after the user has left its language.
+  const { promise: hasLeft, resolve: leave } = Promise.withResolvers<void>();
+  await page.route("**/v1/jobs*", (route) => hasLeft.then(() => route.continue()));
+  await language.selectOption("python");
+  await click(page, "Submit");
+  await expect(result).toHaveText("Running…");
+  await language.selectOption("java");
+  leave();
+  await expect(page.getByRole("listitem")).toHaveText([/Wrong answer/]);
+  await expect(result).toBeEmpty();
+  await language.selectOption("python");
+  await expect(result).toContainText("Wrong answer");
+});
+
+test("the page says that the cluster is down, and appears when it is back", async ({ page }) => {
+  const { cluster, tokens } = guarded;
+  const nodes = [1, 2, 3];
+  const site = await startSite(cluster, tokens.submit);
+  await Promise.all(nodes.map((id) => cluster.kill(id)));
+  await page.goto(site);
+  await expect(page.getByRole("status")).toContainText("The judge is not responding");
+
+  nodes.forEach((id) => cluster.startNode(id));
+  await Promise.all(nodes.map((id) => cluster.ready(id)));
+  await expect(page.getByRole("link", { name: "Longest streak" })).toBeVisible();
+  await expect(page.getByRole("status")).toHaveCount(0);
+});
+
+test("a long outage ends in a plain error", async ({ page }) => {
+  const error = page.getByRole("alert");
+  const message = "The judge is not available. Try again later.";
+  await page.clock.install();
+  await page.route("**/v1/**", (route) => route.abort());
+  await openProblem(page);
+  // The client gives up after a minute.
+  const errorAfterMinute = () => page.clock.fastForward("01:00").then(() => error.textContent());
+  await expect.poll(errorAfterMinute).toBe(message);
+  await expect(page.getByRole("status")).toHaveCount(0);
+
+  // So does that of the site's server, which then has no token for the page.
+  await page.route("**/token", (route) => route.fulfill({ status: 500 }));
+  await page.reload();
+  await expect(error).toHaveText(message);
+});
+
+// This test comes last, because it leaves a node dead.
 test("two users practise while a node is killed", async ({ page: ada, browser }, info) => {
   const { cluster, tokens } = guarded;
   const owner = { name: "site", role: "submit" };

@@ -1,4 +1,5 @@
 /** Helpers for the elements of index.html. */
+import { ClusterError, JobError, QuorunError } from "quorun";
 
 export function byId<T extends HTMLElement>(id: string): T {
   return document.getElementById(id) as T;
@@ -14,12 +15,23 @@ export function element<Tag extends keyof HTMLElementTagNameMap>(
   return created;
 }
 
-/** Runs an action, and shows its error at the top of the page. */
+/** Runs an action, and shows its error at the top of the screen. */
 export async function reportErrors(action: () => Promise<void>): Promise<void> {
   byId("error").textContent = "";
   try {
     await action();
   } catch (error) {
-    byId("error").textContent = error instanceof Error ? error.message : String(error);
+    console.error(error);
+    byId("error").textContent = messageOf(error);
   }
+}
+
+function messageOf(error: unknown): string {
+  const isClusterDown = error instanceof ClusterError && !(error instanceof JobError);
+  // The client wraps a failure to fetch a token, for which the site's server needs the cluster too.
+  const hasNoToken = error instanceof QuorunError && error.cause !== undefined;
+  if (isClusterDown || hasNoToken) {
+    return "The judge is not available. Try again later.";
+  }
+  return error instanceof Error ? error.message : String(error);
 }

@@ -5,6 +5,13 @@ import { showList } from "./list.js";
 import { showPlayground } from "./playground.js";
 import { showProblem } from "./problem.js";
 
+/** Loading time after which the page explains the wait, in milliseconds. */
+const SLOW_MS = 2000;
+
+// While the cluster is down, the client repeats a request for a minute before it throws an error.
+const loading = byId("loading");
+setTimeout(() => (loading.textContent = "The judge is not responding. Still trying…"), SLOW_MS);
+
 await reportErrors(async () => {
   const { client, user } = await connect();
   byId("user").textContent = user;
@@ -19,3 +26,4 @@ await reportErrors(async () => {
     await showList(client, query);
   }
 });
+loading.remove();

@@ -12,6 +12,9 @@ const editor = byId<HTMLTextAreaElement>("solution");
 const custom = byId<HTMLTextAreaElement>("custom");
 const buttons = byId<HTMLFieldSetElement>("buttons");
 
+/** The latest result in each language. The page shows only that of the selected one. */
+const results = new Map<string, HTMLElement[]>();
+
 export async function showProblem(client: Client, name: string): Promise<void> {
   // For a temporary token, the content has neither hidden tests nor the solution.
   const problem = await client.problem(name, { include: "content" });
@@ -70,7 +73,10 @@ function setUpEditor(name: string, starters: Record<string, string>): void {
   const key = () => `draft/${name}/${language.value}`;
   const load = () => (editor.value = localStorage.getItem(key()) || starters[language.value]);
   editor.oninput = () => localStorage.setItem(key(), editor.value);
-  language.onchange = load;
+  language.onchange = () => {
+    load();
+    showResult();
+  };
   keepTab(editor);
   load();
 }
@@ -93,9 +99,16 @@ function runOptions(problem: Problem): JobOptions {
   return { custom_tests: [{ stdin: written }] };
 }
 
+function showResult(): void {
+  byId("result").replaceChildren(...(results.get(language.value) ?? []));
+}
+
 async function judge(client: Client, options: JobOptions): Promise<void> {
-  const result = byId("result");
-  result.replaceChildren(element("p", "Running…"));
+  // The user can select another language while the job runs.
+  const judged = language.value;
+  results.set(judged, [element("p", "Running…")]);
+  showResult();
+
   // A disabled button would take the focus with it.
   if (buttons.contains(document.activeElement)) {
     editor.focus({ preventScroll: true });
@@ -103,12 +116,13 @@ async function judge(client: Client, options: JobOptions): Promise<void> {
   buttons.disabled = true;
   try {
     // If a node fails, the client continues at another one, and the job counts once.
-    const job = await client.run(language.value, editor.value, options);
-    result.replaceChildren(...renderResult(job));
+    const job = await client.run(judged, editor.value, options);
+    results.set(judged, renderResult(job));
   } catch (error) {
-    result.replaceChildren();
+    results.delete(judged);
     throw error;
   } finally {
     buttons.disabled = false;
+    showResult();
   }
 }
