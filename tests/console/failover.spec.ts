@@ -1,17 +1,19 @@
 /** Run, Jobs and Solve with tokens while the page's node dies, and the removal of that node. */
 import { type Console, expect, test } from "./fixtures.js";
 import { Outage, WALL_S } from "./outage.js";
+import { startProxy } from "./proxy.js";
 
 const outage = new Outage();
 
+test.use({ ignoreHTTPSErrors: true });
+
 /** Starts a program and a submission, kills the node of the page, and goes on working. */
-async function workAcrossFailover(ui: Console, token: string): Promise<void> {
+async function workAcrossFailover(ui: Console, url: string, token: string): Promise<void> {
   const { page } = ui;
   const follow = (name: string) =>
     page.getByRole("navigation").getByRole("link", { name, exact: true }).click();
   const jobs = page.getByRole("link", { name: "Open job" });
   const gate = outage.gate();
-  const url = outage.cluster.url(outage.doomed);
   const solve = "#/solve/answer?owner=adminer";
   await outage.send("PUT", "problems/answer", {
     tests: [{ expected: "42" }],
@@ -67,11 +69,18 @@ async function workAcrossFailover(ui: Console, token: string): Promise<void> {
 }
 
 test("Run, Jobs and Solve continue with a token", async ({ ui }) => {
-  await workAcrossFailover(ui, outage.tokens.submit);
+  await workAcrossFailover(ui, outage.cluster.url(outage.doomed), outage.tokens.submit);
 });
 
-test("Run, Jobs and Solve continue with a temporary token", async ({ ui }) => {
-  await workAcrossFailover(ui, await outage.tokenOf("ada"));
+// An end user cannot read the addresses of the nodes.
+test("Run, Jobs and Solve continue with a temporary token behind a proxy", async ({ ui }) => {
+  const nodes = [outage.doomed, outage.survivor].map((id) => outage.cluster.url(id));
+  const proxy = await startProxy(nodes);
+  try {
+    await workAcrossFailover(ui, proxy.url, await outage.tokenOf("ada"));
+  } finally {
+    await proxy.stop();
+  }
 });
 
 // This test comes last, because a removed node cannot return.

@@ -21,7 +21,7 @@ export type Step = string | ((ui: Console) => Promise<unknown>);
 const fill =
   (label: string, text: string): Step =>
   ({ page }) =>
-    page.getByLabel(label, { exact: true }).last().fill(text);
+    page.getByRole("dialog").getByLabel(label, { exact: true }).fill(text);
 const open =
   (summary: string): Step =>
   ({ page }) =>

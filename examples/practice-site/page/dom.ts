@@ -1,5 +1,5 @@
 /** Helpers for the elements of index.html. */
-import { ClusterError, JobError, QuorunError } from "quorun";
+import { ClusterError, JobError, QuorunError, RequestError } from "quorun";
 
 export function byId<T extends HTMLElement>(id: string): T {
   return document.getElementById(id) as T;
@@ -32,6 +32,12 @@ function messageOf(error: unknown): string {
   const hasNoToken = error instanceof QuorunError && error.cause !== undefined;
   if (isClusterDown || hasNoToken) {
     return "The judge is not available. Try again later.";
+  }
+  if (error instanceof RequestError) {
+    // Visitors know neither the status nor the API's name of their cases.
+    return error.message
+      .replace(/^HTTP \d+: /, "")
+      .replace(/^custom_tests\[(\d+)\]\./, (_, place: string) => `Case ${Number(place) + 1}, `);
   }
   return error instanceof Error ? error.message : String(error);
 }
