@@ -72,7 +72,10 @@ async def follow_build(
     request = await _request_of(transport, None if folder is None else Path(folder), options)
     deadline = time.monotonic() + transport.timeout_s
     for _ in range(ATTEMPTS):
+        avoided_before = transport.avoid_until.copy()
         node, build = await _begin(transport, name, request)
+        # A repeated request joins the build of its first try, whose node may have failed.
+        was_repeated = transport.avoid_until != avoided_before
         avoided_until = node and transport.avoid_until[node]
         is_lost = False
         seen = 0
@@ -95,6 +98,6 @@ async def follow_build(
             yield build
             return
         # A build fails with the node that leads it. The next one continues after the cached steps.
-        if not is_lost:
+        if not (is_lost or was_repeated):
             break
     raise BuildError(f"the build of {name} has failed: {build.error}", build)

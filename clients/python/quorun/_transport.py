@@ -174,7 +174,7 @@ class Transport:
         headers: dict[str, str] | None = None,
     ) -> tuple[str, Any]:
         headers = {"Content-Type": "application/json", **(headers or {})}
-        if method == "POST":
+        if method != "GET":
             headers["Idempotency-Key"] = key or str(uuid.uuid4())
         node, answer = await self.exchange(
             method, path, None if body is None else json.dumps(body, allow_nan=False).encode(), headers, first

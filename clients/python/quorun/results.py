@@ -186,6 +186,8 @@ class Job(_Judged):
     tests: list[CaseResult]
     tests_passed: int | None
     tests_total: int | None
+    checked: bool = False
+    """True if tests, unit tests or a problem have judged the run."""
     framework: str | None = None
     """Framework that has run the unit tests, or `command`."""
     yardstick: dict[str, Any] | None = None

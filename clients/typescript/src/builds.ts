@@ -100,7 +100,10 @@ export async function runBuild(
   const request = await requestOf(transport, options, signal);
   const deadline = performance.now() + transport.timeoutMs;
   for (let attempt = 1; ; attempt++) {
+    const avoidedBefore = transport.nodes.map(({ avoidUntil }) => avoidUntil);
     const [node, begun] = await begin(transport, name, request, { signal });
+    // A repeated request joins the build of its first try, whose node may have failed.
+    const wasRepeated = transport.nodes.some((own, n) => own.avoidUntil !== avoidedBefore[n]);
     const avoidedUntil = node?.avoidUntil;
     const isLost = (): boolean => node?.avoidUntil !== avoidedUntil;
     let build = buildOf(begun);
@@ -126,7 +129,7 @@ export async function runBuild(
       return build;
     }
     // A build fails with the node that leads it. The next one continues after the cached steps.
-    if (!isLost() || attempt === ATTEMPTS) {
+    if (!(isLost() || wasRepeated) || attempt === ATTEMPTS) {
       throw new BuildError(`the build of ${name} has failed: ${build.error}`, build);
     }
   }

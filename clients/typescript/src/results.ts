@@ -143,6 +143,8 @@ export interface Job extends Judged {
   tests: CaseResult[];
   tests_passed: number | null;
   tests_total: number | null;
+  /** True if tests, unit tests or a problem have judged the run. */
+  checked: boolean;
   /** Framework that has run the unit tests, or `command`. */
   framework?: string;
   /** With `list_tests`: the unit tests that have run. */

@@ -201,7 +201,7 @@ export class Transport {
     { key, signal, first, ifMatch, ifNoneMatch }: JsonCall,
   ): Promise<[Node, T]> {
     const headers = new Headers({ "Content-Type": "application/json" });
-    if (method === "POST") {
+    if (method !== "GET") {
       headers.set("Idempotency-Key", key ?? randomKey());
     }
     if (ifMatch !== undefined) {

@@ -31,6 +31,11 @@ pub struct Job {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub cause: Option<Cause>,
+    /// True if tests, unit tests or a problem have judged the run. Otherwise `accepted` says only that
+    /// the program has ended without an error.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub checked: bool,
     /// Compile step; null until it has ended, and for languages without one.
     #[serde(
         default,

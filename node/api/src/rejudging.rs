@@ -63,9 +63,19 @@ pub struct Rejudging {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub message: Option<String>,
+    /// True if a problem was removed, or what judges it has changed, since the new jobs were created.
+    /// Such a rejudging cannot be applied. False once it is `applying` or `applied`.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub outdated: bool,
     /// Owner whose jobs are judged again; null for those of all owners.
     #[schema(required = true)]
     pub owner: Option<String>,
+    /// The problems that it concerns, as far as they are known: `NAME`, or `OWNER/NAME` for another
+    /// owner's problem.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub problems: Vec<String>,
     pub state: RejudgingState,
     /// Number of results that were not applied, because those of a later rejudging count already.
     #[serde(default)]
@@ -130,6 +140,21 @@ pub struct RejudgedJob {
     pub after: Judgement,
     /// The old job, with the result that counted when it was selected.
     pub before: Judgement,
+    /// The end user who has submitted, if there is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub end_user: Option<String>,
+    /// The owner who has submitted; null without authentication, or if that is no longer known.
+    #[schema(required = true)]
+    pub owner: Option<String>,
+    /// The job's problem: `NAME`, or `OWNER/NAME` for another owner's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub problem: Option<String>,
+    /// ID of the submission's record in `/v1/submissions`, if it has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub submission: Option<Uuid>,
 }
 
 /// A page of the jobs of a rejudging.

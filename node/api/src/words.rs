@@ -132,7 +132,7 @@ words! {
 
 words! {
     /// Subject of a notice. Later versions can add kinds.
-    NoticeKind { ImageReplaced, EnvironmentOutdated, CheckpointsDropped, OutputLost, TotalUnverified, TestsMissing, TestsUnknown, LibraryMissing, CasesUnchecked }
+    NoticeKind { ImageReplaced, EnvironmentOutdated, CheckpointsDropped, OutputLost, TotalUnverified, TestsMissing, TestsUnknown, LibraryMissing, CasesUnchecked, ClientLeft }
 }
 
 words! {

@@ -14,10 +14,11 @@ use quorun_api::rejudging::{
 use quorun_api::words::RejudgingState;
 use quorun_client::error::{ErrorResponse, usage};
 use quorun_client::target::Target;
-use quorun_client::{Client, read};
+use quorun_client::{Client, parse, read};
 use serde_json::json;
 use uuid::Uuid;
 
+use super::retry::post_once;
 use super::table::{cell, score, table};
 
 /// Judge finished jobs again, for example after the test data was corrected.
@@ -126,9 +127,8 @@ pub fn rejudge(command: RejudgeCommand) -> LocalBoxFuture<'static, anyhow::Resul
                     return Err(usage(&missing));
                 }
                 let client = target.client()?;
-                let started: Rejudging = client
-                    .ask(Method::POST, "/v1/rejudgings", Some(&request))
-                    .await?;
+                let started: Rejudging =
+                    parse(&post_once(&client, "/v1/rejudgings", &request).await?)?;
                 if detach {
                     println!("{}", started.id);
                     return Ok(ExitCode::SUCCESS);
@@ -236,16 +236,21 @@ async fn show(client: &Client, id: Uuid, all: bool, json: bool) -> anyhow::Resul
     let head = [
         "job",
         "new job",
+        "submitter",
+        "problem",
         "old verdict",
         "new verdict",
         "old score",
         "new score",
     ];
     let mut rows = vec![head.map(str::to_owned).to_vec()];
-    rows.extend(jobs.iter().map(|RejudgedJob { before, after }| {
+    rows.extend(jobs.iter().map(|job| {
+        let RejudgedJob { before, after, .. } = job;
         vec![
             before.id.to_string(),
             after.id.to_string(),
+            submitter(job),
+            cell(job.problem.as_ref()),
             cell(before.verdict),
             cell(after.verdict),
             points(before),
@@ -267,7 +272,20 @@ async fn show(client: &Client, id: Uuid, all: bool, json: bool) -> anyhow::Resul
     Ok(ExitCode::SUCCESS)
 }
 
+/// Returns the owner and the end user of a job as a cell.
+fn submitter(job: &RejudgedJob) -> String {
+    match (&job.owner, &job.end_user) {
+        (Some(owner), Some(end_user)) => format!("{owner}/{end_user}"),
+        (owner, end_user) => cell(owner.as_ref().or(end_user.as_ref())),
+    }
+}
+
 fn warn_of_omissions(rejudging: &Rejudging) {
+    if rejudging.outdated {
+        eprintln!(
+            "a problem has changed meanwhile, so these results cannot be applied; start another rejudging"
+        );
+    }
     if let Some(job) = rejudging.unfinished {
         eprintln!("the job {job} has not finished, and is not judged again yet");
     }

@@ -22,9 +22,19 @@ pub(crate) async fn post_once(
     path: &str,
     request: &Value,
 ) -> anyhow::Result<Value> {
+    send_once(client, Method::POST, path, request).await
+}
+
+/// Like [`post_once`], with any method.
+pub(crate) async fn send_once(
+    client: &Client,
+    method: Method,
+    path: &str,
+    request: &Value,
+) -> anyhow::Result<Value> {
     let key = uuid::Uuid::now_v7().to_string();
     let headers = [(IDEMPOTENCY_KEY, key.as_str())];
-    let answer = client.send_with(Method::POST, path, Some(request), &headers);
+    let answer = client.send_with(method, path, Some(request), &headers);
     success_body(answer.await?).await
 }
 

@@ -127,6 +127,7 @@ impl JudgeWithFiles {
         let network = self.attach_network(&mut task);
 
         let unchecked = unchecked_cases(&task.spec);
+        let checks_nothing = checks_nothing(&task.spec);
         let is_repeatable = task.spec.max_attempts > 1;
         let result = self.judge.execute(task, streams, cancel).await;
 
@@ -143,6 +144,7 @@ impl JudgeWithFiles {
         }
 
         let mut result = result?;
+        result.outcome.unchecked = checks_nothing;
         if let Some(notice) = layer.as_ref().and_then(JobLayer::notice) {
             result.outcome.add_notice(notice.clone());
         }
@@ -256,6 +258,19 @@ fn unchecked_cases(spec: &JobSpec) -> Option<Notice> {
     }
     let count = u32::try_from(spec.unchecked().len()).ok()?;
     (count > 0).then_some(Notice::CasesUnchecked { count })
+}
+
+/// Returns whether a job brings its own test cases, and each of them accepts any answer.
+fn checks_nothing(spec: &JobSpec) -> bool {
+    let has_own_cases =
+        !spec.tests.is_empty() && (spec.problem.is_none() || spec.has_custom_tests());
+    has_own_cases
+        && spec.solution.is_none()
+        && spec.grader.is_none()
+        && spec.tests.iter().all(|case| {
+            spec.checker.accepts_anything(case)
+                || spec.checker_needs_expected && case.expected.is_none()
+        })
 }
 
 /// A stored file of a job that could not be brought to this node.

@@ -2,6 +2,7 @@
 //! cancel and follow. `bulk` has the operations on several jobs at once.
 
 mod bulk;
+mod cancel;
 mod details;
 mod error;
 pub mod follow;
@@ -341,7 +342,7 @@ impl Jobs {
     /// Returns an error if there is no such job, it has finished, or the cluster did not confirm.
     pub fn cancel(&self, job: JobId) -> BoxFuture<'_, Result<Details, Error>> {
         Box::pin(async move {
-            self.inner.cancel(job).await?;
+            self.propose_cancellation(job).await?;
             self.wait(job, Instant::now() + DEADLINE)
                 .await?
                 .ok_or(Error::Unknown { job })

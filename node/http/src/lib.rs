@@ -37,6 +37,7 @@ use axum::routing::get;
 use futures::future::BoxFuture;
 use http::{HeaderValue, Method, StatusCode, Uri, header};
 use quorun_engine::admission::Client;
+use quorun_engine::jobs::session_use;
 use tower::ServiceBuilder;
 use tower::util::option_layer;
 use tower_http::catch_panic::CatchPanicLayer;
@@ -287,20 +288,26 @@ async fn admit(State(app): State<App>, request: Request, next: Next) -> Response
     }
 }
 
-/// Middleware that rejects unknown parameters, and bounds the memory of the response.
+/// Middleware that rejects unknown parameters, applies `wake`, and bounds the memory of the response.
 async fn handle(
     State((app, parameters)): State<(App, Arc<query::KnownParameters>)>,
     ConnectInfo(client): ConnectInfo<Client>,
     request: Request,
     next: Next,
 ) -> Response {
-    if let Some(problem) = parameters.refuses(&request) {
-        let (parts, body) = request.into_parts();
-        let rejected = request::body::reject(problem, &parts.headers, body);
-        return rejected.await.into_response();
-    }
+    let checked = parameters
+        .refuses(&request)
+        .map_or_else(|| parameters.is_observing(&request), Err);
+    let is_observing = match checked {
+        Ok(is_observing) => is_observing,
+        Err(problem) => {
+            let (parts, body) = request.into_parts();
+            let rejected = request::body::reject(problem, &parts.headers, body);
+            return rejected.await.into_response();
+        }
+    };
     let is_get = request.method() == Method::GET;
-    let response = next.run(request).await;
+    let response = session_use::observe(is_observing, next.run(request)).await;
     response_memory::limit(&app.admission, &app.metrics, client, is_get, response).await
 }
 

@@ -151,6 +151,16 @@ pub enum Command {
         /// The job.
         job: JobId,
     },
+    /// Cancels a job like [`Cancel`](Self::Cancel). The job keeps this output if the attempt is still
+    /// its current one.
+    CancelAttempt {
+        /// The job.
+        job: JobId,
+        /// Number of the attempt.
+        attempt: u32,
+        /// What the attempt has printed so far.
+        output: Box<quorun_model::Output>,
+    },
     /// Announces a node. A node does this when it starts, and when it learns that it was declared
     /// lost.
     NodeUp {
@@ -617,6 +627,7 @@ impl Command {
             Self::Resume { .. } => "resume",
             Self::Vacate { .. } => "vacate",
             Self::Cancel { .. } => "cancel",
+            Self::CancelAttempt { .. } => "cancel_attempt",
             Self::NodeUp { .. } => "node_up",
             Self::NodeLost { .. } => "node_lost",
             Self::NodeSilent { .. } => "node_silent",

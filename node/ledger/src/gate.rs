@@ -261,7 +261,8 @@ impl Command {
             => RULES_ATTEMPTS,
             Self::RevokeTokens { tokens: _ } => RULES_HEALTH,
             Self::RegisterTokenKey { key } => key.rules(),
-            Self::NoteTokenFile => quorun_model::RULES_SAFE_DEFAULTS,
+            Self::CancelAttempt { job: _, attempt: _, output: _ }
+            | Self::NoteTokenFile => RULES_SAFE_DEFAULTS,
             Self::SaveSession { id: _, epoch: _, saved, new: _, max_bytes: _ } => saved.rules(),
             Self::AdoptSession { id: _, owner: _, settings, max_bytes: _, limit: _ }
             | Self::ChangeSession { id: _, expected: _, settings, max_bytes: _ } => settings.rules(),
@@ -858,8 +859,11 @@ pub fn restrict_result(result: &mut JobResult, rules: u32) {
 fn restrict(outcome: &mut Outcome, rules: u32) {
     let Outcome {
         verdict, recorded_cause, exit_code: _, signal: _, cpu_us: _, wall_us: _, memory_kb: _,
-        message: _, judged, recorded_notices,
+        message: _, judged, unchecked, recorded_notices,
     } = outcome;
+    if rules < RULES_SAFE_DEFAULTS {
+        *unchecked = false;
+    }
     // An older node cannot decode a new verdict, so the worker must not report one.
     debug_assert!(verdict.rules() <= rules);
     if let Some(Cause { party: _, reason: reason @ Reason::InvalidInput }) = recorded_cause
@@ -890,6 +894,7 @@ impl Gated for Notice {
             | Self::TestsMissing { count: _ }
             | Self::TestsUnknown { count: _ } => RULES_ATTEMPTS,
             Self::CasesUnchecked { count: _ } => RULES_EDITS,
+            Self::ClientLeft => RULES_SAFE_DEFAULTS,
         }
     }
 }

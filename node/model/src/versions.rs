@@ -52,6 +52,8 @@ pub const RULES_EDITS: u32 = 10;
 /// A run can unpack an archive, and an upload can be a segment, which never becomes history.
 /// Sessions have links, and placement counts their default processor.
 /// A test case can have its input and its output in files.
+/// A cancelled job keeps its output. A result says that nothing has checked it, or that its client
+/// has left. A session can be read without being used.
 pub const RULES_SAFE_DEFAULTS: u32 = 11;
 
 /// The newest rules that this program knows. The effect of a command may only change through

@@ -23,6 +23,21 @@ pub enum Error {
     /// The owner has the maximum number of environments.
     #[error("this owner has {0} environments, which is the most (--sessions-per-owner)")]
     TooManyEnvironments(u64),
+    /// The request should create this environment, which exists.
+    #[error(
+        "the environment {0:?} exists already; choose another name, or leave out If-None-Match to replace it"
+    )]
+    EnvironmentExists(String),
+    /// The idempotency key belongs to another request for this build.
+    #[error(
+        "the Idempotency-Key was used for build {0} with a different request; use a new key for a new request"
+    )]
+    BuildKeyConflict(uuid::Uuid),
+    /// Only a container can answer, and the request must not restore the session.
+    #[error(
+        "the session is parked, and its checkpoint cannot answer this; leave out wake=false to restore it"
+    )]
+    Parked,
     /// A run has not ended in time.
     #[error("the session is busy with job {0}; wait for it, or cancel it")]
     Busy(JobId),

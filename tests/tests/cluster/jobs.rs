@@ -413,6 +413,42 @@ async fn a_queued_job_can_be_cancelled() {
     assert_eq!(again.problem(409, "already-finished")["job"], queued);
 }
 
+/// Cancels a job that has printed through each node, and checks what the job keeps.
+pub(crate) async fn cancelled_jobs_keep_their_output(clients: &[&Client]) {
+    let source = "echo out; echo err >&2; sleep 55";
+    let job = json!({ "language": "bash", "source": source, "limits": { "wall_ms": 60_000 } });
+    for client in clients {
+        let id = clients[0].submit(&job).await;
+        let mut events = quorun_tests::events::Events::open(client, &id, None).await;
+        let mut printed = String::new();
+        while printed.len() < "out\nerr\n".len() {
+            printed += events.until("output").await.data["text"].as_str().unwrap();
+        }
+
+        let cancelled = client.delete(&format!("/v1/jobs/{id}")).await.expect(200);
+        assert_eq!(cancelled["verdict"], "cancelled");
+        assert_eq!(cancelled["stdout"], "out\n", "{cancelled}");
+        assert_eq!(cancelled["stderr"], "err\n", "{cancelled}");
+        assert!(cancelled["started_at"].is_string(), "{cancelled}");
+        assert!(cancelled["wall_ms"].as_u64() > Some(0), "{cancelled}");
+        assert!(cancelled["cpu_ms"].is_null(), "{cancelled}");
+        assert!(
+            events
+                .rest()
+                .await
+                .iter()
+                .all(|event| event.name != "output")
+        );
+        assert_eq!(clients[0].finished(&id).await, cancelled);
+    }
+}
+
+#[test]
+async fn cancelled_job_keeps_its_output_and_time() {
+    let cluster = SharedCluster::join().await;
+    cancelled_jobs_keep_their_output(&[1, 2, 3].map(|node| cluster.client(node))).await;
+}
+
 #[test]
 async fn any_node_cancels_running_job() {
     let cluster = Cluster::of_processes().await;

@@ -25,6 +25,7 @@ mod operator_scripts;
 mod overload;
 mod owners;
 pub(crate) mod rejudging;
+mod repeated_writes;
 mod request_bodies;
 pub(crate) mod resource_faults;
 mod retention;

@@ -284,3 +284,101 @@ async fn rejudging_waits_for_a_submission_that_is_running() {
     let why = "no submission is for the problem sum, and is in the language python";
     assert_eq!(reaches(&[client], &id, "ready").await["message"], why);
 }
+
+/// Rejudges the problem `sum`. Returns the rejudging's id when it is ready.
+async fn rejudge_sum(client: &Client) -> String {
+    let selection = json!({ "problems": ["sum"] });
+    let created = client.post_json("/v1/rejudgings", &selection).await;
+    let id = created.expect(201)["id"].as_str().unwrap().to_owned();
+    let ready = reaches(&[client], &id, "ready").await;
+    assert_eq!(ready["problems"], json!(["sum"]), "{ready}");
+    assert_eq!(ready["outdated"], false, "{ready}");
+    id
+}
+
+#[test]
+async fn outdated_rejudging_cannot_be_applied() {
+    let shared = SharedCluster::join().await;
+    let client = shared.any();
+    let apply = async |id: &str| client.post(&format!("/v1/rejudgings/{id}/apply"), "").await;
+    let is_outdated = async |id: &str| {
+        let shown = client.get(&format!("/v1/rejudgings/{id}")).await;
+        shown.expect(200)["outdated"] == true
+    };
+    let counting = async || {
+        let list = client.get("/v1/submissions").await.expect(200);
+        list["submissions"][0]["verdict"].clone()
+    };
+    put(client, "4").await;
+    let old = client.run(&submission(true)).await;
+    put(client, "3").await;
+
+    let stale = rejudge_sum(client).await;
+    put(client, "5").await;
+    assert!(is_outdated(&stale).await);
+    let listed = shared.client(2).get("/v1/rejudgings").await.expect(200);
+    assert_eq!(listed["rejudgings"][0]["outdated"], true);
+    let refused = apply(&stale).await;
+    assert_eq!(refused.problem(409, "outdated-rejudging")["problem"], "sum");
+    assert_eq!(counting().await, "wrong_answer");
+
+    // A title judges nothing.
+    put(client, "3").await;
+    let fresh = rejudge_sum(client).await;
+    let edit = client.request(Method::PATCH, "/v1/problems/sum");
+    let edit = edit.json(&json!({ "title": "Sum" }));
+    client.send(edit).await.expect(200);
+    apply(&fresh).await.expect(200);
+    let applied = reaches(&[client], &fresh, "applied").await;
+    assert_eq!(counting().await, "accepted");
+    let jobs = client.get("/v1/jobs?order=oldest").await.expect(200);
+    let mut jobs = jobs["jobs"].as_array().unwrap().iter();
+    let listed = jobs.find(|job| job["id"] == old["id"]).unwrap();
+    assert_eq!(listed["replaced_by"]["verdict"], "accepted");
+
+    let orphaned = rejudge_sum(client).await;
+    assert_eq!(client.delete("/v1/problems/sum").await.status, 204);
+    assert!(is_outdated(&orphaned).await);
+    put(client, "3").await;
+    assert!(is_outdated(&orphaned).await, "it is another problem");
+    assert_eq!(apply(&fresh).await.expect(200), applied);
+}
+
+#[test]
+async fn rejudging_names_submitters_whose_jobs_have_expired() {
+    let tokens = quorun_tests::Tokens::new();
+    let token = tokens.draw("site", "submit", &[]);
+    let cluster = Cluster::start(tokens.plan().nodes(1).bearing(&token)).await;
+    let client = cluster.any();
+    put(client, "4").await;
+    let own = client.run(&submission(true)).await;
+    let mut job = submission(true);
+    job["end_user"] = "ada".into();
+    job["retention_s"] = 30.into();
+    let visitors = client.run(&job).await;
+
+    let listed = client.get("/v1/submissions?end_user=").await.expect(200);
+    let of_problem = client.get("/v1/submissions?end_user=&problem=sum").await;
+    assert_eq!(listed["submissions"], of_problem.expect(200)["submissions"]);
+    assert_eq!(listed["submissions"].as_array().unwrap().len(), 1);
+    assert_eq!(listed["submissions"][0]["id"], own["id"]);
+
+    let path = format!("/v1/jobs/{}", visitors["id"].as_str().unwrap());
+    eventually("the job expires", async || {
+        let status = client.get(&path).await.status;
+        (status == 404).then_some(()).ok_or(status)
+    })
+    .await;
+    put(client, "3").await;
+    let id = rejudge_sum(client).await;
+    let page = client.get(&format!("/v1/rejudgings/{id}/jobs")).await;
+    let page = page.expect(200);
+    for (row, old) in [(&page["jobs"][0], own), (&page["jobs"][1], visitors)] {
+        assert_eq!(row["owner"], "site", "{row}");
+        assert_eq!(row["end_user"], old["end_user"], "{row}");
+        assert_eq!(row["problem"], "sum", "{row}");
+        assert_eq!(row["submission"], old["id"], "{row}");
+    }
+    let shown = super::submissions::quorun(client, &["rejudge", "show", &id]).await;
+    assert!(shown.contains(" site/ada "), "{shown}");
+}

@@ -78,7 +78,7 @@ async fn as_end_user(site: &Client, name: &str) -> Client {
 }
 
 /// Runs a command that must succeed, and returns its output.
-async fn quorun(client: &Client, args: &[&str]) -> String {
+pub(super) async fn quorun(client: &Client, args: &[&str]) -> String {
     let mut command = tokio::process::Command::from(program::command());
     if let Some(header) = client.authorization() {
         command.env("QUORUN_TOKEN", header.trim_start_matches("Bearer "));

@@ -101,6 +101,13 @@ async fn jobs_go_to_the_least_busy_node() {
 }
 
 #[test]
+async fn cancelled_job_in_a_container_keeps_its_output_and_time() {
+    let (engine, cluster) = cluster(docker().nodes(1)).await;
+    crate::cluster::jobs::cancelled_jobs_keep_their_output(&[cluster.any()]).await;
+    leaves_nothing(&engine, cluster).await;
+}
+
+#[test]
 async fn sandbox_has_minimal_privileges() {
     let (engine, cluster) = cluster(docker()).await;
     let id = cluster.id().await;

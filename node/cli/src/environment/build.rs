@@ -7,11 +7,13 @@ use clap::Args;
 use http::Method;
 use quorun_api::environment::Build;
 use quorun_client::error::usage;
+use quorun_client::parse;
 use quorun_client::target::Target;
 use serde_json::{Map, json};
 
 use super::context::Archive;
 use super::{follow, path};
+use crate::retry::send_once;
 use crate::run::job;
 use crate::text_files::TextArgs;
 use crate::uploads::Uploads;
@@ -89,7 +91,7 @@ pub async fn build(args: &BuildArgs) -> anyhow::Result<ExitCode> {
     }
     let reference = &args.environment;
     let begin = format!("{}?wait=0", path(reference));
-    let begun: Build = client.ask(Method::PUT, &begin, Some(&request)).await?;
+    let begun: Build = parse(&send_once(&client, Method::PUT, &begin, &request).await?)?;
     let name = reference.split(':').next().unwrap_or(reference);
     let print = |line: &str| eprintln!("{line}");
     let code = follow(&client, name, begun.id, &args.target, &print).await?;

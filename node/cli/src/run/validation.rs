@@ -11,7 +11,7 @@ use quorun_api::problems::{Problem, Validation};
 use quorun_api::words::Party;
 use quorun_api::yardstick::Yardstick;
 use quorun_client::error::{ErrorResponse, usage};
-use quorun_client::{Client, parse, success_body};
+use quorun_client::{Client, IDEMPOTENCY_KEY, parse, success_body};
 use quorun_languages::frameworks::pairing::varying_names;
 use serde_json::{Value, json};
 
@@ -49,10 +49,13 @@ impl<'a> Destination<'a> {
             Some(_) => Method::PATCH,
             None => Method::PUT,
         };
-        let headers = self.precondition.as_slice();
+        // With a key, the precondition does not fail a retry whose change is already there.
+        let key = uuid::Uuid::now_v7().to_string();
+        let mut headers = vec![(IDEMPOTENCY_KEY, key.as_str())];
+        headers.extend(self.precondition.clone());
         success_body(
             client
-                .send_with(method, self.path, Some(body), headers)
+                .send_with(method, self.path, Some(body), &headers)
                 .await?,
         )
         .await

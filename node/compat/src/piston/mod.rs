@@ -209,6 +209,7 @@ fn result(runtime: &Runtime, details: &Details) -> Value {
             memory_kb: compile.memory_kb,
             message: ended.outcome.message.clone().filter(|_| failed),
             judged: None,
+            unchecked: false,
             recorded_notices: None,
         };
         answer["compile"] = stage(&Ended {

@@ -313,7 +313,7 @@ impl Jobs {
                     let is_there = is_there(&id);
                     async move {
                         let outcome = match is_there {
-                            true => self.inner.cancel(id).await,
+                            true => self.propose_cancellation(id).await,
                             false => Err(Error::NotFound(id)),
                         };
                         (id, outcome)
@@ -385,17 +385,5 @@ impl Jobs {
                 rates: self.inner.throughput.rates(Instant::now()),
             })
         })
-    }
-}
-
-impl super::Inner {
-    /// Proposes the cancellation of a job.
-    pub(super) async fn cancel(&self, job: JobId) -> Result<(), Error> {
-        match self.propose(Command::Cancel { job }, job).await? {
-            Reply::Cancelled => Ok(()),
-            Reply::Rejected(Rejection::UnknownJob) => Err(Error::NotFound(job)),
-            Reply::Rejected(Rejection::AlreadyFinished) => Err(Error::AlreadyFinished(job)),
-            _ => Err(Error::Unknown { job }),
-        }
     }
 }

@@ -8,6 +8,22 @@ use quorun_model::Job;
 use tokio::sync::Notify;
 use uuid::Uuid;
 
+tokio::task_local! {
+    static IS_OBSERVING: bool;
+}
+
+/// Serves a request. If `is_observing` is set, nothing that it does counts as a use of a session, or
+/// restores one.
+pub fn observe<F: Future>(is_observing: bool, request: F) -> impl Future<Output = F::Output> {
+    IS_OBSERVING.scope(is_observing, request)
+}
+
+/// Returns whether the current request only [observes](observe) sessions.
+#[must_use]
+pub fn is_observing() -> bool {
+    IS_OBSERVING.try_with(|is_set| *is_set).unwrap_or(false)
+}
+
 /// Uses of sessions through this node. Cheap to clone.
 #[derive(Clone)]
 pub struct SessionUses(Arc<Shared>);
@@ -32,7 +48,8 @@ struct Use {
 /// A stream or a connection, which uses its session until it is dropped.
 pub struct OpenUse {
     uses: SessionUses,
-    session: Uuid,
+    /// `None` for a request that only observes.
+    session: Option<Uuid>,
 }
 
 impl SessionUses {
@@ -64,7 +81,9 @@ impl SessionUses {
 
     /// Notes a request about a session.
     pub fn note(&self, session: Uuid) {
-        self.change(session, |_| {});
+        if !is_observing() {
+            self.change(session, |_| {});
+        }
     }
 
     /// Notes a use of a session at an earlier steady time, in milliseconds.
@@ -75,7 +94,10 @@ impl SessionUses {
     /// Notes the start of a stream or a connection.
     #[must_use]
     pub fn open(&self, session: Uuid) -> OpenUse {
-        self.change(session, |entry| entry.open += 1);
+        let session = (!is_observing()).then_some(session);
+        if let Some(session) = session {
+            self.change(session, |entry| entry.open += 1);
+        }
         OpenUse {
             uses: self.clone(),
             session,
@@ -126,6 +148,8 @@ impl SessionUses {
 
 impl Drop for OpenUse {
     fn drop(&mut self) {
-        self.uses.change(self.session, |entry| entry.open -= 1);
+        if let Some(session) = self.session {
+            self.uses.change(session, |entry| entry.open -= 1);
+        }
     }
 }

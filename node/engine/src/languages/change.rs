@@ -22,7 +22,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const QUOTED: usize = 60;
 
 /// Precondition of a change on the version of a language.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Precondition {
     /// No precondition.
     Anything,
@@ -30,8 +30,8 @@ pub enum Precondition {
     Some,
     /// The language does not exist.
     None,
-    /// The language has this version; 0 if it is not set.
-    Version(u64),
+    /// The language has one of these versions; 0 if it is not set.
+    Versions(Vec<u64>),
 }
 
 impl Precondition {
@@ -45,7 +45,14 @@ impl Precondition {
                 version: known.version,
             }),
             (Self::None, None) => Ok(Some(0)),
-            (Self::Version(version), _) => Ok(Some(version)),
+            (Self::Versions(versions), known) => {
+                let current = known.map_or(0, |known| known.version);
+                if versions.contains(&current) {
+                    return Ok(Some(current));
+                }
+                // This node may not know the newest version yet.
+                Ok(versions.into_iter().max())
+            }
             (Self::Anything | Self::Some, _) => Ok(None),
         }
     }

@@ -40,6 +40,9 @@ pub enum Base {
 }
 
 impl Base {
+    /// A state that no problem has. The ledger then accepts a change only if it is already there.
+    pub const ALREADY_CHANGED: Self = Self::Stamp(Some(0));
+
     /// Returns the command that stores a problem, or removes it if there is no content.
     fn command(self, owner: &str, name: &str, content: Option<Box<ProblemContent>>) -> Command {
         let owner = owner.to_owned();

@@ -3,9 +3,11 @@
 //! The loop keeps only a few new jobs unfinished at a time, so that they neither fill the queue nor use up
 //! the limits of their owner. All that it knows is in the ledger, so a new leader continues.
 
+mod origins;
 mod selection;
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -17,6 +19,8 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
+use self::origins::Versions;
+pub use self::origins::{Origin, ProblemName};
 use self::selection::{Batch, OpenJobs, select};
 use crate::clock::{id_after, new_id};
 use crate::files::{self};
@@ -36,6 +40,8 @@ const SCANNED: usize = 10_000;
 const AT_ONCE: u32 = 500;
 /// Time after which a rejudging is removed, in milliseconds. What was applied stays.
 const KEPT_MS: u64 = 30 * 24 * 60 * 60 * 1000;
+/// Number of rejudgings whose problems a node remembers.
+const REMEMBERED: usize = 1000;
 
 /// Reasons why a request about a rejudging fails.
 #[derive(Debug, thiserror::Error)]
@@ -51,6 +57,16 @@ pub enum Error {
         /// Number of jobs, as far as they are created.
         jobs: u32,
     },
+    /// This problem has changed since the new jobs were created.
+    #[error(
+        "the problem {0} has been changed or removed since this rejudging began, so its results are out of date; discard it, and start another one"
+    )]
+    Outdated(String),
+    /// The idempotency key belongs to another request.
+    #[error(
+        "the Idempotency-Key was used for rejudging {0} with a different request; use a new key for a new request"
+    )]
+    KeyConflict(RejudgingId),
     /// The owner or the cluster has the maximum number of rejudgings.
     #[error("there are {0} rejudgings, which is the most")]
     TooMany(u64),
@@ -72,12 +88,25 @@ impl From<ledger::ReadFailed> for Error {
     }
 }
 
+/// The problems that a rejudging concerns.
+#[derive(Debug)]
+pub struct JudgedProblems {
+    /// Those of its jobs so far, sorted.
+    pub all: Vec<ProblemName>,
+    /// One that has changed since its jobs were created. There is none once the results count.
+    pub changed: Option<ProblemName>,
+}
+
+/// What a node has read of each rejudging, by its time of creation and its ID. An ID can return.
+type KnownVersions = BTreeMap<(u64, RejudgingId), Versions>;
+
 /// The cluster's rejudgings. Cheap to clone.
 #[derive(Clone)]
 pub struct Rejudgings {
     consensus: Handle,
     problems: Problems,
     changed: Arc<Notify>,
+    versions: Arc<Mutex<KnownVersions>>,
 }
 
 impl Rejudgings {
@@ -88,6 +117,7 @@ impl Rejudgings {
             consensus,
             problems,
             changed: Arc::default(),
+            versions: Arc::default(),
         }
     }
 
@@ -96,21 +126,67 @@ impl Rejudgings {
         self.changed.notify_waiters();
     }
 
-    /// Begins to judge the selected jobs again.
+    /// Begins to judge the selected jobs again. A request that can be repeated chooses the ID, and gets
+    /// the rejudging that has it already.
     ///
     /// # Errors
-    /// Returns an error if there are too many rejudgings, or the cluster did not confirm.
+    /// Returns an error if there are too many rejudgings, the ID is that of another selection, or the
+    /// cluster did not confirm.
     pub fn create(
         &self,
+        id: Option<RejudgingId>,
         selection: Selection,
     ) -> BoxFuture<'_, Result<(RejudgingId, Rejudging), Error>> {
         Box::pin(async move {
-            let (id, only) = (new_id(&self.consensus), selection.owner.clone());
-            let selection = Box::new(selection);
-            self.propose(id, Command::Rejudge { id, selection }).await?;
+            let id = id.unwrap_or_else(|| new_id(&self.consensus));
+            let command = Command::Rejudge {
+                id,
+                selection: Box::new(selection.clone()),
+            };
+            self.propose(id, command).await?;
+            let created = self.get(id, None).await?;
+            if !is_created_with(&created, selection) {
+                return Err(Error::KeyConflict(id));
+            }
             info!(%id, "rejudging created");
-            Ok((id, self.get(id, only.as_deref()).await?))
+            Ok((id, created))
         })
+    }
+
+    /// Returns the problems of a rejudging. It must follow a linearizable read.
+    ///
+    /// # Errors
+    /// Returns an error if the ledger cannot be read.
+    pub fn problems(
+        &self,
+        id: RejudgingId,
+        record: Rejudging,
+    ) -> BoxFuture<'_, Result<JudgedProblems, Error>> {
+        Box::pin(async move {
+            let key = (record.created_ms, id);
+            let mut versions = self.versions().get(&key).cloned().unwrap_or_default();
+            let read = ledger::read(&self.consensus, move |view| {
+                versions.catch_up(view, id)?;
+                let changed = match record.phase {
+                    Phase::Selecting | Phase::Judging => versions.first_changed(view, &record)?,
+                    Phase::Applying | Phase::Applied | Phase::Removing => None,
+                };
+                Ok((versions, changed))
+            });
+            let (versions, changed) = read.await?;
+            let all = versions.problems();
+
+            let mut known = self.versions();
+            known.insert(key, versions);
+            if known.len() > REMEMBERED {
+                known.pop_first();
+            }
+            Ok(JudgedProblems { all, changed })
+        })
+    }
+
+    fn versions(&self) -> MutexGuard<'_, KnownVersions> {
+        self.versions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns a rejudging. If `only` names an owner, those of others do not exist.
@@ -180,12 +256,14 @@ impl Rejudgings {
             self.linearize().await?;
             let mut all = ledger::read(&self.consensus, |view| view.rejudgings()).await?;
             all.retain(|(_, rejudging)| is_visible(rejudging, only));
-            all.reverse();
+            // An ID that follows from an idempotency key has no time.
+            all.sort_by_key(|(id, rejudging)| std::cmp::Reverse((rejudging.created_ms, *id)));
             Ok(all)
         })
     }
 
-    /// Returns a page of the jobs of a rejudging, or only of those whose result differs.
+    /// Returns a page of the jobs of a rejudging, or only of those whose result differs, and the
+    /// origin of each.
     ///
     /// # Errors
     /// Same as [`get`](Self::get).
@@ -196,11 +274,16 @@ impl Rejudgings {
         only_changed: bool,
         behind: Option<JobId>,
         limit: usize,
-    ) -> BoxFuture<'a, Result<RejudgedPage, Error>> {
+    ) -> BoxFuture<'a, Result<(RejudgedPage, Vec<Origin>), Error>> {
         Box::pin(async move {
             self.get(id, only).await?;
             let page = ledger::read(&self.consensus, move |view| {
-                view.rejudged_jobs(id, only_changed, behind, limit, SCANNED)
+                let page = view.rejudged_jobs(id, only_changed, behind, limit, SCANNED)?;
+                let mut origins = Vec::with_capacity(page.jobs.len());
+                for (old, rejudged) in &page.jobs {
+                    origins.push(Origin::read(view, *old, rejudged.job)?);
+                }
+                Ok((page, origins))
             });
             Ok(page.await?)
         })
@@ -209,8 +292,8 @@ impl Rejudgings {
     /// Makes the new results count, or discards the rejudging.
     ///
     /// # Errors
-    /// Returns an error if there is no such rejudging, its jobs have not finished, or the cluster did not
-    /// confirm.
+    /// Returns an error if there is no such rejudging, its results are out of date or incomplete, or the
+    /// cluster did not confirm.
     pub fn settle<'a>(
         &'a self,
         id: RejudgingId,
@@ -219,6 +302,9 @@ impl Rejudgings {
     ) -> BoxFuture<'a, Result<(), Error>> {
         Box::pin(async move {
             let found = self.get(id, only).await?;
+            if apply && let Some(problem) = self.problems(id, found.clone()).await?.changed {
+                return Err(Error::Outdated(problem.for_owner(only.unwrap_or_default())));
+            }
             if apply && !found.is_complete() {
                 let Rejudging { finished, jobs, .. } = found;
                 return Err(Error::Unfinished { finished, jobs });
@@ -363,6 +449,16 @@ impl Rejudgings {
             next,
         }))
     }
+}
+
+/// Returns whether a rejudging has a selection. The ledger ends each one at the time of its creation.
+fn is_created_with(rejudging: &Rejudging, mut selection: Selection) -> bool {
+    let is_open_ended =
+        |until_ms: Option<u64>| until_ms.is_none_or(|ms| ms >= rejudging.created_ms);
+    if is_open_ended(selection.until_ms) && is_open_ended(rejudging.selection.until_ms) {
+        selection.until_ms = rejudging.selection.until_ms;
+    }
+    selection == rejudging.selection
 }
 
 fn is_visible(rejudging: &Rejudging, only: Option<&str>) -> bool {

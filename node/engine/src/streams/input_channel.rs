@@ -48,6 +48,8 @@ struct InputChannel {
     attached: watch::Sender<usize>,
     /// True if a client has ever attached.
     was_attached: AtomicBool,
+    /// True if stdin was closed because no client was attached.
+    was_abandoned: AtomicBool,
     /// True if the attempt is over.
     closed: watch::Sender<bool>,
 }
@@ -88,6 +90,7 @@ impl InputChannels {
             sizes: to_sizes,
             attached: watch::Sender::new(0),
             was_attached: AtomicBool::new(false),
+            was_abandoned: AtomicBool::new(false),
             closed: watch::Sender::new(false),
         });
         self.lock().insert(attempt, Arc::clone(&channel));
@@ -153,10 +156,20 @@ impl WorkerEnd {
             let _ = attached.wait_for(|count| *count == 0).await;
             let comes = attached.wait_for(|count| *count > 0);
             if tokio::time::timeout(CLIENT_TIMEOUT, comes).await.is_err() {
+                let was_open = self.channel.stdin().is_some();
+                self.channel
+                    .was_abandoned
+                    .store(was_open, Ordering::Release);
                 self.channel.end_stdin();
                 std::future::pending::<!>().await;
             }
         }
+    }
+
+    /// Returns whether stdin was closed because no client was attached.
+    #[must_use]
+    pub fn was_abandoned(&self) -> bool {
+        self.channel.was_abandoned.load(Ordering::Acquire)
     }
 }
 

@@ -16,6 +16,7 @@ use crate::admission::Permit;
 use crate::caller::Principal;
 use crate::files;
 use crate::jobs::SubmissionPermit;
+use crate::problems::{Base, Current};
 
 /// Number of times that an edit is applied, if others get in first.
 const MAX_ROUNDS: usize = 5;
@@ -26,11 +27,12 @@ pub trait ProblemEdit: Sync {
     /// Error of the API.
     type Error: From<Error> + Send;
 
-    /// Checks the client's precondition against the problem, if there is one.
+    /// Checks the client's precondition against the problem, if there is one. Returns the state to which
+    /// the edit applies.
     ///
     /// # Errors
     /// Returns an error if the client expects another version.
-    fn check_precondition(&self, current: Option<&Problem>) -> Result<(), Self::Error>;
+    fn check_precondition(&self, current: &Current) -> Result<Base, Self::Error>;
 
     /// Reserves the memory for a manifest of this size, in bytes.
     ///
@@ -80,7 +82,7 @@ impl Submissions {
             let mut round = 1;
             loop {
                 let current = problems.current(caller, name).await.map_err(Error::from)?;
-                edit.check_precondition(current.problem.as_ref())?;
+                let base = edit.check_precondition(&current)?;
                 let Some(Problem { content, .. }) = current.problem else {
                     return Err(Error::from(files::Error::NoProblem(name.to_owned())).into());
                 };
@@ -91,7 +93,7 @@ impl Submissions {
                 let (draft, change) = edit.apply(&content, &previous)?;
 
                 let checked = self
-                    .check_problem(caller, name, draft, change, current.base)
+                    .check_problem(caller, name, draft, change, base)
                     .await?;
                 let permits = edit.admit(&checked).await?;
                 match self.store_problem(caller, name, checked, permits).await {
@@ -102,7 +104,7 @@ impl Submissions {
                     }
                     // The next round fails by itself if the precondition names the version.
                     Err(Error::Files(files::Error::ProblemChanged { .. }))
-                        if round < MAX_ROUNDS =>
+                        if round < MAX_ROUNDS && base != Base::ALREADY_CHANGED =>
                     {
                         round += 1;
                     }

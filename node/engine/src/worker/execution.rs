@@ -7,7 +7,7 @@ use quorun_judge::{JobStreams, Work};
 use quorun_languages::features::Feature;
 use quorun_ledger::Node;
 use quorun_model::{
-    Capability, JobResult, JobSpec, Outcome, Party, RULES_SAFE_DEFAULTS, Reason, Verdict,
+    Capability, JobResult, JobSpec, Notice, Outcome, Party, RULES_SAFE_DEFAULTS, Reason, Verdict,
 };
 use quorun_sandbox::attempt::sockets::{self, REFUSED_SOCKET};
 
@@ -104,11 +104,14 @@ impl Inner {
             output: output.clone(),
             interaction: Some(interaction),
         };
-        let result = tokio::select! {
+        let mut result = tokio::select! {
             result = self.judge.execute_task(task, streams, cancel.clone()) => result?,
             never = input.close_abandoned_stdin() => match never {},
             never = self.vacate_at_prompt(*attempt, output, memory_kb) => match never {},
         };
+        if input.was_abandoned() && result.outcome.verdict != Verdict::Accepted {
+            result.outcome.add_notice(Notice::ClientLeft);
+        }
         drop(input);
 
         self.pass_on_failure(assignment, &result.outcome, &needs)

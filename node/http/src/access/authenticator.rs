@@ -1,21 +1,32 @@
 //! Lookup of the token that a client presents: in the file, in the cluster, or by its signature.
 
-use std::sync::Arc;
+use std::collections::HashSet;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use quorun_consensus::Handle;
 use quorun_engine::tokens::{ClusterTokens, TRUSTED_FOR};
-use quorun_ledger::token::TokenHash;
+use quorun_ledger::token::{TokenHash, id_of};
+use quorun_model::JobId;
 
 use super::file::TokenFile;
 use super::rate::Rates;
+use super::retry::RequestKey;
 use super::secret::{self, Source};
 use super::temporary::{Claims, Unverified};
 use super::tokens::Token;
 
 /// Interval at which the token of a request in progress is checked again.
 const RECHECK_EVERY: Duration = Duration::from_secs(1);
+/// Time for which a token that has rotated itself can repeat that request, in milliseconds.
+const ROTATION_RETRY_MS: u64 = 600_000;
+/// Minimum length of that request's idempotency key. The old secret may have leaked, so the key alone
+/// protects the new one.
+const MIN_ROTATION_KEY: usize = 32;
+
+/// The job of a terminal, with the hash and the expiry of a token.
+type TokenTerminal = (JobId, TokenHash, Option<u64>);
 
 /// Reasons why a token is not accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +59,8 @@ pub struct Authenticator {
     pub(crate) file: Option<TokenFile>,
     pub(crate) cluster: ClusterTokens,
     pub(crate) rates: Rates,
+    /// Terminals that this node ends with their tokens.
+    pub(crate) terminals: Mutex<HashSet<TokenTerminal>>,
 }
 
 impl Authenticator {
@@ -58,6 +71,7 @@ impl Authenticator {
             file,
             cluster: ClusterTokens::new(consensus),
             rates: Rates::default(),
+            terminals: Mutex::default(),
         })
     }
 
@@ -89,6 +103,27 @@ impl Authenticator {
         let key = known.keys.get(temporary.parent()).ok_or(Denial::Unknown)?;
         let claims = temporary.verify(key).ok_or(Denial::Unknown)?;
         self.confirmed(key.hash, Some(&claims)).await
+    }
+
+    /// Returns the token that the presented one has just created with this idempotency key, if `path` is
+    /// that of its own rotation. Without it, a lost response would lock the client out.
+    pub(crate) async fn successor(
+        &self,
+        presented: &[u8],
+        path: &str,
+        idempotency_key: &[u8],
+    ) -> Option<Arc<Token>> {
+        let own_rotation = format!("/v1/tokens/{}/rotate", id_of(secret::hash_of(presented)));
+        if path != own_rotation || idempotency_key.len() < MIN_ROTATION_KEY {
+            return None;
+        }
+        let key = RequestKey::new(presented, idempotency_key);
+        let known = self.cluster.local().snapshot;
+        let created = known.created_by(key.hash())?;
+        if self.cluster.now_ms() > created.created_ms + ROTATION_RETRY_MS {
+            return None;
+        }
+        self.confirmed(created.key.hash, None).await.ok()
     }
 
     /// Waits until a token that was accepted is no longer valid, or has lost rights.

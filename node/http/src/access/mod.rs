@@ -2,6 +2,7 @@
 //!
 //! - `authenticator`: lookup of what a client presents, which gives one of the `tokens`
 //! - `secret`, `file`, `temporary`: secrets of tokens, the token file, and signed tokens for browsers
+//! - `retry`: secrets that a repeated request gets again
 //! - `rate`: rate limits of tokens and end users
 //! - `config`: settings of the access rules
 //! - `hosts`: names by which a node without tokens may be called
@@ -16,6 +17,7 @@ pub mod file;
 pub mod hosts;
 pub mod rate;
 pub mod reload;
+pub(crate) mod retry;
 pub mod secret;
 pub mod temporary;
 pub mod tls;

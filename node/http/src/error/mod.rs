@@ -467,6 +467,13 @@ impl From<quorun_sessions::Error> for ApiError {
             Error::TooManyEnvironments(limit) => {
                 Self::new(ErrorType::TooManyEnvironments, detail).with("limit", limit)
             }
+            Error::EnvironmentExists(name) => {
+                Self::new(ErrorType::EnvironmentExists, detail).with("environment", name)
+            }
+            Error::BuildKeyConflict(_) => {
+                Self::new(ErrorType::IdempotencyConflict, detail).with("field", "Idempotency-Key")
+            }
+            Error::Parked => Self::new(ErrorType::SessionParked, detail),
             Error::Busy(job) | Error::AwaitsImage(job, _) => {
                 Self::new(ErrorType::SessionBusy, detail).with("job", job.to_string())
             }

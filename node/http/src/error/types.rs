@@ -263,7 +263,7 @@ error_types! {
         example r#"{"detail": "job 01900000-0000-7000-8000-000000000000 has no callback", "job": "01900000-0000-7000-8000-000000000000"}"#
 
     IdempotencyConflict "idempotency-conflict" CONFLICT "The Idempotency-Key was used for another request"
-        means "A job or a token was already created with this key and a different request."
+        means "A job, a token, a build or a rejudging was already created with this key and a different request."
         remedy "Use a new key for a new request. If it should be the same request, compare the two."
         member "field" "`Idempotency-Key`"
         member "job" "the job that has the key, if it is a job"
@@ -501,6 +501,12 @@ error_types! {
         member "limit" "how many there are so far"
         example r#"{"detail": "3 of 12 jobs have finished so far", "value": 3, "limit": 12}"#
 
+    OutdatedRejudging "outdated-rejudging" CONFLICT "The rejudging is out of date"
+        means "A problem was removed, or what judges it has changed, since the rejudging began. Nothing was applied."
+        remedy "Discard the rejudging, and start another one."
+        member "problem" "its name"
+        example r#"{"detail": "the problem sum has been changed or removed since this rejudging began, so its results are out of date; discard it, and start another one", "problem": "sum"}"#
+
     TooManyRejudgings "too-many-rejudgings" CONFLICT "There are too many rejudgings"
         means "The owner or the cluster has reached its limit of rejudgings."
         remedy "Discard some of them. Applied results are kept."
@@ -556,6 +562,12 @@ error_types! {
         remedy "Remove unused environments."
         member "limit" "the maximum number"
         example r#"{"detail": "this owner has 10000 environments, which is the most (--sessions-per-owner)", "limit": 10000}"#
+
+    EnvironmentExists "environment-exists" PRECONDITION_FAILED "The environment exists already"
+        means "The request has `If-None-Match: *`, and the owner has an environment with this name. Nothing was built."
+        remedy "Choose another name, or leave out the header to replace it."
+        member "environment" "its name"
+        example r#"{"detail": "the environment \"app\" exists already; choose another name, or leave out If-None-Match to replace it", "environment": "app"}"#
 
     BuildFailed "build-failed" UNPROCESSABLE_ENTITY "The build has failed"
         means "The environment was not built. Sessions still get its previous version."
@@ -620,6 +632,11 @@ error_types! {
         remedy "Wait for its job, or cancel it."
         member "job" "the job of the run"
         example r#"{"detail": "the session is busy with job 01900000-0000-7000-8000-000000000000; wait for it, or cancel it", "job": "01900000-0000-7000-8000-000000000000"}"#
+
+    SessionParked "session-parked" CONFLICT "The session is parked"
+        means "The request has `wake=false`, and only a container can answer it."
+        remedy "Repeat it without that parameter, which restores the session."
+        example r#"{"detail": "the session is parked, and its checkpoint cannot answer this; leave out wake=false to restore it"}"#
 
     NoSuchRange "no-such-range" RANGE_NOT_SATISFIABLE "Range not satisfiable"
         means "The `Range` header asks for bytes beyond the end of the file."

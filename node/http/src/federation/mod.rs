@@ -120,7 +120,8 @@ async fn locate<'a>(
         let job = app.jobs.local(JobId::new(id)).await?;
         Ok(job.is_some_and(|details| requester.principal().sees(&details.job)))
     };
-    if is_here().await? {
+    // The handler decides whether the request uses its session.
+    if quorun_engine::jobs::session_use::observe(true, is_here()).await? {
         return Ok(None);
     }
     let _waits = requester.waiting_slot()?;

@@ -20,6 +20,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::uri::Authority;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
+use quorun_client::IDEMPOTENCY_KEY;
 use quorun_engine::admission::Client;
 use quorun_engine::jobs::{self, Jobs};
 use quorun_engine::problems::grades;
@@ -202,10 +203,14 @@ async fn serve_bearer(
     next: Next,
 ) -> Response {
     let token = match presented(request.headers()) {
-        Ok(secret) => authenticator
-            .authenticate(secret)
-            .await
-            .map_err(|denial| Refusal::denied(denial, "")),
+        Ok(secret) => authenticate(
+            authenticator,
+            secret,
+            request.uri().path(),
+            request.headers(),
+        )
+        .await
+        .map_err(|denial| Refusal::denied(denial, "")),
         Err(problem) => Err(Refusal::new(problem).challenge("Bearer")),
     };
     let token = match token {
@@ -237,6 +242,24 @@ async fn serve_bearer(
                 .into_response()
         }
     }
+}
+
+/// Returns the token of a request. A token that has ended by rotating itself can repeat that request,
+/// which then counts as one of its successor.
+async fn authenticate(
+    authenticator: &Authenticator,
+    secret: &[u8],
+    path: &str,
+    headers: &HeaderMap,
+) -> Result<Arc<Token>, Denial> {
+    let found = authenticator.authenticate(secret).await;
+    if let Err(denial @ (Denial::Unknown | Denial::Expired)) = found
+        && let Some(key) = headers.get(IDEMPOTENCY_KEY)
+    {
+        let successor = Box::pin(authenticator.successor(secret, path, key.as_bytes()));
+        return successor.await.ok_or(denial);
+    }
+    found
 }
 
 /// Middleware that rejects requests for the jobs of other owners.

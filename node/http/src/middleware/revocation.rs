@@ -2,7 +2,8 @@
 //! in both directions.
 //!
 //! A WebSocket outlives its request, so its handler awaits
-//! [`Requester::token_ended`](crate::request::Requester::token_ended).
+//! [`Requester::token_ended`](crate::request::Requester::token_ended). A terminal outlives its WebSocket too, see
+//! [`Requester::end_terminal_with_token`](crate::request::Requester::end_terminal_with_token).
 
 use std::pin::Pin;
 use std::sync::Arc;

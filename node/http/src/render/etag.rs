@@ -8,18 +8,25 @@ pub fn of(content: &[u8]) -> String {
     format!("\"{}\"", &digest[..16])
 }
 
-/// Returns a tag for content with a version. [`version`] extracts it from the tag.
+/// Returns a tag for content with a version. [`parse`] extracts it from the tag.
 pub fn of_version(version: u64, content: &[u8]) -> String {
     format!("\"{version}-{}", &of(content)[1..])
 }
 
-/// Returns the version in a tag, with or without a digest after it.
-pub fn version(tag: &str) -> Option<u64> {
+/// Returns the version in a tag, and the digest after it if there is one. A proxy that compresses a
+/// response may have made its tag weak, or appended the encoding.
+pub fn parse(tag: &str) -> Option<(u64, Option<&str>)> {
     let tag = tag.strip_prefix("W/").unwrap_or(tag);
     let tag = tag.strip_prefix('"')?.strip_suffix('"')?;
-    let (version, digest) = tag.split_once('-').unwrap_or((tag, "0"));
+    let mut encodings = ["-gzip", "-zstd", "-br"].into_iter();
+    let tag = encodings
+        .find_map(|end| tag.strip_suffix(end))
+        .unwrap_or(tag);
+    let Some((version, digest)) = tag.split_once('-') else {
+        return Some((tag.parse().ok()?, None));
+    };
     let is_digest = !digest.is_empty() && digest.bytes().all(|b| b.is_ascii_hexdigit());
-    version.parse().ok().filter(|_| is_digest)
+    is_digest.then_some((version.parse().ok()?, Some(digest)))
 }
 
 /// Returns whether the client already has the content of this tag. Weak tags match as well, because
@@ -42,12 +49,14 @@ mod tests {
             (of_version(7, b"a"), Some(7)),
             (format!("W/{}", of_version(7, b"a")), Some(7)),
             ("\"7\"".to_owned(), Some(7)),
+            ("\"7-gzip\"".to_owned(), Some(7)),
+            ("\"7-0a-zstd\"".to_owned(), Some(7)),
             ("7".to_owned(), None),
             ("\"7-\"".to_owned(), None),
             ("\"7-x\"".to_owned(), None),
             ("\"-1\"".to_owned(), None),
         ] {
-            assert_eq!(version(&tag), meant, "{tag}");
+            assert_eq!(parse(&tag).map(|(version, _)| version), meant, "{tag}");
         }
     }
 

@@ -27,11 +27,18 @@ pub fn summary(job: &model::Job) -> Job {
     let scored = outcome.and_then(|outcome| results::scored(outcome.verdict, outcome.judged));
     let earned = scored.and_then(|judged| judged.earned);
     let notices = outcome.map(model::Outcome::notices).unwrap_or_default();
+    // A job ends with its cancellation, before its node has reported any measurements.
+    let cancelled_after_ms = outcome
+        .filter(|outcome| outcome.verdict == model::Verdict::Cancelled && outcome.wall_us == 0)
+        .and(job.started_ms.zip(job.finished_ms))
+        .map(|(started_ms, finished_ms)| finished_ms.saturating_sub(started_ms));
+    let measured = outcome.filter(|_| cancelled_after_ms.is_none());
 
     Job {
         attempts: job.attempt,
         cause: outcome.and_then(cause),
-        cpu_ms: outcome.map(|outcome| us_to_ms(outcome.cpu_us)),
+        checked: outcome.is_some_and(|outcome| outcome.judged.is_some() && !outcome.unchecked),
+        cpu_ms: measured.map(|outcome| us_to_ms(outcome.cpu_us)),
         end_user: job.end_user.clone(),
         exit_code: outcome.and_then(|outcome| outcome.exit_code),
         finished_at: job.finished_ms.map(time),
@@ -39,7 +46,7 @@ pub fn summary(job: &model::Job) -> Job {
         labels: job.labels.clone(),
         language: job.language.clone(),
         max_points: earned.map(|earned| earned.most.get()),
-        memory_kb: outcome.map(|outcome| outcome.memory_kb),
+        memory_kb: measured.map(|outcome| outcome.memory_kb),
         message: outcome.and_then(|outcome| outcome.public_message().map(str::to_owned)),
         node: job.node,
         notices: notices.iter().map(notice).collect(),
@@ -66,7 +73,7 @@ pub fn summary(job: &model::Job) -> Job {
         tests_passed: judged.map(|judged| judged.passed),
         tests_total: judged.map(|judged| judged.total),
         verdict: outcome.map(|outcome| verdict(outcome.verdict)),
-        wall_ms: outcome.map(|outcome| us_to_ms(outcome.wall_us)),
+        wall_ms: cancelled_after_ms.or(measured.map(|outcome| us_to_ms(outcome.wall_us))),
         ..Job::default()
     }
 }

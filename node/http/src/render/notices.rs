@@ -27,6 +27,7 @@ pub fn notice(notice: &model::Notice) -> Notice {
             ..without_data(NoticeKind::EnvironmentOutdated)
         },
         model::Notice::OutputLost => without_data(NoticeKind::OutputLost),
+        model::Notice::ClientLeft => without_data(NoticeKind::ClientLeft),
         model::Notice::TotalUnverified => without_data(NoticeKind::TotalUnverified),
         model::Notice::TestsMissing { count } => Notice {
             count: Some(*count),

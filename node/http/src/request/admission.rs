@@ -38,7 +38,7 @@ pub struct Requester {
     pub client: Client,
     /// Token of the client.
     pub caller: Caller,
-    app: App,
+    pub(super) app: App,
 }
 
 impl FromRequestParts<App> for Requester {

@@ -58,6 +58,18 @@ pub fn idempotency(
     }))
 }
 
+/// Returns whether a request has an idempotency key, and so may be a retry.
+pub(crate) fn has_key(headers: &HeaderMap) -> Result<bool, ApiError> {
+    Ok(idempotency(headers, Value::default)?.is_some())
+}
+
+/// Returns a digest of an owner's idempotency key, for an ID that follows from it.
+pub(crate) fn digest(owner: &str, key: &IdempotencyKey) -> [u8; 16] {
+    // No name of an owner contains a colon.
+    let digest = blake3::hash(format!("{owner}:{}", key.key).as_bytes());
+    std::array::from_fn(|index| digest.as_bytes()[index])
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -10,6 +10,7 @@ pub(crate) mod precondition;
 pub(crate) mod query;
 pub(crate) mod schemas;
 pub(crate) mod suggestions;
+mod terminals;
 pub mod values;
 
 pub use admission::Requester;

@@ -8,44 +8,51 @@ use crate::render::etag;
 
 /// Parses the `If-Match` and `If-None-Match` headers.
 pub fn parse(headers: &HeaderMap) -> Result<Precondition, ApiError> {
-    let single = |name: header::HeaderName| -> Result<Option<&str>, ApiError> {
-        let mut values = headers.get_all(&name).iter();
-        let Some(value) = values.next() else {
-            return Ok(None);
-        };
-        match (value.to_str(), values.next()) {
-            (Ok(text), None) => Ok(Some(text.trim())),
-            _ => Err(ApiError::invalid(
-                name.as_str(),
-                format!("the {name} header should be sent once, in ASCII"),
-            )
-            .with("value", String::from_utf8_lossy(value.as_bytes()))),
+    let matches = list(headers, &header::IF_MATCH)?;
+    let none = list(headers, &header::IF_NONE_MATCH)?;
+    match (&matches[..], &none[..]) {
+        ([], []) => Ok(Precondition::Anything),
+        (["*"], []) => Ok(Precondition::Some),
+        ([], ["*"]) => Ok(Precondition::None),
+        (tags, []) => {
+            // A tag that no node has made matches nothing.
+            let known = tags.iter().filter_map(|tag| etag::parse(tag));
+            let versions = Vec::from_iter(known.map(|(version, _)| version));
+            if versions.is_empty() {
+                let detail = "If-Match should be * or versions in quotes, such as \"3\", as the ETag of a response has them";
+                return Err(ApiError::invalid("if-match", detail).with("value", tags.join(", ")));
+            }
+            Ok(Precondition::Versions(versions))
         }
-    };
-    let (matches, none) = (single(header::IF_MATCH)?, single(header::IF_NONE_MATCH)?);
-    match (matches, none) {
-        (None, None) => Ok(Precondition::Anything),
-        (Some("*"), None) => Ok(Precondition::Some),
-        (None, Some("*")) => Ok(Precondition::None),
-        (Some(tag), None) => etag::version(tag)
-            .map(Precondition::Version)
-            .ok_or_else(|| {
-                ApiError::invalid(
-                    "if-match",
-                    "If-Match should be * or one version in quotes, such as \"3\", as the ETag of an answer has it",
-                )
-                .with("value", tag)
-            }),
-        (None, Some(tag)) => Err(ApiError::invalid(
+        ([], tags) => Err(ApiError::invalid(
             "if-none-match",
             "If-None-Match should be *, which lets the request only create",
         )
-        .with("value", tag)),
-        (Some(_), Some(_)) => Err(ApiError::invalid(
+        .with("value", tags.join(", "))),
+        _ => Err(ApiError::invalid(
             "if-match",
             "send If-Match or If-None-Match, not both",
         )),
     }
+}
+
+/// Returns the items of a header, which may be sent several times.
+pub fn list<'a>(
+    headers: &'a HeaderMap,
+    name: &header::HeaderName,
+) -> Result<Vec<&'a str>, ApiError> {
+    let mut items = Vec::new();
+    for value in headers.get_all(name) {
+        let text = value.to_str().map_err(|_| {
+            ApiError::invalid(
+                name.as_str(),
+                format!("the {name} header should be in ASCII"),
+            )
+            .with("value", String::from_utf8_lossy(value.as_bytes()))
+        })?;
+        items.extend(text.split(',').map(str::trim));
+    }
+    Ok(items)
 }
 
 #[cfg(test)]
@@ -69,19 +76,23 @@ mod tests {
         assert_eq!(of(&[(matches.clone(), "*")]).unwrap(), Precondition::Some);
         assert_eq!(
             of(&[(matches.clone(), " \"17\" ")]).unwrap(),
-            Precondition::Version(17)
+            Precondition::Versions(vec![17])
         );
         assert_eq!(
             of(&[(matches.clone(), "W/\"17\"")]).unwrap(),
-            Precondition::Version(17)
+            Precondition::Versions(vec![17])
         );
         assert_eq!(of(&[(none.clone(), "*")]).unwrap(), Precondition::None);
+        for list in [
+            vec![(matches.clone(), "\"1\", \"other\", \"2-gzip\"")],
+            vec![(matches.clone(), "\"1\""), (matches.clone(), "\"2\"")],
+        ] {
+            assert_eq!(of(&list).unwrap(), Precondition::Versions(vec![1, 2]));
+        }
         for wrong in [
             vec![(matches.clone(), "17")],
             vec![(matches.clone(), "W/17")],
             vec![(matches.clone(), "\"a\"")],
-            vec![(matches.clone(), "\"1\", \"2\"")],
-            vec![(matches.clone(), "\"1\""), (matches.clone(), "\"2\"")],
             vec![(none.clone(), "\"1\"")],
             vec![(matches, "*"), (none, "*")],
         ] {

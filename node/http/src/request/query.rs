@@ -50,6 +50,25 @@ impl KnownParameters {
         Self(known)
     }
 
+    /// Returns whether a request has `wake=false`, and so only observes its session. The query of a call
+    /// that is not described belongs to another API, or to a session's server.
+    pub(crate) fn is_observing(&self, request: &Request) -> Result<bool, ApiError> {
+        let is_described = |route: &MatchedPath| self.0.contains_key(route.as_str());
+        if !request
+            .uri()
+            .query()
+            .is_some_and(|query| query.contains("wake"))
+            || !request
+                .extensions()
+                .get::<MatchedPath>()
+                .is_some_and(is_described)
+        {
+            return Ok(false);
+        }
+        let parameters = Parameters::new(Query::try_from_uri(request.uri()))?;
+        Ok(parameters.flag("wake")? == Some(false))
+    }
+
     /// Returns an error if a request has a parameter that its call does not accept.
     pub(crate) fn refuses(&self, request: &Request) -> Option<ApiError> {
         request.uri().query().filter(|query| !query.is_empty())?;

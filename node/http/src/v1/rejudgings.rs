@@ -23,6 +23,7 @@ use crate::render;
 use crate::render::job::judgement;
 use crate::render::json::Json;
 use crate::render::values::{time, verdict};
+use crate::request::idempotency::{digest, idempotency};
 use crate::request::path_parameters::path;
 use crate::request::query::{Parameters, RawQuery, wait_time};
 use crate::request::{Requester, body, cursor};
@@ -38,10 +39,14 @@ const MAX_BODY: usize = 256 * 1024;
 #[utoipa::path(
     post, path = "/v1/rejudgings", operation_id = "create_rejudging", tag = "rejudgings",
     description = "Makes a new job for each of the selected ones that have finished, with the same program and the current version of its problem. Submissions to problems are selected even if their jobs have expired. The new jobs have low priority, and neither labels nor callbacks. Their results do not count until they are applied.",
+    params(
+        ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
+            description = "Unique key, such as a UUID, that makes it safe to retry the request; printable ASCII"),
+    ),
     request_body(content = RejudgingRequest, example = json!({ "problems": ["sum"], "verdicts": ["wrong_answer"] })),
     responses((status = 201, description = "The rejudging was created, and its jobs are being queued", body = api::Rejudging, example = json!(example()))),
     extensions(("x-problems" = json!([
-        "unknown-language", "too-many-rejudgings", "older-nodes", "no-quorum", "unconfirmed", "node-failing",
+        "unknown-language", "idempotency-conflict", "too-many-rejudgings", "older-nodes", "no-quorum", "unconfirmed", "node-failing",
     ]))),
 )]
 pub async fn create(
@@ -54,8 +59,13 @@ pub async fn create(
     let bytes = body::read(&headers, body, MAX_BODY).await?;
     let mut selection = selection(&submissions.rules(), body::json(&bytes)?)?;
     selection.owner = caller.only().map(ToOwned::to_owned);
-    let (id, created) = rejudgings.create(selection).await?;
-    Ok((StatusCode::CREATED, Json(representation(id, created))))
+    let id = idempotency(&headers, serde_json::Value::default)?.map(|key| {
+        let digest = digest(caller.principal().owner_name(), &key);
+        uuid::Builder::from_custom_bytes(digest).into_uuid()
+    });
+    let (id, created) = rejudgings.create(id, selection).await?;
+    let created = with_problems(&rejudgings, &caller, id, created).await?;
+    Ok((StatusCode::CREATED, Json(created)))
 }
 
 /// List rejudgings
@@ -70,11 +80,11 @@ pub async fn list(
     State(rejudgings): State<Rejudgings>,
     Extension(caller): Extension<Caller>,
 ) -> Result<Json<RejudgingList>, ApiError> {
-    let all = rejudgings.list(caller.only()).await?;
-    let rejudgings = all.into_iter().map(|(id, found)| representation(id, found));
-    Ok(Json(RejudgingList {
-        rejudgings: rejudgings.collect(),
-    }))
+    let mut all = Vec::new();
+    for (id, found) in rejudgings.list(caller.only()).await? {
+        all.push(with_problems(&rejudgings, &caller, id, found).await?);
+    }
+    Ok(Json(RejudgingList { rejudgings: all }))
 }
 
 /// Get a rejudging
@@ -108,14 +118,14 @@ pub async fn get(
     let unfinished = rejudgings.first_unfinished(found.clone()).await?;
     Ok(Json(api::Rejudging {
         unfinished: unfinished.map(render::job::id),
-        ..representation(id, found)
+        ..with_problems(&rejudgings, &requester.caller, id, found).await?
     }))
 }
 
 /// Compare the results of a rejudging
 #[utoipa::path(
     get, path = "/v1/rejudgings/{id}/jobs", operation_id = "get_rejudged_jobs", tag = "rejudgings",
-    description = "Returns the old and the new result of each job, oldest first. Each request scans at most 10,000 jobs, so a page can be short or empty and still have a cursor.",
+    description = "Returns the old and the new result of each job with its submitter, oldest first. Each request scans at most 10,000 jobs, so a page can be short or empty and still have a cursor.",
     params(
         ("id" = String, Path, format = Uuid, description = "The rejudging"),
         ("changed" = Option<bool>, Query, description = "Only jobs whose verdict or score differs"),
@@ -126,6 +136,7 @@ pub async fn get(
         "jobs": [{
             "after": judgement(example_job(2), Some(&example_result(Verdict::Accepted))),
             "before": judgement(example_job(1), Some(&example_result(Verdict::WrongAnswer))),
+            "end_user": "ada", "owner": "judge", "problem": "sum", "submission": render::job::id(example_job(1)),
         }],
         "next_cursor": null,
     }))),
@@ -154,11 +165,22 @@ pub async fn jobs(
         Some(text) => JobId::from_slice(&cursor::read_position(text, &filter)?),
     };
     let page = rejudgings.jobs(id, caller.only(), only_changed, behind, limit);
-    let page = page.await?;
-    let jobs = page.jobs.into_iter().map(|(old, job)| api::RejudgedJob {
-        after: judgement(job.job, job.after.as_ref()),
-        before: judgement(old, Some(&job.before)),
-    });
+    let (page, origins) = page.await?;
+    let viewer = caller.principal();
+    let jobs = page
+        .jobs
+        .into_iter()
+        .zip(origins)
+        .map(|((old, job), origin)| api::RejudgedJob {
+            after: judgement(job.job, job.after.as_ref()),
+            before: judgement(old, Some(&job.before)),
+            end_user: origin.end_user,
+            owner: origin.owner,
+            problem: origin
+                .problem
+                .map(|problem| problem.for_owner(viewer.owner_name())),
+            submission: origin.has_grade.then(|| render::job::id(old)),
+        });
     Ok(Json(RejudgedJobs {
         jobs: jobs.collect(),
         next_cursor: page
@@ -170,11 +192,11 @@ pub async fn jobs(
 /// Apply a rejudging
 #[utoipa::path(
     post, path = "/v1/rejudgings/{id}/apply", operation_id = "apply_rejudging", tag = "rejudgings",
-    description = "Makes the new results count: the old jobs then have `replaced_by`. New jobs that were cancelled or ended with `internal_error` replace none. Nor do they replace the results of a later rejudging; `superseded` counts these. Repeating the request does no harm.",
+    description = "Makes the new results count: the old jobs then have `replaced_by`. New jobs that were cancelled or ended with `internal_error` replace none. Nor do they replace the results of a later rejudging; `superseded` counts these. A rejudging that is `outdated` is refused. Repeating the request does no harm.",
     params(("id" = String, Path, format = Uuid, description = "The rejudging")),
     responses((status = 200, description = "Being applied, or applied already", body = api::Rejudging, example = json!(example()))),
     extensions(("x-problems" = json!([
-        "unknown-rejudging", "unfinished-rejudging", "no-quorum", "unconfirmed", "node-failing",
+        "unknown-rejudging", "unfinished-rejudging", "outdated-rejudging", "no-quorum", "unconfirmed", "node-failing",
     ]))),
 )]
 pub async fn apply(
@@ -185,7 +207,7 @@ pub async fn apply(
     let id = rejudging_id(&path(id)?)?;
     rejudgings.settle(id, caller.only(), true).await?;
     let found = rejudgings.get(id, caller.only()).await?;
-    Ok(Json(representation(id, found)))
+    Ok(Json(with_problems(&rejudgings, &caller, id, found).await?))
 }
 
 /// Discard a rejudging
@@ -264,6 +286,30 @@ fn selection(rules: &Rules<'_>, request: RejudgingRequest) -> Result<Selection, 
     Ok(selection)
 }
 
+/// Returns a rejudging as a caller sees it.
+async fn with_problems(
+    rejudgings: &Rejudgings,
+    caller: &Caller,
+    id: RejudgingId,
+    rejudging: ledger::Rejudging,
+) -> Result<api::Rejudging, ApiError> {
+    let judged = rejudgings.problems(id, rejudging.clone()).await?;
+    let viewer = caller.principal();
+    let names = judged
+        .all
+        .iter()
+        .map(|problem| problem.for_owner(viewer.owner_name()));
+    let mut problems = Vec::from_iter(names);
+    if problems.is_empty() {
+        problems.extend(rejudging.selection.problems.iter().cloned());
+    }
+    Ok(api::Rejudging {
+        outdated: judged.changed.is_some(),
+        problems,
+        ..representation(id, rejudging)
+    })
+}
+
 fn representation(id: RejudgingId, rejudging: ledger::Rejudging) -> api::Rejudging {
     let complete = rejudging.is_complete();
     let message = (complete && rejudging.jobs == 0).then(|| why_empty(&rejudging));
@@ -279,6 +325,8 @@ fn representation(id: RejudgingId, rejudging: ledger::Rejudging) -> api::Rejudgi
         id,
         jobs: rejudging.jobs,
         message,
+        outdated: false,
+        problems: Vec::new(),
         unfinished: None,
         state: match rejudging.phase {
             Phase::Selecting => words::RejudgingState::Selecting,
@@ -343,6 +391,12 @@ impl From<Error> for ApiError {
                     .with("value", finished)
                     .with("limit", jobs)
             }
+            Error::Outdated(problem) => {
+                Self::new(ErrorType::OutdatedRejudging, detail).with("problem", problem)
+            }
+            Error::KeyConflict(_) => {
+                Self::new(ErrorType::IdempotencyConflict, detail).with("field", "Idempotency-Key")
+            }
             Error::TooMany(limit) => {
                 Self::new(ErrorType::TooManyRejudgings, detail).with("limit", limit)
             }
@@ -359,6 +413,8 @@ fn example() -> api::Rejudging {
         id: render::job::id(example_job(9)),
         jobs: 12,
         message: None,
+        outdated: false,
+        problems: vec!["sum".to_owned()],
         unfinished: None,
         owner: Some("judge".to_owned()),
         state: words::RejudgingState::Ready,

@@ -37,7 +37,7 @@ const PAGE: usize = 50;
     description = "Returns your submissions and those to your problems, newest first, also after their jobs have expired. A temporary token gets those of its end user. Each request scans at most 10,000 records, so a page can be short or empty and still have a cursor.",
     params(
         ("problem" = Option<Vec<String>>, Query, style = Form, explode = false, description = "Submissions to one of these problems"),
-        ("end_user" = Option<String>, Query, min_length = 1, max_length = 128, description = "Submissions of this end user: yours, or that of `owner`"),
+        ("end_user" = Option<String>, Query, max_length = 128, description = "Submissions of this end user: yours, or that of `owner`. If it is empty, those without an end user"),
         ("owner" = Option<Vec<String>>, Query, style = Form, explode = false, description = "Submissions of one of these owners"),
         ("language" = Option<Vec<String>>, Query, style = Form, explode = false, description = "Submissions in one of these languages"),
         ("label" = Option<Vec<String>>, Query, max_items = 16, description = "Submissions that have all of these labels"),
@@ -63,7 +63,10 @@ pub async fn list(
     let caller = caller.principal();
     let parameters = Parameters::new(query)?;
     let mut filter = filter(&submissions.rules(), &parameters)?;
+    // A temporary token always has its own end user.
+    let nobody = filter.end_user.take_if(|name| name.is_empty());
     confine(&mut filter, &caller)?;
+    filter.end_user = filter.end_user.or(nobody);
     filter.oldest_first = wants_oldest_first(&parameters)?;
     if filter.end_user.is_some() && filter.submitters.is_empty() {
         filter.submitters.insert(caller.owner_name().to_owned());

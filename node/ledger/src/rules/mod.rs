@@ -149,6 +149,11 @@ fn apply<S: Store>(
             successor,
         } => preempt::preempt(tx, job, attempt, successor),
         Command::Cancel { job } => cancel::cancel(tx, job),
+        Command::CancelAttempt {
+            job,
+            attempt,
+            output,
+        } => cancel::cancel_attempt(tx, job, Some((attempt, *output))),
         Command::NodeUp {
             node,
             incarnation,

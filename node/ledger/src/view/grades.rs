@@ -197,12 +197,20 @@ impl<S: Store> View<S> {
         if let Some(is_rebuilt) = current.rebuilt.get(used) {
             return Ok(*is_rebuilt);
         }
+        let is_rebuilt = self.is_rebuilt(used)?;
+        current.rebuilt.insert(used.clone(), is_rebuilt);
+        Ok(is_rebuilt)
+    }
+
+    /// Returns whether the name of an environment now stands for another build.
+    ///
+    /// # Errors
+    /// Returns an error if the store cannot be read.
+    pub fn is_rebuilt(&self, used: &UsedBuild) -> Result<bool, StoreError> {
         let (name, tag) = split_tag(&used.name);
         let environment = self.environment(&used.owner, without_owner(name))?;
         let build = environment.and_then(|environment| environment.ready_build(tag).ok());
-        let is_rebuilt = build.is_some_and(|(id, _)| id != used.build);
-        current.rebuilt.insert(used.clone(), is_rebuilt);
-        Ok(is_rebuilt)
+        Ok(build.is_some_and(|(id, _)| id != used.build))
     }
 
     /// Returns the sums over the grades that an owner has submitted.

@@ -281,6 +281,7 @@ pub fn result(text: &str) -> JobResult {
             memory_kb: 30,
             message: None,
             judged: None,
+            unchecked: false,
             recorded_notices: None,
         },
         output: Output {

@@ -290,6 +290,11 @@ fn sample_command(name: &str) -> Option<Command> {
             reason: "no engine".to_owned(),
         },
         "cancel" => Command::Cancel { job: id(1) },
+        "cancel-attempt" => Command::CancelAttempt {
+            job: id(1),
+            attempt: 2,
+            output: Box::default(),
+        },
         "up" => node_up(1, 2, 3),
         "labelled-up" => labelled_up(),
         "submit-demanding" => demanding_submit(),

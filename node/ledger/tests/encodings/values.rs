@@ -84,6 +84,7 @@ pub fn full_result() -> JobResult {
         memory_kb: 3,
         message: Some("over the CPU time".to_owned()),
         judged: None,
+        unchecked: false,
         recorded_notices: None,
     };
     JobResult {

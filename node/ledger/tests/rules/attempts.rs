@@ -1,7 +1,7 @@
 //! Attempts: placement on nodes, results, fencing, and the return of jobs to the queue.
 
 use quorun_ledger::{Command, Completion, Event, Rejection, Reply, Transaction};
-use quorun_model::{JobState, Verdict};
+use quorun_model::{JobState, Output, Verdict};
 
 use super::state_of;
 use crate::common::invariants::check_hash;
@@ -211,6 +211,27 @@ fn cancelled_attempt_keeps_slot() {
     assert_eq!(job.outcome.unwrap().verdict, Verdict::Cancelled);
     let (reply, _) = ledger.run(Command::Cancel { job: id(1) });
     assert_eq!(reply, Reply::Rejected(Rejection::AlreadyFinished));
+}
+
+#[test]
+fn cancelled_job_keeps_only_the_output_of_its_current_attempt() {
+    for (attempt, kept) in [(1, "printed"), (2, "")] {
+        let mut ledger = Ledger::default();
+        ledger.batch(vec![node_up(1, 1, 1), submit(1)]);
+        let output = Output {
+            stdout: "printed".into(),
+            ..Output::default()
+        };
+        let cancel = Command::CancelAttempt {
+            job: id(1),
+            attempt,
+            output: Box::new(output),
+        };
+        assert_eq!(cancel.needed_rules(), quorun_model::RULES_SAFE_DEFAULTS);
+        assert_eq!(ledger.run(cancel).0, Reply::Cancelled);
+        ledger.run(complete(1, 1, 1, "too late"));
+        assert_eq!(ledger.view().output(id(1)).unwrap().unwrap().stdout, kept);
+    }
 }
 
 #[test]

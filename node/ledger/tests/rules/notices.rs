@@ -2,7 +2,8 @@
 
 use quorun_ledger::Command;
 use quorun_model::{
-    Job, JobResult, Notice, Outcome, RULES_ATTEMPTS, RULES_HEALTH, Resource, Verdict,
+    Job, JobResult, Notice, Outcome, RULES_ATTEMPTS, RULES_EDITS, RULES_HEALTH,
+    RULES_SAFE_DEFAULTS, Resource, Verdict,
 };
 
 use crate::common::{Ledger, begin_rules, complete, id, node_up, result, submit};
@@ -93,6 +94,18 @@ fn report_to_older_leader_keeps_its_usage() {
     quorun_ledger::restrict_result(&mut result, RULES_HEALTH);
     assert_eq!(result.outcome.recorded_notices, None);
     assert_eq!(result.output.total_cpu_us, Some(7));
+}
+
+#[test]
+fn older_rules_drop_what_their_nodes_cannot_store() {
+    for (rules, is_kept) in [(RULES_EDITS, false), (RULES_SAFE_DEFAULTS, true)] {
+        let mut result = result("");
+        result.outcome.unchecked = true;
+        result.outcome.add_notice(Notice::ClientLeft);
+        let stored = store(rules, result);
+        assert_eq!(stored.unchecked, is_kept);
+        assert_eq!(stored.notices() == [Notice::ClientLeft], is_kept);
+    }
 }
 
 #[test]

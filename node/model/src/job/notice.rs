@@ -49,6 +49,8 @@ pub enum Notice {
         /// Number of these cases.
         count: u32,
     },
+    /// An interactive program has failed after its input was closed for lack of a client.
+    ClientLeft,
 }
 
 impl fmt::Display for Notice {
@@ -68,6 +70,9 @@ impl fmt::Display for Notice {
             }
             Self::OutputLost => {
                 f.write_str("the run has ended without its output; whatever it had printed is lost")
+            }
+            Self::ClientLeft => {
+                f.write_str("no client was attached any more, so the program's input was closed")
             }
             Self::TotalUnverified => f.write_str(
                 "the total is unverified: it has only the tests that this run has reported; the \

@@ -135,6 +135,9 @@ pub struct Outcome {
     /// Summary of the test cases, if the job has any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub judged: Option<Judged>,
+    /// True if the job has test cases, but nothing has checked any of their answers.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub unchecked: bool,
     /// Notices of the job. Read them with [`notices`](Self::notices), because the ledger records
     /// them only under the rules [`RULES_ATTEMPTS`](crate::RULES_ATTEMPTS).
     #[serde(rename = "notices", default, skip_serializing_if = "Option::is_none")]
@@ -197,6 +200,7 @@ impl Outcome {
             memory_kb: 0,
             message: Some(message.into()),
             judged: None,
+            unchecked: false,
             recorded_notices: None,
         }
     }

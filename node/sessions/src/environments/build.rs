@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use futures::future::BoxFuture;
 use quorun_engine::jobs;
 use quorun_engine::submission::Invalid;
+use quorun_ledger::Node;
 use quorun_ledger::environment::BuildState;
 use quorun_ledger::session::SessionSettings;
 use tracing::debug;
@@ -39,12 +40,35 @@ impl Environments {
     ) -> BoxFuture<'a, Result<BuildId, Error>> {
         Box::pin(async move {
             self.plan(user, &recipe).await?;
-            let place = self
-                .announce(&user.principal, target, None, None, None)
-                .await?;
-            self.start(user, place.clone(), recipe).await?;
-            Ok(place)
+
+            // A repeated request joins this build. So it must begin even if its client leaves, and fail
+            // if this node does.
+            let node = self.own_node().await?;
+            let state = BuildState::Building {
+                node: (node.id, node.incarnation),
+                session: None,
+                job: None,
+            };
+            let build = self.new_build(target, state);
+            let environments = self.clone();
+            let user = user.clone();
+            let target = target.clone();
+            let beginning = tokio::spawn(async move {
+                let owner = user.principal.owner_name();
+                let (place, is_new) = environments.add(owner, &target, build).await?;
+                if is_new {
+                    environments.start(&user, place.clone(), recipe).await?;
+                }
+                Ok::<_, Error>(place)
+            });
+            beginning.await.map_err(|_| jobs::Error::Stopped)?
         })
+    }
+
+    async fn own_node(&self) -> Result<Node, Error> {
+        let id = self.sessions.node.host.node_id();
+        let node = self.sessions.read(move |view| view.node(id)).await?;
+        Ok(node.ok_or(jobs::Error::NoLeader)?)
     }
 
     /// Begins a build that was announced. An invalid recipe makes it fail.
@@ -64,12 +88,7 @@ impl Environments {
                 );
             }
 
-            let id = self.sessions.node.host.node_id();
-            let node = self
-                .sessions
-                .read(move |view| view.node(id))
-                .await?
-                .ok_or(jobs::Error::NoLeader)?;
+            let node = self.own_node().await?;
             let mut builder = Builder::new(self.clone(), user.clone(), place, recipe, &node);
 
             // The build must not depend on whether the client waits for this answer.

@@ -18,6 +18,7 @@ use uuid::Uuid;
 
 use super::log::LogEntry;
 use super::recipe::STEP_MS;
+use super::request_mark::RequestMark;
 use super::store::Environments;
 use crate::error::Error;
 use crate::service::{deadline, owners};
@@ -39,6 +40,10 @@ pub struct Target {
     pub name: String,
     /// The tags; at least one.
     pub tags: BTreeSet<String>,
+    /// Set if the request for the build can be repeated.
+    pub request: Option<RequestMark>,
+    /// True if the environment must not exist yet.
+    pub must_be_new: bool,
 }
 
 impl Target {
@@ -56,7 +61,23 @@ impl Target {
         Ok(Self {
             name: name.to_owned(),
             tags,
+            request: None,
+            must_be_new: false,
         })
+    }
+
+    /// Returns the build that an earlier try of the request has added to an environment. Without one,
+    /// returns an error unless the environment can get another.
+    fn earlier_build(&self, environment: &Environment) -> Result<Option<Uuid>, Error> {
+        if let Some(request) = self.request
+            && let Some(id) = request.find(environment)?
+        {
+            return Ok(Some(id));
+        }
+        if self.must_be_new && !environment.builds.is_empty() {
+            return Err(Error::EnvironmentExists(self.name.clone()));
+        }
+        Ok(None)
     }
 }
 
@@ -299,7 +320,27 @@ impl Environments {
             }];
             build.log.push(self.store(owner, &entries, None).await?);
         }
-        self.add(owner, target, build).await
+        Ok(self.add(owner, target, build).await?.0)
+    }
+
+    /// Returns the build of an earlier try of a request.
+    ///
+    /// # Errors
+    /// Returns an error if its key belongs to another request, its environment should be new and is not,
+    /// or the cluster cannot be reached.
+    pub async fn repeated(
+        &self,
+        principal: &Principal,
+        target: &Target,
+    ) -> Result<Option<BuildId>, Error> {
+        let owner = principal.owner_name();
+        self.sessions.node.jobs.linearize().await?;
+        let earlier = target.earlier_build(&self.local(owner, &target.name).await?)?;
+        Ok(earlier.map(|id| BuildId {
+            owner: owner.to_owned(),
+            name: target.name.clone(),
+            id,
+        }))
     }
 
     /// Gives more tags to the build that a reference stands for, and returns its ID.
@@ -378,31 +419,46 @@ impl Environments {
         }
     }
 
+    /// Adds a build, unless another try of its request has done so. Returns whether it is new as well.
     pub(super) async fn add(
         &self,
         owner: &str,
         target: &Target,
         build: Build,
-    ) -> Result<BuildId, Error> {
+    ) -> Result<(BuildId, bool), Error> {
         self.sessions.node.jobs.linearize().await?;
         let known = self.settled(self.local(owner, &target.name).await?).await?;
 
         // The highest ID gets the tag.
-        let id = id_after(
+        let last = known.builds.keys().next_back().copied();
+        let mut id = id_after(
             &self.sessions.node.consensus,
-            known.builds.keys().next_back().copied(),
+            last.map(RequestMark::highest),
         );
+        if let Some(request) = target.request {
+            id = request.put_on(id);
+        }
 
         let edit = |environment: &mut Environment| {
-            environment.builds.insert(id, build.clone());
+            // A proposal without a confirmation may have added it.
+            if !environment.builds.contains_key(&id) && target.earlier_build(environment)?.is_none()
+            {
+                environment.builds.insert(id, build.clone());
+            }
             Ok(())
         };
-        self.change(owner, &target.name, &edit).await?;
-        Ok(BuildId {
+        let changed = self.change(owner, &target.name, &edit).await?;
+        let earlier = match target.request {
+            Some(request) => request.find(&changed)?,
+            None => None,
+        };
+        let place = BuildId {
             owner: owner.to_owned(),
             name: target.name.clone(),
-            id,
-        })
+            id: earlier.unwrap_or(id),
+        };
+        let is_new = place.id == id;
+        Ok((place, is_new))
     }
 
     /// Changes a build that has not ended.

@@ -181,7 +181,7 @@ impl Environments {
                 files,
                 ..self.new_build(&target, state)
             };
-            self.add(owner, &target, build).await
+            Ok(self.add(owner, &target, build).await?.0)
         })
     }
 

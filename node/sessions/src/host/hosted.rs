@@ -114,6 +114,22 @@ impl Hosted {
     }
 }
 
+/// A container that is not parked during a call, although its idle time goes on.
+pub(super) struct Held(Arc<Hosted>);
+
+impl Held {
+    pub(super) fn new(hosted: Arc<Hosted>) -> Self {
+        hosted.activity().users += 1;
+        Self(hosted)
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        self.0.activity().users -= 1;
+    }
+}
+
 /// A container that is not idle.
 pub(super) struct InUse(pub(super) Arc<Hosted>);
 

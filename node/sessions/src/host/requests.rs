@@ -22,7 +22,7 @@ use tokio_util::io::{ReaderStream, StreamReader};
 use uuid::Uuid;
 
 use super::Host;
-use super::hosted::{Hosted, InUse};
+use super::hosted::{Held, Hosted, InUse};
 use super::links::{self, Entry};
 
 /// Version of these calls and of the warden's messages that they carry. Nodes with different ones refuse
@@ -54,6 +54,8 @@ pub enum HostRequest {
     Refresh,
     /// Replies when a server has accepted the connection of a link, whose bytes follow.
     Link(Entry),
+    /// Goes to the warden, and does not restart the container's idle time.
+    Observe(#[serde(with = "crate::released::calls")] Call),
 }
 
 pub(super) fn outgoing(bytes: DuplexStream) -> impl Stream<Item = MachineBytes> {
@@ -172,12 +174,14 @@ impl Host {
 
     /// Receives the request for a container, and replies to it.
     async fn carry_out(&self, hosted: Arc<Hosted>, mut channel: Channel) -> io::Result<()> {
-        let done = match channel.receiver.receive().await? {
+        let request: HostRequest = channel.receiver.receive().await?;
+        let is_use = !matches!(request, HostRequest::Observe(_));
+        let done = match request {
             HostRequest::Warden(Call::Status) => {
                 let status = hosted.container.status().await?;
                 return channel.sender.send(&Ok::<_, String>(status)).await;
             }
-            HostRequest::Warden(call) => {
+            HostRequest::Warden(call) | HostRequest::Observe(call) => {
                 let _place = match call {
                     Call::Connect(_) | Call::Start(_) => {
                         Some(timeout(PLACE_TIMEOUT, hosted.calls.acquire()).await?)
@@ -187,7 +191,8 @@ impl Host {
                 if matches!(call, Call::Start(_)) && hosted.was_cleaned().await {
                     return Err(io::ErrorKind::BrokenPipe.into());
                 }
-                let _in_use = InUse::new(Arc::clone(&hosted));
+                let _held = (!is_use).then(|| Held::new(Arc::clone(&hosted)));
+                let _in_use = is_use.then(|| InUse::new(Arc::clone(&hosted)));
                 if matches!(call, Call::Connect(_)) {
                     hosted.container.ready_for_connection().await?;
                 }

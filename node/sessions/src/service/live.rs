@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use quorun_engine::jobs::session_use::is_observing;
 use quorun_engine::streams::input_channel::InputEvent;
 use quorun_engine::submission::Invalid;
 use quorun_ledger::session::Session;
@@ -122,6 +123,9 @@ impl Sessions {
         session: &Session,
         request: &HostRequest,
     ) -> Result<Channel, Error> {
+        if is_observing() {
+            return Err(Error::Parked);
+        }
         self.apply(user, &session.id.to_string(), Action::Wake.into())
             .await?;
         self.send_request(session, request)

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use quorun_engine::jobs::rules::wait_for_rules;
+use quorun_engine::jobs::session_use::is_observing;
 use quorun_engine::submission::Invalid;
 use quorun_ledger::session::Session;
 use quorun_model::RULES_SAFE_DEFAULTS;
@@ -116,10 +117,13 @@ impl Sessions {
             path: place.path.to_owned(),
             action: action.clone(),
         };
-        let request = HostRequest::Warden(Call::Start(Box::new(Launch::new(
-            Program::File(call),
-            account,
-        ))));
+        let call = Call::Start(Box::new(Launch::new(Program::File(call), account)));
+        // The session may be on an older node.
+        let request = if is_observing() && self.node.consensus.rules() >= RULES_SAFE_DEFAULTS {
+            HostRequest::Observe(call)
+        } else {
+            HostRequest::Warden(call)
+        };
 
         let channel = match self.send_request(place.session, &request).await? {
             Some(channel) => channel,

@@ -102,3 +102,22 @@ async fn change_with_an_old_tag_is_refused() {
     let stale = send(Method::PATCH, "if-match", first.header("etag")).await;
     stale.problem(412, "problem-changed");
 }
+
+#[test]
+async fn if_match_takes_lists_and_the_tags_of_proxies() {
+    let cluster = one_node().await;
+    let client = cluster.any();
+    let problem = json!({ "tests": [{ "expected": "1" }] });
+    put(client, &problem).await.expect(201);
+    let edit = async |title: &str, tags: &str| {
+        let request = patch_request(client, &json!({ "title": title }));
+        client.send(request.header("if-match", tags)).await
+    };
+    for encoding in ["gzip", "zstd"] {
+        let read = client.get(PATH).await;
+        let tag = read.header("etag").trim_end_matches('"');
+        let tags = format!("\"9\", \"other\", {tag}-{encoding}\"");
+        edit(encoding, &tags).await.expect(200);
+        edit("late", &tags).await.problem(412, "problem-changed");
+    }
+}

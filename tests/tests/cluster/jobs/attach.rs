@@ -359,6 +359,25 @@ async fn stdin_closes_without_clients_after_submitted_input() {
 }
 
 #[test]
+async fn terminal_says_why_its_program_has_ended() {
+    let cluster = SharedCluster::join().await;
+    let client = cluster.any();
+    let mut job = interactive("python", "input('name? ')");
+    job["terminal"] = json!({ "rows": 24, "columns": 80 });
+    let id = client.submit(&job).await;
+    Attached::open(client, &id).await.until("name? ").await;
+    let left = client.finished(&id).await;
+    assert_eq!(left["notices"][0]["kind"], "client_left", "{left}");
+
+    job["limits"]["wall_ms"] = 500.into();
+    let id = client.submit(&job).await;
+    let (last, _) = Attached::open(client, &id).await.end().await;
+    assert_eq!(last["verdict"], "time_limit", "{last}");
+    assert_eq!(last["message"], "more than 500 ms of wall-clock time");
+    assert_eq!(last["job"].get("notices"), None, "{last}");
+}
+
+#[test]
 async fn interactive_job_ends_with_its_node() {
     let mut cluster = Cluster::of_processes().await;
     let leader = cluster.leader().await;

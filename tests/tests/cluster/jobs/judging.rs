@@ -511,3 +511,31 @@ async fn job_waits_for_the_restart_of_the_node_with_its_checker() {
         .json();
     assert_eq!(done["verdict"], "accepted", "{done}");
 }
+
+#[test]
+async fn job_says_whether_anything_has_checked_it() {
+    let cluster = quorun_tests::SharedCluster::join().await;
+    let client = cluster.any();
+    let problem = client.request(reqwest::Method::PUT, "/v1/problems/one");
+    let problem = problem.json(&json!({ "tests": [{ "expected": "1" }] }));
+    client.send(problem).await.expect(201);
+    for (mut job, checked) in [
+        (json!({}), false),
+        (json!({ "tests": [{ "stdin": "a" }] }), false),
+        (json!({ "tests": [{}, { "expected": "1" }] }), true),
+        (json!({ "problem": "one" }), true),
+        (json!({ "problem": "one", "samples_only": true }), true),
+        (
+            json!({ "problem": "one", "custom_tests": [{ "stdin": "a" }] }),
+            false,
+        ),
+    ] {
+        job["language"] = "bash".into();
+        job["source"] = "echo 1".into();
+        let done = client.run(&job).await;
+        assert_eq!(done["verdict"], "accepted", "{job}");
+        assert_eq!(done["checked"], checked, "{job}");
+        let listed = client.get("/v1/jobs?limit=1").await.expect(200);
+        assert_eq!(listed["jobs"][0]["checked"], checked, "{job}");
+    }
+}

@@ -99,6 +99,58 @@ async fn revocation_and_expiry_end_connections() {
     }
 }
 
+/// Opens a shell in a new session. Returns the id of the session, and that of the shell's job.
+async fn open_shell(client: &Client) -> (String, String) {
+    let session = crate::sandbox::sessions::create(client, &json!({ "idle_s": 1 })).await;
+    let size = json!({ "rows": 24, "columns": 80 });
+    let shell = json!({ "command": "exec bash", "background": true, "terminal": size });
+    let run = client.post_json(&format!("{session}/runs"), &shell).await;
+    let run = run.expect(202);
+    (
+        text(&run["session"]).to_owned(),
+        text(&run["id"]).to_owned(),
+    )
+}
+
+#[test]
+async fn terminals_end_with_their_tokens() {
+    let file = Tokens::new();
+    let cluster = start(&file, 3, &[]).await;
+    let admin = cluster.client(1);
+    let (_, unrelated) = open_shell(admin).await;
+
+    let (site, path) = create(admin, json!({})).await;
+    let ada = mint(&site, json!({ "scopes": ["sessions"] })).await;
+    let before = std::fs::read(file.file()).unwrap();
+    let of_file = admin.bearing(&file.draw("guest", "submit", &[]));
+    super::becomes(&of_file, 200).await;
+    let mut shells = Vec::new();
+    for client in [&site, &ada, &of_file] {
+        shells.push(open_shell(client).await);
+    }
+
+    // This node has not seen the token open the terminal.
+    let (other, _) = create(admin, json!({})).await;
+    shells.push(open_shell(&other).await);
+    let attach = format!("/v1/jobs/{}/attach", shells[3].1);
+    let elsewhere = super::at(cluster.client(2), &site);
+    let (mut socket, _) = open(&elsewhere, &attach, "quorun.attach.v1").await.unwrap();
+
+    assert_eq!(cluster.client(3).delete(&path).await.status, 204);
+    std::fs::write(file.file(), before).unwrap();
+    assert_eq!(close_code(&mut socket).await, Some(1008));
+    for (session, job) in shells {
+        assert_eq!(admin.finished(&job).await["verdict"], "cancelled");
+        let path = format!("/v1/sessions/{session}?wake=false");
+        quorun_tests::eventually("the session is parked", async || {
+            let shown = admin.get(&path).await.expect(200);
+            (shown["state"] == "parked").then_some(()).ok_or(shown)
+        })
+        .await;
+    }
+    assert_eq!(admin.job(&unrelated).await["state"], "running");
+}
+
 #[test]
 async fn event_source_sends_only_temporary_tokens() {
     const ORIGIN: &str = "https://site.example";

@@ -284,3 +284,55 @@ async fn open_cluster_issues_no_tokens() {
             .problem(409, "tokens-disabled");
     }
 }
+
+#[test]
+async fn token_that_has_rotated_itself_can_repeat_only_that() {
+    const KEY: &str = "0123456789abcdef0123456789abcdef";
+    let file = Tokens::new();
+    let cluster = start(&file, 3, &[]).await;
+    let post = async |client: &Client, path: &str, key: &str| {
+        let request = client
+            .request(Method::POST, path)
+            .json(&json!({ "grace_s": 0 }));
+        client.send(request.header("Idempotency-Key", key)).await
+    };
+    let admin = json!({ "name": "root", "role": "admin" });
+
+    let (old, path) = create(cluster.any(), admin.clone()).await;
+    let rotate = format!("{path}/rotate");
+    let new = post(&old, &rotate, KEY).await.expect(201);
+    all_reject(&cluster, &old).await;
+    for node in cluster.clients() {
+        assert_eq!(post(&at(node, &old), &rotate, KEY).await.expect(201), new);
+    }
+    let successor = format!("/v1/tokens/{}", text(&new["id"]));
+    for (path, key) in [
+        (rotate.clone(), KEY.replace('0', "1")),
+        (format!("{successor}/rotate"), KEY.to_owned()),
+        ("/v1/tokens".to_owned(), KEY.to_owned()),
+    ] {
+        post(&old, &path, &key).await.problem(401, "unknown-token");
+    }
+    assert_eq!(cluster.any().delete(&successor).await.status, 204);
+    post(&old, &rotate, KEY).await.problem(401, "unknown-token");
+
+    // Whoever has the old secret could guess a short key.
+    let (old, path) = create(cluster.any(), admin).await;
+    let rotate = format!("{path}/rotate");
+    post(&old, &rotate, "1").await.expect(201);
+    post(&old, &rotate, "1").await.problem(401, "unknown-token");
+}
+
+#[test]
+async fn grace_does_not_extend_a_token() {
+    let file = Tokens::new();
+    let cluster = start(&file, 1, &[]).await;
+    let admin = cluster.any();
+    let (_, path) = create(admin, json!({ "expires_in_s": 3600 })).await;
+    let before = admin.get(&path).await.expect(200);
+    let week = json!({ "grace_s": 604_800 });
+    let rotated = admin.post_json(&format!("{path}/rotate"), &week).await;
+    rotated.expect(201);
+    let after = admin.get(&path).await.expect(200);
+    assert_eq!(after["expires_at"], before["expires_at"]);
+}

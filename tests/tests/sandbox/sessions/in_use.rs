@@ -96,3 +96,48 @@ async fn open_stream_keeps_a_session() {
     }
     assert!(client.delete(&session).await.status.is_success());
 }
+
+#[test]
+async fn reads_without_wake_neither_keep_nor_restore_a_session() {
+    let cluster = SharedCluster::join().await;
+    let (session, _, client) = begin(&cluster, json!({ "idle_s": 3 })).await;
+    let get = async |path: &str| client.get(&format!("{session}{path}?wake=false")).await;
+    let read_all = async || {
+        for path in [
+            "",
+            "/runs/1",
+            "/runs/1/stdout",
+            "/processes",
+            "/diff",
+            "/files",
+        ] {
+            let answer = get(path).await;
+            assert_eq!(answer.status, 200, "{path}: {}", answer.text());
+        }
+        assert_eq!(get("/files/f").await.text(), "kept\n");
+    };
+    eventually("the session is parked", async || {
+        read_all().await;
+        let shown = get("").await.expect(200);
+        (shown["state"] == "parked").then_some(()).ok_or(shown)
+    })
+    .await;
+
+    read_all().await;
+    for path in ["/root", "/root/etc/passwd"] {
+        get(path).await.problem(409, "session-parked");
+    }
+    let shown = from_list(client, &session).await;
+    assert_eq!(
+        (&shown["state"], &shown["run"]),
+        (&json!("parked"), &json!(1))
+    );
+
+    let unclear = client.get(&format!("{session}/root?wake=no")).await;
+    assert_eq!(unclear.problem(422, "invalid-request")["field"], "wake");
+    client
+        .get(&format!("{session}/root?wake=true"))
+        .await
+        .expect(200);
+    assert_eq!(from_list(client, &session).await["run"], 2);
+}

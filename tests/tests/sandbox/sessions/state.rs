@@ -108,6 +108,7 @@ async fn ignored_interrupt_cancels_run() {
         .await
         .expect(200);
     assert_eq!(ended["verdict"], "cancelled");
+    assert_eq!(ended["stdout"], "begun\n");
 }
 
 #[test]

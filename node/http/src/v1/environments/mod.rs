@@ -14,8 +14,9 @@ use quorun_api::environment::{
     Build, BuildState, Environment, EnvironmentList, EnvironmentRequest, LogEntry, LogKind,
 };
 use quorun_engine::jobs;
+use quorun_engine::languages::Precondition;
 use quorun_ledger::environment as record;
-use quorun_sessions::environments::{Environments, Target, name_for};
+use quorun_sessions::environments::{Environments, RequestMark, Target, name_for};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -23,7 +24,9 @@ use super::sessions::SessionClient;
 use crate::error::{ApiError, ErrorType};
 use crate::render::json::Json;
 use crate::render::{self, values};
+use crate::request::idempotency::{digest, idempotency};
 use crate::request::path_parameters::path;
+use crate::request::precondition;
 use crate::request::query::{Parameters, RawQuery, wait_time};
 
 /// Maximum number of environments in a list.
@@ -105,6 +108,9 @@ fn example() -> Value {
     params(
         ("name" = String, Path, pattern = "^[A-Za-z0-9][A-Za-z0-9._-]{0,127}(:[A-Za-z0-9][A-Za-z0-9._-]{0,127})?$", description = "`NAME` or `NAME:TAG`"),
         ("wait" = Option<f64>, Query, minimum = 0, description = "Time to wait for the end of the build, in seconds; by default 300. With `session`, time to wait for its runs before the request fails with `session-busy`; there, 0 means the default."),
+        ("If-None-Match" = Option<String>, Header, pattern = "^[*]$", description = "With `*`, proceed only if the environment does not exist"),
+        ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
+            description = "Unique key, such as a UUID, that makes it safe to retry the request; printable ASCII"),
     ),
     request_body(content = Option<EnvironmentRequest>, example = json!({ "steps": [{ "run": "echo hello > greeting" }] })),
     responses(
@@ -112,7 +118,7 @@ fn example() -> Value {
         (status = 202, description = "The wait timed out, and the build is still running", body = Build, headers(("Location" = String, description = "URL of the build")), example = json!(example_of_build("building"))),
     ),
     extensions(("x-problems" = json!([
-        "build-failed", "unknown-environment", "unknown-session", "session-busy", "too-many-environments", "file-quota", "older-nodes", "disk-full", "no-quorum", "unconfirmed", "node-failing",
+        "build-failed", "environment-exists", "idempotency-conflict", "unknown-environment", "unknown-session", "session-busy", "too-many-environments", "file-quota", "older-nodes", "disk-full", "no-quorum", "unconfirmed", "node-failing",
     ]))),
 )]
 pub async fn put(
@@ -130,9 +136,19 @@ pub async fn put(
     let request: EnvironmentRequest = client.read(&headers, body).await?;
     let wait = wait_time(Parameters::new(query)?.one("wait")?)?;
     let _waits = client.requester.waiting_slot()?;
-    let target = Target::new(&path(name)?, BTreeSet::new())?;
+    let reference = path(name)?;
+    let key = idempotency(&headers, || json!([reference, request]))?;
+    let owner = user.principal.owner_name();
+    let target = Target {
+        request: key.map(|key| RequestMark::new(digest(owner, &key), key.fingerprint)),
+        must_be_new: must_be_new(&headers)?,
+        ..Target::new(&reference, BTreeSet::new())?
+    };
     recipe::check(&request)?;
-    let place = if let Some(id) = request.session {
+    // The session or the files of a repeated request may be gone by now.
+    let place = if let Some(earlier) = environments.repeated(&user.principal, &target).await? {
+        earlier
+    } else if let Some(id) = request.session {
         let session = sessions.get(&user.principal, &id.to_string()).await?;
         // Clients that follow a build send 0, and expect a snapshot to wait as usual.
         if let Some(wait) = wait.filter(|wait| !wait.is_zero()) {
@@ -172,6 +188,18 @@ pub async fn put(
     };
     let build = with_log(&environments, place.id, &build).await?;
     Ok((status, [(header::LOCATION, location)], build).into_response())
+}
+
+/// Returns whether a request has `If-None-Match: *`.
+fn must_be_new(headers: &HeaderMap) -> Result<bool, ApiError> {
+    match precondition::parse(headers)? {
+        Precondition::Anything => Ok(false),
+        Precondition::None => Ok(true),
+        Precondition::Some | Precondition::Versions(_) => Err(ApiError::invalid(
+            "if-match",
+            "an environment has no ETag; leave out If-Match",
+        )),
+    }
 }
 
 /// Get a build with its log

@@ -200,6 +200,11 @@ async fn serve(
             end = receiving => end,
             end = &mut forwarding => Some(end),
             denial = requester.token_ended() => {
+                // The node that has opened the terminal may be gone.
+                let spec = jobs.submitted(job).await;
+                if spec.is_ok_and(|spec| spec.session.is_some() && spec.terminal.is_some()) {
+                    requester.end_terminal_with_token(job);
+                }
                 let code = if denial == Denial::Unconfirmed { TRY_AGAIN } else { POLICY };
                 Some(End::new(code, denial.to_string()))
             }

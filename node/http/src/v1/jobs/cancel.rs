@@ -25,6 +25,7 @@ use crate::access::Caller;
 use crate::error::{ApiError, ErrorType};
 use crate::render;
 use crate::render::json::Json;
+use crate::request::idempotency;
 use crate::request::path_parameters::{job_id, path};
 use crate::request::query::{Parameters, RawQuery};
 use crate::request::{body, cursor};
@@ -93,6 +94,8 @@ pub struct CancelledByFilter {
     params(
         ("id" = String, Path, format = Uuid, description = "The job"),
         ("purge" = Option<bool>, Query, description = "Remove a finished job"),
+        ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
+            description = "With any key, cancelling a cancelled job is no error"),
     ),
     responses(
         (status = 200, description = "The job is cancelled, or will be as soon as its node has stopped it", body = Job,
@@ -109,6 +112,7 @@ pub async fn one(
     Extension(caller): Extension<Caller>,
     id: Result<Path<String>, PathRejection>,
     query: RawQuery,
+    headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let id = job_id(&path(id)?)?;
     if purges(query)? {
@@ -140,7 +144,18 @@ pub async fn one(
         }
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
-    let mut details = jobs.cancel(id).await?;
+    let may_be_retry = idempotency::has_key(&headers)?;
+    let mut details = match jobs.cancel(id).await {
+        Err(error @ jobs::Error::AlreadyFinished(_)) if may_be_retry => {
+            let details = jobs.get(id, false).await?;
+            let verdict = details.job.outcome.as_ref().map(|outcome| outcome.verdict);
+            if verdict != Some(quorun_model::Verdict::Cancelled) {
+                return Err(error.into());
+            }
+            details
+        }
+        cancelled => cancelled?,
+    };
     if caller.is_end_user() {
         details.callback = None;
     }

@@ -59,7 +59,7 @@ impl<T: DeserializeOwned> ChangeRequest<T> {
         ("name" = String, Path, min_length = 1, max_length = 40, pattern = "^[a-z0-9+#._-]+$", description = "Its name"),
         ("wait" = Option<f64>, Query, minimum = 0,
             description = "Time to wait until every live node has loaded the language or failed to, in seconds; capped at 300"),
-        ("If-Match" = Option<String>, Header, pattern = "^([*]|(W/)?\"[0-9]+(-[0-9a-f]+)?\")$", description = "Update only if the language has this version (its `ETag`, in quotes), or with `*` only if it exists"),
+        ("If-Match" = Option<String>, Header, pattern = "^([*]|(W/)?\"[0-9]+(-[0-9a-f]+)?(-gzip|-zstd|-br)?\"(, ?(W/)?\"[0-9]+(-[0-9a-f]+)?(-gzip|-zstd|-br)?\")*)$", description = "Update only if the language has this version (its `ETag`, in quotes), or with `*` only if it exists"),
         ("If-None-Match" = Option<String>, Header, pattern = "^\\*$", description = "With `*`, create the language only if it does not exist"),
     ),
     request_body(content = DefinitionRequest, example = json!({
@@ -97,7 +97,7 @@ pub async fn put(
         ("name" = String, Path, description = "Name or alias of the language"),
         ("wait" = Option<f64>, Query, minimum = 0,
             description = "Time to wait until every live node has loaded the language or failed to, in seconds; capped at 300"),
-        ("If-Match" = Option<String>, Header, pattern = "^([*]|(W/)?\"[0-9]+(-[0-9a-f]+)?\")$", description = "Proceed only if the language has this version (its `ETag`, in quotes)"),
+        ("If-Match" = Option<String>, Header, pattern = "^([*]|(W/)?\"[0-9]+(-[0-9a-f]+)?(-gzip|-zstd|-br)?\"(, ?(W/)?\"[0-9]+(-[0-9a-f]+)?(-gzip|-zstd|-br)?\")*)$", description = "Proceed only if the language has this version (its `ETag`, in quotes)"),
     ),
     request_body(content = LanguageChange, example = json!({ "disabled": true })),
     responses(
@@ -132,7 +132,7 @@ pub async fn patch(
     description = "If the nodes' configuration files define the language too, that definition applies again.",
     params(
         ("name" = String, Path, description = "Its name"),
-        ("If-Match" = Option<String>, Header, pattern = "^([*]|(W/)?\"[0-9]+(-[0-9a-f]+)?\")$", description = "Proceed only if the language has this version (its `ETag`, in quotes)"),
+        ("If-Match" = Option<String>, Header, pattern = "^([*]|(W/)?\"[0-9]+(-[0-9a-f]+)?(-gzip|-zstd|-br)?\"(, ?(W/)?\"[0-9]+(-[0-9a-f]+)?(-gzip|-zstd|-br)?\")*)$", description = "Proceed only if the language has this version (its `ETag`, in quotes)"),
     ),
     responses(
         (status = 200, description = "The definition from the configuration files applies again", body = Language,

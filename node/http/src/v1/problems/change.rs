@@ -18,7 +18,7 @@ use quorun_engine::admission::{Permit, Resource};
 use quorun_engine::caller::Principal;
 use quorun_engine::files::Error;
 use quorun_engine::jobs::SubmissionPermit;
-use quorun_engine::problems::{Base, Problems};
+use quorun_engine::problems::{Base, Current, Problems};
 use quorun_engine::submission::{
     Change, CheckedProblem, EditedCases, ProblemDraft, ProblemEdit, StoredProblem, Submissions,
 };
@@ -42,8 +42,10 @@ use crate::request::{Requester, body, draft};
     description = "Submissions name it in `problem`. Jobs that were accepted before are judged by the version of that time. With a `solution` or with unit tests, the answer waits until the problem has been tried. An existing problem is replaced whole, and `warnings` names the parts that this drops.",
     params(
         ("name" = String, Path, min_length = 1, max_length = 128, pattern = "^[A-Za-z0-9][A-Za-z0-9_.-]*$", description = "Name of the problem"),
-        ("If-Match" = Option<String>, Header, pattern = "^([*]|(W/)?\"[0-9]+(-[0-9a-f]+)?\")$", description = "Proceed only if the problem has this `ETag` or version, in quotes; with `*`, only if it exists"),
+        ("If-Match" = Option<String>, Header, pattern = "^([*]|(W/)?\"[0-9]+(-[0-9a-f]+)?(-gzip|-zstd|-br)?\"(, ?(W/)?\"[0-9]+(-[0-9a-f]+)?(-gzip|-zstd|-br)?\")*)$", description = "Proceed only if the problem has this `ETag` or version, in quotes; with `*`, only if it exists"),
         ("If-None-Match" = Option<String>, Header, pattern = "^[*]$", description = "With `*`, proceed only if the problem does not exist"),
+        ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
+            description = "With any key, a failed precondition is no error if the change is already there"),
     ),
     request_body(content = ProblemRequest, example = json!({
         "title": "Sum", "tests": [{ "name": "1", "stdin": "1 2\n", "expected": "3\n" }],
@@ -77,9 +79,8 @@ pub async fn put(
 
     let caller = requester.principal();
     let old = problems.current(&caller, &name).await?;
-    expectation.check(&name, old.problem.as_ref())?;
     let base = if expectation.is_conditional() {
-        old.base
+        expectation.base(&name, &old)?
     } else {
         Base::Any
     };
@@ -107,7 +108,9 @@ pub async fn put(
     description = "Applies a JSON merge patch (RFC 7396): fields that are left out stay, null removes one, objects are merged, and lists such as `tests` are replaced whole. The result is validated like a `PUT`. It is tried if what judges or the starter has changed, or the patch has a `solution`. Edits that arrive at the same time are applied one after the other.",
     params(
         ("name" = String, Path, description = "Name of the problem"),
-        ("If-Match" = Option<String>, Header, pattern = "^([*]|(W/)?\"[0-9]+(-[0-9a-f]+)?\")$", description = "Proceed only if the problem has this `ETag` or version, in quotes; with `*`, only if it exists"),
+        ("If-Match" = Option<String>, Header, pattern = "^([*]|(W/)?\"[0-9]+(-[0-9a-f]+)?(-gzip|-zstd|-br)?\"(, ?(W/)?\"[0-9]+(-[0-9a-f]+)?(-gzip|-zstd|-br)?\")*)$", description = "Proceed only if the problem has this `ETag` or version, in quotes; with `*`, only if it exists"),
+        ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
+            description = "With any key, a failed precondition is no error if the change is already there"),
     ),
     request_body(content = Object, description = "Fields of `ProblemContent`, each of which can be null", example = json!({
         "labels": ["easy", "published"], "limits": { "cpu_ms": 2000 }, "feedback": null,
@@ -153,7 +156,7 @@ pub async fn patch(
     params(
         ("name" = String, Path, description = "Name of the problem"),
         ("owner" = Option<String>, Query, description = "For admins: owner of the problem, if it is not that of the token; empty for none"),
-        ("If-Match" = Option<String>, Header, pattern = "^([*]|(W/)?\"[0-9]+(-[0-9a-f]+)?\")$", description = "Proceed only if the problem has this `ETag` or version, in quotes; with `*`, only if it exists"),
+        ("If-Match" = Option<String>, Header, pattern = "^([*]|(W/)?\"[0-9]+(-[0-9a-f]+)?(-gzip|-zstd|-br)?\"(, ?(W/)?\"[0-9]+(-[0-9a-f]+)?(-gzip|-zstd|-br)?\")*)$", description = "Proceed only if the problem has this `ETag` or version, in quotes; with `*`, only if it exists"),
     ),
     responses((status = 204, description = "Removed")),
     extensions(("x-problems" = json!(["unknown-problem", "problem-changed", "older-nodes", "no-quorum", "unconfirmed", "node-failing"]))),
@@ -192,8 +195,8 @@ struct PatchRequest<'a> {
 impl ProblemEdit for PatchRequest<'_> {
     type Error = ApiError;
 
-    fn check_precondition(&self, current: Option<&Problem>) -> Result<(), ApiError> {
-        Ok(self.expectation.check(self.name, current)?)
+    fn check_precondition(&self, current: &Current) -> Result<Base, ApiError> {
+        Ok(self.expectation.base(self.name, current)?)
     }
 
     fn reserve_memory(&self, bytes: u64) -> Result<Permit, ApiError> {

@@ -7,11 +7,12 @@ use http::{HeaderMap, header};
 use quorun_api::problems as api;
 use quorun_engine::files::Error;
 use quorun_engine::languages::Precondition;
+use quorun_engine::problems::{Base, Current};
 use quorun_ledger::Problem;
 
 use crate::error::ApiError;
 use crate::render::etag;
-use crate::request::precondition;
+use crate::request::{idempotency, precondition};
 
 /// Returns the tag of a problem.
 pub fn of(problem: &Problem) -> String {
@@ -29,17 +30,19 @@ pub fn of_response(shown: &api::Problem, body: &[u8]) -> String {
 /// What a request expects of the problem that it changes.
 pub struct Expectation {
     precondition: Precondition,
-    /// What `If-Match` has behind the version.
-    digest: Option<String>,
+    /// The tags of `If-Match`.
+    tags: Vec<String>,
+    /// True if the request has an idempotency key, so an earlier try may have made its change.
+    may_be_retry: bool,
 }
 
 impl Expectation {
     pub fn parse(headers: &HeaderMap) -> Result<Self, ApiError> {
-        let tag = headers.get(header::IF_MATCH);
-        let parts = tag.and_then(|tag| tag.to_str().ok()?.split_once('-'));
+        let tags = precondition::list(headers, &header::IF_MATCH)?;
         Ok(Self {
             precondition: precondition::parse(headers)?,
-            digest: parts.map(|(_, digest)| digest.to_owned()),
+            tags: tags.into_iter().map(str::to_owned).collect(),
+            may_be_retry: idempotency::has_key(headers)?,
         })
     }
 
@@ -47,18 +50,30 @@ impl Expectation {
         self.precondition != Precondition::Anything
     }
 
+    /// Returns the state to which a change applies. A retry whose precondition no longer holds succeeds
+    /// only if its change is already there (RFC 9110, section 13.1.1).
+    pub fn base(&self, name: &str, current: &Current) -> Result<Base, Error> {
+        match self.check(name, current.problem.as_ref()) {
+            Ok(()) => Ok(current.base),
+            Err(_) if self.may_be_retry && current.problem.is_some() => Ok(Base::ALREADY_CHANGED),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Returns an error unless the problem is as expected.
     pub fn check(&self, name: &str, current: Option<&Problem>) -> Result<(), Error> {
-        let holds = match (self.precondition, current) {
+        let holds = match (&self.precondition, current) {
             (Precondition::Anything, _)
             | (Precondition::Some, Some(_))
             | (Precondition::None, None) => true,
-            (Precondition::Version(version), Some(problem)) => {
+            (Precondition::Versions(_), Some(problem)) => {
                 let stamp = format!("{:016x}", problem.stamp());
-                let digest = self.digest.as_ref();
-                version == problem.version && digest.is_none_or(|own| own.starts_with(&stamp))
+                let mut tags = self.tags.iter().filter_map(|tag| etag::parse(tag));
+                tags.any(|(version, digest)| {
+                    version == problem.version && digest.is_none_or(|own| own.starts_with(&stamp))
+                })
             }
-            (Precondition::Some | Precondition::Version(_), None)
+            (Precondition::Some | Precondition::Versions(_), None)
             | (Precondition::None, Some(_)) => false,
         };
         if holds {

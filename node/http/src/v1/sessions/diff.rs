@@ -19,6 +19,7 @@ use crate::request::query::{Parameters, RawQuery};
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("from" = Option<u32>, Query, description = "Number of a run; by default the one that has ended before `to`"),
         ("to" = Option<u32>, Query, description = "Number of a run; by default the one that has ended last"),
+        ("wake" = Option<bool>, Query, description = "With `false`, the request neither restores the session nor counts as a use of it"),
     ),
     responses((status = 200, description = "The paths that differ", body = SessionDiff, example = json!({ "changes": [
         { "change": "modified", "mode": "644", "path": "data.csv", "size": 12, "type": "file" }], "from": 0, "to": 1 }))),

@@ -263,7 +263,10 @@ pub async fn list(client: SessionClient, query: RawQuery) -> Result<Json<Session
 /// Get a session
 #[utoipa::path(
     get, path = "/v1/sessions/{id}", operation_id = "get_session", tag = "sessions",
-    params(("id" = String, Path, format = Uuid, description = "The session")),
+    params(
+        ("id" = String, Path, format = Uuid, description = "The session"),
+        ("wake" = Option<bool>, Query, description = "With `false`, the request neither restores the session nor counts as a use of it"),
+    ),
     responses((status = 200, description = "The session", body = Session, example = json!(example()))),
     extensions(("x-problems" = json!(["unknown-session", "no-quorum", "node-failing"]))),
 )]

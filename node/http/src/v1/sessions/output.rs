@@ -29,6 +29,7 @@ const PIECE: usize = 64 << 10;
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("run" = u32, Path, description = "Number of the run"),
+        ("wake" = Option<bool>, Query, description = "With `false`, the request neither restores the session nor counts as a use of it"),
     ),
     responses((status = 200, description = "The output", body = String, content_type = "application/octet-stream")),
     extensions(("x-problems" = json!(["invalid-request", "unknown-session", "machine-failed", "file-unavailable", "no-quorum", "node-failing"]))),
@@ -48,6 +49,7 @@ pub async fn stdout(
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("run" = u32, Path, description = "Number of the run"),
+        ("wake" = Option<bool>, Query, description = "With `false`, the request neither restores the session nor counts as a use of it"),
     ),
     responses((status = 200, description = "The output", body = String, content_type = "application/octet-stream")),
     extensions(("x-problems" = json!(["invalid-request", "unknown-session", "machine-failed", "file-unavailable", "no-quorum", "node-failing"]))),

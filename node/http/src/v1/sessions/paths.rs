@@ -21,6 +21,7 @@ use crate::error::ApiError;
 use crate::render::json::Json;
 use crate::render::values;
 use crate::request::body;
+use crate::request::idempotency::idempotency;
 use crate::request::query::{Parameters, RawQuery};
 
 /// Value of `type` for a directory as a tar archive.
@@ -130,14 +131,22 @@ impl PathCall {
         let SessionClient { sessions, user, .. } = &self.client;
         match sessions.open_file(self.place()).await {
             Ok((file, content)) => content::of_file(&self.client, file.size, content).await,
-            // Each file in the list of `files` can be read, whatever its permissions.
-            Err(Error::Path {
-                kind: ErrorKind::PermissionDenied,
-                ..
-            }) if self.is_plain() => {
-                let (archive, file) = sessions
-                    .file(&user.principal, &self.session.id.to_string(), &self.path)
-                    .await?;
+            // Each file in the list of `files` can be read, whatever its permissions, and without a container.
+            Err(
+                refusal @ (Error::Parked
+                | Error::Path {
+                    kind: ErrorKind::PermissionDenied,
+                    ..
+                }),
+            ) if self.is_plain() => {
+                let id = self.session.id.to_string();
+                let (archive, file) = match sessions.file(&user.principal, &id, &self.path).await {
+                    // The image may have it.
+                    Err(Error::UnknownFile(_)) if matches!(refusal, Error::Parked) => {
+                        return Err(refusal);
+                    }
+                    found => found?,
+                };
                 Ok(content::response(
                     Some(file.size),
                     archive.stream(file),
@@ -172,7 +181,7 @@ impl PathCall {
                 _ => None,
             };
             let content = content::receive(app, &self.client, headers, body, retention).await?;
-            return self.change(action, content).await;
+            return self.change(headers, action, content).await;
         }
         if body::next_piece(&mut body)
             .await?
@@ -181,12 +190,13 @@ impl PathCall {
             let error = ApiError::invalid("body", "body: a directory or a link has no content");
             return Err(body::reject(error, headers, body).await);
         }
-        self.change(action, Content::default()).await
+        self.change(headers, action, Content::default()).await
     }
 
-    pub(super) async fn remove(self) -> Result<StatusCode, ApiError> {
+    pub(super) async fn remove(self, headers: &HeaderMap) -> Result<StatusCode, ApiError> {
         self.check_changeable(&FileAction::Remove)?;
-        self.change(FileAction::Remove, Content::default()).await
+        self.change(headers, FileAction::Remove, Content::default())
+            .await
     }
 
     fn check_changeable(&self, action: &FileAction) -> Result<(), ApiError> {
@@ -203,7 +213,12 @@ impl PathCall {
         Err(ApiError::no_such("path", &self.path, should))
     }
 
-    async fn change(&self, action: FileAction, content: Content) -> Result<StatusCode, ApiError> {
+    async fn change(
+        &self,
+        headers: &HeaderMap,
+        action: FileAction,
+        content: Content,
+    ) -> Result<StatusCode, ApiError> {
         let SessionClient { sessions, user, .. } = &self.client;
         let action = match action {
             FileAction::Write { mode: None, .. } if self.is_plain() => FileAction::Replace,
@@ -215,7 +230,10 @@ impl PathCall {
             content,
             ..FileCall::new(&path, action)
         };
-        let plan = RunPlan::of_calls(vec![call], self.account.clone());
+        let plan = RunPlan {
+            key: idempotency(headers, || serde_json::json!([call, self.account]))?,
+            ..RunPlan::of_calls(vec![call], self.account.clone())
+        };
         let (kind, reason) = match sessions
             .apply(user, &self.session.id.to_string(), plan)
             .await

@@ -21,8 +21,11 @@ const SIGNALS: [&str; 31] = [
 /// List the processes of a session
 #[utoipa::path(
     get, path = "/v1/sessions/{id}/processes", operation_id = "list_session_processes", tag = "sessions",
-    description = "A parked session has none. The call neither restores a session nor keeps it live.",
-    params(("id" = String, Path, format = Uuid, description = "The session")),
+    description = "A parked session has none. The call does not restore a session.",
+    params(
+        ("id" = String, Path, format = Uuid, description = "The session"),
+        ("wake" = Option<bool>, Query, description = "With `false`, the request neither restores the session nor counts as a use of it"),
+    ),
     responses((status = 200, description = "The processes", body = SessionProcesses, example = json!({
         "cpu_ms": 120, "disk_kb": 16, "memory_kb": 14_200, "processes": [
             { "command": "python3 -m http.server", "cpu_ms": 80, "memory_kb": 19_400, "pid": 12, "run": 1, "uid": 1000 }] }))),

@@ -23,12 +23,13 @@ use crate::request::query::RawQuery;
         ("user" = Option<String>, Query, description = "User whose permissions apply; by default that of the session"),
         ("depth" = Option<u32>, Query, format = Int64, maximum = 4_294_967_295_u32, description = "Number of levels, 1 by default; 0 for the directory itself"),
         ("type" = Option<String>, Query, description = "`archive` returns all files as a tar archive"),
+        ("wake" = Option<bool>, Query, description = "With `false`, the request neither restores the session nor counts as a use of it"),
     ),
     responses((status = 200, description = "The paths, or an archive", content(
         (PathEntries = "application/json", example = json!(paths::example())),
         (String = "application/x-tar"),
     ))),
-    extensions(("x-problems" = json!(["unknown-session", "unknown-session-file", "permission-denied", "wrong-path-type", "machine-failed", "older-nodes", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
+    extensions(("x-problems" = json!(["unknown-session", "unknown-session-file", "permission-denied", "wrong-path-type", "machine-failed", "older-nodes", "session-parked", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
 pub async fn list(
     client: SessionClient,
@@ -49,6 +50,7 @@ pub async fn list(
         ("user" = Option<String>, Query, description = "User whose permissions apply; by default that of the session"),
         ("depth" = Option<u32>, Query, format = Int64, maximum = 4_294_967_295_u32, description = "Return metadata instead of content: 0 for the path itself, or the number of directory levels to list"),
         ("type" = Option<String>, Query, description = "`archive` returns the content of a directory as a tar archive"),
+        ("wake" = Option<bool>, Query, description = "With `false`, the request neither restores the session nor counts as a use of it"),
     ),
     responses((status = 200, description = "The file's content, an archive, or metadata with `depth`",
         headers(("Quorun-File-Bytes" = u64, description = "Total size of the files in an archive")), content(
@@ -56,7 +58,7 @@ pub async fn list(
         (String = "application/x-tar"),
         (PathEntries = "application/json", example = json!(paths::example())),
     ))),
-    extensions(("x-problems" = json!(["unknown-session", "unknown-session-file", "permission-denied", "wrong-path-type", "machine-failed", "older-nodes", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
+    extensions(("x-problems" = json!(["unknown-session", "unknown-session-file", "permission-denied", "wrong-path-type", "machine-failed", "older-nodes", "session-parked", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
 pub async fn get_path(
     client: SessionClient,
@@ -78,10 +80,12 @@ pub async fn get_path(
         ("mode" = Option<String>, Query, description = "File permissions in octal; by default an existing file keeps its permissions"),
         ("type" = Option<String>, Query, description = "`folder` creates a directory if it does not exist, and `archive` also unpacks the body, a tar archive, into it"),
         ("target" = Option<String>, Query, description = "Makes a symbolic link with this target"),
+        ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
+            description = "Unique key, such as a UUID, that makes it safe to retry the request; printable ASCII"),
     ),
     request_body(content = Option<String>, content_type = "application/octet-stream", description = "The content", example = json!("hello\n")),
     responses((status = 204, description = "Written")),
-    extensions(("x-problems" = json!(["form-body", "file-not-stored", "unknown-session", "unknown-session-file", "permission-denied", "wrong-path-type", "machine-failed", "older-nodes", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
+    extensions(("x-problems" = json!(["form-body", "idempotency-conflict", "file-not-stored", "unknown-session", "unknown-session-file", "permission-denied", "wrong-path-type", "machine-failed", "older-nodes", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
 pub async fn put_path(
     State(app): State<App>,
@@ -103,15 +107,18 @@ pub async fn put_path(
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("path" = String, Path, description = "Path below `/`"),
         ("user" = Option<String>, Query, description = "User whose permissions apply; by default that of the session"),
+        ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
+            description = "Unique key, such as a UUID, that makes it safe to retry the request; printable ASCII"),
     ),
     responses((status = 204, description = "The path was deleted")),
-    extensions(("x-problems" = json!(["unknown-session", "unknown-session-file", "permission-denied", "wrong-path-type", "machine-failed", "older-nodes", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
+    extensions(("x-problems" = json!(["idempotency-conflict", "unknown-session", "unknown-session-file", "permission-denied", "wrong-path-type", "machine-failed", "older-nodes", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
 pub async fn remove_path(
     client: SessionClient,
     of: Parts,
     query: RawQuery,
+    headers: HeaderMap,
 ) -> Result<StatusCode, ApiError> {
     let call = PathCall::new(client, Base::Root, parts(of)?, query).await?;
-    call.remove().await
+    call.remove(&headers).await
 }

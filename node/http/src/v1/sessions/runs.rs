@@ -195,6 +195,7 @@ pub async fn run_code(
     super::restricted::check_run(&client.user.principal, &request)?;
 
     let is_background = request.background;
+    let has_terminal = request.terminal.is_some();
     let plan = RunPlan {
         limits: request.limits.clone(),
         key,
@@ -202,6 +203,9 @@ pub async fn run_code(
     };
     let mut deadline = wait.map_or_else(quorun_sessions::deadline, |wait| Instant::now() + wait);
     let run = sessions.run(&client.user, &id, plan, deadline).await?;
+    if has_terminal {
+        client.requester.end_terminal_with_token(run.job);
+    }
 
     // A run in the background is answered as soon as it has a process, unless the client waits.
     let mut pid = None;
@@ -233,6 +237,7 @@ pub async fn run_code(
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("run" = u32, Path, description = "Number of the run"),
+        ("wake" = Option<bool>, Query, description = "With `false`, the request neither restores the session nor counts as a use of it"),
     ),
     responses((status = 200, description = "The run", body = SessionRun, example = json!(example_of_run()))),
     extensions(("x-problems" = json!(["invalid-request", "unknown-session", "no-quorum", "node-failing"]))),

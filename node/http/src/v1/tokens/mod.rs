@@ -72,7 +72,7 @@ pub async fn create(
 /// Rotate a token
 #[utoipa::path(
     post, path = "/v1/tokens/{id}/rotate", operation_id = "rotate_token", tag = "tokens",
-    description = "Creates a token with the same rights and a new secret. The old one ends after `grace_s`.",
+    description = "Creates a token with the same rights and a new secret. The old one ends after `grace_s`, or at its own expiry if that is earlier.",
     params(
         ("id" = String, Path, description = "Id of the old token"),
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
@@ -127,7 +127,7 @@ pub async fn rotate(
 /// Revoke a token
 #[utoipa::path(
     delete, path = "/v1/tokens/{id}", operation_id = "revoke_token", tag = "tokens",
-    description = "Its temporary tokens and its open connections end too. The owner's jobs and data stay.",
+    description = "Its temporary tokens, its open connections and its terminals end too. The owner's jobs and data stay.",
     params(("id" = String, Path, description = "Id of the token")),
     responses((status = 204, description = "Revoked")),
     extensions(("x-problems" = json!(["no-such-token", "token-of-file", "no-quorum", "unconfirmed", "node-failing"]))),
