@@ -82,7 +82,11 @@ export class Console {
 
   /** Clicks a button of the dialog on top. */
   async confirm(button: string): Promise<void> {
-    await this.page.getByRole("dialog").last().getByRole("button", { name: button, exact: true }).click();
+    await this.page
+      .getByRole("dialog")
+      .last()
+      .getByRole("button", { name: button, exact: true })
+      .click();
   }
 
   async expectAccessible(): Promise<void> {

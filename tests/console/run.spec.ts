@@ -172,7 +172,10 @@ test("files of the computer are part of the program", async ({ ui, cluster }) =>
   await expect(ui.output).toHaveText("from the computer\n");
 });
 
-test("large, binary and stored files are a program's files and its input", async ({ ui, cluster }) => {
+test("large, binary and stored files are a program's files and its input", async ({
+  ui,
+  cluster,
+}) => {
   const { page } = ui;
   const source = "import sys\nprint(len(sys.stdin.buffer.read()), open('a.png', 'rb').read())";
   const file = (name: string, buffer: Buffer) => ({ name, mimeType: "", buffer });

@@ -256,10 +256,10 @@ def sessions(suite: Suite) -> None:
     run("input arrives unchanged", {"command": "sha256sum", "stdin": data}, stdout=f"{digest}  -\n")
     large: dict[str, object] = {"command": "python3 -c 'x = b\"x\" * (160 << 20)'"}
     run("too much memory in a session", large, verdict="memory_limit")
-    hungry = {"command": f"{large['command']}; true"}
+    hungry: dict[str, object] = {"command": f"{large['command']}; true"}
     run("a child's lack of memory is named", hungry, verdict="accepted", limits_reached=Matches("'kind': 'memory'"))
     threads = "import threading as t, time\nwhile True: t.Thread(target=time.sleep, args=[60], daemon=True).start()"
-    crowded = {"command": f"python3 -c '{threads}'; true"}
+    crowded: dict[str, object] = {"command": f"python3 -c '{threads}'; true"}
     run("so is a lack of processes", crowded, verdict="accepted", limits_reached=Matches("'kind': 'processes'"))
     run("a run raises the limit", {**large, "limits": {"memory_kb": 256 << 10}}, verdict="accepted")
     session = suite.expect("a fork", suite.call(f"/v1/sessions/{session}/fork", {}), http=201).get("id")

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use rustix::process::Pid;
 
-use crate::step::Meters;
+use crate::cgroup::Cgroup;
 use crate::{gvisor, processes};
 
 /// Speed at which a process is assumed to fill memory, in KiB per microsecond.
@@ -55,7 +55,7 @@ impl LargestProcess {
 
     /// Measures all processes of the container but the templates. Returns whether one is beyond the
     /// limit, or all together take the memory of templates.
-    pub(crate) fn sample(&mut self, meters: &Meters) -> bool {
+    pub(crate) fn sample(&mut self, cgroup: &Cgroup, templates: &[Pid]) -> bool {
         if let Some((before_kb, now_kb)) = self.before_kb.zip(gvisor::memory_kb()) {
             // The compile step may have left garbage there.
             let heap_kb = gvisor::excess_heap_kb();
@@ -63,9 +63,7 @@ impl LargestProcess {
             self.own_kb = now_kb.saturating_sub(before_kb) + heap_kb - self.least_heap_kb;
             return self.own_kb > self.limit_kb;
         }
-        let pids = processes::others(&meters.templates)
-            .unwrap_or_default()
-            .into_iter();
+        let pids = processes::others(templates).unwrap_or_default().into_iter();
         let sizes = pids
             .filter_map(Pid::from_raw)
             .map(|pid| processes::resident_bytes(Some(pid)));
@@ -74,16 +72,16 @@ impl LargestProcess {
         if self.own_kb > (self.limit_kb / 2).max(STARTED_KB) {
             self.files_kb = self.files_kb.max(Some(files / 1024));
         }
-        self.own_kb > self.limit_kb || self.takes_reserve(meters)
+        self.own_kb > self.limit_kb || self.takes_reserve(cgroup, templates)
     }
 
-    fn takes_reserve(&mut self, meters: &Meters) -> bool {
-        let Some(room_kb) = meters.cgroup.room_beside_reserve_kb() else {
+    fn takes_reserve(&mut self, cgroup: &Cgroup, templates: &[Pid]) -> bool {
+        let Some(room_kb) = cgroup.room_beside_reserve_kb() else {
             return false;
         };
         self.room_kb = room_kb.try_into().unwrap_or(0);
         let own_kb = |pid: &Pid| processes::resident_bytes(Some(*pid)).0 >> 10;
-        room_kb < 0 && room_kb.unsigned_abs() > meters.templates.iter().map(own_kb).sum()
+        room_kb < 0 && room_kb.unsigned_abs() > templates.iter().map(own_kb).sum()
     }
 
     /// Returns the time until the next sample.

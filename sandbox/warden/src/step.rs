@@ -433,7 +433,7 @@ impl RunningStep {
         // Nothing has grown yet at the start, and most programs end before the second check.
         if (meters.contained || supervision::is_on()) && now > self.started {
             let is_limited_here = self.kind == StepKind::Run || gvisor::is_kernel();
-            if is_limited_here && self.largest.sample(meters) {
+            if is_limited_here && self.largest.sample(&meters.cgroup, &meters.templates) {
                 return self.stop(LimitHit::Memory, meters);
             }
             let has_network = meters.contained || supervision::has_namespaces();

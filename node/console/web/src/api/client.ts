@@ -88,7 +88,9 @@ export const api = createClient<paths>({
     const { method, headers, signal, keepalive } = request;
     const path = request.url.slice(BASE.length + 1);
     const init = { method, headers, signal, keepalive };
-    return method === "GET" ? ask(path, init) : askOnce(path, { ...init, body: await request.text() });
+    return method === "GET"
+      ? ask(path, init)
+      : askOnce(path, { ...init, body: await request.text() });
   },
 });
 

@@ -42,42 +42,36 @@ export function NodeTable({ cluster, onChange }: NodeTableProps) {
   const names = texts.cluster.columns;
   const isLeader = ({ id }: ClusterNode): boolean => id === leaderOf(cluster);
   return (
-      <Table
-        label={texts.cluster.nodes}
-        class="nodes"
-        rows={cluster.nodes}
-        keyOf={({ id }) => id}
-        columns={[
-          {
-            title: names.node,
-            show: ({ id, http }) => (
-              <>
-                {id} <span class="soft code wide">{http}</span>
-              </>
-            ),
-          },
-          { title: names.state, show: (node) => <State node={node} isLeader={isLeader(node)} /> },
-          { title: names.load, show: (node) => <Load node={node} /> },
-          { title: names.sandboxes, class: "wide", show: (node) => <Sandboxes node={node} /> },
-          {
-            title: names.disk,
-            class: "number wide",
-            show: ({ disk_free_mb: free }) => (free ? size(free * 1024) : "–"),
-          },
-          { title: names.version, class: "number wide", show: ({ version }) => version ?? "–" },
-          isAdmin.value && {
-            title: <span class="unseen">{names.actions}</span>,
-            class: "actions",
-            show: (node) => (
-              <Actions
-                node={node}
-                isLeader={isLeader(node)}
-                onChange={onChange}
-              />
-            ),
-          },
-        ]}
-      />
+    <Table
+      label={texts.cluster.nodes}
+      class="nodes"
+      rows={cluster.nodes}
+      keyOf={({ id }) => id}
+      columns={[
+        {
+          title: names.node,
+          show: ({ id, http }) => (
+            <>
+              {id} <span class="soft code wide">{http}</span>
+            </>
+          ),
+        },
+        { title: names.state, show: (node) => <State node={node} isLeader={isLeader(node)} /> },
+        { title: names.load, show: (node) => <Load node={node} /> },
+        { title: names.sandboxes, class: "wide", show: (node) => <Sandboxes node={node} /> },
+        {
+          title: names.disk,
+          class: "number wide",
+          show: ({ disk_free_mb: free }) => (free ? size(free * 1024) : "–"),
+        },
+        { title: names.version, class: "number wide", show: ({ version }) => version ?? "–" },
+        isAdmin.value && {
+          title: <span class="unseen">{names.actions}</span>,
+          class: "actions",
+          show: (node) => <Actions node={node} isLeader={isLeader(node)} onChange={onChange} />,
+        },
+      ]}
+    />
   );
 }
 
@@ -126,7 +120,15 @@ function Sandboxes({ node: { sandboxes } }: { node: ClusterNode }) {
   return <span class="soft">{sandboxes ? parts.filter(Boolean).join(", ") : "–"}</span>;
 }
 
-function Actions({ node, isLeader, onChange }: { node: ClusterNode; isLeader: boolean; onChange: () => void }) {
+function Actions({
+  node,
+  isLeader,
+  onChange,
+}: {
+  node: ClusterNode;
+  isLeader: boolean;
+  onChange: () => void;
+}) {
   const names = texts.cluster;
   const item = (action: Action) => ({
     label: names[action].action,

@@ -13,7 +13,15 @@ import { Empty, Loading } from "../ui/status";
 import { Table } from "../ui/Table";
 import { confirmLoss } from "../ui/write";
 import { BuildLog } from "./BuildLog";
-import { type Build, BuildBadge, BuildDialog, type Environment, linkOf, Tags, tagsOf } from "./builds";
+import {
+  type Build,
+  BuildBadge,
+  BuildDialog,
+  type Environment,
+  linkOf,
+  Tags,
+  tagsOf,
+} from "./builds";
 
 const REFRESH = 3_000;
 

@@ -35,7 +35,10 @@ export function FilesPage() {
   const remove = async ({ sha256, owner, needed_by: users }: StoredFile): Promise<void> => {
     const { title, about, aboutAll, action } = texts.storage.remove;
     const use = users.length > 0 ? `${texts.storage.usedBy(usersOf(users))} ` : "";
-    const question = { title: title(nameOf(sha256)), about: use + (isAdmin.value ? aboutAll : about) };
+    const question = {
+      title: title(nameOf(sha256)),
+      about: use + (isAdmin.value ? aboutAll : about),
+    };
     await confirmLoss({ ...question, action, owner }, () =>
       data(api.DELETE("/v1/files/{sha256}", { params: { path: { sha256 } } })),
     );
@@ -130,9 +133,7 @@ function FileTable({ files, onRemove }: FileTableProps) {
             class: "number wide",
             show: ({ expires_at: at, needed_by: users }) =>
               users.length > 0 ? (
-                <span title={usersOf(users)}>
-                  {texts.storage.needed}
-                </span>
+                <span title={usersOf(users)}>{texts.storage.needed}</span>
               ) : (
                 <span title={fullTime(at)}>{ahead(at, now)}</span>
               ),

@@ -92,9 +92,7 @@ function Details({ job, onChange }: { job: Job; onChange: () => void }) {
         {maySubmit.value && (
           <div class="row">
             {job.state === "finished" ? (
-              submission && (
-                <Button icon="again" label={texts.job.again} onClick={again} />
-              )
+              submission && <Button icon="again" label={texts.job.again} onClick={again} />
             ) : (
               <Button icon="stop" label={texts.job.cancel} onClick={cancel} />
             )}

@@ -166,7 +166,7 @@ function JobTable({ jobs }: { jobs: JobSummary[] }) {
           show: ({ score, checked, replaced_by: rejudged }) =>
             typeof rejudged?.score === "number"
               ? texts.jobs.rejudged(percent(rejudged.score))
-              : score !== null && checked !== false && percent(score),
+              : score !== null && checked && percent(score),
         },
         hasOwners && {
           title: names.owner,

@@ -23,7 +23,9 @@ export function LanguagesPage() {
   const toggle = async ({ name, title, disabled }: Language): Promise<void> => {
     const { disable } = texts.languages;
     const write = () => setDisabled(name, !disabled);
-    await (disabled ? write() : confirm({ ...disable, title: disable.title(title ?? name) }, write));
+    await (disabled
+      ? write()
+      : confirm({ ...disable, title: disable.title(title ?? name) }, write));
     refresh();
   };
   return (

@@ -64,7 +64,10 @@ export default function EditDialog({ problem, onSaved, onClose }: EditProps) {
         onChange={(format) => change({ statement_format: format })}
       />
       {(content.statement_format ?? "text") !== "text" && (
-        <PictureList pictures={content.pictures ?? []} onChange={(pictures) => change({ pictures })} />
+        <PictureList
+          pictures={content.pictures ?? []}
+          onChange={(pictures) => change({ pictures })}
+        />
       )}
       {hasTokens.value && (
         <Line
@@ -110,7 +113,11 @@ function Line({ text, onChange, ...field }: TextProps) {
   return (
     <Field {...field}>
       {(attributes) => (
-        <input {...attributes} value={text} onInput={(event) => onChange(event.currentTarget.value)} />
+        <input
+          {...attributes}
+          value={text}
+          onInput={(event) => onChange(event.currentTarget.value)}
+        />
       )}
     </Field>
   );

@@ -56,7 +56,11 @@ export async function saveEdits({ name, owner }: StoredProblem, edits: Edits): P
     removed > 0 && names.removed(removed),
   ].filter(Boolean);
   if (losses.length > 0) {
-    const question = { title: names.saveTitle(name), about: losses.join(" "), action: names.replace };
+    const question = {
+      title: names.saveTitle(name),
+      about: losses.join(" "),
+      action: names.replace,
+    };
     await confirmLoss({ ...question, owner });
   }
 
@@ -76,7 +80,9 @@ function countTests({ tests = [], unit_tests: unit }: ProblemContent): number {
 }
 
 function isBlank(test: Tests[number]): boolean {
-  const content = Object.entries(test).filter(([field]) => /^(stdin|expected|arg|assert|files)/.test(field));
+  const content = Object.entries(test).filter(([field]) =>
+    /^(stdin|expected|arg|assert|files)/.test(field),
+  );
   return content.every(([, value]) => value === "" || isUnset(value));
 }
 

@@ -16,7 +16,15 @@ import { FurtherFields } from "./FurtherFields";
 import { InputField } from "./InputField";
 import { OptionFields } from "./OptionFields";
 import { OutputPanel } from "./OutputPanel";
-import { change, chooseLanguage, program, showForeign, unpack, type Mode, type Program } from "./program";
+import {
+  change,
+  chooseLanguage,
+  program,
+  showForeign,
+  unpack,
+  type Mode,
+  type Program,
+} from "./program";
 import { hasOptions } from "./request";
 import { SaveDialog } from "./SaveDialog";
 import { ShareDialog } from "./ShareDialog";

@@ -22,8 +22,16 @@ export interface TreeProps {
   onChange: () => void;
 }
 
-export async function list(id: string, folder: string, signal: AbortSignal | null = null): Promise<PathEntry[]> {
-  const request = { params: { path: { id, path: folder.slice(1) }, query: { depth: 1 } }, signal };
+export async function list(
+  id: string,
+  folder: string,
+  wake: boolean,
+  signal: AbortSignal | null = null,
+): Promise<PathEntry[]> {
+  const request = {
+    params: { path: { id, path: folder.slice(1) }, query: { depth: 1, wake } },
+    signal,
+  };
   const { entries } = (await (folder === "/"
     ? data(api.GET("/v1/sessions/{id}/root", request))
     : data(api.GET("/v1/sessions/{id}/root/{path}", request)))) as { entries: PathEntry[] };
@@ -32,7 +40,11 @@ export async function list(id: string, folder: string, signal: AbortSignal | nul
 
 export function FileTree({ folder, ...tree }: TreeProps & { folder: string }) {
   const [shown, setShown] = useState(ENTRIES);
-  const { value, error, refresh } = usePoll((signal) => list(tree.session.id, folder, signal), NEVER);
+  // The tree of a parked session is shown only on request.
+  const { value, error, refresh } = usePoll(
+    (signal) => list(tree.session.id, folder, tree.session.state !== "live", signal),
+    NEVER,
+  );
   useRefresh(refresh, tree.version);
   if (error || !value?.length) {
     const names = texts.sessions.files;

@@ -14,7 +14,7 @@ import { Menu } from "../ui/menu";
 import { Notices } from "../ui/Notices";
 import { NEVER, usePoll } from "../ui/poll";
 import { Badge, JobBadge } from "../ui/status";
-import { copy, rewind, SAVE } from "./actions";
+import { copy, LOOK, rewind, SAVE } from "./actions";
 import { Changes } from "./Changes";
 import { SHELL } from "./SessionTerminal";
 
@@ -52,7 +52,8 @@ export function RunView(props: RunViewProps) {
     error,
     refresh,
   } = usePoll(
-    (signal) => data(api.GET("/v1/sessions/{id}/runs/{run}", { params: { path }, signal })),
+    (signal) =>
+      data(api.GET("/v1/sessions/{id}/runs/{run}", { params: { path, query: LOOK }, signal })),
     isOver ? NEVER : REFRESH,
     `${id} ${number}`,
   );
@@ -89,7 +90,10 @@ export function RunView(props: RunViewProps) {
             label={names.actions(number)}
             items={[
               { label: names.changes.show, action: () => setComparing(true) },
-              mayManage.value && { label: names.rewind, action: () => rewind(session, number).then(onChange) },
+              mayManage.value && {
+                label: names.rewind,
+                action: () => rewind(session, number).then(onChange),
+              },
               mayManage.value && {
                 label: names.copyFrom,
                 action: () => copy(id, number),
@@ -133,7 +137,11 @@ function Content({ run, follows, onEnd }: ContentProps) {
   const { lost = [], changed = [], processes = [] } = restored ?? {};
   return (
     <>
-      {about ? <p class="note">{about}</p> : <Text class="session-source" label={names.code} text={job.source ?? ""} />}
+      {about ? (
+        <p class="note">{about}</p>
+      ) : (
+        <Text class="session-source" label={names.code} text={job.source ?? ""} />
+      )}
       {!isShell &&
         (follows || job.state === "finished" ? (
           <Output job={job} onEnd={onEnd} />

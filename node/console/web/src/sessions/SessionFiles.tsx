@@ -23,8 +23,10 @@ export function SessionFiles(tree: TreeProps) {
   useRefresh(() => setWanted(false), state);
 
   const add = async (chosen: File[]): Promise<void> => {
-    const present = (await list(id, HOME)).map(({ path }) => path);
-    const taken = chosen.map(({ name }) => name).filter((name) => present.includes(`${HOME}/${name}`));
+    const present = (await list(id, HOME, true)).map(({ path }) => path);
+    const taken = chosen
+      .map(({ name }) => name)
+      .filter((name) => present.includes(`${HOME}/${name}`));
     if (taken.length > 0) {
       await confirmIn(session, names.replace(taken));
     }
@@ -45,13 +47,7 @@ export function SessionFiles(tree: TreeProps) {
       <header>
         <h2 class="grow">{names.title}</h2>
         {top === HOME && (
-          <Button
-            kind="quiet"
-            icon="download"
-            label={names.all}
-            short
-            onClick={saveAll}
-          />
+          <Button kind="quiet" icon="download" label={names.all} short onClick={saveAll} />
         )}
         {top === HOME && maySubmit.value && (
           <FileButton label={names.upload} multiple onChoose={add} />

@@ -80,7 +80,9 @@ export function SessionLinks({ session, onChange }: { session: Session; onChange
       </ul>
       {isAdding && (
         <FormDialog {...names.add} draft={draft} onConfirm={add} onClose={() => setAdding(false)}>
-          <Field label={names.name}>{(field) => <input {...field} {...bind(draft, "name")} required />}</Field>
+          <Field label={names.name}>
+            {(field) => <input {...field} {...bind(draft, "name")} required />}
+          </Field>
           <Field label={names.target}>
             {(field) => <input {...field} {...bind(draft, "target")} required pattern={ID} />}
           </Field>

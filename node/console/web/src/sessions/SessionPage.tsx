@@ -14,7 +14,7 @@ import { DraftBar } from "../ui/DraftBar";
 import { usePoll, useRefresh } from "../ui/poll";
 import { Empty, Loading } from "../ui/status";
 import { useWrite } from "../ui/write";
-import { confirmIn, copy } from "./actions";
+import { confirmIn, copy, LOOK } from "./actions";
 import { RunView } from "./RunView";
 import { SessionFiles } from "./SessionFiles";
 import { SessionLinks } from "./SessionLinks";
@@ -36,7 +36,8 @@ const codeOf = (id: string) => formDraft(`session.${id}`, { code: "" });
 
 export function SessionPage({ id }: { id: string }) {
   const { value, error, refresh } = usePoll(
-    (signal) => data(api.GET("/v1/sessions/{id}", { params: { path: { id } }, signal })),
+    (signal) =>
+      data(api.GET("/v1/sessions/{id}", { params: { path: { id }, query: LOOK }, signal })),
     REFRESH,
     id,
   );
@@ -61,12 +62,14 @@ function Details({ session, onChange }: { session: Session; onChange: () => void
   const [awaited, setAwaited] = useState<number>();
   const [version, setVersion] = useState(0);
   const processes = usePoll(
-    (signal) => data(api.GET("/v1/sessions/{id}/processes", { params: { path: { id } }, signal })),
+    (signal) =>
+      data(
+        api.GET("/v1/sessions/{id}/processes", { params: { path: { id }, query: LOOK }, signal }),
+      ),
     REFRESH,
   );
   const readFiles = (): void => setVersion((before) => before + 1);
-  // Files change with each run, and at any time while there are processes. Reading them can restore
-  // a parked session, which an open page must not do again and again.
+  // Files change with each run, and at any time while there are processes.
   useRefresh(
     () => session.state === "live" && readFiles(),
     processes.value?.processes.length ? processes.value : `${last} ${session.expires_at}`,
@@ -105,11 +108,7 @@ function Details({ session, onChange }: { session: Session; onChange: () => void
               onClick={() => setTerminal(true)}
             />
             {mayManage.value && (
-              <Button
-                icon="copy"
-                label={names.copy}
-                onClick={() => copy(id, null)}
-              />
+              <Button icon="copy" label={names.copy} onClick={() => copy(id, null)} />
             )}
             <Button kind="danger" label={names.remove.action} onClick={remove} />
           </div>
@@ -125,9 +124,9 @@ function Details({ session, onChange }: { session: Session; onChange: () => void
               session={session}
               isBusy={awaited !== undefined}
               onStart={(run) => {
- setAwaited(run);
- refresh();
- }}
+                setAwaited(run);
+                refresh();
+              }}
             />
           </div>
         )}

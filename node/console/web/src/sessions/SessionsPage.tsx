@@ -90,7 +90,10 @@ function SessionTable({ sessions }: { sessions: Session[] }) {
         },
         { title: names.id, class: "wide", show: ({ id }) => <span class="code soft">{id}</span> },
         sessions.some(({ owner }) => !isOwner(owner)) && {
- title: texts.jobs.owner, class: "owner", show: ({ owner }) => owner },
+          title: texts.jobs.owner,
+          class: "owner",
+          show: ({ owner }) => owner,
+        },
         endUserColumn(sessions),
         { title: names.runs, class: "number", show: ({ run }) => run },
         {

@@ -7,6 +7,8 @@ import { confirmLoss, type Question } from "../ui/write";
 
 /** Time for each run, in milliseconds. Users can stop a run. */
 const TIME = 20_000;
+/** Query of a read that neither restores a session nor counts as its use. */
+export const LOOK = { wake: false };
 /** Command that does nothing. Its run saves the files as they are. */
 export const SAVE = ": save the files";
 

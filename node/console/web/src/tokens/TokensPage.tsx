@@ -95,7 +95,16 @@ function TokenTable({ tokens, onAction, onChange }: TokenTableProps) {
       rows={tokens}
       keyOf={({ id }) => id}
       columns={[
-        { title: texts.jobs.owner, class: "owner", show: ({ name, id, description }) => (<>{name}<small class="soft narrow-only">{description || id}</small></>) },
+        {
+          title: texts.jobs.owner,
+          class: "owner",
+          show: ({ name, id, description }) => (
+            <>
+              {name}
+              <small class="soft narrow-only">{description || id}</small>
+            </>
+          ),
+        },
         { title: names.id, class: "wide", show: ({ id }) => <span class="code">{id}</span> },
         { title: names.description, class: "clip wide", show: ({ description }) => description },
         { title: names.role, show: ({ role }) => names.roles[role] },

@@ -56,7 +56,11 @@ export function DraftBar<T>({ draft, mayDiscard, describe = (value) => value }: 
                 >
                   <small class="soft">{time(version.at)}</small>
                   <span class="code">
-                    {visible(textOf(describe(draft.contentOf(version))).trim().slice(0, SHOWN))}
+                    {visible(
+                      textOf(describe(draft.contentOf(version)))
+                        .trim()
+                        .slice(0, SHOWN),
+                    )}
                   </span>
                 </button>
               ))}

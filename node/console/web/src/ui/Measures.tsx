@@ -20,7 +20,9 @@ export function Measures({ job, showsSlowest = false }: MeasuresProps) {
   return (
     <dl class="measures">
       {!!code && <Measure name={texts.results.exit(code)} />}
-      {!!signal && <Measure name={texts.results.signal(signal)} />}
+      {!!signal && job.verdict === "runtime_error" && (
+        <Measure name={texts.results.signal(signal)} />
+      )}
       {runtime !== undefined && (
         <Measure
           name={texts.measures.runtime}

@@ -54,7 +54,16 @@ interface FileButtonProps {
 
 /** A button that opens the list of this computer's files. */
 export function FileButton(props: FileButtonProps) {
-  const { kind = "", label, hint, multiple, isDirectory = false, accept, onChoose, onError } = props;
+  const {
+    kind = "",
+    label,
+    hint,
+    multiple,
+    isDirectory = false,
+    accept,
+    onChoose,
+    onError,
+  } = props;
   return (
     <label class={`button ${kind}`} title={hint}>
       {label}
@@ -203,11 +212,7 @@ export function CopyButton({ text, label = texts.copy }: { text: string; label?:
     setTimeout(() => setDone(false), 2000);
   };
   return (
-    <Button
-      icon={done ? "check" : "copy"}
-      label={done ? texts.copied : label}
-      onClick={copy}
-    />
+    <Button icon={done ? "check" : "copy"} label={done ? texts.copied : label} onClick={copy} />
   );
 }
 

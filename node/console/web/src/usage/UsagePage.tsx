@@ -44,11 +44,7 @@ export function UsagePage() {
           <h1>{names.title}</h1>
           <span class="soft">{names.about}</span>
         </div>
-        <Button
-          icon="download"
-          label={names.download}
-          onClick={download}
-        />
+        <Button icon="download" label={names.download} onClick={download} />
       </header>
       <search class="filters" aria-label={texts.jobs.filters}>
         <Choice
