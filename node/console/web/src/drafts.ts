@@ -97,7 +97,7 @@ export class Draft<T> {
       const isTyped = !this.isEmpty && !this.isReplaced.value;
       const isLost = isTyped && JSON.stringify(value) !== this.json;
       if (isLost) {
-        this.keep(JSON.stringify(this.value));
+        this.remember();
       }
       this.save(value, isLost || this.isReplaced.value);
       this.replacements.value += 1;
@@ -116,6 +116,11 @@ export class Draft<T> {
   /** Empties the draft, after the cluster has taken its text. */
   clear(): void {
     this.save(undefined, false);
+  }
+
+  /** Makes the value an earlier version, before an edit that takes a part of it off the page. */
+  remember(): void {
+    this.keep(JSON.stringify(this.value));
   }
 
   private keep(json: string): void {

@@ -425,6 +425,8 @@ export const texts = {
     noCode: "Files were changed.",
     saved: "The files were saved before a rewind.",
     rewound: "The session was rewound to an earlier run.",
+    unsaved: (reason: string) =>
+      `The files could not be saved: ${reason}. Click Rewind again to go on without them.`,
     rewinding: (run: number) => ({
       title: `Rewind to run ${run}?`,
       about:

@@ -136,6 +136,12 @@ async fn terminals_end_with_their_tokens() {
     let elsewhere = super::at(cluster.client(2), &site);
     let (mut socket, _) = open(&elsewhere, &attach, "quorun.attach.v1").await.unwrap();
 
+    let (watcher, its_path) = create(admin, json!({ "name": "staff", "role": "admin" })).await;
+    let attach = format!("/v1/jobs/{unrelated}/attach");
+    let (mut watching, _) = open(&watcher, &attach, "quorun.attach.v1").await.unwrap();
+    assert_eq!(admin.delete(&its_path).await.status, 204);
+    assert_eq!(close_code(&mut watching).await, Some(1008));
+
     assert_eq!(cluster.client(3).delete(&path).await.status, 204);
     std::fs::write(file.file(), before).unwrap();
     assert_eq!(close_code(&mut socket).await, Some(1008));

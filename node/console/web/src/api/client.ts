@@ -56,25 +56,24 @@ function randomKey(): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
 }
 
+/** Time for which the user's next try is a repetition of a write, in milliseconds. */
+const RETRY_TIME = 300_000;
 /** The idempotency keys of the writes whose outcome is not known, by their requests. */
-const unanswered = new Map<string, string>();
-
-async function isLost(response: Response): Promise<boolean> {
-  return (await response.clone().text()).includes(":attempts-lost");
-}
+const unanswered = new Map<string, { key: string; until: number }>();
 
 /** Sends a write. Until it has a final response, the same write gets the same idempotency key. */
 async function askOnce(path: string, init: RequestInit & { body: string }): Promise<Response> {
   const request = `${init.method} ${path} ${init.body}`;
-  const key = unanswered.get(request) ?? randomKey();
-  unanswered.set(request, key);
+  const former = unanswered.get(request);
+  const key = former && former.until > Date.now() ? former.key : randomKey();
+  unanswered.set(request, { key, until: Date.now() + RETRY_TIME });
   const headers = new Headers(init.headers);
   headers.set("idempotency-key", key);
 
   const response = await ask(path, { ...init, headers, body: init.body || null });
+  const text = await response.clone().text();
   // After lost attempts, only a new key begins again.
-  const isFinal = !isTemporary(response.status) || (await isLost(response));
-  if (isFinal) {
+  if (!isTemporary(response.status) || text.includes(":attempts-lost")) {
     unanswered.delete(request);
   }
   return response;

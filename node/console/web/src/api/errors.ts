@@ -9,10 +9,12 @@ export class UserError extends Error {}
 /** An error that the API has explained. */
 export class ApiError extends UserError {
   readonly problem: Problem | undefined;
+  readonly status: number;
 
   constructor(problem: Problem | undefined, status: number) {
     super(problem ? explain(problem) : texts.errors.status(status));
     this.problem = problem;
+    this.status = status;
   }
 }
 

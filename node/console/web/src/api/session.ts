@@ -55,9 +55,15 @@ let isRotating = false;
  */
 export async function replaceToken(
   rotation: Promise<{ id: string; token?: string }>,
+  isRefusal: (error: unknown) => boolean,
 ): Promise<void> {
   isRotating = true;
-  const successor = await rotation.finally(() => (isRotating = false));
+  const successor = await rotation.catch((error: unknown) => {
+    // Without a response, the user's next try can still fetch the new token.
+    isRotating = !isRefusal(error);
+    throw error;
+  });
+  isRotating = false;
   setToken(successor.token ?? "");
   rights.value = rights.value && { ...rights.value, id: successor.id };
 }

@@ -1,5 +1,5 @@
 /** Begins a build from a Dockerfile, with or without a directory. */
-import { useRef, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 
 import { api, data } from "../api/client";
 import { ApiError, UserError } from "../api/errors";
@@ -25,6 +25,9 @@ type Form = typeof EMPTY & { name: string };
 const names = texts.environments.build;
 /** The draft of an environment stays after its build, because nodes do not keep the Dockerfile. */
 const draftOf = (name: string) => formDraft<Form>(`build.${name}`, { name, ...EMPTY });
+
+/** The directories that are being uploaded, by the name of their draft. They outlast the dialog. */
+const uploads = new Map<string, Promise<void>>();
 
 function argumentsOf(text: string): Record<string, string> {
   const lines = text.split("\n").filter((line) => line.trim());
@@ -72,7 +75,6 @@ export default function BuildDialog({ name, onClose }: { name: string; onClose: 
   const draft = draftOf(name);
   const { folder, cache } = draft.value;
   const [problem, setProblem] = useState("");
-  const uploading = useRef<Promise<void>>(undefined);
   const text = (field: "name" | "dockerfile" | "args" | "target" | "network") => ({
     ...bind(draft, field),
     spellcheck: false,
@@ -82,6 +84,7 @@ export default function BuildDialog({ name, onClose }: { name: string; onClose: 
     const root = files[0]?.webkitRelativePath.split("/")[0] ?? "";
     const chosen = folderOf(files);
     const original = (await chosen.text(DOCKERFILE)) ?? "";
+    draft.change(NO_FOLDER);
     // The same directory does not undo the corrections of its Dockerfile.
     const before = draft.value;
     if (original && original !== before.original) {
@@ -92,14 +95,20 @@ export default function BuildDialog({ name, onClose }: { name: string; onClose: 
     const described = names.chosen(root, files.length);
     draft.change({ name: draft.value.name || root, folder: described, context: sha256 });
   };
+  const track = (files: File[]): Promise<void> => {
+    const uploading = choose(files).finally(() => uploads.delete(name));
+    uploads.set(name, uploading);
+    return uploading;
+  };
   const submit = async (): Promise<void> => {
-    await uploading.current;
+    await uploads.get(name);
     const form = draft.value;
     const id = await begin(form);
 
     const [environment = ""] = form.name.split(":");
     if (environment !== name) {
       draftOf(environment).replace(form);
+      draftOf(environment).set(form);
     }
     go(linkOf(environment, id));
   };
@@ -120,12 +129,7 @@ export default function BuildDialog({ name, onClose }: { name: string; onClose: 
       </Field>
       <div class="field">
         <div class="row">
-          <FileButton
-            label={names.choose}
-            isDirectory
-            onChoose={(files) => (uploading.current = choose(files))}
-            onError={setProblem}
-          />
+          <FileButton label={names.choose} isDirectory onChoose={track} onError={setProblem} />
           <span class="soft clip">{folder}</span>
           {folder && (
             <Button

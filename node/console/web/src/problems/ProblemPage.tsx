@@ -84,10 +84,7 @@ function Details({ problem, onSaved }: { problem: StoredProblem; onSaved: () => 
           {mayEditProblems.value && isOwner(problem.owner) && (
             <>
               <Button label={names.edit.action} onClick={() => setEditing(true)} />
-              <Button
-                label={names.rejudge.action}
-                onClick={() => rejudge([isOwner(null) ? name : `${owner}/${name}`])}
-              />
+              <Button label={names.rejudge.action} onClick={() => rejudge([reference])} />
             </>
           )}
           {mayEditProblems.value && isManaged && (

@@ -33,7 +33,8 @@ export function SaveDialog({ onClose }: { onClose: () => void }) {
   const draft = formDraft("problem", EMPTY);
   const { name, title, statement, format, shared } = draft.value;
   const [found, setFound] = useState<StoredProblem>();
-  const [shows, setShows] = useState(false);
+  // The consent holds only for the tests that its label has named.
+  const [consent, setConsent] = useState("");
   const [resets, setResets] = useState(false);
   const taken = found?.name === name ? found : undefined;
   const exposure = describeExposure(program.value, taken?.content);
@@ -47,6 +48,7 @@ export function SaveDialog({ onClose }: { onClose: () => void }) {
     setFound(stored);
 
     const marked = problemContent(program.value);
+    const shows = consent !== "" && consent === describeExposure(program.value, stored?.content);
     const content = shows ? marked : keepHidden(marked, stored?.content);
     const owners = shared.split(/[\s,;]+/).filter(Boolean);
     const body = {
@@ -114,7 +116,13 @@ export function SaveDialog({ onClose }: { onClose: () => void }) {
           {(attributes) => <input {...attributes} {...bind(draft, "shared")} />}
         </Field>
       )}
-      {exposure && <Checkbox label={exposure} isChecked={shows} onChange={setShows} />}
+      {exposure && (
+        <Checkbox
+          label={exposure}
+          isChecked={consent === exposure}
+          onChange={(is) => setConsent(is ? exposure : "")}
+        />
+      )}
       {hasOwnChecker && <Checkbox label={names.resets} isChecked={resets} onChange={setResets} />}
     </FormDialog>
   );

@@ -1,5 +1,6 @@
 /** The program in the editor. It survives a reload, and can be part of a link. */
 import type { Language, StoredProblem, TestCase } from "../api/client";
+import { languages } from "../api/languages";
 import { Draft, textsOf } from "../drafts";
 import { isObject, keepDigits, parseJson, type JsonObject } from "../json";
 import { firstLanguage, hasStarter, starterOf } from "../problems/starters";
@@ -127,10 +128,10 @@ function keepFiles(key: string): void {
 }
 
 /** Shows a program of a link or a job. What the user wrote can be restored. */
-export function showForeign(foreign: Program): void {
+export function showForeign(foreign: Program, isForeign = true): void {
   const { language, mode, problem } = program.value;
   keepFiles(mode === "tests" && problem ? `${language} ${problem}` : language);
-  program.replace({ ...foreign, isForeign: true });
+  program.replace({ ...foreign, isForeign });
 }
 
 /** Shows the former program in another language, the starter of the problem, or an example. */
@@ -146,6 +147,11 @@ export function chooseLanguage(language: Language, selected?: StoredProblem): vo
   if (isForeign) {
     program.replace(chosen);
   } else {
+    // A restored version can overwrite the files that are kept for this language.
+    const example = languages.value?.find(({ name }) => name === former)?.example;
+    if (program.value.files.some(({ content }) => content !== example)) {
+      program.remember();
+    }
     program.set(chosen);
     program.replacements.value += 1;
   }
@@ -157,7 +163,8 @@ export function beginProblem(problem: string, selected: StoredProblem | undefine
   const language = selected && firstLanguage(selected, former);
   if (language && hasStarter(selected, language)) {
     const files = starterOf(selected, language);
-    showForeign({ ...usual, mode: "tests", problem, language: language.name, files });
+    // The files of each problem are kept apart from the user's own.
+    showForeign({ ...usual, mode: "tests", problem, language: language.name, files }, false);
     return;
   }
 

@@ -1,6 +1,6 @@
 /** What users do with a session. */
 import { api, data, type Session } from "../api/client";
-import { ApiError } from "../api/errors";
+import { ApiError, UserError } from "../api/errors";
 import { go, href } from "../route";
 import { texts } from "../texts";
 import { confirmLoss, type Question } from "../ui/write";
@@ -45,10 +45,17 @@ export function confirmIn(session: Session, question: Question, write?: () => Pr
 /** Returns to the state after a run. What processes have written since the last one is saved first. */
 export async function rewind(session: Session, to: number): Promise<void> {
   const params = { path: { id: session.id } };
+  let isWarned = false;
   await confirmIn(session, texts.sessions.rewinding(to), async () => {
     const { processes } = await data(api.GET("/v1/sessions/{id}/processes", { params }));
-    if (processes.length > 0) {
-      await data(api.POST("/v1/sessions/{id}/runs", { params, body: { command: SAVE } }));
+    if (processes.length > 0 && !isWarned) {
+      // The time keeps it from repeating an earlier save whose response was lost.
+      const body = { command: SAVE, env: { SAVED_AT: String(Date.now()) } };
+      const saved = await data(api.POST("/v1/sessions/{id}/runs", { params, body }));
+      if (saved.not_saved || saved.verdict !== "accepted") {
+        isWarned = true;
+        throw new UserError(texts.sessions.unsaved(saved.not_saved ?? saved.message ?? ""));
+      }
     }
     await data(api.POST("/v1/sessions/{id}/rewind", { params, body: { to } }));
   });

@@ -1,5 +1,7 @@
 /** Dialogs about one token. */
 import { api, data, type Token } from "../api/client";
+import { isTemporary } from "../api/connection";
+import { ApiError } from "../api/errors";
 import { replaceToken } from "../api/session";
 import { formDraft } from "../drafts";
 import { fullTime } from "../format";
@@ -44,7 +46,10 @@ export function RotateDialog(props: TokenProps & { onCreated: (token: Token) => 
   const rotate = async (): Promise<void> => {
     const rotation = data(api.POST("/v1/tokens/{id}/rotate", request));
     if (isCurrent(token)) {
-      await replaceToken(rotation);
+      await replaceToken(
+        rotation,
+        (error) => error instanceof ApiError && !isTemporary(error.status),
+      );
     }
     onCreated(await rotation);
   };

@@ -125,8 +125,10 @@ export function FormDialog<T>(props: FormDialogProps<T>) {
   const { draft, describe, keepsDraft, children, ...form } = props;
   const [wasKept] = useState(!draft.isEmpty);
   const confirm = async (): Promise<void> => {
+    const sent = draft.value;
     await form.onConfirm();
-    if (!keepsDraft) {
+    // The user can type on while the write is under way.
+    if (!keepsDraft && draft.value === sent) {
       draft.clear();
     }
   };

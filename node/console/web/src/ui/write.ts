@@ -84,13 +84,20 @@ addEventListener("hashchange", () => {
 /** Asks before a write, whose failure the question shows. Returns after the write has succeeded. */
 export function confirm(asked: Question, write?: () => Promise<unknown>): Promise<void> {
   return new Promise((resolve, reject) => {
+    let underWay: Promise<unknown> | undefined;
     const onConfirm = async (): Promise<void> => {
-      await write?.();
+      underWay = write?.();
+      await underWay?.finally(() => (underWay = undefined));
       resolve();
     };
     const onClose = (): void => {
       question.value = undefined;
-      reject(new Declined());
+      // Closing does not take back a write that was confirmed.
+      if (underWay) {
+        underWay.catch(reject);
+      } else {
+        reject(new Declined());
+      }
     };
     question.value = { ...asked, onConfirm, onClose };
   });

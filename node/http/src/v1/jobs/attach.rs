@@ -201,8 +201,13 @@ async fn serve(
             end = &mut forwarding => Some(end),
             denial = requester.token_ended() => {
                 // The node that has opened the terminal may be gone.
-                let spec = jobs.submitted(job).await;
-                if spec.is_ok_and(|spec| spec.session.is_some() && spec.terminal.is_some()) {
+                if let Ok(spec) = jobs.submitted(job).await
+                    && spec.session.is_some()
+                    && spec.terminal.is_some()
+                    // An admin who only watches takes nobody's shell along.
+                    && spec.owner.as_ref().map(|owner| &owner.name)
+                        == requester.caller.owner().map(|owner| owner.name).as_ref()
+                {
                     requester.end_terminal_with_token(job);
                 }
                 let code = if denial == Denial::Unconfirmed { TRY_AGAIN } else { POLICY };
