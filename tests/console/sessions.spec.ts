@@ -31,6 +31,7 @@ test("code runs in a session, with results and files", async ({ ui, cluster }) =
   await expect(main.locator("tbody tr")).toContainText(other);
   await page.getByRole("button", { name: "New session" }).click();
   await expect(page.getByRole("region", { name: "Run 0" })).toContainText("was created");
+  await ui.click("Show files");
   await expect(main).toContainText("No files.");
 
   const editor = page.getByRole("textbox", { name: "Code" });
