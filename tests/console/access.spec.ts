@@ -205,7 +205,7 @@ test("end users are listed, counted and deleted", async ({ ui }) => {
   // A roster keeps all rows of an owner.
   await ui.open(cluster.url(1), "#/results");
   const buffer = Buffer.from("Name,owner\nAl,adminer");
-  await page.getByLabel("Class roster").setInputFiles({ name: "list.csv", mimeType: "", buffer });
+  await page.getByLabel("Add names").setInputFiles({ name: "list.csv", mimeType: "", buffer });
   await expect(rows).toContainText([`${name}Al1100 %`, "boAl00 %"]);
   expect((await download()).match(/^adminer,Al,/gm)).toHaveLength(2);
   await page.getByRole("link", { name: "1 submission" }).last().click();
