@@ -125,7 +125,7 @@ test("saving shows and drops nothing unasked", async ({ ui }) => {
   await ui.click("Remove Test 1");
   await page.getByLabel("Hidden").uncheck();
   await ui.click("Save");
-  await ui.confirm("Replace");
+  await ui.confirm("Delete and save");
   await expect(page.getByRole("main")).toContainText("version 3");
   await expect(ui.region("Tests").locator("tbody tr")).toHaveText(["Test 188"]);
   await send("DELETE", "problems/echo");

@@ -30,7 +30,10 @@ const menu =
   (label: RegExp): Step =>
   ({ page }) =>
     page.getByRole("button", { name: label }).last().click();
-const tests: Step = ({ page }) => page.getByRole("tab", { name: "Tests", exact: true }).click();
+const tests: Step = async ({ page }) => {
+  await page.getByRole("tab", { name: "Tests", exact: true }).click();
+  await page.getByLabel("Expected output").fill("3");
+};
 const upload: Step = ({ page }) =>
   page.getByLabel("Add files").setInputFiles({ name: "a.txt", mimeType: "", buffer: Buffer.of(1) });
 const tokenMenu = menu(/Actions for token/);
@@ -70,7 +73,7 @@ export const WRITES: Write[] = [
   write("jobs/JobPage.tsx DELETE /v1/jobs/{id}", "jobs/{running}", ["Cancel job", "Cancel job"], /Owner: adminer/),
   write("run/SaveDialog.tsx PUT /v1/problems/{name}", "run", [tests, "Save as a problem", fill("Name", "new"), "Save"]),
   write("run/SaveDialog.tsx PATCH /v1/problems/{name}", "run", [tests, "Save as a problem", fill("Name", "sum"), "Save", "Replace"], /sum.*Owner: adminer/),
-  write("problems/edits.ts PATCH /v1/problems/{name}", "problems/sum", ["Edit", open("Tests"), "Remove Test 2", "Save", "Replace"], /1 test will be deleted.*adminer/),
+  write("problems/edits.ts PATCH /v1/problems/{name}", "problems/sum", ["Edit", open("Tests"), "Remove Test 2", "Save", "Delete and save"], /1 test will be deleted.*adminer/),
   write("problems/ProblemPage.tsx DELETE /v1/problems/{name}", "problems/sum", ["Delete", "Delete"], /sum.*Owner: adminer/),
   write("rejudgings/start.ts POST /v1/rejudgings", "problems/sum", ["Rejudge", "Start"]),
   write("rejudgings/RejudgingPage.tsx POST /v1/rejudgings/{id}/apply", "rejudgings/{rejudging}", ["Apply", "Apply"], /1 submission/),

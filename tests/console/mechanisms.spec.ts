@@ -277,3 +277,18 @@ test("a lost response makes one token, and a rotation locks nobody out", async (
   const successor = await secret.innerText();
   expect(await guarded.cluster.send(successor, "GET", "token")).toMatchObject({ name: "once" });
 });
+
+test("a temporary token without limits creates a session", async ({ ui }) => {
+  const request = { end_user: "cy", scopes: ["sessions"] };
+  const { token } = await guarded.cluster.send<{ token: string }>(
+    guarded.tokens.admin,
+    "POST",
+    "tokens/temporary",
+    request,
+  );
+  await ui.page.addInitScript((own) => sessionStorage.setItem("quorun.token", own), token);
+  await visit(ui, "sessions");
+  await ui.page.getByLabel("Language").selectOption("bash");
+  await ui.click("New session");
+  await expect(ui.region("Run 0")).toContainText("was created");
+});

@@ -1,4 +1,5 @@
 /** Chooses files for a run: those of this computer, or one that the cluster stores. */
+import type { StoredFile } from "../api/client";
 import { hasScope, isOwner } from "../api/session";
 import { upload } from "../api/transfers";
 import { size } from "../format";
@@ -9,7 +10,7 @@ import { Popup } from "../ui/menu";
 import { NEVER, usePoll } from "../ui/poll";
 import { perform } from "../ui/write";
 import { MOST, readFiles } from "./list";
-import { nameOf } from "./names";
+import { nameOf, names } from "./names";
 
 /** Size up to which a text is edited on the page and kept in its draft, in bytes. */
 const EDITABLE = 256 * 1024;
@@ -61,7 +62,10 @@ export function FileChooser({ multiple = false, onChoose, onError }: FileChooser
 
 function StoredFiles({ onChoose }: { onChoose: (sha256: string) => void }) {
   const { value, error } = usePoll(readFiles, NEVER);
-  const files = value?.files.filter(({ owner }) => isOwner(owner));
+  const isNamed = ({ sha256 }: StoredFile): number => Number(names.value.has(sha256));
+  const files = value?.files
+    .filter(({ owner }) => isOwner(owner))
+    .sort((a, b) => isNamed(b) - isNamed(a));
   if (!files?.length) {
     return <p class="soft">{error?.message ?? (files ? texts.storage.none : texts.loading)}</p>;
   }

@@ -26,7 +26,11 @@ export default function EditDialog({ problem, onSaved, onClose }: EditProps) {
   const [opened] = useState(problem.content ?? {});
   const content = { ...opened, ...draft.value.changed };
   const change = (part: ProblemContent): void => draft.set(withChange(draft.value, opened, part));
-  const drop = (part: ProblemContent): void => draft.replace(withChange(draft.value, opened, part));
+  const drop = (field: "tests" | "unit_tests", part: ProblemContent): void => {
+    // The earlier version needs the field, also if it was not edited.
+    change({ [field]: content[field] });
+    draft.replace(withChange(draft.value, opened, part));
+  };
   const save = async (): Promise<void> => {
     await saveEdits(problem, draft.value);
     onSaved();
@@ -88,14 +92,14 @@ export default function EditDialog({ problem, onSaved, onClose }: EditProps) {
         <UnitTexts
           unit={content.unit_tests}
           onChange={(unit) => change({ unit_tests: unit })}
-          onRemove={(unit) => drop({ unit_tests: unit })}
+          onRemove={(unit) => drop("unit_tests", { unit_tests: unit })}
         />
       )}
       {content.tests && content.tests.length > 0 && (
         <CaseTexts
           tests={content.tests}
           onChange={(tests) => change({ tests })}
-          onRemove={(tests) => drop({ tests })}
+          onRemove={(tests) => drop("tests", { tests })}
         />
       )}
     </FormDialog>

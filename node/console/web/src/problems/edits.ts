@@ -1,8 +1,9 @@
 /** Edits of a problem. Their draft has only the changed fields, each with the value that it had. */
 import { api, data, type ProblemContent, type StoredProblem } from "../api/client";
-import { labelOf, UserError } from "../api/errors";
+import { labelOf } from "../api/errors";
 import { Draft } from "../drafts";
-import { isObject, isUnset } from "../json";
+import { isObject } from "../json";
+import { refuseBlank } from "../run/saving";
 import { texts } from "../texts";
 import { confirmLoss } from "../ui/write";
 
@@ -41,11 +42,7 @@ export async function saveEdits({ name, owner }: StoredProblem, edits: Edits): P
   const current = await data(api.GET("/v1/problems/{name}", { params: { path, query } }));
   const stored = current.content ?? {};
 
-  // A test that expects nothing fails each program that prints its answer.
-  const blanks = (tests: Tests = []): number => tests.filter(isBlank).length;
-  if (blanks(changed.tests) > blanks(stored.tests)) {
-    throw new UserError(names.blank((changed.tests?.findLastIndex(isBlank) ?? 0) + 1));
-  }
+  refuseBlank(changed.tests, stored.tests);
 
   const conflicts = fieldsOf(changed).filter(
     (field) => JSON.stringify(base[field] ?? []) !== JSON.stringify(stored[field] ?? []),
@@ -59,7 +56,7 @@ export async function saveEdits({ name, owner }: StoredProblem, edits: Edits): P
     const question = {
       title: names.saveTitle(name),
       about: losses.join(" "),
-      action: names.replace,
+      action: conflicts.length > 0 ? names.replace : names.removeAndSave,
     };
     await confirmLoss({ ...question, owner });
   }
@@ -77,13 +74,6 @@ export async function saveEdits({ name, owner }: StoredProblem, edits: Edits): P
 
 function countTests({ tests = [], unit_tests: unit }: ProblemContent): number {
   return tests.length + (unit?.files?.length ?? 0) + (unit?.hidden_files?.length ?? 0);
-}
-
-function isBlank(test: Tests[number]): boolean {
-  const content = Object.entries(test).filter(([field]) =>
-    /^(stdin|expected|arg|assert|files)/.test(field),
-  );
-  return content.every(([, value]) => value === "" || isUnset(value));
 }
 
 /** A node changes CR and a byte order mark in text, but not in base64. An edited text has no CR. */

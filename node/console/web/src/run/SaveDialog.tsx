@@ -11,7 +11,14 @@ import { FormDialog } from "../ui/dialog";
 import { confirmLoss } from "../ui/write";
 import { program, type Program } from "./program";
 import { problemContent } from "./request";
-import { hiddenBefore, keepHidden, replacementOf, solutionOf, wouldResetChecker } from "./saving";
+import {
+  hiddenBefore,
+  keepHidden,
+  refuseBlank,
+  replacementOf,
+  solutionOf,
+  wouldResetChecker,
+} from "./saving";
 
 const EMPTY = { name: "", title: "", statement: "", format: "text", shared: "" };
 
@@ -48,6 +55,7 @@ export function SaveDialog({ onClose }: { onClose: () => void }) {
     setFound(stored);
 
     const marked = problemContent(program.value);
+    refuseBlank(marked.tests);
     const shows = consent !== "" && consent === describeExposure(program.value, stored?.content);
     const content = shows ? marked : keepHidden(marked, stored?.content);
     const owners = shared.split(/[\s,;]+/).filter(Boolean);

@@ -1,6 +1,8 @@
 /** Rules for saving the editor's tests as a problem: nothing is shown or dropped unasked. */
 import type { ProblemContent } from "../api/client";
-import type { JsonObject } from "../json";
+import { UserError } from "../api/errors";
+import { isUnset, type JsonObject } from "../json";
+import { texts } from "../texts";
 import { withRole } from "./files";
 import { furtherOf, type Program } from "./program";
 
@@ -64,4 +66,20 @@ export function replacementOf(content: ProblemContent, keepsChecker: boolean): J
     delete patch["checker"];
   }
   return { ...patch, unit_tests: null };
+}
+
+type Tests = NonNullable<ProblemContent["tests"]>;
+
+function isBlank(test: Tests[number]): boolean {
+  const content = Object.entries(test).filter(([field]) =>
+    /^(stdin|expected|arg|assert|files)/.test(field),
+  );
+  return content.every(([, value]) => value === "" || isUnset(value));
+}
+
+/** Refuses a new test without any content, which would fail each program that prints its answer. */
+export function refuseBlank(tests: Tests = [], stored: Tests = []): void {
+  if (tests.filter(isBlank).length > stored.filter(isBlank).length) {
+    throw new UserError(texts.problems.edit.blank(tests.findLastIndex(isBlank) + 1));
+  }
 }

@@ -93,7 +93,7 @@ function Details({ session, onChange }: { session: Session; onChange: () => void
         <div>
           <h1>{titleOf(language)}</h1>
           <span class="soft">
-            <span class="code">{id}</span>, {names.about(fullTime(session.created_at))}
+            <span class="code">{id}</span> · {names.about(fullTime(session.created_at))}
           </span>
           <p class="soft">
             {names.machine(session.node, session.user, session.environment ?? session.image)}

@@ -21,12 +21,14 @@ export async function create(
     const { id } = await data(api.POST("/v1/sessions", { body: { ...settings, limits } }));
     go(href(`sessions/${id}`));
   } catch (error) {
-    const name = error instanceof ApiError && error.problem?.field?.replace("limits.", "");
-    const most = error instanceof ApiError && error.problem?.limit;
-    if (!name || !most || most >= (limits[name] ?? 0)) {
+    const { field = "", limit } = (error instanceof ApiError && error.problem) || {};
+    const name = field.replace("limits.", "");
+    const { [name]: asked, ...others } = limits;
+    if (asked === undefined || (limit !== undefined && limit >= asked)) {
       throw error;
     }
-    await create(settings, { ...limits, [name]: most });
+    // A temporary token can forbid to set a limit at all.
+    await create(settings, limit ? { ...others, [name]: limit } : others);
   }
 }
 
