@@ -179,7 +179,9 @@ test("large, binary and stored files are a program's files and its input", async
   const { page } = ui;
   const source = "import sys\nprint(len(sys.stdin.buffer.read()), open('a.png', 'rb').read())";
   const file = (name: string, buffer: Buffer) => ({ name, mimeType: "", buffer });
-  await ui.write(cluster.url(1), python(source));
+  await ui.open(cluster.url(1), "#/run");
+  await page.getByLabel("Language").selectOption("python");
+  await ui.edit(source);
   await page.getByLabel("Choose a file").setInputFiles(file("big.txt", Buffer.alloc(5e6, "x")));
   await expect(ui.region("Input")).toContainText("The stored file big.txt");
   await ui.click("Add a file");
