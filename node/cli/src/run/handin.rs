@@ -41,7 +41,11 @@ pub fn restore_names(
     let imported = imports
         .captures_iter(tests)
         .filter_map(|found| found.iter().skip(1).flatten().next());
-    let imported = Vec::from_iter(imported.map(|name| name.as_str()));
+    let mut imported = Vec::from_iter(imported.map(|name| name.as_str()));
+    for list in fixed(r"(?m)^\s*import +(\w+(?: *, *\w+)+)").captures_iter(tests) {
+        let names = list.get(1).map_or("", |names| names.as_str());
+        imported.extend(names.split(',').map(str::trim));
+    }
     let copy = fixed(r"(?i)(?: ?\(\d+\)| - copy| copy)+$");
     for path in Vec::from_iter(files.keys().rev().cloned()) {
         let plain = path

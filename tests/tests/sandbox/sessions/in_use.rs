@@ -1,5 +1,6 @@
 //! Requests about a session keep it, through any node.
 
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
@@ -60,13 +61,18 @@ async fn reads_postpone_the_expiry_and_wake_nothing() {
 async fn polled_session_stays_live_and_a_listed_one_does_not() {
     let cluster = SharedCluster::join().await;
     let (polled, job, client) = begin(&cluster, json!({ "idle_s": 3 })).await;
-    let (listed, ..) = begin(&cluster, json!({ "idle_s": 4 })).await;
-    eventually("the other session is parked", async || {
+    // The polling cannot wait for the other session, whose start can exceed the idle time.
+    let listed = OnceLock::new();
+    let start = async {
+        let (session, ..) = begin(&cluster, json!({ "idle_s": 4 })).await;
+        listed.set(session).unwrap();
+    };
+    let poll = eventually("the other session is parked", async || {
         client.get(&format!("/v1/jobs/{job}")).await.expect(200);
-        let shown = from_list(client, &listed).await;
+        let shown = from_list(client, listed.get().ok_or(Value::Null)?).await;
         (shown["state"] == "parked").then_some(()).ok_or(shown)
-    })
-    .await;
+    });
+    tokio::join!(start, poll);
     assert_eq!(from_list(client, &polled).await["state"], "live");
 }
 
