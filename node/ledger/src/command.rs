@@ -158,7 +158,7 @@ pub enum Command {
         job: JobId,
         /// Number of the attempt.
         attempt: u32,
-        /// What the attempt has printed so far.
+        /// Output of the attempt so far.
         output: Box<quorun_model::Output>,
     },
     /// Announces a node. A node does this when it starts, and when it learns that it was declared

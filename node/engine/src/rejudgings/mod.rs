@@ -97,7 +97,7 @@ pub struct JudgedProblems {
     pub changed: Option<ProblemName>,
 }
 
-/// What a node has read of each rejudging, by its time of creation and its ID. An ID can return.
+/// Data read of each rejudging, by its time of creation and its ID. An ID can return.
 type KnownVersions = BTreeMap<(u64, RejudgingId), Versions>;
 
 /// The cluster's rejudgings. Cheap to clone.
