@@ -30,9 +30,13 @@ const menu =
   (label: RegExp): Step =>
   ({ page }) =>
     page.getByRole("button", { name: label }).last().click();
-const tests: Step = async ({ page }) => {
-  await page.getByRole("tab", { name: "Tests", exact: true }).click();
-  await page.getByLabel("Expected output").fill("3");
+const tab =
+  (name: string) =>
+  ({ page }: Console) =>
+    page.getByRole("tab", { name, exact: true }).click();
+const tests: Step = async (ui) => {
+  await tab("Tests")(ui);
+  await ui.page.getByLabel("Expected output").fill("3");
 };
 const upload: Step = ({ page }) =>
   page.getByLabel("Add files").setInputFiles({ name: "a.txt", mimeType: "", buffer: Buffer.of(1) });
@@ -69,7 +73,7 @@ export const WRITES: Write[] = [
   write("run/execution.ts POST /v1/jobs", "run", ["Run"]),
   write("run/execution.ts POST /v1/jobs", "solve/sum", ["Submit"]),
   write("run/execution.ts POST /v1/jobs", "jobs/{finished}", ["Run again"]),
-  write("run/execution.ts DELETE /v1/jobs/{id}", "run", [(ui) => ui.edit("import time; time.sleep(9)"), (ui) => ui.run(), (ui) => ui.page.getByRole("link", { name: "Details" }).waitFor(), "Stop"]),
+  write("run/execution.ts DELETE /v1/jobs/{id}", "run", [tab("Terminal"), (ui) => ui.edit("input()"), (ui) => ui.run(), (ui) => ui.page.getByRole("link", { name: "Details" }).waitFor(), "Stop"]),
   write("jobs/JobPage.tsx DELETE /v1/jobs/{id}", "jobs/{running}", ["Cancel job", "Cancel job"], /Owner: adminer/),
   write("run/SaveDialog.tsx PUT /v1/problems/{name}", "run", [tests, "Save as a problem", fill("Name", "new"), "Save"]),
   write("run/SaveDialog.tsx PATCH /v1/problems/{name}", "run", [tests, "Save as a problem", fill("Name", "sum"), "Save", "Replace"], /sum.*Owner: adminer/),

@@ -1,7 +1,6 @@
 import { api, data, type StoredFile } from "../api/client";
+import { readPages } from "../api/paging";
 
-/** Number of files in one response of the API. */
-const PAGE = 500;
 /** Number of files that are read. */
 export const MOST = 5_000;
 
@@ -13,16 +12,10 @@ interface Files {
 }
 
 export async function readFiles(signal: AbortSignal): Promise<Files> {
-  const files: StoredFile[] = [];
-  let cursor: string | null = null;
-  do {
-    const query = { limit: PAGE, ...(cursor !== null && { cursor }) };
-    const page: { files: StoredFile[]; next_cursor: string | null } = await data(
-      api.GET("/v1/files", { params: { query }, signal }),
-    );
-    files.push(...page.files);
-    cursor = page.next_cursor;
-  } while (cursor !== null && files.length < MOST);
-  files.sort((one, other) => other.created_at.localeCompare(one.created_at));
-  return { files, isPart: cursor !== null };
+  const { items, hasMore } = await readPages(MOST, async (query) => {
+    const page = await data(api.GET("/v1/files", { params: { query }, signal }));
+    return { items: page.files, next: page.next_cursor };
+  });
+  items.sort((one, other) => other.created_at.localeCompare(one.created_at));
+  return { files: items, isPart: hasMore };
 }

@@ -2,6 +2,7 @@
 import { useState } from "preact/hooks";
 
 import { api, data, type RejudgedJob, type Rejudging } from "../api/client";
+import { readPages } from "../api/paging";
 import { mayEditProblems } from "../api/session";
 import { fullTime, percent } from "../format";
 import { go, href, replace } from "../route";
@@ -109,18 +110,12 @@ function Summary({ rejudging, onChange }: { rejudging: Rejudging; onChange: () =
   );
 }
 
-/** Reads so many rows, if there are as many. A page of the API can be short. */
-async function readRows(id: string, showsAll: boolean, wanted: number, signal: AbortSignal) {
-  const rows: RejudgedJob[] = [];
-  let cursor = "";
-  do {
-    const query = { limit: PAGE, ...(!showsAll && { changed: true }), ...(cursor && { cursor }) };
-    const params = { path: { id }, query };
+function readRows(id: string, showsAll: boolean, wanted: number, signal: AbortSignal) {
+  return readPages(wanted, async (paging) => {
+    const params = { path: { id }, query: { ...paging, ...(!showsAll && { changed: true }) } };
     const page = await data(api.GET("/v1/rejudgings/{id}/jobs", { params, signal }));
-    rows.push(...page.jobs);
-    cursor = page.next_cursor ?? "";
-  } while (cursor && rows.length < wanted);
-  return { rows, hasMore: cursor !== "" };
+    return { items: page.jobs, next: page.next_cursor };
+  });
 }
 
 const submitterOf = ({ owner, end_user: endUser }: RejudgedJob): string =>
@@ -142,16 +137,16 @@ function Changes({ rejudging: { id, finished, state } }: { rejudging: Rejudging 
         onChange={(is) => replace(href(`rejudgings/${id}`, { all: is ? "true" : "" }))}
       />
       {!value && (error ? <Empty>{error.message}</Empty> : <Loading />)}
-      {value?.rows.length === 0 && <Empty>{names.noChanges}</Empty>}
-      {value && value.rows.length > 0 && (
+      {value?.items.length === 0 && <Empty>{names.noChanges}</Empty>}
+      {value && value.items.length > 0 && (
         <Table
           label={names.results}
           class="rejudged"
-          rows={value.rows}
+          rows={value.items}
           keyOf={({ after }) => after.id}
           columns={[
             { title: names.submitter, show: submitterOf },
-            new Set(value.rows.map(({ problem }) => problem)).size > 1 && {
+            new Set(value.items.map(({ problem }) => problem)).size > 1 && {
               title: texts.jobs.problem,
               show: ({ problem }) => problem,
             },

@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 
 import { api, data, type SubmissionRecord } from "../api/client";
 import { titleOf } from "../api/languages";
+import { readPages } from "../api/paging";
 import type { Draft } from "../drafts";
 import { ago, duration, fullTime, percent, sentence } from "../format";
 import type { Calls } from "../problems/signature";
@@ -20,20 +21,13 @@ import { withFiles, type Work } from "./drafts";
 
 const REFRESH = 5_000;
 const PAGE = 20;
-const MAX_PAGE = 500;
 
-/** Reads so many submissions, if there are as many. A page of the API can be short. */
-async function readSubmissions(filter: object, wanted: number, signal: AbortSignal) {
-  const records: SubmissionRecord[] = [];
-  let cursor = "";
-  do {
-    const limit = Math.min(wanted - records.length, MAX_PAGE);
-    const query = { ...filter, limit, ...(cursor && { cursor }) };
+function readSubmissions(filter: object, wanted: number, signal: AbortSignal) {
+  return readPages(wanted, async (paging) => {
+    const query = { ...filter, ...paging };
     const page = await data(api.GET("/v1/submissions", { params: { query }, signal }));
-    records.push(...page.submissions);
-    cursor = page.next_cursor ?? "";
-  } while (cursor && records.length < wanted);
-  return { records, hasMore: cursor !== "" };
+    return { items: page.submissions, next: page.next_cursor };
+  });
 }
 
 /** What the page for solving knows in addition to the records. */
@@ -61,8 +55,8 @@ export function Submissions({ filter, isBusy, ...workspace }: SubmissionsProps) 
   return (
     <div class="submissions">
       <h2 class="unseen">{texts.problems.submissions}</h2>
-      {value.records.length === 0 && <p class="note">{texts.submissions.empty}</p>}
-      {value.records.map((record) => (
+      {value.items.length === 0 && <p class="note">{texts.submissions.empty}</p>}
+      {value.items.map((record) => (
         <details
           key={record.id}
           open={record.id === opened}
