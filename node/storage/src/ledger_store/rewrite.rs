@@ -17,8 +17,11 @@ const LEFT_FREE: u64 = 8 << 20;
 const CHECK_EVERY: u64 = 256;
 /// Number of SSTables into which a rewrite splits its output at most, however large that is.
 const MAX_PARTS: u64 = 1_000;
+/// Number of SSTables into which a ledger is split, while they are neither tiny nor too large.
+const USUAL_PARTS: u64 = 128;
 
-/// Returns the size at which an SSTable ends, in bytes. It is the free space that cleaning needs.
+/// Returns the size at which an SSTable of a large ledger ends, in bytes. It is the free space that
+/// cleaning needs.
 pub(super) fn table_bytes() -> u64 {
     4 * flush_bytes()
 }
@@ -37,7 +40,12 @@ impl<'a> TierWriter<'a> {
     /// Begins the tier that replaces `inputs`.
     pub(super) fn new(store: &'a LedgerStore, inputs: &[Arc<SsTable>]) -> Self {
         let bytes: u64 = inputs.iter().map(|table| table.bytes).sum();
-        let usual = store.inner.table_bytes.load(Ordering::Relaxed);
+        // Cleaning rewrites a whole SSTable for one removed record, so each is a small part of the ledger.
+        let whole = store.tables().map_or(bytes, |all| {
+            all.list().iter().map(|table| table.bytes).sum()
+        });
+        let largest = store.inner.table_bytes.load(Ordering::Relaxed);
+        let usual = (whole / USUAL_PARTS).max(flush_bytes() / 16).min(largest);
         Self {
             store,
             table_bytes: usual.max(bytes / MAX_PARTS),

@@ -109,6 +109,42 @@ fn cleaning_rewrites_only_sstables_with_removed_records() {
 }
 
 #[test]
+fn cleaning_after_one_removal_writes_a_small_part_of_the_ledger() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(dir.path());
+    let groups = Vec::new();
+    let mut filled = Filled { store, groups };
+    for numbers in [0..100, 100..200] {
+        let finish = |number| {
+            let mut submission = submit(number, 0);
+            if let Command::Submit { spec, .. } = &mut submission {
+                let parts = (0..16).flat_map(|part| source(number * 16 + part));
+                spec.files[0].content = Vec::from_iter(parts).into();
+            }
+            [submission, Command::Cancel { job: job(number) }]
+        };
+        filled.apply(numbers.flat_map(finish).collect());
+        filled.store.flush(0).unwrap();
+    }
+    compact_fully(&filled.store);
+    filled.store.clean(Urgency::Routine).unwrap();
+    let before = filled.numbers();
+
+    filled.apply(vec![Command::Purge { job: job(70) }]);
+    filled.store.flush(0).unwrap();
+    filled.store.clean(Urgency::Routine).unwrap();
+    let tables = filled.store.tables().unwrap();
+    let (mut whole, mut written) = (0, 0);
+    for table in tables.list() {
+        whole += table.bytes;
+        written += u64::from(!before.contains(&table.number)) * table.bytes;
+    }
+    assert!(written > 0 && written < whole / 4, "{written} of {whole}");
+    drop(tables);
+    filled.store.close();
+}
+
+#[test]
 fn backup_has_no_purged_job() {
     let dir = tempfile::tempdir().unwrap();
     let mut filled = Filled::new(dir.path());
