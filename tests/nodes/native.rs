@@ -60,8 +60,8 @@ struct Bait {
 
 impl Bait {
     fn lay() -> Self {
-        // In `/tmp`, programs would find their own directory instead.
-        let directory = tempfile::tempdir_in("/var/tmp").unwrap();
+        // In `/tmp` and `/var/tmp`, programs would find their own directory instead.
+        let directory = tempfile::tempdir_in("/run/lock").unwrap();
         let path = directory.path();
         std::fs::create_dir(path.join("toolchain")).unwrap();
         for name in ["secret", "toolchain/tool", "languages.toml"] {

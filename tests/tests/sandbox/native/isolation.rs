@@ -101,11 +101,37 @@ async fn refused_socket_names_the_sandbox() {
 }
 
 #[test(needs = namespaces())]
+async fn session_has_its_own_var_tmp() {
+    let directory = tempfile::tempdir().unwrap();
+    let of_host = tempfile::NamedTempFile::new_in("/var/tmp").unwrap();
+    for isolation in ["namespaces", "landlock"] {
+        let cluster = Cluster::start(plan(isolation, directory.path())).await;
+        let client = cluster.any();
+        let runs = new_session(client).await;
+        let written = json!({ "code": "open('/var/tmp/a', 'w').write('kept')" });
+        run_in(client, &runs, written).await;
+
+        let fork = runs.replace("/runs", "/fork");
+        let fork = client.post_json(&fork, &json!({})).await.expect(201);
+        let runs = format!("/v1/sessions/{}/runs", fork["id"].as_str().unwrap());
+        let read = format!(
+            "import os; print(open('/var/tmp/a').read(), os.path.exists({:?}), os.access('/var', os.W_OK))",
+            of_host.path().to_str().unwrap()
+        );
+        let result = run_in(client, &runs, json!({ "code": read })).await;
+        assert_eq!(
+            result["stdout"], "kept False False\n",
+            "{isolation}: {result}"
+        );
+    }
+}
+
+#[test(needs = namespaces())]
 async fn path_is_readable_or_absent() {
     // The toolchain lies below a directory that programs have of their own.
     let directory = tempfile::tempdir_in("/tmp").unwrap();
     let tools = directory.path().join("tools");
-    let private = tempfile::tempdir_in("/var/tmp").unwrap();
+    let private = tempfile::tempdir_in("/run/lock").unwrap();
     std::fs::create_dir(&tools).unwrap();
     std::fs::set_permissions(&tools, PermissionsExt::from_mode(0o755)).unwrap();
     std::fs::write(tools.join("tool"), "").unwrap();

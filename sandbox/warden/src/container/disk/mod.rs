@@ -167,7 +167,7 @@ impl Disk {
     fn end_if_vanished(&self) {
         // Programs cannot remove the directories of a native sandbox.
         let lasting: &[&str] = if crate::supervision::is_on() {
-            &[HOME, STATE, "/tmp", "/workspace"]
+            &[HOME, STATE, "/tmp", "/var/tmp", "/workspace"]
         } else {
             &["/"]
         };

@@ -17,6 +17,7 @@ use std::process::ExitCode;
 
 use quorun_warden::protocol::network::SOCKET_SETTINGS;
 use rustix::fs::{Gid, Mode, Uid};
+use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketType};
 use rustix::process::{DumpableBehavior, Pid, Signal, WaitOptions};
 
@@ -36,6 +37,11 @@ const NAMESPACES: libc::c_int = libc::CLONE_NEWUSER
     | libc::CLONE_NEWNET
     | libc::CLONE_NEWIPC
     | libc::CLONE_NEWUTS;
+
+/// Remedies for a host that refuses namespaces.
+const RAISE_LIMITS: &str =
+    "a kernel setting such as user.max_user_namespaces or user.max_net_namespaces is 0, or used up";
+const ALLOW_NAMESPACES: &str = "on Ubuntu, set kernel.apparmor_restrict_unprivileged_userns=0; in a container, its seccomp profile forbids them";
 
 /// Setting that lets programs listen on all ports, as in a container.
 const LOW_PORTS: (&str, &str) = ("net.ipv4.ip_unprivileged_port_start", "0");
@@ -67,9 +73,13 @@ pub(super) fn run(
     // SAFETY: without a new stack, the call is a fork. This process has one thread.
     let forked = unsafe { libc::syscall(libc::SYS_clone, NAMESPACES | libc::SIGCHLD, 0, 0, 0, 0) };
     if forked < 0 {
-        return Err(failed("namespaces cannot be created")(
-            io::Error::last_os_error(),
-        ));
+        let error = io::Error::last_os_error();
+        let remedy = match Errno::from_io_error(&error) {
+            Some(Errno::NOSPC) => RAISE_LIMITS,
+            _ => ALLOW_NAMESPACES,
+        };
+        let cause = format!("{error}; {remedy}");
+        return Err(failed("namespaces cannot be created")(cause));
     }
     let Some(supervisor) = Pid::from_raw(forked as i32) else {
         drop(socket);
@@ -79,7 +89,9 @@ pub(super) fn run(
     };
     drop(supervisors_socket);
 
-    map_user(supervisor, is_root).map_err(failed("no user can be mapped into namespaces"))?;
+    map_user(supervisor, is_root)
+        .map_err(|error| format!("{error}; {ALLOW_NAMESPACES}"))
+        .map_err(failed("no user can be mapped into namespaces"))?;
     socket.write_all(b"!")?;
     super::start::release_streams()?;
     let ended = rustix::io::retry_on_intr(|| {

@@ -69,7 +69,7 @@ pub(super) fn enter(layout: &Layout) -> io::Result<()> {
         .try_for_each(|cover| mounts::seal(cover))?;
     if layout.is_session {
         // Landlock refuses to write there. With this mode, `access` says so too.
-        for directory in [root.top.clone(), root.top.join("home")] {
+        for directory in ["", "home", "var"].map(|name| root.top.join(name)) {
             fs::set_permissions(directory, Permissions::from_mode(0o555))?;
         }
     }
@@ -153,7 +153,10 @@ impl Root<'_> {
     /// Mounts `/proc`. Of its entries about the host, only the harmless ones and the kernel's settings
     /// have their content.
     fn add_proc(&mut self) -> io::Result<()> {
-        self.create("proc", "/proc", "")?;
+        self.create("proc", "/proc", "").map_err(|error| {
+            let remedy = "the kernel refuses that while mounts cover parts of /proc, as with systemd's ProtectKernelTunables";
+            io::Error::other(format!("{error}; {remedy}"))
+        })?;
         let null = self.top.join("dev/null");
         let empty = self.make_way(Path::new("/dev/.empty"))?;
         fs::create_dir(&empty)?;
