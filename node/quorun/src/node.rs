@@ -38,6 +38,9 @@ use crate::join;
 const LAST_ANSWERS: Duration = Duration::from_secs(8);
 /// Time that it then has to export its last spans.
 const LAST_SPANS: Duration = Duration::from_secs(1);
+/// Size from which freed memory returns to the system at once, in bytes. sled allocates page tables of
+/// this size and more whenever the log is renewed.
+const LARGE_BLOCK: i32 = 2 << 20;
 
 /// Background tasks that end with the node.
 type Tasks = JoinSet<()>;
@@ -59,6 +62,7 @@ pub async fn check(config: &Config) -> anyhow::Result<()> {
 /// # Errors
 /// Returns an error if the node cannot start, must not run, or its storage has failed.
 pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<()> {
+    quorun_warden::allocator::return_blocks_from(LARGE_BLOCK);
     preflight::check(&config)?;
     let routes = quorun_http::Routes::new(quorun_compat::apis());
     let directory = identity::lock(&config.settings.data)?;

@@ -16,7 +16,6 @@ use crate::processes;
 
 /// Block size, in bytes, from which the allocator maps each block separately and returns it to the
 /// system when it is freed. The frames of a stream are smaller, so they reuse the same pages.
-#[cfg(target_env = "gnu")]
 const LARGE: libc::c_int = 512 << 10;
 
 /// Free memory of the allocator that is not worth returning, in bytes.
@@ -26,14 +25,12 @@ const LITTLE: usize = 64 << 10;
 /// Minimum number of pages for which two system calls pay off.
 const WORTH: usize = 16;
 
-/// Bounds the free memory that the C library's allocator keeps. By default it raises its thresholds
-/// with every large block that is freed, and then keeps that much memory for later.
+/// Bounds the free memory that the C library's allocator keeps.
 pub(crate) fn bound_free_blocks() {
+    quorun_warden::allocator::return_blocks_from(LARGE);
     #[cfg(target_env = "gnu")]
-    // SAFETY: sets numbers of the allocator; there is one thread.
+    // SAFETY: sets a number of the allocator; there is one thread.
     unsafe {
-        libc::mallopt(libc::M_MMAP_THRESHOLD, LARGE);
-        libc::mallopt(libc::M_TRIM_THRESHOLD, 2 * LARGE);
         libc::mallopt(libc::M_TOP_PAD, 0);
     }
 }

@@ -24,6 +24,7 @@ mod observability;
 mod operator_scripts;
 mod overload;
 mod owners;
+mod reclaim_memory;
 pub(crate) mod rejudging;
 mod repeated_writes;
 mod request_bodies;
