@@ -34,6 +34,8 @@ pub enum EngineState {
     CreateFails,
     /// Questions about images take longer than a ping may.
     SlowImages,
+    /// Containers lack the capability `KILL`.
+    ForbidsSignals,
 }
 
 #[derive(Debug)]
@@ -143,9 +145,12 @@ async fn pass(
     let mut state = shared.state.subscribe();
     let mut buffer = vec![0; 64 * 1024];
     while let Ok(length @ 1..) = from.read(&mut buffer).await {
+        if *state.borrow() == EngineState::ForbidsSignals {
+            blank(&mut buffer[..length], br#","KILL""#);
+        }
         let chunk = &buffer[..length];
         let passes = |state: &EngineState| match state {
-            EngineState::Works | EngineState::SlowImages => true,
+            EngineState::Works | EngineState::SlowImages | EngineState::ForbidsSignals => true,
             EngineState::Hangs | EngineState::Refuses => false,
             EngineState::CreateHangs | EngineState::CreateFails => {
                 !path_of("POST ", chunk).ends_with("/containers/create")
@@ -171,6 +176,13 @@ async fn pass(
     // One side may have finished sending while the other continues.
     let _ = to.shutdown().await;
     Ok(())
+}
+
+/// Overwrites the first occurrence of a text with spaces, so that the length of the body holds.
+fn blank(chunk: &mut [u8], text: &[u8]) {
+    if let Some(at) = chunk.windows(text.len()).position(|part| part == text) {
+        chunk[at..at + text.len()].fill(b' ');
+    }
 }
 
 /// Returns the path of a request with this method, or an empty text for any other chunk. The client

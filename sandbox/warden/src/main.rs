@@ -29,6 +29,7 @@ mod processes;
 mod remains;
 mod scheduling;
 mod series;
+mod signals;
 mod socket;
 mod socket_count;
 mod spawn;
@@ -50,9 +51,6 @@ fn main() -> ExitCode {
         return code;
     }
     memory::bound_free_blocks();
-    if let Err(error) = socket::replace_stdio() {
-        eprintln!("quorun-warden: connecting through the engine: {error}");
-    }
     let options = match options::Options::from_command_line(std::env::args_os().skip(1)) {
         Ok(options) => options,
         Err(message) => {
@@ -60,6 +58,16 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
+    // The node reads this failure from the engine's streams, before it expects the socket.
+    if let Some(uids) = &options.uids
+        && let Err(error) = signals::prove(Some(uids.start))
+    {
+        eprintln!("{error}");
+        return ExitCode::FAILURE;
+    }
+    if let Err(error) = socket::replace_stdio() {
+        eprintln!("quorun-warden: connecting through the engine: {error}");
+    }
     let result = warden::Warden::new(options).and_then(|mut warden| {
         let result = warden.serve();
         // No process of a job may outlive the warden, whatever ended the loop.

@@ -7,6 +7,7 @@ use std::io::{self, Read as _};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitOptions};
 
+use crate::signals::{self, Target};
 use crate::supervision;
 
 /// Resources that the job's living processes use at one moment.
@@ -187,10 +188,7 @@ pub(crate) fn end_all(contained: bool) -> io::Result<()> {
 /// is all descendants and their groups, and the caller must repeat the call until none is left.
 pub(crate) fn kill_all(contained: bool) {
     if contained && std::process::id() == 1 {
-        // SAFETY: PID 1 of a PID namespace reaches only that namespace, and never itself.
-        unsafe {
-            libc::kill(-1, libc::SIGKILL);
-        }
+        signals::send(Target::Container, libc::SIGKILL);
         return;
     }
     if supervision::is_on() {
@@ -204,9 +202,9 @@ pub(crate) fn kill_all(contained: bool) {
         if let Some(group) = Stat::read(pid).and_then(|stat| Pid::from_raw(stat.group))
             && group != own_group
         {
-            let _ = rustix::process::kill_process_group(group, Signal::KILL);
+            signals::send(Target::Group(group), libc::SIGKILL);
         }
-        let _ = rustix::process::kill_process(target, Signal::KILL);
+        signals::send(Target::Process(target), libc::SIGKILL);
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use quorun_warden::protocol::network::most_sockets;
 use quorun_warden::protocol::{LimitHit, Limits, Report, StepKind, WindowSize, most_delay_us};
-use rustix::process::{Pid, Signal};
+use rustix::process::Pid;
 
 use crate::cgroup::Cgroup;
 use crate::files::ActingAs;
@@ -13,6 +13,7 @@ use crate::largest_process::LargestProcess;
 use crate::output_reader::OutputReader;
 use crate::processes::{self, Reaped, Status};
 use crate::scheduling::Delay;
+use crate::signals::{self, Target};
 use crate::spawn::{self, Started};
 use crate::stdin_buffer::StdinBuffer;
 use crate::supervision::{self, Count};
@@ -79,8 +80,7 @@ impl Meters {
         }
         let others = processes::others(&self.templates).ok()?;
         for pid in others.iter().copied().filter_map(Pid::from_raw) {
-            // It may have ended in the meantime.
-            let _ = rustix::process::kill_process(pid, Signal::KILL);
+            signals::send(Target::Process(pid), libc::SIGKILL);
         }
         Some(others)
     }
@@ -324,11 +324,9 @@ impl RunningStep {
         if self.ended.is_some() || !(1..=libc::SIGRTMAX()).contains(&signal) {
             return;
         }
-        // SAFETY: the group is the step's own, because its first process is a session leader. That
+        // The group is the step's own, because its first process is a session leader. That
         // process has not been reaped, so its number has not been reused.
-        unsafe {
-            libc::kill(-self.main.as_raw_nonzero().get(), signal);
-        }
+        signals::send(Target::Group(self.main), signal);
     }
 
     /// Changes the size of the program's terminal, if it has one.

@@ -4,7 +4,7 @@
 //! Each node reaches the host's engine through a socket of the test that can be cut or blocked.
 
 use quorun_tests::engine_proxy::{EngineProxy, EngineState};
-use quorun_tests::{Cluster, Engine, Executor, Plan, eventually};
+use quorun_tests::{Client, Cluster, Engine, Executor, Plan, eventually};
 use serde_json::{Value, json};
 
 fn job(source: &str) -> Value {
@@ -100,6 +100,33 @@ async fn dead_engine_disables_only_its_node() {
 #[test]
 async fn hanging_engine_disables_only_its_node() {
     an_engine_fails(EngineState::Hangs).await;
+}
+
+#[test]
+async fn engine_that_forbids_signals_is_refused_with_a_remedy() {
+    Engine::find().await;
+    let directory = tempfile::tempdir().expect("a directory");
+    let socket = EngineProxy::new(&directory.path().join("engine.sock"));
+    socket.set(EngineState::ForbidsSignals);
+    let (name, value) = socket.env();
+    let plan = Plan::new(Executor::Docker).nodes(1).env(&name, &value);
+    let mut cluster = Cluster::start_unready(plan).await;
+
+    let client = cluster.client(1).clone();
+    eventually("the node names the cause", async || {
+        let request = client.request(reqwest::Method::GET, "/readyz");
+        let answer = Client::try_send(request)
+            .await
+            .map_err(|error| error.to_string())?;
+        let is_named = answer.status == 503 && answer.text().contains("capability KILL");
+        is_named.then_some(()).ok_or_else(|| answer.text())
+    })
+    .await;
+
+    socket.set(EngineState::Works);
+    cluster.settle().await;
+    assert_eq!(client.run(&job("true")).await["verdict"], "accepted");
+    cluster.stop().await;
 }
 
 #[test]

@@ -32,7 +32,7 @@ use super::state::Container;
 use super::{caller, capabilities, prepare, process, processors, size, sockets, sudo, table};
 use crate::cgroup::Cgroup;
 use crate::filter::Filter;
-use crate::{gvisor, processes, supervision};
+use crate::{gvisor, processes, signals, supervision};
 
 /// Interval at which limits are checked while programs work, and while they do not.
 const CHECK_EVERY: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(1)];
@@ -55,6 +55,7 @@ pub(super) fn main(root: PathBuf) -> io::Result<()> {
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
     let wire = (is_contained && capabilities::allow_gateway()).then(Wire::open);
     if is_contained {
+        signals::prove(None)?;
         capabilities::confine(matches!(wire, Some(Ok(_))))?;
         added = prepare::container()?;
         protect()?;

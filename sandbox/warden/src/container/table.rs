@@ -7,9 +7,10 @@ use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::MetadataExt;
 
 use quorun_warden::protocol::container::{KERNEL_MARK, Process};
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use rustix::process::{Pid, Signal};
 
 use crate::processes::{self, setting};
+use crate::signals::{self, Target};
 
 /// Number of characters that are kept of a command line.
 const COMMAND: usize = 200;
@@ -101,12 +102,16 @@ pub(super) fn signal(pid: i32, signal: Signal, with_children: bool) -> bool {
         if let Some(target) = Pid::from_raw(process.pid)
             .filter(|_| process.pid == pid || with_children && process.leader == pid)
         {
-            found |= kill_process(target, signal).is_ok();
+            found |= signals::send(Target::Process(target), signal.as_raw());
         }
     }
     // This also reaches those that were forked meanwhile.
-    if found && with_children && signal == Signal::KILL {
-        Pid::from_raw(pid).map(|group| kill_process_group(group, signal));
+    if found
+        && with_children
+        && signal == Signal::KILL
+        && let Some(group) = Pid::from_raw(pid)
+    {
+        signals::send(Target::Group(group), libc::SIGKILL);
     }
     found
 }

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use rustix::process::Pid;
 
 use crate::processes::cpu_us_of;
+use crate::signals::{self, Target};
 use crate::supervision::Size;
 
 #[derive(Debug, Default)]
@@ -224,6 +225,7 @@ impl Tasks {
 
 /// Sends a signal to a process of the table.
 pub(super) fn signal(pid: i32, signal: libc::c_int) {
-    // SAFETY: the call takes only numbers.
-    unsafe { libc::kill(pid, signal) };
+    if let Some(pid) = Pid::from_raw(pid) {
+        signals::send(Target::Process(pid), signal);
+    }
 }

@@ -26,7 +26,7 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use bollard::container::LogOutput;
@@ -67,6 +67,8 @@ const INFO_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time until the warden of a started container must be ready. Engines are slow when many
 /// containers start at once.
 pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// Size of the beginning of a warden's log that explains a failed start, in bytes.
+const KEPT_LOG: usize = 1024;
 
 /// Mount point of the warden's volume in a container.
 const WARDEN_DIRECTORY: &str = "/.quorun";
@@ -456,12 +458,18 @@ impl Docker {
 
         let short = id.get(..12).unwrap_or(id).to_owned();
         // The engine labels each chunk with its stream. The warden uses stderr for its own log.
+        let log = Arc::new(Mutex::new(String::new()));
+        let first_lines = Arc::clone(&log);
         let stdout = attached.output.filter_map(move |piece| {
             std::future::ready(match piece {
                 Ok(LogOutput::StdOut { message }) => Some(Ok(message)),
                 Ok(LogOutput::StdErr { message }) => {
                     let text = String::from_utf8_lossy(&message);
                     tracing::debug!(sandbox = short, "{}", text.trim_end());
+                    let mut log = log.lock().unwrap_or_else(PoisonError::into_inner);
+                    if log.len() < KEPT_LOG {
+                        log.push_str(&text);
+                    }
                     None
                 }
                 Ok(_) => None,
@@ -487,7 +495,11 @@ impl Docker {
         };
 
         let ready = ready.map_err(|error| {
-            CreateFailure::NotReady(format!("the warden of container {id}: {error}"))
+            let log = first_lines.lock().unwrap_or_else(PoisonError::into_inner);
+            CreateFailure::NotReady(match log.trim() {
+                "" => format!("the warden of container {id}: {error}"),
+                log => format!("the warden cannot start: {log}"),
+            })
         })?;
         if !ready.contained {
             return Err(CreateFailure::NotReady(format!(

@@ -20,12 +20,13 @@ use std::sync::{Arc, OnceLock};
 
 use quorun_warden::protocol::container::{Launch, Program};
 use quorun_warden::protocol::{MAX_FRAME, handover};
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal};
 
 use self::command::prepare_command;
 use self::user::become_user;
 use super::file_calls;
 use crate::filter::native::Restriction;
+use crate::signals::Target;
 
 /// What a launcher may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -151,10 +152,10 @@ fn forward_signals(mut signals: File, group: Pid, child_end: &OnceLock<()>) {
     while signals.read_exact(&mut number).is_ok()
         && let Some(signal) = Signal::from_named_raw(number[0].into())
     {
-        let _ = kill_process_group(group, signal);
+        crate::signals::send(Target::Group(group), signal.as_raw());
     }
 
     if child_end.get().is_none() {
-        let _ = kill_process_group(group, Signal::KILL);
+        crate::signals::send(Target::Group(group), libc::SIGKILL);
     }
 }

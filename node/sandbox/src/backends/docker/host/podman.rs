@@ -38,6 +38,9 @@ pub(super) fn adapt(container: &mut ContainerCreateBody) {
     let host = container.host_config.get_or_insert_default();
     // Red Hat's distributions mount the host's subscription keys there.
     let security = host.security_opt.get_or_insert_default();
+    // With this option, crun stacks two AppArmor profiles, between which no signal passes. The warden
+    // sets the same flag for itself and its programs.
+    security.retain(|option| !option.starts_with("no-new-privileges"));
     security.push("mask=/run/secrets".to_owned());
     let tmpfs = host.tmpfs.get_or_insert_default();
     if host.readonly_rootfs == Some(true) {
