@@ -32,7 +32,7 @@ The program quorun contains the following works. Each entry names the numbers of
 
 GLIBC = """\
 The warden, a program within quorun that starts and limits jobs, is linked statically with the unmodified GNU C Library of the
-system that built it. Published programs have version 2.31, whose source is the package glibc of Debian 11
+system that built it. Published programs have version 2.36, whose source is the package glibc of Debian 12
 (https://snapshot.debian.org/package/glibc/).
 
 You may modify that library, link the warden with your version, and reverse-engineer the warden to debug it. The warden's source

@@ -12,7 +12,7 @@ Before the tag:
 
 On Linux of each architecture:
   version [TAG]         check that the tag, the program, the images, the chart and the clients have one version
-  program               build target/portable/quorun for glibc 2.31, in a container; its warden goes beside it, for the tests
+  program               build target/portable/quorun for glibc 2.34, in a container; its warden goes beside it, for the tests
   images [PROGRAM]      build the images node, base, sandbox and native
   jobs                  start three nodes from these images, and run a job in every standard language, and a session;
                         then the same jobs in a container of the image native
@@ -47,7 +47,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . deploy/lib/program.sh
 . deploy/lib/version.sh
 
-readonly PORTABLE_IMAGE=${RUST_IMAGE%%-*}-bullseye PORTABLE_GLIBC=2.31
+readonly PORTABLE_IMAGE=${RUST_IMAGE%%-*}-bookworm PORTABLE_GLIBC=2.34
 readonly PORTABLE=$PWD/target/portable/quorun DIST=target/assets
 INSTALL=0
 FORCE=0

@@ -9,6 +9,9 @@ runs:
   steps:
     - shell: bash
       run: .github/free-disk.sh
+    # Ubuntu denies namespaces to ordinary users, and the tests of native sandboxes would be skipped.
+    - shell: bash
+      run: sudo sysctl --ignore --write kernel.apparmor_restrict_unprivileged_userns=0
     - uses: ./.github/actions/rust
       with:
         version: ${{ inputs.rust }}

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use quorun_harness::by_profile;
+use quorun_harness::{by_profile, landlock, namespaces};
 use quorun_judge::{Judge, Task, TrialResult};
 use quorun_model::Capability;
 use quorun_model::job::{JobResult, SourceFile};
@@ -207,12 +207,12 @@ fn forked_python_is_indistinguishable() {
     compare_forks(python(), 100);
 }
 
-#[test]
+#[test(needs = namespaces())]
 fn python_of_the_host_is_indistinguishable_with_namespaces() {
     with_isolation(Isolation::Namespaces, compare_forks_of_the_host);
 }
 
-#[test(long)]
+#[test(long, needs = landlock())]
 fn python_of_the_host_is_indistinguishable_with_landlock() {
     with_isolation(Isolation::Landlock, compare_forks_of_the_host);
 }
@@ -227,7 +227,7 @@ async fn compare_forks_of_the_host(judge: Judge) {
     compare_forks_of(judge, python, 100).await;
 }
 
-#[test]
+#[test(needs = landlock())]
 fn python_of_the_host_starts_plainly_after_a_failed_trial() {
     with_isolation(Isolation::Landlock, |judge| async move {
         let mut python = python();

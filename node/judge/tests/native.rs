@@ -12,10 +12,6 @@ pub(crate) fn with_isolation<F>(
 ) where
     F: Future<Output = ()> + Send + 'static,
 {
-    quorun_harness::required(match isolation {
-        Isolation::Namespaces => quorun_harness::namespaces(),
-        Isolation::Landlock => quorun_harness::landlock(),
-    });
     let directory = tempfile::tempdir().expect("a directory");
     let mut options = common::options(Executor::Native, directory.path().to_path_buf());
     options.native_isolation = Some(isolation);
@@ -26,6 +22,8 @@ macro_rules! with_each_isolation {
     ($($module:ident: $isolation:ident),*) => {$(
         mod $module {
             use super::*;
+
+            quorun_harness::module_needs!(quorun_harness::$module());
 
             fn with<F>(test: impl FnOnce(Judge) -> F + Send + 'static)
             where

@@ -70,6 +70,24 @@ macro_rules! long_modules {
     )+};
 }
 
+/// Path of a module with `::` at its end, and a condition of all its tests.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct ModuleNeeds(pub &'static str, pub fn() -> Result<(), String>);
+
+inventory::collect!(ModuleNeeds);
+
+/// Gives all tests of the current module a condition, as `needs` does for one. It is for tests that
+/// several modules share.
+#[macro_export]
+macro_rules! module_needs {
+    ($needs:expr) => {
+        $crate::inventory::submit! {
+            $crate::ModuleNeeds(concat!(module_path!(), "::"), || $needs)
+        }
+    };
+}
+
 /// Registers a function, for the attribute [`test`].
 #[doc(hidden)]
 #[macro_export]
@@ -243,9 +261,19 @@ impl Test {
         }
     }
 
+    fn check_needs(&self) -> Result<(), String> {
+        let path = format!("{}::", self.module);
+        for ModuleNeeds(module, needs) in inventory::iter::<ModuleNeeds> {
+            if path.starts_with(module) {
+                needs()?;
+            }
+        }
+        (self.needs)()
+    }
+
     /// Returns whether this host lacks what the test needs, and records the reason.
     fn is_ignored(&self) -> bool {
-        let Err(reason) = (self.needs)() else {
+        let Err(reason) = self.check_needs() else {
             return false;
         };
         record(
@@ -258,7 +286,7 @@ impl Test {
     fn complete(&'static self) -> Result<Completion, Failed> {
         // The name of the thread is part of the message of a panic.
         let thread = thread::Builder::new().name(self.path()).spawn(|| {
-            required((self.needs)());
+            required(self.check_needs());
             (self.run)();
         })?;
         let Err(payload) = thread.join() else {

@@ -510,10 +510,9 @@ async fn guides_of_the_last_release_still_work() {
     }
 }
 
-#[test(long)]
+#[test(long, needs = namespaces())]
 async fn guides_work_on_native_nodes_or_are_refused() {
     require_tools();
-    required(namespaces());
     for guide in pages(GUIDES) {
         let mut examples = examples(&guide);
         let mut is_marked = false;
