@@ -22,11 +22,11 @@ def build_of(measurement: Measurement) -> str:
 
 
 def method(measurement: Measurement, text: str, disturbed: int = 0) -> str:
-    """Returns the line below a table. `disturbed` is the number of turns after which the machine did not become idle."""
+    """Returns the line below a table. `disturbed` is the number of turns after which the host did not become idle."""
     results = measurement["results"]
     command = f"`quorun bench {results['command']}`; " if "command" in results else ""
     disturbed += results.get("disturbed", 0)
-    warning = f" The machine stayed busy after {disturbed} of the turns, so those are less reliable." if disturbed else ""
+    warning = f" The host stayed busy after {disturbed} of the turns, so those are less reliable." if disturbed else ""
     return paragraph(f"Method: {command}{text}; {build_of(measurement)}.{warning}")
 
 
@@ -229,8 +229,6 @@ def headline(figures: Figures) -> str:
     if "isolate" in rates:
         text += f", and with isolate, the sandbox of Judge0 and Piston, {rates['isolate']}"
     text += ". Each submission is new, and is compiled and run against all of its test cases."
-    text += " Quorun saves time by forking Python, Node and the JVM from waiting interpreters, keeping `javac` running,"
-    text += " and precompiling C++ headers."
     return paragraph(text)
 
 
@@ -241,7 +239,9 @@ def throughputs(figures: Figures) -> str:
         systems["isolate"] = "isolate"
 
     def row(name: str, measured: dict[str, Any]) -> list[str]:
-        return [name, *(number(measured[system]["per_core_minute"]) for system in systems if system in measured)]
+        rates = {system: measured[system]["per_core_minute"] for system in systems if system in measured}
+        quorun, plain, *others = map(number, rates.values())
+        return [name, quorun, plain, ratio(rates["quorun"] / rates["plain"]), *others]
 
     rows = []
     for suffix, executor in EXECUTORS.items():
@@ -253,8 +253,21 @@ def throughputs(figures: Figures) -> str:
         ranked = sorted(results["rows"].items(), key=lambda item: item[1]["plain"]["wall_ratio"])
         for rank, (workload, measured) in ("best", ranked[0]), ("worst", ranked[-1]):
             language, problem = workload.split("/")
-            rows.append(row(f"… {rank} ratio to no sandbox: {LANGUAGES[language]}, {WORKLOADS[problem]}", measured))
-    return table(["submissions per minute and core", *systems.values()], rows)
+            rows.append(row(f"… {rank} ratio: {LANGUAGES[language]}, {WORKLOADS[problem]}", measured))
+    quorun, plain, *others = systems.values()
+    return table(["submissions per minute and core", quorun, plain, "ratio", *others], rows)
+
+
+def explanation(figures: Figures) -> str:
+    """Returns the README's text on how to read the table of `throughputs`."""
+    if not any(f"busy{suffix}" in figures for suffix in EXECUTORS):
+        return ""
+    return paragraph(
+        "The ratio is Quorun's rate divided by the rate without a sandbox. Best and worst mean this ratio, not the rate."
+        " Quorun can beat a judge without a sandbox, because that starts an interpreter for each case, and `javac` for each submission."
+        " Quorun forks Python, Node and the JVM from waiting interpreters, keeps `javac` running, and has precompiled C++ headers."
+        " On native nodes, only Python and `javac` wait. A C program has no slow start to save, so its rows show Quorun's own cost."
+    )
 
 
 def latencies(figures: Figures) -> str:
@@ -317,8 +330,9 @@ SECTIONS: dict[str, Callable[[Measurement], str]] = {
 
 def render(figures: Figures) -> dict[str, str]:
     """Returns all blocks by their names."""
+    summary = [headline, throughputs, explanation, latencies, slower_languages, machines]
     blocks = {
-        "summary": join(headline(figures), throughputs(figures), latencies(figures), slower_languages(figures), machines(figures)),
+        "summary": join(*(part(figures) for part in summary)),
         "machine": join(machines(figures), dates(figures)),
         "memory": memory(figures),
     }
