@@ -266,7 +266,7 @@ def explanation(figures: Figures) -> str:
         "The ratio is Quorun's rate divided by the rate without a sandbox. Best and worst mean this ratio, not the rate."
         " Quorun can beat a judge without a sandbox, because that starts an interpreter for each case, and `javac` for each submission."
         " Quorun forks Python, Node and the JVM from waiting interpreters, keeps `javac` running, and has precompiled C++ headers."
-        " On native nodes, only Python and `javac` wait. A C program has no slow start to save, so its rows show Quorun's own cost."
+        " On these native nodes, only Python and `javac` wait. A C program has no slow start to save, so its rows show Quorun's own cost."
     )
 
 
