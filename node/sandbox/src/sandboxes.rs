@@ -103,6 +103,7 @@ impl Sandboxes {
         loop {
             tokio::select! {
                 () = pool.work() => {}
+                () = pool.warden_failed() => health.doubt(),
                 _ = tick.tick() => {
                     let found = match pool.backend().check().await {
                         Ok(()) if health.is_suspended() => continue,

@@ -76,6 +76,9 @@ pub enum CreateError {
     /// The engine does not have the image.
     #[error("{}", crate::own_images::missing(.0))]
     ImageMissing(String),
+    /// The container has started, but its warden cannot work there. This rarely depends on the job.
+    #[error("a sandbox could not be made: {0}")]
+    Warden(String),
     /// Any other error.
     #[error("a sandbox could not be made: {0}")]
     Other(String),

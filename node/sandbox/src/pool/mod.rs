@@ -53,6 +53,8 @@ struct Shared {
     changed: Notify,
     /// Signals that [`Pool::maintain`] has something to do.
     work: Notify,
+    /// Signals that a warden has failed to start.
+    warden_failed: Notify,
     tasks: TaskTracker,
     closing: CancellationToken,
 }
@@ -70,6 +72,7 @@ impl Pool {
                 state: Mutex::new(state),
                 changed: Notify::new(),
                 work: Notify::new(),
+                warden_failed: Notify::new(),
                 tasks: TaskTracker::new(),
                 closing: CancellationToken::new(),
             }),
@@ -239,6 +242,9 @@ impl Pool {
                 Err(error) => {
                     let mut state = pool.state();
                     let new = !state.is_failing(&key);
+                    if matches!(error, CreateError::Warden(_)) {
+                        pool.shared.warden_failed.notify_one();
+                    }
                     if state.creation_failed(&key, order, Instant::now()) {
                         Some(Err(error))
                     } else {
@@ -259,6 +265,11 @@ impl Pool {
             pool.shared.changed.notify_waiters();
             pool.shared.work.notify_one();
         });
+    }
+
+    /// Returns when a warden has failed to start, also one that no job waits for.
+    pub(crate) async fn warden_failed(&self) {
+        self.shared.warden_failed.notified().await;
     }
 
     /// Removes a sandbox in the background.

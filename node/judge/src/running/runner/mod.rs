@@ -144,7 +144,7 @@ impl ProgramRunner {
             CreateError::ImageMissing(_) => {
                 EarlyEnd::finished(JobResult::internal_error(error.to_string()))
             }
-            CreateError::Other(_) => EarlyEnd::Retry(error.to_string()),
+            CreateError::Warden(_) | CreateError::Other(_) => EarlyEnd::Retry(error.to_string()),
         })?;
 
         if let Some(link) = lease.link() {

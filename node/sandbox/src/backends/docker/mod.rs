@@ -305,7 +305,7 @@ impl Docker {
                     self.filled.lock().await[volume as usize] = false;
                     return Err(classify(error));
                 }
-                Err(CreateFailure::NotReady(reason)) => return Err(CreateError::Other(reason)),
+                Err(CreateFailure::NotReady(reason)) => return Err(CreateError::Warden(reason)),
                 Ok(handle) => {
                     if session.is_none()
                         && self.is_directory_usable.set(with_socket).is_ok()
