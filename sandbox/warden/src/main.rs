@@ -60,7 +60,7 @@ fn main() -> ExitCode {
     };
     // The node reads this failure from the engine's streams, before it expects the socket.
     if let Some(uids) = &options.uids
-        && let Err(error) = signals::prove(Some(uids.start))
+        && let Err(error) = signals::prove(uids.start)
     {
         eprintln!("{error}");
         return ExitCode::FAILURE;

@@ -17,7 +17,8 @@ pub(crate) enum Target {
 /// Sends a signal, and returns whether any process has got it.
 ///
 /// If a container's warden may not kill, it exits. The kernel then ends all programs, and the node
-/// replaces the sandbox.
+/// replaces the sandbox. For [`Target::Container`], Linux reports no lack of the capability, so
+/// [`prove`] checks that.
 pub(crate) fn send(target: Target, signal: libc::c_int) -> bool {
     let pid = match target {
         Target::Process(pid) => pid.as_raw_pid(),
@@ -43,9 +44,9 @@ pub(crate) fn send(target: Target, signal: libc::c_int) -> bool {
     false
 }
 
-/// Proves that a container's warden can kill a program, which runs as `uid` if there is one. This
-/// process must have one thread.
-pub(crate) fn prove(uid: Option<u32>) -> io::Result<()> {
+/// Proves that a container's warden can kill a program, which runs as `uid`. This process
+/// must have one thread.
+pub(crate) fn prove(uid: u32) -> io::Result<()> {
     let (mut started, starting) = io::pipe()?;
     // SAFETY: this process has one thread, and the child only makes system calls.
     let forked = unsafe { libc::fork() };
@@ -53,10 +54,9 @@ pub(crate) fn prove(uid: Option<u32>) -> io::Result<()> {
         return Err(io::Error::last_os_error());
     }
     let Some(child) = Pid::from_raw(forked) else {
-        if let Some(uid) = uid.map(rustix::fs::Uid::from_raw) {
-            // If this fails, so does the start of each program, which then says why.
-            let _ = rustix::thread::set_thread_res_uid(uid, uid, uid);
-        }
+        let uid = rustix::fs::Uid::from_raw(uid);
+        // If this fails, so does the start of each program, which then says why.
+        let _ = rustix::thread::set_thread_res_uid(uid, uid, uid);
         drop(starting);
         loop {
             rustix::event::pause();

@@ -36,6 +36,8 @@ use crate::{gvisor, processes, signals, supervision};
 
 /// Interval at which limits are checked while programs work, and while they do not.
 const CHECK_EVERY: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(1)];
+/// ID of the process that the warden kills at its start. Any but root's needs the capability.
+const PROOF_UID: u32 = 1000;
 /// Time in which a server must accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -55,7 +57,7 @@ pub(super) fn main(root: PathBuf) -> io::Result<()> {
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
     let wire = (is_contained && capabilities::allow_gateway()).then(Wire::open);
     if is_contained {
-        signals::prove(None)?;
+        signals::prove(PROOF_UID)?;
         capabilities::confine(matches!(wire, Some(Ok(_))))?;
         added = prepare::container()?;
         protect()?;
